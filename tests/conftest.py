@@ -1,19 +1,50 @@
 """Which tests a run has. EA_TEST_VARIANT names the build under test (release, asan, tsan). Those marked `thorough` take long to show
 more of what others show, or need what only `make test-all` installs: EA_TEST_PART=quick leaves them out, EA_TEST_PART=rest leaves them
-alone."""
+alone. And how long a test has: EA_TEST_HANGS_S, if not the usual."""
+import faulthandler
 import os
 import pathlib
+
+import pytest
 
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 HERE = pathlib.Path(__file__).parent
 
 # Nothing in them depends on how our programs were compiled.
-ONCE = {"test_checkout", "test_container", "test_history", "test_kubeapi", "test_kubeapi_client", "test_library_installed", "test_manifests", "test_manuals",
+ONCE = {"test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_kubeapi_client", "test_library_installed", "test_manifests", "test_manuals",
         "test_metrics", "test_operate", "test_real_cluster", "test_real_cluster_at_once",
         "test_redis_scripts", "test_tables", "test_tour"}
 # Only these start programs with several threads.
 THREADS = {"test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions"}
+
+HANGS_S = 300
+THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500
+STDERR = pytest.StashKey[int]()  # the one that is not captured
+
+
+def pytest_configure(config):
+    config.stash[STDERR] = os.dup(2)
+
+
+def allow(config, seconds):
+    """After so long this process tells where each of its threads is, and ends. That needs nothing of the interpreter, whose lock may be
+    what is waited for."""
+    faulthandler.dump_traceback_later(float(os.environ.get("EA_TEST_HANGS_S", seconds)), exit=True, file=config.stash[STDERR])
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item):
+    allow(item.config, THOROUGH_HANGS_S if item.get_closest_marker("thorough") else HANGS_S)
+    yield
+    faulthandler.cancel_dump_traceback_later()
+
+
+pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
+
+
+def pytest_unconfigure(config):
+    allow(config, 60)  # Python waits for the threads that a failed test has left
 
 
 def pytest_ignore_collect(collection_path):

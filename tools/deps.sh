@@ -111,7 +111,7 @@ case " $* " in
         dir=.deps/$server
         if [ ! -e "$dir/.installed" ] && command -v micromamba >/dev/null; then
             echo "Installing $server"
-            if said=$(rm -rf "$dir" && micromamba create -y -q -p "$PWD/$dir" -c conda-forge --override-channels "$server" 2>&1); then
+            if said=$(rm -rf "$dir" && timeout --foreground --verbose 300 micromamba create -y -q -p "$PWD/$dir" -c conda-forge --override-channels "$server" 2>&1); then
                 touch "$dir/.installed"
             else
                 tail -3 <<<"$said" >&2

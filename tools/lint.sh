@@ -35,7 +35,7 @@ mapfile -t pythons < <(git ls-files 'tools/*.py' 'bench/*.py' 'src/*.py' 'exampl
 
 # Where a function says no types, its calls are checked all the same, but a variable may begin as an empty list.
 types() {
-    MYPYPATH=bench:tests/integration mypy --cache-dir build-lint/mypy --explicit-package-bases --scripts-are-modules --ignore-missing-imports \
+    MYPYPATH=bench:tools:tests/integration mypy --cache-dir build-lint/mypy --explicit-package-bases --scripts-are-modules --ignore-missing-imports \
         --follow-imports=silent --check-untyped-defs --no-strict-optional --disable-error-code var-annotated "$@"
 }
 

@@ -15,16 +15,15 @@ import argparse
 import concurrent.futures
 import json
 import os
-import pathlib
 import re
 import signal
-import subprocess
 import sys
 import threading
 import time
 from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+from steps import ROOT, interrupt, run
+
 PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
 UNIT_JOBS = str(2 * CORES)  # some wait for servers
@@ -89,10 +88,6 @@ class Tally:
 
 def say(text):
     print(text, flush=True)
-
-
-def run(command, **options):
-    return subprocess.run(command, cwd=ROOT, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
 
 
 def tests_of(name):
@@ -270,7 +265,10 @@ def main():
     wanted = options.only or (["lint", *BUILDS] if options.all or options.rest else ["lint", "release"])
     quick = not options.all and not options.rest and not options.only
     # A shell's background job inherits an ignored SIGINT, and would hand it on to the programs that tests interrupt.
-    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGINT, interrupt)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, interrupt)
 
     total = Tally()
     began = time.monotonic()
