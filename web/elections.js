@@ -11,6 +11,7 @@ export class Elections {
   kinds = new Set();
   ahead = 0; // the agent's clock less ours
   generation = 0;
+  taken = 0; // events of the stream; each election knows the number of its last one
 
   // The agent's time, in ms.
   now() {
@@ -21,7 +22,7 @@ export class Elections {
     const key = `${kind}/${name}`; // a kind has no slash
     let found = this.all.get(key);
     if (!found) {
-      found = { key, kind, name, leader: '', token: '', since: 0, ends: 0, term: 0, changes: [], seen: 0 };
+      found = { key, kind, name, leader: '', token: '', since: 0, ends: 0, term: 0, changes: [], seen: 0, taken: 0 };
       this.all.set(key, found);
       this.kinds.add(kind);
     }
@@ -35,11 +36,12 @@ export class Elections {
 
   take(event) {
     const time = Date.parse(event.at);
+    const taken = ++this.taken;
     if (event.action === 'complete') {
       this.ahead = time - Date.now();
       for (const election of this.all.values()) {
         if (election.seen !== this.generation && election.leader) {
-          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false });
+          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, taken });
         }
       }
       return null;
@@ -50,6 +52,7 @@ export class Elections {
     }
     const election = this.at(event.kind, event.election);
     election.seen = this.generation;
+    election.taken = taken;
     if (event.action === 'leads') {
       if (election.token !== event.token) {
         Object.assign(election, { leader: event.leader, token: event.token, since: 0, ends: 0, read: false });
@@ -74,16 +77,19 @@ export class Elections {
     if (election.changes.length > KEPT) election.changes.shift();
   }
 
-  // GetElection's answer.
-  read(info) {
+  // GetElection's answer, while it is on its way. What the stream tells meanwhile may be newer, and is not told again.
+  async read(answer) {
+    const { taken } = this;
+    const info = await answer;
     const election = this.at(info.kind, info.election);
     for (const event of info.events) this.change(election, event);
+    if (election.taken > taken) return info;
     Object.assign(election, {
       read: true, leader: info.leader, token: info.leader ? info.token : '', term: info.term || election.term,
       since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || 0,
     });
     this.left(election, info.expires_in);
-    return election;
+    return info;
   }
 
   left(election, milliseconds) {

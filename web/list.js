@@ -6,6 +6,7 @@ const PAGE = 100;
 const MINUTE = 60e3;
 const WINDOWS = [5, 10, 20, 30, 60]; // minutes that the bars may show: as few as have all that is known
 const AT_ONCE = 3;
+const PAUSE = 2e3; // between two questions about an election, whatever came of the first
 
 export class List {
   rows = new Map();
@@ -119,12 +120,14 @@ export class List {
     const now = this.elections.now();
     for (const election of this.visible) {
       if (this.asking >= AT_ONCE) return;
-      const due = election.leader && now - (election.asked || 0) > Math.max(2e3, Math.min(10e3, election.term / 4));
-      if (election.busy || !reachable(election.name) || (election.read && !due)) continue;
+      const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.term / 4)) : PAUSE;
+      const due = (election.leader || !election.read) && now - (election.asked || 0) > pause;
+      if (election.busy || !reachable(election.name) || !due) continue;
       election.busy = true;
       this.asking++;
       this.ask(election).finally(() => {
         election.busy = false;
+        election.asked = this.elections.now();
         this.asking--;
         this.refresh();
       });
@@ -134,13 +137,12 @@ export class List {
   async ask(election) {
     try {
       if (!election.read) {
-        this.elections.read(await readElection(election.kind, election.name));
+        await this.elections.read(readElection(election.kind, election.name));
         return;
       }
       const answer = await json('GET', electionPath(election.kind, election.name));
       if (answer.token === election.token) this.elections.left(election, answer.expires_in);
     } catch (error) {
-      election.asked = this.elections.now();
       if (error.status === 404) election.read = true; // nothing is known of it any more
     }
   }

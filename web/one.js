@@ -90,8 +90,7 @@ export class One {
     this.busy = true;
     const { kind, name } = this;
     try {
-      const info = await readElection(kind, name);
-      this.elections.read(info);
+      const info = await this.elections.read(readElection(kind, name));
       if (this.kind === kind && this.name === name) this.show(info);
     } catch (error) {
       if (this.name === name) say(this.now, error.status === 404 ? 'Nothing is known of this election.' : error.message);

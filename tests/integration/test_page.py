@@ -88,6 +88,40 @@ def test_a_new_leader_is_seen_without_a_reload(agents, chromium):
     assert chromium.execute_script("return window.loaded") == "once" and page.words() == []
 
 
+def meddle(chromium, script):
+    """With each `answer` to the page's questions about the election `job`, on its way."""
+    chromium.execute_script("""const real = fetch;
+        window.seen = [];
+        window.fetch = async (url, options) => {
+            const answer = await real(url, options);
+            if (url.pathname === '/elections/default/job') { %s }
+            return answer;
+        };""" % script)
+
+
+@pytest.mark.parametrize("method, leader, shown", [("PUT", "bob", "bob"), ("DELETE", "ann", "nobody")])
+def test_an_answer_that_comes_late_brings_no_former_leader_back(agent, chromium, method, leader, shown):
+    page = Page(chromium, agent.url + "/")
+    meddle(chromium, "const info = await answer.json(); answer.json = () => new Promise((arrive) => seen.push(() => arrive(info)));")
+    campaign(agent, "job", "ann", 600000)
+    page.until(lambda: chromium.execute_script("return seen.length"), "an answer that names ann")
+    assert agent.json(method, "/election/job", {"leader": leader, **({"term": 600000} if method == "PUT" else {})})[0] == 200
+    page.shows(job=shown)
+    chromium.execute_script("seen[0]()")
+    campaign(agent, "other", "cleo", 600000)  # all is drawn anew
+    page.until(lambda: "other" in page.leaders(), "the other election")
+    assert page.leaders() == {"job": shown, "other": "cleo"}
+
+
+def test_who_cannot_answer_is_asked_again_after_a_pause(agent, chromium):
+    page = Page(chromium, agent.url + "/")
+    meddle(chromium, "if (seen.push(performance.now()) < 3) return new Response('no quorum', {status: 412});")
+    campaign(agent, "job", "ann", 600000)
+    page.until(lambda: " min" in page.text("#rows"), "what is left of the term")
+    first, second, third = chromium.execute_script("return seen")
+    assert min(second - first, third - second) > 1000
+
+
 def test_names_stay_text_and_the_policy_holds(agents, chromium):
     agent = agents().start()
     evil = "<img src=x onerror=document.title='pwned'>&lt;b&gt;"
