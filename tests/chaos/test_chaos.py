@@ -1,4 +1,5 @@
 """A round of chaos in every test run, and the proof that the judge of it bites."""
+import itertools
 import os
 
 import pytest
@@ -12,15 +13,18 @@ SECONDS = 60 if VARIANT == "release" else 15
 
 
 def test_a_round_of_chaos_breaks_no_promise():
+    """A round with little calm, or on a busy machine, leaves little to judge: then the next one follows."""
     seed = int(os.environ.get("CHAOS_SEED", 0)) or int.from_bytes(os.urandom(3), "big")
-    while len(Plan(seed, SECONDS).faults) < SECONDS // 3:  # a short plan may be all calm
-        seed += 1
-    outcome = run.run_round(seed, SECONDS)
-    print(outcome.figures())
-    assert not outcome.found, outcome.report()
-    assert outcome.count("campaign", "ok") > SECONDS and outcome.count("extend", "ok") > SECONDS, outcome.figures()
-    assert outcome.judged > SECONDS // 5, outcome.figures()
-    assert len(outcome.weather.troubles) >= SECONDS // 15, outcome.figures()  # what would empty a majority did not happen
+    seeds = (one for one in itertools.count(seed) if len(Plan(one, SECONDS).faults) >= SECONDS // 3)  # a short plan may be all calm
+    for seed in itertools.islice(seeds, 3):
+        outcome = run.run_round(seed, SECONDS)
+        print(outcome.figures())
+        assert not outcome.found, outcome.report()
+        answered = min(outcome.count("campaign", "ok"), outcome.count("extend", "ok"))
+        troubles = len(outcome.weather.troubles)  # what would empty a majority did not happen
+        if answered > SECONDS and outcome.judged > SECONDS // 5 and troubles >= SECONDS // 15:
+            return
+    pytest.fail("no round had enough to judge")
 
 
 def check_week(seconds, faults):
