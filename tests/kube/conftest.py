@@ -16,7 +16,7 @@ def pytest_ignore_collect(collection_path, config):
     """A real cluster is for one process: workers that share a run take its tests as one, the others one by one. Either may have to be run
     once more."""
     other = "test_real_cluster.py" if "PYTEST_XDIST_WORKER" in os.environ else "test_real_cluster_at_once.py"
-    return (collection_path.name == other and not config.getoption("lf")) or None
+    return (collection_path.name == other and not config.getoption("lf", False)) or None
 
 
 @pytest.fixture
