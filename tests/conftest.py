@@ -4,6 +4,7 @@ alone. And how long a test has: EA_TEST_HANGS_S, if not the usual."""
 import faulthandler
 import os
 import pathlib
+import subprocess
 
 import pytest
 
@@ -45,6 +46,22 @@ pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
 
 def pytest_unconfigure(config):
     allow(config, 60)  # Python waits for the threads that a failed test has left
+
+
+@pytest.fixture(scope="session", autouse=True)
+def no_fork():
+    """Once a process has used grpcio 1.51, one fork() of some thousand hangs or aborts in its handlers, whatever GRPC_ENABLE_FORK_SUPPORT says.
+    subprocess calls vfork(), which runs none, unless it is given one of these options."""
+    start = subprocess.Popen.__init__
+
+    def checked(self, *args, **options):
+        forking = {"preexec_fn", "user", "group", "extra_groups"} & set(options)
+        assert not forking, f"{forking} needs fork(), which may hang beside grpcio: let setsid, setpriv or prlimit start the command"
+        start(self, *args, **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(subprocess.Popen, "__init__", checked)
+        yield
 
 
 def pytest_ignore_collect(collection_path):

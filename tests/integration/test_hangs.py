@@ -3,6 +3,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 import sys
 
 import pytest
@@ -61,6 +62,11 @@ def test_a_test_that_hangs_fails_and_the_others_run(tmp_path):
 def test_what_hangs_behind_a_test_is_named(tmp_path, name):
     done = run_hanging(tmp_path, "-k", name)
     assert done.returncode == 1 and re.search(r"line \d+ in stuck", done.stdout), done.stdout
+
+
+def test_no_test_may_fork():
+    with pytest.raises(AssertionError, match="needs fork"):
+        subprocess.run(["true"], preexec_fn=os.getpid)
 
 
 def test_a_step_ends_though_its_child_keeps_the_output_open():

@@ -165,19 +165,19 @@ class Postgres:
     def __init__(self, programs):
         self.programs = programs
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="election-postgres-"))
-        self.user = {"user": "nobody", "group": "nogroup"} if os.getuid() == 0 else {}
+        self.user = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.getuid() == 0 else []
         if self.user:
-            shutil.chown(self.directory, **self.user)
+            shutil.chown(self.directory, "nobody", "nogroup")
         self.run("initdb", "-D", self.directory / "data", "-A", "trust", "-U", "test", "--no-sync")
-        self.process = subprocess.Popen([programs / "postgres", "-D", self.directory / "data", "-c", "listen_addresses=", "-c", "fsync=off",
-                                         "-c", f"unix_socket_directories={self.directory}"], stderr=subprocess.DEVNULL, cwd="/", **self.user)
+        self.process = subprocess.Popen([*self.user, programs / "postgres", "-D", self.directory / "data", "-c", "listen_addresses=", "-c", "fsync=off",
+                                         "-c", f"unix_socket_directories={self.directory}"], stderr=subprocess.DEVNULL, cwd="/")
 
     @property
     def connection(self):
         return f"host={self.directory} user=test dbname=postgres"
 
     def run(self, program, *arguments):
-        return subprocess.run([self.programs / program, *arguments], check=True, capture_output=True, text=True, cwd="/", **self.user).stdout
+        return subprocess.run([*self.user, self.programs / program, *arguments], check=True, capture_output=True, text=True, cwd="/").stdout
 
     def sql(self, statement):
         return self.run("psql", self.connection, "-Atqc", statement).strip()

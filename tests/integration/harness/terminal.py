@@ -1,9 +1,8 @@
 """A program in a terminal of its own, as a person starts it: lines appear when they are written, Ctrl-C is a key."""
-import fcntl
 import os
 import pty
 import re
-import termios
+import shutil
 
 from harness.program import SANITIZER, Program, wait_for
 
@@ -14,8 +13,7 @@ class Terminal(Program):
     def __init__(self, *command, **env):
         super().__init__()
         self.master, slave = pty.openpty()
-        self.run(*command, stdin=slave, stdout=slave, stderr=slave, start_new_session=True, env={**os.environ, **env},
-                 preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
+        self.run(shutil.which("setsid"), "--ctty", *command, stdin=slave, stdout=slave, stderr=slave, env={**os.environ, **env})
         os.close(slave)
 
     def read(self, process):
