@@ -23,6 +23,8 @@
 /* Libraries acknowledge a PING before their programs hear of the GOAWAY: requests may come for so long after it. */
 #define CROSSING_US 100000
 
+#define PINGS_TOGETHER_US 64000
+
 static const uint8_t keepalive_bytes[8] = {'e', 'a', '-', 'a', 'l', 'i', 'v', 'e'};
 static const uint8_t leaving_bytes[8] = {'e', 'a', '-', 'l', 'e', 'a', 'v', 'e'};
 
@@ -179,6 +181,13 @@ static struct mono silent_since(const struct h2_conn *conn)
     return answers ? mono_min(conn->heard, conn->moved) : conn->heard;
 }
 
+/* Mostly something is said before, and the timer fires for nothing: those of many connections do so together. */
+static struct mono ping_time(const struct look *look)
+{
+    struct mono at = after(silent_since(look->conn), look->limits->ping_idle_us);
+    return at.us == MONO_NEVER.us ? at : mono_add_us(at, -(at.us % PINGS_TOGETHER_US));
+}
+
 static void look_at_peer(struct look *look)
 {
     struct h2_conn *conn = look->conn;
@@ -192,8 +201,7 @@ static void look_at_peer(struct look *look)
         if (due(look, after(conn->pinged, look->limits->ping_timeout_us))) {
             drop(conn, false);
         }
-    } else if (conn->drain != H2_ANNOUNCED &&
-               due(look, after(silent_since(conn), look->limits->ping_idle_us))) {
+    } else if (conn->drain != H2_ANNOUNCED && due(look, ping_time(look))) {
         int rv = nghttp2_submit_ping(h2_session(conn), NGHTTP2_FLAG_NONE, keepalive_bytes);
         assert(rv == 0);
         conn->pinged = look->now;
