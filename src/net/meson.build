@@ -4,6 +4,7 @@ net_lib = static_library(
     'address.c',
     'connect.c',
     'crowd.c',
+    'gather.c',
     'identity.c',
     'listener.c',
     'lookup.c',
