@@ -34,8 +34,10 @@ void call_refuse(struct call *call, enum err err, enum metrics_limit limit, cons
               arena_format(call->arena, "too many %s: %s is reached", what, metrics_limit_names[limit]));
 }
 
-/* Refusals cost as much as answers: a caller that floods gets them late, and its connection is not read meanwhile. */
-#define LATE_MS 100
+/* Refusals cost as much as answers: a caller that floods gets them late, and its connection is not read meanwhile. Not all
+ * equally late: it would come back in waves, which others have to wait for. */
+#define LATE_MS        100
+#define LATE_SPREAD_MS 50
 
 struct late {
     struct loop_timer timer;
@@ -64,7 +66,9 @@ static void refuse_late(struct call *call, enum metrics_limit limit)
     if (call->method->answer == ANSWER_DIALOG) {
         refuse_now(call->lane->loop, &late->timer); /* its client goes on talking */
     } else {
-        loop_timer_start(call->lane->loop, &late->timer, mono_add_ms(loop_now(call->lane->loop), LATE_MS));
+        struct loop *loop = call->lane->loop;
+        int64_t late_ms = LATE_MS + (int64_t)rng_below(loop_rng(loop), LATE_SPREAD_MS);
+        loop_timer_start(loop, &late->timer, mono_add_ms(loop_now(loop), late_ms));
     }
 }
 

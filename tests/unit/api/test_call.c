@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "support.h"
 
 #define CAMPAIGN "{\"candidate\":\"a\",\"term\":1000}"
@@ -130,6 +131,29 @@ static void the_limit_can_be_changed_while_running(void **state)
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
 }
 
+static void who_floods_is_refused_late_and_not_all_at_once(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *calls[100];
+    api_set_limits(fx->api, &(struct api_limits){.caller_rate = 1});
+    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    fixture_decide(fixture_take(fx), EA_NOT_FOUND);
+    for (size_t i = 0; i < ARRAY_LENGTH(calls); i++) {
+        calls[i] = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    }
+    size_t refused = 0;
+    for (int ms = 1; ms <= 150; ms++) {
+        size_t before = refused;
+        fixture_advance_ms(fx, 1);
+        refused = 0;
+        for (size_t i = 0; i < ARRAY_LENGTH(calls); i++) {
+            refused += calls[i]->status == 429;
+        }
+        assert_in_range(refused - before, 0, ms < 100 ? 0 : 20);
+    }
+    assert_int_equal(refused, ARRAY_LENGTH(calls));
+}
+
 /* --- connections --- */
 
 static struct fake_exchange *ask_as(struct fixture *fx, struct http_guest *guest, enum http_method method,
@@ -157,7 +181,7 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
     assert_false(refused->finished); /* who comes again and again costs little */
-    fixture_advance_ms(fx, 100);
+    fixture_advance_ms(fx, 150);
     assert_answer(refused, 503, "{\"message\":\"too many connections: limits.connections is reached\"}");
     for (int i = 0; i < 4; i++) {
         api_leave(fx->lane, &guests[i]);
@@ -177,7 +201,7 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
     assert_true(api_enter(fx->lane, 8, &guests[2]));
     assert_null(guests[2].over);
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
-    fixture_advance_ms(fx, 100);
+    fixture_advance_ms(fx, 150);
     assert_answer(
         refused, 429,
         "{\"message\":\"too many connections of one caller: limits.caller_connections is reached\"}");
@@ -247,6 +271,7 @@ int main(void)
         TEST(calls_over_the_limit_are_refused_in_both_protocols),
         TEST(probes_pages_and_status_have_no_limit),
         TEST(the_limit_can_be_changed_while_running),
+        TEST(who_floods_is_refused_late_and_not_all_at_once),
         TEST(over_the_limit_of_connections_probes_and_leaders_are_served_and_others_told),
         TEST(a_caller_has_a_limit_of_connections_of_its_own),
         TEST(at_the_limit_of_elections_those_that_exist_go_on),
