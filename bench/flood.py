@@ -20,7 +20,7 @@ import subprocess
 import threading
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import common
 
@@ -157,9 +157,20 @@ def new_token(rules: pathlib.Path) -> str:
     return made.stderr.strip()
 
 
+@contextlib.contextmanager
+def before_other_programs() -> Iterator[None]:
+    """The kernel keeps that for the whole session: unless it is taken back, whatever this shell starts later starves the rest of the machine."""
+    group = pathlib.Path("/proc/self/autogroup")
+    with contextlib.ExitStack() as undo:
+        with contextlib.suppress(OSError):
+            nice = group.read_text().rpartition(" ")[2] or "0"
+            group.write_text("-20")
+            undo.callback(group.write_text, nice)
+        yield
+
+
+@before_other_programs()
 def bench(make_agent: Callable[..., common.Agent], options: argparse.Namespace, tmp: str) -> None:
-    with contextlib.suppress(OSError):
-        pathlib.Path("/proc/self/autogroup").write_text("-20")
     rules = pathlib.Path(tmp) / "tokens"
     tokens = [new_token(rules) for _ in range(3)]
     print(f"{'delays of others':44} {'req/s':>9} {'p50 ms':>8} {'p99 ms':>8} {'max ms':>8} {'no cpu':>8} {'p99, x':>8}")
