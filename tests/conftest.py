@@ -45,7 +45,8 @@ pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
 
 
 def pytest_unconfigure(config):
-    allow(config, 60)  # Python waits for the threads that a failed test has left
+    if not hasattr(config, "workerinput"):  # a worker waits for the others, and is ended with them
+        allow(config, 60)  # Python waits for the threads that a failed test has left
 
 
 @pytest.fixture(scope="session", autouse=True)
