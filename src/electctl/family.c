@@ -114,12 +114,17 @@ static bool stands_for_group(const struct processes *processes, size_t at)
     return true;
 }
 
-void family_hurry(pid_t process)
+bool family_hurry(pid_t process)
 {
     const struct sched_param least = {.sched_priority = 1};
-    if (sched_getscheduler(process) == SCHED_OTHER) {
-        (void)sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &least);
-    }
+    return sched_getscheduler(process) == SCHED_OTHER &&
+           sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &least) == 0;
+}
+
+void family_end_hurry(void)
+{
+    const struct sched_param none = {.sched_priority = 0};
+    (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none); /* only root may drop the flag */
 }
 
 unsigned family_signal(pid_t group, pid_t spare, int signal)
@@ -141,7 +146,7 @@ unsigned family_signal(pid_t group, pid_t spare, int signal)
         living++;
         if (signal == SIGKILL) {
             (void)kill(process->pid, signal);
-            family_hurry(process->pid);
+            (void)family_hurry(process->pid);
         } else if (signal != 0 && process->group != group && stands_for_group(&processes, i)) {
             (void)kill(-process->group, signal);
         }

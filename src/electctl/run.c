@@ -204,6 +204,14 @@ static void start_witness(const struct run *run, const int alive[2])
     (void)close(alive[0]);
 }
 
+static int become_keeper(struct run *run, int link)
+{
+    (void)setpgid(0, 0); /* the terminal's signals are the front's */
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    rename_process("leader-keeper");
+    return run_keeper(run, link);
+}
+
 static int run_all(struct run *run)
 {
     int link[2];
@@ -225,14 +233,12 @@ static int run_all(struct run *run)
         return err_exit(EA_IO);
     }
     (void)close(link[keeper == 0 ? 0 : 1]);
-    family_hurry(0);
-    if (keeper > 0) {
-        return run_front(run, keeper, link[0]);
+    bool hurries = family_hurry(0);
+    int code = keeper > 0 ? run_front(run, keeper, link[0]) : become_keeper(run, link[1]);
+    if (hurries) {
+        family_end_hurry();
     }
-    (void)setpgid(0, 0); /* the terminal's signals are the front's */
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
-    rename_process("leader-keeper");
-    return run_keeper(run, link[1]);
+    return code;
 }
 
 int command_run(const struct call *call)

@@ -10,7 +10,7 @@ import pytest
 
 from harness import certificates
 from harness.program import SLOW, wait_for
-from harness.run import ELECTCTL, Run, children, environment, is_alive, stat_of
+from harness.run import ELECTCTL, Run, children, environment, is_alive, keeper_of, stat_of
 from harness.terminal import Terminal
 from test_redis_tls import TlsServer
 from test_tour import ROOT
@@ -110,6 +110,33 @@ def test_who_wakes_up_after_the_term_ends_at_once(start):
             os.kill(pid, signal.SIGCONT)
     wait_for(lambda: not is_alive(frozen[0]), "the command to end", 1)
     assert run.ended() == 128 + signal.SIGKILL
+
+
+@pytest.mark.parametrize("policy, guarding, ending", [(("--other", "0"), os.SCHED_RR, os.SCHED_OTHER), (("--batch", "0"), os.SCHED_BATCH, os.SCHED_BATCH)])
+def test_its_guards_go_before_others_only_while_they_guard(redis, policy, guarding, ending):
+    """What its user has chosen stays. Of a process that nobody has waited for the kernel still tells how it ended."""
+    if subprocess.run(["chrt", "--rr", "1", "true"], capture_output=True).returncode != 0:
+        pytest.skip("real-time priority is not allowed here")
+
+    def policy_of(pid):
+        return os.sched_getscheduler(pid) & ~os.SCHED_RESET_ON_FORK
+
+    with subprocess.Popen(["chrt", *policy, ELECTCTL, "run", "job", "--", "sh", "-c", "echo leads; cat"], env=environment(redis),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as front:
+        assert front.stdout.readline() == b"leads\n"
+        keeper = keeper_of(front.pid)
+        assert policy_of(front.pid) == policy_of(keeper) == guarding
+        front.send_signal(signal.SIGSTOP)
+        try:
+            wait_for(lambda: stat_of(front.pid)[0] == "T", "the front to stand still")
+            front.stdin.close()
+            wait_for(lambda: not is_alive(keeper), "the keeper to end")
+            assert policy_of(keeper) == ending
+        finally:
+            front.send_signal(signal.SIGCONT)
+        wait_for(lambda: not is_alive(front.pid), "the front to end")
+        assert policy_of(front.pid) == ending
+    assert front.returncode == 0
 
 
 # --- failover ---
