@@ -46,7 +46,7 @@ pytest_runtest_setup = pytest_runtest_teardown = pytest_runtest_call
 
 def pytest_unconfigure(config):
     if not hasattr(config, "workerinput"):  # a worker waits for the others, and is ended with them
-        allow(config, 60)  # Python waits for the threads that a failed test has left
+        allow(config, HANGS_S)  # Python waits for the threads that a failed test has left; pytest removes the files of earlier runs
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -45,7 +45,8 @@ def run_hanging(folder, *words):
     for name in ("conftest.py", "pytest.ini"):
         shutil.copy(ROOT / "tests" / name, folder)
     (folder / "test_it.py").write_text(HANGING)
-    return steps.run([sys.executable, "-m", "pytest", "-q", folder, *words], {"PATH": os.environ["PATH"], "EA_TEST_HANGS_S": "5"})
+    own = f"--basetemp={folder / 'its'}"  # else it ends by removing the files of earlier runs, however many
+    return steps.run([sys.executable, "-m", "pytest", "-q", own, folder, *words], {"PATH": os.environ["PATH"], "EA_TEST_HANGS_S": "5"})
 
 
 @pytest.mark.thorough
