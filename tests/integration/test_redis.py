@@ -307,7 +307,7 @@ def watching(agents, name, **settings):
 
 def changes(agent):
     words = ("elected", "resigned", "handed_over", "expired")
-    return {word: int(agent.metric("election_agent_leader_changes_total", kind="default", reason=word)) for word in words}
+    return {word: int(agent.metric("election_agent_leader_changes_total", kind="default", reason=word) or 0) for word in words}
 
 
 @pytest.mark.parametrize("mode", ["single", "sharding", "cluster"])
