@@ -29,36 +29,42 @@ def check(outcome, seconds):
     assert min(by.values()) >= seconds // 6 and len(outcome.seen) > seconds, (by, outcome.figures())
 
 
+def kill_and_pause(agent, outcome, seconds):
+    chance = random.Random(outcome.seed)
+    end = now() + seconds * SLOW
+    while now() < end:
+        time.sleep(chance.uniform(0.5, 4))
+        trouble = outcome.weather.trouble(chance.choice(("kill", "stop")), agent=0)
+        outcome.log.append(f"{now():.3f} {trouble.words}")
+        if trouble.words == "kill":
+            agent.kill()
+            agent.spawn()
+            wait_for(agent.ready, "the agent to be ready again", 20)
+        else:
+            agent.process.send_signal(signal.SIGSTOP)
+            time.sleep(chance.uniform(0.1, 3))
+            agent.process.send_signal(signal.SIGCONT)
+        trouble.over(2.0 * SLOW)
+
+
 @pytest.mark.parametrize("seconds", [SECONDS, pytest.param(120, marks=pytest.mark.thorough)])
 def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, seconds):
     """With a file of its own: what it has promised outlives it."""
     seed = seed_of_today()
-    chance, outcome = random.Random(seed), run.Outcome(seed)
+    outcome = run.Outcome(seed)
     weather = outcome.weather = Weather()
     agent = Agent(tmp_path / "agent", DRIVER="embedded", THREADS=2, LEASE_MIN_TERM="300ms", LEASE_MAX_TERM="2s").start()
     history_file = tmp_path / "history.jsonl"
     clients = subprocess.Popen([sys.executable, run.HERE / "clients.py", "--out", history_file, "--seed", str(seed), "--timeout", str(TIMEOUT_S), "--clients",
                                 "16", "--sessions", "24", "--elections", str(ELECTIONS), "--agents", f"{agent.grpc_port}:{agent.http_port}"], stdin=subprocess.PIPE)
     try:
-        wait_for(history_file.exists, "the clients to begin", 20)
-        wait_for(all_led(history_file, ELECTIONS, 0), "every election to be led", 20)
-        end = now() + seconds * SLOW
-        while now() < end:
-            time.sleep(chance.uniform(0.5, 4))
-            trouble = weather.trouble(chance.choice(("kill", "stop")), agent=0)
-            outcome.log.append(f"{now():.3f} {trouble.words}")
-            if trouble.words == "kill":
-                agent.kill()
-                agent.spawn()
-                wait_for(agent.ready, "the agent to be ready again", 20)
-            else:
-                agent.process.send_signal(signal.SIGSTOP)
-                time.sleep(chance.uniform(0.1, 3))
-                agent.process.send_signal(signal.SIGCONT)
-            trouble.over(2.0 * SLOW)
-        wait_for(all_led(history_file, ELECTIONS, now()), "every election to be led again", 20)
-        clients.stdin.close()
-        assert clients.wait(30 * SLOW) == 0, "the clients failed"
+        with weather.lag.sampling(lambda: {"agent 0": agent.pid, "clients": clients.pid}, run.SAMPLE_S):
+            wait_for(history_file.exists, "the clients to begin", 20)
+            wait_for(all_led(history_file, ELECTIONS, 0), "every election to be led", 20)
+            kill_and_pause(agent, outcome, seconds)
+            wait_for(all_led(history_file, ELECTIONS, now()), "every election to be led again", 20)
+            clients.stdin.close()
+            assert clients.wait(30 * SLOW) == 0, "the clients failed"
     finally:
         if clients.poll() is None:
             clients.kill()

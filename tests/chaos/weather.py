@@ -1,6 +1,7 @@
 """What troubled whom, and when: the seeded plan of faults, and the record of those that happened, which the judge asks."""
 import bisect
 import collections
+import contextlib
 import os
 import pathlib
 import random
@@ -130,7 +131,11 @@ class Lag:
 
     def sample(self, name, pid):
         waited = 0
-        for file in pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat"):
+        try:
+            files = list(pathlib.Path(f"/proc/{pid}/task").glob("*/schedstat"))
+        except OSError:  # it has just ended
+            return
+        for file in files:
             try:
                 waited += int(file.read_text().split()[1])
             except (OSError, IndexError):
@@ -139,6 +144,25 @@ class Lag:
         self.totals[name] += max(0, waited - (before[1] if before[0] == pid else 0)) / 1e9
         self.last[name] = (pid, waited)
         self.samples[name].append((now(), self.totals[name]))
+
+    @contextlib.contextmanager
+    def sampling(self, pids, every_s):
+        """Of the machine, and of the processes that `pids()` has by name, in a thread of its own."""
+        over = threading.Event()
+
+        def watch():
+            while not over.wait(every_s):
+                self.sample_machine()
+                for name, pid in pids().items():
+                    self.sample(name, pid)
+
+        watcher = threading.Thread(target=watch, daemon=True)
+        watcher.start()
+        try:
+            yield
+        finally:
+            over.set()
+            watcher.join()
 
     def between(self, name, begin, end):
         """Rather too much than too little: from the last sample before to the first one after, and what was still being waited for at the end.
