@@ -20,6 +20,24 @@ def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kep
     wait_for(lambda: agent.metric("election_agent_store_wait_seconds") == 0, "the server to count")
 
 
+@pytest.mark.parametrize("kept", [True, False])
+def test_two_servers_elect_again_that_come_back_one_by_one_without_the_third(agents, servers, kept):  # noqa: F811
+    nodes = servers(3)
+    agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
+    token = int(campaign(agent, "job", "alice", 2000)[1]["token"])
+    for node in nodes:
+        if kept:
+            node.call("SAVE")
+        node.kill()
+    nodes[0].start()
+    for _ in range(2):  # each takes redis.operation_timeout
+        assert campaign(agent, "job", "bob", 2000)[0] == 412
+    wait_for(lambda: agent.metric("election_agent_store_node_state", state="recovering") == 1, "the first server to be looked at")
+    nodes[1].start()
+    wait_for(lambda: campaign(agent, "job", "bob", 2000)[1].get("elected"), "another leader", 15)
+    assert int(agent.json("GET", "/election/job")[1]["token"]) > token
+
+
 def test_who_extends_in_time_leads_over_one_server_after_the_other(agents, servers):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()

@@ -10,6 +10,7 @@
  *   recovering, and so many others too that there can't be witnesses:
  *       all reachable are blank: a fresh deployment: final marker ───────────────► ready
  *       else the same: floor = their maximum and our clock: final ───────────────► ready
+ *       which goes for the last of them, too, as long as the others are too few to be its witnesses
  *
  * A census is one read of every connected node. Everything is decided on reads of the present census, and everything is
  * written under the condition that the marker is the one that was read: what happened to a node in between (a
@@ -155,6 +156,7 @@ static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
             running_lost(q, node);
             node->proven = false;
             node->whole = false;
+            node->of_majority = false;
             node->told = false;
             node->nonce_ours = node->marker.nonce == node->nonce;
             node->patience_us = rng_range(&q->rng, PATIENCE_LEAST_US, PATIENCE_MOST_US);
@@ -313,8 +315,8 @@ static void bring_on(struct quorum *q, struct node *node, const struct census *c
     }
 }
 
-/* A majority has no memory: nobody can vouch. */
-static void bring_on_all(struct quorum *q, const struct census *c)
+/* One step for a node of a majority that has no memory: nobody can vouch. */
+static void bring_on_unvouched(struct quorum *q, struct node *node, const struct census *c)
 {
     bool patient =
         c->all || mono_sub(q->now.mono, q->reachable_since) >= q->options.operation_timeout_ms * 1000;
@@ -328,22 +330,16 @@ static void bring_on_all(struct quorum *q, const struct census *c)
     uint64_t clock = max_token(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
     clock = clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US ? clock + QUORUM_AHEAD_US : clock;
     uint64_t floor = max_token(c->any_floor, clock);
-    for (unsigned i = 0; i < q->n; i++) {
-        struct node *node = &q->nodes[i];
-        if (node_state(node) != QUORUM_NODE_RECOVERING || node->out) {
-            continue;
-        }
-        node->wait_ms = wait_ms;
-        if (fresh) {
-            HOLDS(q, I21, c->ready == 0 && c->blank == c->recovering && node->marker.blank);
-            mark(q, node, marker_of(node, 0, false), 0, 0, 0);
-        } else if (node->whole || waited(q, node, wait_ms)) {
-            HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
-            q->memory_was_lost = true;
-            mark(q, node, marker_of(node, 0, false), floor, floor, c->any_term_ms);
-        } else if (node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
-            mark(q, node, node->marker, 0, 0, longest_ms);
-        }
+    node->wait_ms = wait_ms;
+    if (fresh) {
+        HOLDS(q, I21, c->ready == 0 && c->blank == c->recovering && node->marker.blank);
+        mark(q, node, marker_of(node, 0, false), 0, 0, 0);
+    } else if (node->whole || waited(q, node, wait_ms)) {
+        HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
+        q->memory_was_lost = true;
+        mark(q, node, marker_of(node, 0, false), floor, floor, c->any_term_ms);
+    } else if (node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
+        mark(q, node, node->marker, 0, 0, longest_ms);
     }
 }
 
@@ -374,17 +370,22 @@ void admission_judge(struct quorum *q)
     }
     hurry(q);
     struct census c = count_census(q);
-    if (c.recovering > q->n - q->majority) {
+    bool majority_in_doubt = c.recovering > q->n - q->majority;
+    bool conclusive = c.complete && c.settled && c.recovering + c.ready >= q->majority;
+    if (majority_in_doubt) {
         node_unsure_all(q);
-        if (c.complete && c.settled && c.recovering + c.ready >= q->majority) {
-            bring_on_all(q, &c);
-        }
-        return;
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        if (node_state(node) == QUORUM_NODE_RECOVERING && node->census == q->census && !node->out &&
-            node->since_census < q->census) {
+        if (node_state(node) != QUORUM_NODE_RECOVERING) {
+            continue;
+        }
+        node->of_majority = node->of_majority || (majority_in_doubt && conclusive);
+        if (majority_in_doubt || (node->of_majority && !node->proven && c.ready < q->witnesses)) {
+            if (conclusive && !node->out) {
+                bring_on_unvouched(q, node, &c);
+            }
+        } else if (node->census == q->census && !node->out && node->since_census < q->census) {
             bring_on(q, node, &c);
         }
     }

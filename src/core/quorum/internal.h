@@ -76,6 +76,7 @@ struct node {
      * was put back before (restock.c): then it is whole. */
     bool proven;
     bool whole;
+    bool of_majority; /* that a census has found in doubt at once */
     bool nonce_ours;
     bool told;      /* that it takes longer */
     uint64_t nonce; /* the last one that we wrote */

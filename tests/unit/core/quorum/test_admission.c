@@ -191,6 +191,68 @@ static void two_empty_nodes_and_one_that_remembers_are_not_fresh(void **state)
     rig_free(rig);
 }
 
+/* Node 2 stays away, the others restart 4 s apart. The first one has just waited out the longest term. */
+static struct rig *rig_half_back(struct memory memory[3])
+{
+    struct rig *rig = rig_served(memory);
+    rig_cut(rig, 2);
+    restart(rig, 0, false);
+    pass_ms(rig, memory, 4000);
+    memory[1] = (struct memory){0};
+    restart(rig, 1, true);
+    pass_ms(rig, memory, 7000);
+    assert_int_equal(state_of(rig, 0), QUORUM_NODE_READY);
+    assert_int_equal(state_of(rig, 1), QUORUM_NODE_RECOVERING);
+    return rig;
+}
+
+static void the_last_of_a_majority_in_doubt_needs_no_witnesses_either(void **state)
+{
+    struct memory memory[3];
+    struct rig *rig = rig_half_back(memory);
+    pass_ms(rig, memory, 3000);
+    assert_int_equal(state_of(rig, 1), QUORUM_NODE_RECOVERING); /* the whole term, from its own loss on */
+    uint64_t ceiling = memory[0].ceiling;
+    pass_ms(rig, memory, 1000);
+    assert_int_equal(state_of(rig, 1), QUORUM_NODE_READY);
+    assert_true(memory[1].floor >= ceiling);
+    rig_free(rig);
+}
+
+static void who_forgets_once_more_by_itself_needs_witnesses_again(void **state)
+{
+    struct memory memory[3];
+    struct rig *rig = rig_half_back(memory);
+    memory[1] = (struct memory){0};
+    restart(rig, 1, true);
+    pass_ms(rig, memory, 30000);
+    assert_int_equal(state_of(rig, 1), QUORUM_NODE_RECOVERING);
+    rig_free(rig);
+}
+
+static void a_fresh_deployment_outlives_the_loss_of_a_final_marker(void **state)
+{
+    struct rig *rig = rig_bare(3);
+    struct memory memory[3] = {0};
+    rig->manual = true;
+    rig_advance_ms(rig, RIG_TIMEOUT_MS);
+    for (unsigned i = 0; i < 2; i++) {
+        rig->hello[i].since = mono_add_ms(rig->now.mono, -RIG_TIMEOUT_MS);
+        quorum_node_up(rig->quorum, rig->now, i, &rig->hello[i]);
+    }
+    for (unsigned i = 0; i < 6; i++) { /* of both: a read, the nonce, a read */
+        rig_node_reads(rig, i % 2, 0, 0, 0);
+    }
+    assert_int_equal(rig_expect(rig, 1, QUORUM_NODE_MARK)->marker.nonce, 0);
+    rig_cut(rig, 1);
+    serve(rig, memory);
+    assert_int_equal(state_of(rig, 0), QUORUM_NODE_READY);
+    rig_connect(rig, 1);
+    pass_ms(rig, memory, RIG_TIMEOUT_MS + 1000);
+    assert_int_equal(state_of(rig, 1), QUORUM_NODE_READY);
+    rig_free(rig);
+}
+
 static void the_fault_fresh_when_quorum_forgets_who_remembers(void **state)
 {
     struct memory memory[3];
@@ -531,6 +593,9 @@ int main(void)
         cmocka_unit_test(a_fresh_deployment_waits_a_while_for_nodes_that_are_late),
         cmocka_unit_test(a_node_that_was_away_all_the_time_is_not_waited_for_anew),
         cmocka_unit_test(two_empty_nodes_and_one_that_remembers_are_not_fresh),
+        cmocka_unit_test(the_last_of_a_majority_in_doubt_needs_no_witnesses_either),
+        cmocka_unit_test(who_forgets_once_more_by_itself_needs_witnesses_again),
+        cmocka_unit_test(a_fresh_deployment_outlives_the_loss_of_a_final_marker),
         cmocka_unit_test(the_fault_fresh_when_quorum_forgets_who_remembers),
         cmocka_unit_test(a_node_that_comes_back_empty_gets_the_floor_and_counts_again_in_seconds),
         cmocka_unit_test(where_nobody_can_tell_what_runs_the_longest_term_is_waited_for),
