@@ -19,6 +19,17 @@ static void note_version(struct session *session, struct tenure_version version)
     }
 }
 
+/* A loop that is late may hear the store before its own timer: who had to finish ends the same either way. */
+static void refused(struct session *session, enum err err)
+{
+    if (session->moves && session->call->dialog &&
+        hold_is_over(&session->hold, loop_now(session->lane->loop))) {
+        session_run_out(session);
+    } else {
+        session_lose(session, err == EA_HELD ? "another candidate leads" : "the tenure has ended");
+    }
+}
+
 static void renewed(struct election_request *request)
 {
     struct session *session = request->user;
@@ -43,7 +54,7 @@ static void renewed(struct election_request *request)
             session_tell_leading(session, "renewed");
         }
     } else if (err == EA_HELD || err == EA_NOT_FOUND) {
-        session_lose(session, err == EA_HELD ? "another candidate leads" : "the tenure has ended");
+        refused(session, err);
         return;
     } else {
         hold_failed(&session->hold, loop_now(session->lane->loop));

@@ -98,6 +98,22 @@ def test_a_handover_replaces_who_does_not_answer_when_its_validity_is_over(pair)
     a.end()
 
 
+def test_who_does_not_finish_is_told_so_by_an_agent_that_was_kept_waiting(pair):  # noqa: F811
+    """Which then finds both at once: that the time is over, and the store's word that the tenure is."""
+    here, there = pair
+    a = Beating(here, "a", obeys=False, term=2000)
+    a.wait("elected")
+    asks = threading.Thread(target=there.json, args=("PUT", "/election/job", {"leader": "x", "term": 60000, "drain": 1000}))
+    asks.start()
+    a.wait("drain")
+    here.pause()
+    time.sleep(2.2)
+    here.go_on()
+    asks.join()
+    assert a.wait("lost").reason == "it did not finish in time"
+    a.end()
+
+
 def test_a_shell_that_cannot_answer_leads_until_the_deadline(pair):  # noqa: F811
     here, there = pair
     shell = Shell(here, "shell", 2000, "/election/default/job/hold")
