@@ -16,8 +16,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import threading
-import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "integration"), str(HERE)]
@@ -25,7 +23,7 @@ from harness import history  # noqa: E402
 from harness.agent import BUILD, SANITIZER, SLOW, wait_for  # noqa: E402
 from nodes import NodeFaults, Nodes, all_led, rage  # noqa: E402
 from run import Outcome, repeat  # noqa: E402
-from weather import NODES, Plan, Weather, now  # noqa: E402
+from weather import NODES, Plan, Watcher, Weather, now  # noqa: E402
 
 MEMBERS = 50
 TTL_MS = 1000 if SLOW == 1 else 2000
@@ -34,7 +32,6 @@ MIN_TENURE_MS = 1500  # with priorities: or leadership would only go back to the
 LED_AGAIN_S = 15
 END_S = 30
 RECORD_BYTES = 48  # member.c
-SAMPLE_S = 0.1
 
 
 class CrowdPlan(Plan):
@@ -97,8 +94,7 @@ class Crowd:
         for number in range(members):
             wanted = {"priority": 1 + number % 4, "tenure": MIN_TENURE_MS} if seed % 2 else {}
             self.members.append(Member(self, number, **wanted, **settings))
-        self.watching = True
-        self.watcher = threading.Thread(target=self.watch, daemon=True)
+        self.watcher = Watcher(self.nodes.look)
 
     def start(self):
         self.nodes.start()
@@ -107,11 +103,6 @@ class Crowd:
         self.watcher.start()
         wait_for(self.file.exists, "the first member to begin")
         wait_for(all_led(self.history_file, 1, 0), "a leader", 20)
-
-    def watch(self):
-        while self.watching:
-            self.nodes.look()
-            time.sleep(SAMPLE_S)
 
     def check_alive(self):
         for member in self.members:
@@ -137,9 +128,7 @@ class Crowd:
             assert member.process.wait(END_S * SLOW) == 0, f"{member.name}: {member.process.returncode}\n{member.log.read_text()[-4000:]}"
 
     def stop(self):
-        self.watching = False
-        if self.watcher.ident:
-            self.watcher.join()
+        self.watcher.stop()
         for member in self.members:
             if member.process is not None and member.process.poll() is None:
                 member.kill()

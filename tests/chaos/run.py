@@ -17,7 +17,6 @@ import re
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -26,14 +25,13 @@ import week  # noqa: E402
 from harness import history  # noqa: E402
 from harness.agent import SANITIZER, Agent, wait_for  # noqa: E402
 from nodes import SETTLE_S, NodeFaults, Nodes, all_led, rage  # noqa: E402
-from weather import AGENTS, Plan, Weather, now  # noqa: E402
+from weather import AGENTS, Plan, Watcher, Weather, now  # noqa: E402
 
 ROUND_S = 60
 TIMEOUT_S = 1.0  # redis.operation_timeout
 MAX_TERM_S = 2.0
 # After the last fault: a reconnection, the longest term twice (a node's readmission, a foreign lease), and candidates that sleep.
 LED_AGAIN_S = 15
-SAMPLE_S = 0.1
 ELECTIONS = 5
 WEEKS = 4  # one seed of so many is an ordinary week
 SETTINGS = {"LEASE_MIN_TERM": "300ms", "LEASE_MAX_TERM": f"{MAX_TERM_S:.0f}s", "REDIS_OPERATION_TIMEOUT": f"{TIMEOUT_S * 1000:.0f}ms"}
@@ -69,8 +67,7 @@ class Stage:
         self.agents = []
         self.directory, self.seed = directory, seed
         self.history_file = directory / "history.jsonl"
-        self.watching = True
-        self.watcher = threading.Thread(target=self.watch, daemon=True)
+        self.watcher = Watcher(self.look)
 
     def start(self):
         self.nodes.start()
@@ -88,17 +85,15 @@ class Stage:
         wait_for(self.history_file.exists, "the clients to begin", 20)
         wait_for(all_led(self.history_file, ELECTIONS, 0), "every election to be led", 20)
 
-    def watch(self):
-        """Beside everything: how long processes are kept waiting, and which nodes are ready again."""
-        while self.watching:
-            for i, agent in enumerate(self.agents):
-                if agent.process is not None and agent.process.poll() is None:
-                    self.weather.lag.sample(f"agent {i}", agent.process.pid)
-            self.weather.lag.sample_machine()
-            self.weather.lag.sample("links", self.links.process.pid)
-            self.weather.lag.sample("clients", self.clients.pid)
-            self.nodes.look()
-            time.sleep(SAMPLE_S)
+    def look(self):
+        """How long processes are kept waiting, and which nodes are ready again."""
+        for i, agent in enumerate(self.agents):
+            if agent.process is not None and agent.process.poll() is None:
+                self.weather.lag.sample(f"agent {i}", agent.process.pid)
+        self.weather.lag.sample_machine()
+        self.weather.lag.sample("links", self.links.process.pid)
+        self.weather.lag.sample("clients", self.clients.pid)
+        self.nodes.look()
 
     def check_alive(self):
         for i, agent in enumerate(self.agents):
@@ -111,9 +106,7 @@ class Stage:
         assert self.clients.wait(30) == 0, "the clients failed"
 
     def stop(self):
-        self.watching = False
-        if self.watcher.ident:
-            self.watcher.join()
+        self.watcher.stop()
         if self.clients is not None and self.clients.poll() is None:
             self.clients.kill()
             self.clients.wait()
@@ -222,6 +215,7 @@ class Outcome:
         self.seen = [n for n in notes if "seen" in n]
         self.found += [f"{n['at']:.3f} {n['fault']}" for n in notes if "fault" in n]
         self.found += history.judge(self.operations, bound, self.weather) + history.observed(self.seen, self.operations, self.weather)
+        self.judged = sum(1 for _ in history.extends_in_calm(self.operations, self.weather))
 
     def count(self, op, status):
         return sum(1 for o in self.operations if o["op"] == op and o["status"] == status)
@@ -288,7 +282,6 @@ def perform(seed, act, bound=TIMEOUT_S, settings=SETTINGS, client_options=("--ti
         outcome.words = [line for agent in stage.agents for line in agent.log[-30:]]
         outcome.found += [f"agent {i}: {line}" for i, agent in enumerate(stage.agents) for line in agent.log if SANITIZER.search(line)]
         outcome.take(read_notes(stage.history_file, stage.weather), bound)
-    outcome.judged = sum(1 for _ in history.extends_in_calm(outcome.operations, outcome.weather))
     return outcome
 
 

@@ -11,7 +11,7 @@ import pytest
 import run
 from harness.agent import SANITIZER, SLOW, Agent, wait_for
 from nodes import all_led
-from weather import Weather, now
+from weather import Watcher, Weather, now
 
 SECONDS = 12
 TIMEOUT_S = 3.0
@@ -57,15 +57,23 @@ def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, second
     history_file = tmp_path / "history.jsonl"
     clients = subprocess.Popen([sys.executable, run.HERE / "clients.py", "--out", history_file, "--seed", str(seed), "--timeout", str(TIMEOUT_S), "--clients",
                                 "16", "--sessions", "24", "--elections", str(ELECTIONS), "--agents", f"{agent.grpc_port}:{agent.http_port}"], stdin=subprocess.PIPE)
+
+    def look():
+        weather.lag.sample_machine()
+        weather.lag.sample("agent 0", agent.pid)
+        weather.lag.sample("clients", clients.pid)
+
+    watcher = Watcher(look)
     try:
-        with weather.lag.sampling(lambda: {"agent 0": agent.pid, "clients": clients.pid}, run.SAMPLE_S):
-            wait_for(history_file.exists, "the clients to begin", 20)
-            wait_for(all_led(history_file, ELECTIONS, 0), "every election to be led", 20)
-            kill_and_pause(agent, outcome, seconds)
-            wait_for(all_led(history_file, ELECTIONS, now()), "every election to be led again", 20)
-            clients.stdin.close()
-            assert clients.wait(30 * SLOW) == 0, "the clients failed"
+        watcher.start()
+        wait_for(history_file.exists, "the clients to begin", 20)
+        wait_for(all_led(history_file, ELECTIONS, 0), "every election to be led", 20)
+        kill_and_pause(agent, outcome, seconds)
+        wait_for(all_led(history_file, ELECTIONS, now()), "every election to be led again", 20)
+        clients.stdin.close()
+        assert clients.wait(30 * SLOW) == 0, "the clients failed"
     finally:
+        watcher.stop()
         if clients.poll() is None:
             clients.kill()
             clients.wait()

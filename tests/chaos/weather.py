@@ -1,7 +1,6 @@
 """What troubled whom, and when: the seeded plan of faults, and the record of those that happened, which the judge asks."""
 import bisect
 import collections
-import contextlib
 import os
 import pathlib
 import random
@@ -113,7 +112,26 @@ class Trouble:
         return self.begin < end and begin < self.end
 
 
+SAMPLE_S = 0.1
 LONGEST_WAIT_S = 10  # for a processor, on a machine that has far too much to do
+
+
+class Watcher(threading.Thread):
+    """Calls `look` again and again, beside everything."""
+
+    def __init__(self, look):
+        super().__init__(daemon=True)
+        self.look, self.over = look, threading.Event()
+
+    def run(self):
+        while not self.over.is_set():
+            self.look()
+            self.over.wait(SAMPLE_S)
+
+    def stop(self):
+        self.over.set()
+        if self.ident:
+            self.join()
 
 
 class Lag:
@@ -144,25 +162,6 @@ class Lag:
         self.totals[name] += max(0, waited - (before[1] if before[0] == pid else 0)) / 1e9
         self.last[name] = (pid, waited)
         self.samples[name].append((now(), self.totals[name]))
-
-    @contextlib.contextmanager
-    def sampling(self, pids, every_s):
-        """Of the machine, and of the processes that `pids()` has by name, in a thread of its own."""
-        over = threading.Event()
-
-        def watch():
-            while not over.wait(every_s):
-                self.sample_machine()
-                for name, pid in pids().items():
-                    self.sample(name, pid)
-
-        watcher = threading.Thread(target=watch, daemon=True)
-        watcher.start()
-        try:
-            yield
-        finally:
-            over.set()
-            watcher.join()
 
     def between(self, name, begin, end):
         """Rather too much than too little: from the last sample before to the first one after, and what was still being waited for at the end.
