@@ -153,17 +153,24 @@ static void a_fresh_deployment_waits_a_while_for_nodes_that_are_late(void **stat
     rig_free(rig);
 }
 
-/* A slot that is used for the first time, while one cluster is down: nobody waits for that again. */
-static void a_node_that_was_away_all_the_time_is_not_waited_for_anew(void **state)
+/* Two blank nodes, which have been there for as long as the third is waited for. */
+static struct rig *rig_third_away(void)
 {
     struct rig *rig = rig_bare(3);
-    struct memory memory[3] = {0};
     rig->manual = true;
     rig_advance_ms(rig, RIG_TIMEOUT_MS);
     for (unsigned i = 0; i < 2; i++) {
         rig->hello[i].since = mono_add_ms(rig->now.mono, -RIG_TIMEOUT_MS);
         quorum_node_up(rig->quorum, rig->now, i, &rig->hello[i]);
     }
+    return rig;
+}
+
+/* A slot that is used for the first time, while one cluster is down: nobody waits for that again. */
+static void a_node_that_was_away_all_the_time_is_not_waited_for_anew(void **state)
+{
+    struct rig *rig = rig_third_away();
+    struct memory memory[3] = {0};
     serve(rig, memory);
     assert_int_equal(state_of(rig, 0), QUORUM_NODE_READY);
     assert_int_equal(state_of(rig, 1), QUORUM_NODE_READY);
@@ -232,14 +239,8 @@ static void who_forgets_once_more_by_itself_needs_witnesses_again(void **state)
 
 static void a_fresh_deployment_outlives_the_loss_of_a_final_marker(void **state)
 {
-    struct rig *rig = rig_bare(3);
+    struct rig *rig = rig_third_away();
     struct memory memory[3] = {0};
-    rig->manual = true;
-    rig_advance_ms(rig, RIG_TIMEOUT_MS);
-    for (unsigned i = 0; i < 2; i++) {
-        rig->hello[i].since = mono_add_ms(rig->now.mono, -RIG_TIMEOUT_MS);
-        quorum_node_up(rig->quorum, rig->now, i, &rig->hello[i]);
-    }
     for (unsigned i = 0; i < 6; i++) { /* of both: a read, the nonce, a read */
         rig_node_reads(rig, i % 2, 0, 0, 0);
     }
