@@ -1,5 +1,4 @@
 """An election-agent process: started on free ports, stopped by its pid, its words kept."""
-import itertools
 import json
 import os
 import pathlib
@@ -8,31 +7,10 @@ import socket
 import urllib.error
 import urllib.request
 
+from harness.ports import free_port
 from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, Program, wait_for
 
-__all__ = ["BUILD", "SANITIZER", "SLOW", "VARIANT", "wait_for"]  # passed on
-
-def port_range():
-    """Ports of this process alone, below those that the kernel hands out. Agents share a port without a word (SO_REUSEPORT), so two tests
-    that run at the same time must never be given the same one, not even between asking and binding."""
-    worker = os.environ.get("PYTEST_XDIST_WORKER", "")
-    first = 10000 + 1000 * (int(worker[2:]) % 19 if worker.startswith("gw") else int(os.environ.get("EA_TEST_PORTS", 20)))
-    start = os.getpid() * 61 % 1000
-    return itertools.cycle([*range(first + start, first + 1000), *range(first, first + start)])
-
-
-PORTS = port_range()
-
-
-def free_port():
-    for port in itertools.islice(PORTS, 1000):
-        with socket.socket() as s:
-            try:
-                s.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                continue
-    raise AssertionError("no port is free")
+__all__ = ["BUILD", "SANITIZER", "SLOW", "VARIANT", "free_port", "wait_for"]  # passed on
 
 
 class Agent(Program):

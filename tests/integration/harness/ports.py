@@ -1,0 +1,37 @@
+"""Loopback ports that no other test process uses, even in another checkout.
+
+Agents bind with SO_REUSEPORT, so two tests that were given the same port would silently share its connections.
+"""
+import functools
+import itertools
+import os
+import socket
+
+BLOCK = 400
+BLOCKS = range(10000, 32400, BLOCK)  # below the kernel's ephemeral ports
+
+
+@functools.cache
+def reserve_block():
+    """Returns the ports of this process, in a cycle. The lock is an abstract socket, which the kernel releases when the process exits."""
+    with socket.socket(socket.AF_UNIX) as lock:
+        for i in range(len(BLOCKS)):
+            first = BLOCKS[(os.getpid() + i) % len(BLOCKS)]
+            try:
+                lock.bind(f"\0election-agent-test-ports-{first}")
+            except OSError:
+                continue
+            lock.detach()
+            return itertools.cycle(range(first, first + BLOCK))
+    raise AssertionError(f"more than {len(BLOCKS)} test processes are running")
+
+
+def free_port():
+    for port in itertools.islice(reserve_block(), BLOCK):
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+                return port
+            except OSError:
+                continue
+    raise AssertionError("no port is free")
