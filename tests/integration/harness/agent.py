@@ -3,7 +3,6 @@ import json
 import os
 import pathlib
 import re
-import socket
 import urllib.error
 import urllib.request
 
