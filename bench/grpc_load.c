@@ -1,5 +1,5 @@
 /*
- * One method asked again and again over gRPC, by the load of `electctl bench` (src/electctl/load.h): so many connections with a
+ * One method asked again and again over gRPC, by the load of `electctl bench` (src/electctl/bench/load.h): so many connections with a
  * request in flight each, as fast as the server answers or at a given rate.
  *
  *     grpc_load --port N --method Campaign --election NAME [--fresh | --spread] [--candidate NAME --term MS]
@@ -19,8 +19,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "electctl/histogram.h"
-#include "electctl/load.h"
+#include "electctl/bench/histogram.h"
+#include "electctl/bench/load.h"
 
 #define SECOND_NS INT64_C(1000000000)
 #define DRAIN_NS  (5 * SECOND_NS)

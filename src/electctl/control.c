@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "electctl/elect.h"
-#include "electctl/show.h"
+#include "electctl/output.h"
 
 static void print_status(const struct answer *answer)
 {

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "electctl/show.h"
+#include "electctl/output.h"
 
 #define PATIENCE_MS \
     INT64_C(10000) /* the agent answers within redis.operation_timeout, 3 s if nobody changed it */

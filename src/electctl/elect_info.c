@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "electctl/elect.h"
-#include "electctl/show.h"
+#include "electctl/output.h"
 
 /* --- info --- */
 

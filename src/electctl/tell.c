@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "electctl/show.h"
+#include "electctl/output.h"
 
 enum outcome tell_outcome(const struct answer *answer)
 {

@@ -2,7 +2,7 @@
 #ifndef EA_ELECTCTL_TELL_H
 #define EA_ELECTCTL_TELL_H
 
-#include "electctl/ask.h"
+#include "electctl/request.h"
 #include "electctl/command.h"
 
 enum outcome tell_outcome(const struct answer *answer);

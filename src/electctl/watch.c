@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "electctl/elect.h"
-#include "electctl/show.h"
+#include "electctl/output.h"
 
 #define SILENCE_MS   INT64_C(40000) /* an agent says something every 15 s */
 #define ANSWER_MS    INT64_C(10000)

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "electctl/load_private.h"
+#include "electctl/bench/load_private.h"
 
 #define ASKED_MAX  200
 #define KEPT_BYTES ((size_t)17 * 1024)

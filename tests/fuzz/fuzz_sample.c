@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdint.h>
 
-#include "electctl/sample.h"
+#include "electctl/doctor/metrics_parser.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

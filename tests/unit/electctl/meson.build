@@ -1,7 +1,17 @@
-foreach name : ['command', 'histogram', 'judge', 'load', 'option', 'run_times', 'sample', 'spawn']
+foreach path : [
+  'test_command',
+  'test_option',
+  'bench/test_histogram',
+  'bench/test_load',
+  'bench/test_safety_check',
+  'doctor/test_metrics_parser',
+  'run/test_deadlines',
+  'run/test_spawn',
+]
+  name = path.split('test_')[1]
   test(
     'unit-electctl-' + name,
-    executable('test_electctl_' + name, 'test_' + name + '.c', dependencies: [electctl_dep, cmocka_dep]),
+    executable('test_electctl_' + name, path + '.c', dependencies: [electctl_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
   )

@@ -1,0 +1,340 @@
+/*
+ * electctl bench: load on an agent. Each client has an election of its own, which it wins, then extends, and campaigns for under
+ * another name, in turn; at the end it resigns. So a request is what elections are made of most of the time.
+ *
+ * electctl test latency is the same by one client that takes its time, and shows how the delays spread.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/random.h"
+#include "electctl/bench/histogram.h"
+#include "electctl/bench/load.h"
+#include "electctl/output.h"
+#include "electctl/tell.h"
+#include "remote/remote.h"
+
+#define SECOND_NS   INT64_C(1000000000)
+#define PROGRESS_NS (3 * SECOND_NS)
+#define DRAIN_NS    (5 * SECOND_NS)
+#define NAME_BYTES  64
+
+struct bench_options {
+    uint32_t clients;
+    uint32_t shared;
+    uint32_t iterations;
+    uint32_t rate;
+    int64_t term_us;
+};
+
+#define BENCH_OPTIONS(clients_, iterations_, rate_)                                                         \
+    OPTION(COUNT, struct bench_options, clients, 'c', "clients", "NUMBER", clients_,                        \
+           "clients, with one request at a time each", .low = 1, .high = 60000),                            \
+        OPTION(COUNT, struct bench_options, shared, 's', "shared", "NUMBER", "1",                           \
+               "so many clients have a connection together: over gRPC as streams, over HTTP in a pipeline", \
+               .low = 1, .high = 1000),                                                                     \
+        OPTION(COUNT, struct bench_options, iterations, 'i', "iterations", "NUMBER", iterations_,           \
+               "requests of each client, besides its campaign and resignation", .low = 1,                   \
+               .high = INT64_C(1000000000)),                                                                \
+        OPTION(COUNT, struct bench_options, rate, 'r', "rate", "NUMBER", rate_,                             \
+               "requests per second of all clients; a delay counts from when the request was due. 0: as "   \
+               "many as are answered",                                                                      \
+               .high = INT64_C(10000000)),                                                                  \
+        OPTION(DURATION, struct bench_options, term_us, 't', "term", "TIME", "1m", "term of the elections", \
+               .low = 1000000, .high = INT64_C(3600) * 1000000),                                            \
+        OPTION_END(struct bench_options)
+
+const struct option options_bench[] = {BENCH_OPTIONS("100", "10000", "0")};
+const struct option options_latency[] = {BENCH_OPTIONS("1", "1000", "500")};
+
+/* What a client asks, in this order; EXTEND and LOSE in turn. */
+enum step { STEP_CAMPAIGN, STEP_EXTEND, STEP_LOSE, STEP_RESIGN, STEPS };
+
+struct client {
+    struct load_request requests[STEPS];
+    uint32_t left; /* requests between the campaign and the end */
+    enum step step;
+    bool began;
+    bool leaves;
+};
+
+struct bench {
+    const struct bench_options *options;
+    struct client *clients;
+    struct histogram all;
+    struct histogram lately;
+    uint64_t failed; /* no answer, or none that decides */
+    uint64_t lost;   /* campaigns and extensions that should have succeeded */
+    uint64_t stolen; /* campaigns that should have lost */
+};
+
+/* --- requests --- */
+
+static const char *const verbs[STEPS] = {"POST", "PATCH", "POST", "DELETE"};
+static const char *const methods[STEPS] = {"Campaign", "ExtendElectedTerm", "Campaign", "Resign"};
+
+/* Fields 1, 2 and 3 are election, who, and term in all four; the kind is 4, of a resignation 3. */
+static void make_grpc(struct load_request *request, enum step step, const char *kind, const char *name,
+                      const char *who, int64_t term_ms)
+{
+    struct buf message = BUF_EMPTY;
+    char method[96];
+    load_add_text(&message, 1, name);
+    load_add_text(&message, 2, who);
+    if (step != STEP_RESIGN) {
+        load_add_number(&message, 3, (uint64_t)term_ms);
+    }
+    load_add_text(&message, step == STEP_RESIGN ? 3 : 4, kind);
+    (void)snprintf(method, sizeof method, "/grpc.election_agent.v1.Election/%s", methods[step]);
+    load_grpc(request, method, buf_str(&message));
+    buf_fini(&message);
+}
+
+static void make_http(struct load_request *request, enum step step, const char *host, const char *kind,
+                      const char *name, const char *who, int64_t term_ms)
+{
+    struct buf path = BUF_EMPTY;
+    struct buf json = BUF_EMPTY;
+    bool leads = step == STEP_EXTEND || step == STEP_RESIGN;
+    add_path(&path, "election", kind, name);
+    buf_format(&json, "{\"%s\":\"%s\"", leads ? "leader" : "candidate", who);
+    if (step != STEP_RESIGN) {
+        buf_format(&json, ",\"term\":%" PRId64, term_ms);
+    }
+    buf_format(&json, "}");
+    load_http(request, host, verbs[step], buf_str(&path), buf_str(&json));
+    buf_fini(&path);
+    buf_fini(&json);
+}
+
+static void make_clients(struct bench *bench, const struct call *call, bool grpc)
+{
+    struct rng rng;
+    rng_seed_system(&rng);
+    unsigned run = (unsigned)rng_next(&rng);
+    bench->clients = mem_zalloc(bench->options->clients * sizeof *bench->clients);
+    for (uint32_t i = 0; i < bench->options->clients; i++) {
+        struct client *client = &bench->clients[i];
+        char name[NAME_BYTES];
+        (void)snprintf(name, sizeof name, "bench-%08x-%" PRIu32, run, i);
+        client->left = bench->options->iterations;
+        for (enum step step = 0; step < STEPS; step++) {
+            const char *who = step == STEP_LOSE ? "loser" : "leader";
+            int64_t term_ms = bench->options->term_us / 1000;
+            if (grpc) {
+                make_grpc(&client->requests[step], step, call->shared->kind, name, who, term_ms);
+            } else {
+                make_http(&client->requests[step], step, call->shared->host, call->shared->kind, name, who,
+                          term_ms);
+            }
+        }
+    }
+}
+
+static const struct load_request *next(void *user, unsigned index)
+{
+    const struct bench *bench = user;
+    struct client *client = &bench->clients[index];
+    if (!client->began) {
+        client->began = true;
+        client->step = STEP_CAMPAIGN;
+    } else if (client->left > 0) {
+        client->left--;
+        client->step = client->step == STEP_EXTEND ? STEP_LOSE : STEP_EXTEND;
+    } else if (!client->leaves) {
+        client->leaves = true;
+        client->step = STEP_RESIGN;
+    } else {
+        return NULL;
+    }
+    return &client->requests[client->step];
+}
+
+static void answered(void *user, unsigned index, const struct load_answer *answer)
+{
+    struct bench *bench = user;
+    enum step step = bench->clients[index].step;
+    histogram_add(&bench->lately, answer->delay_ns / 1000);
+    bench->failed += !answer->good;
+    /* An extension over HTTP has no word for yes but its status. */
+    bench->lost += answer->good && !answer->yes && step == STEP_CAMPAIGN;
+    bench->stolen += answer->good && answer->yes && step == STEP_LOSE;
+}
+
+/* --- what is shown --- */
+
+static void print_progress(struct bench *bench, int64_t began_ns, int64_t took_ns)
+{
+    char p50[SHOW_SPAN_BYTES];
+    char p99[SHOW_SPAN_BYTES];
+    double seconds = (double)took_ns / 1e9;
+    (void)fprintf(stderr, "%4.0f s  %8.0f requests/s  p50 %s  p99 %s  %" PRIu64 " failed\n",
+                  (double)(load_now() - began_ns) / 1e9, (double)bench->lately.n / seconds,
+                  show_span(histogram_at(&bench->lately, 500000), p50),
+                  show_span(histogram_at(&bench->lately, 990000), p99), bench->failed);
+}
+
+static const struct {
+    const char *name;
+    unsigned ppm;
+} marks[] = {{"p50", 500000}, {"p90", 900000}, {"p99", 990000}, {"p99.9", 999000}, {"longest", 1000000}};
+
+static void print_json(const struct bench *bench, double seconds)
+{
+    json_t *value =
+        json_pack("{s:I,s:f,s:f,s:I,s:I}", "requests", (json_int_t)bench->all.n, "seconds", seconds,
+                  "requests_per_second", (double)bench->all.n / seconds, "failed", (json_int_t)bench->failed,
+                  "unexpected", (json_int_t)bench->lost + (json_int_t)bench->stolen);
+    json_t *delays = json_object();
+    for (size_t i = 0; i < ARRAY_LENGTH(marks); i++) {
+        (void)json_object_set_new(delays, marks[i].name,
+                                  json_integer(histogram_at(&bench->all, marks[i].ppm)));
+    }
+    (void)json_object_set_new(value, "delay_us", delays);
+    tell_json(value);
+    json_decref(value);
+}
+
+static void print_result(const struct bench *bench, double seconds)
+{
+    struct sheet sheet = {.columns = 2};
+    char span[SHOW_SPAN_BYTES];
+    sheet_add(&sheet, SHADE_FAINT, "requests");
+    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64 " in %.1f s", bench->all.n, seconds);
+    sheet_add(&sheet, SHADE_FAINT, "per second");
+    sheet_format(&sheet, SHADE_HEAD, "%.0f", (double)bench->all.n / seconds);
+    for (size_t i = 0; i < ARRAY_LENGTH(marks); i++) {
+        sheet_add(&sheet, SHADE_FAINT, marks[i].name);
+        sheet_add(&sheet, SHADE_PLAIN, show_span(histogram_at(&bench->all, marks[i].ppm), span));
+    }
+    if (bench->failed > 0) {
+        sheet_add(&sheet, SHADE_FAINT, "failed");
+        sheet_format(&sheet, SHADE_BAD, "%" PRIu64, bench->failed);
+    }
+    if (bench->lost > 0 || bench->stolen > 0) {
+        sheet_add(&sheet, SHADE_FAINT, "unexpected");
+        sheet_format(&sheet, SHADE_BAD,
+                     "%" PRIu64 " lost what nobody else held, %" PRIu64 " won what was held", bench->lost,
+                     bench->stolen);
+    }
+    sheet_print(&sheet, stdout);
+}
+
+/* How the delays spread: a bar for each doubling. */
+static void print_bars(const struct histogram *all)
+{
+    struct sheet sheet = {.columns = 3};
+    static const char bar[] = "##################################################";
+    uint64_t most = 1;
+    uint64_t counts[64] = {0};
+    for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        unsigned doubling = 0;
+        while (histogram_end(i) >> doubling > 0) { /* < 1 << doubling */
+            doubling++;
+        }
+        counts[doubling] += all->counts[i];
+        most = counts[doubling] > most ? counts[doubling] : most;
+    }
+    for (unsigned i = 0; i < ARRAY_LENGTH(counts); i++) {
+        char span[SHOW_SPAN_BYTES];
+        if (counts[i] > 0) {
+            sheet_format(&sheet, SHADE_FAINT, "< %s", show_span(INT64_C(1) << i, span));
+            sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64, counts[i]);
+            sheet_format(&sheet, SHADE_GOOD, "%.*s", (int)((counts[i] * (sizeof bar - 1) + most - 1) / most),
+                         bar);
+        }
+    }
+    sheet_print(&sheet, stdout);
+    (void)putchar('\n');
+}
+
+/* --- the run --- */
+
+static enum err run(struct bench *bench, struct load *load, double *seconds, struct error *error)
+{
+    int64_t began_ns = load_now();
+    int64_t last_ns = began_ns;
+    enum err err;
+    bool over;
+    do {
+        err = load_run(load, last_ns + PROGRESS_NS, error);
+        int64_t now_ns = load_now();
+        over = err != EA_OK || now_ns < last_ns + PROGRESS_NS;
+        if (!over) {
+            print_progress(bench, began_ns, now_ns - last_ns);
+        }
+        histogram_merge(&bench->all, &bench->lately);
+        bench->lately = (struct histogram){0};
+        last_ns = now_ns;
+    } while (!over);
+    *seconds = (double)(last_ns - began_ns) / 1e9;
+    return err;
+}
+
+static int bench_run(const struct call *call, bool grpc, bool bars)
+{
+    struct bench *bench = mem_zalloc(sizeof *bench);
+    struct error error = ERROR_NONE;
+    struct load *load;
+    struct load_target target;
+    double seconds = 0;
+    int code;
+    bench->options = call->own;
+    enum err err = load_target_of(call->shared->host, REMOTE_PORT, &target, &error);
+    if (err == EA_OK) {
+        make_clients(bench, call, grpc);
+        err = load_open(&load,
+                        &(struct load_options){.grpc = grpc,
+                                               .host = target.host,
+                                               .port = target.port,
+                                               .clients = bench->options->clients,
+                                               .shared = bench->options->shared,
+                                               .rate = bench->options->rate,
+                                               .next = next,
+                                               .answered = answered,
+                                               .user = bench},
+                        &error);
+    }
+    if (err == EA_OK) {
+        err = run(bench, load, &seconds, &error);
+        load_close(load);
+    }
+    if (err != EA_OK) {
+        code = command_fail(&error);
+    } else {
+        if (call->shared->output == OUTPUT_JSON) {
+            print_json(bench, seconds);
+        } else {
+            if (bars) {
+                print_bars(&bench->all);
+            }
+            print_result(bench, seconds);
+        }
+        code = bench->failed + bench->lost + bench->stolen > 0 ? OUTCOME_NO : OUTCOME_YES;
+    }
+    for (uint32_t i = 0; bench->clients != NULL && i < bench->options->clients; i++) {
+        for (enum step step = 0; step < STEPS; step++) {
+            buf_fini(&bench->clients[i].requests[step].bytes);
+        }
+    }
+    mem_free(bench->clients);
+    mem_free(bench);
+    return code;
+}
+
+int command_bench_grpc(const struct call *call)
+{
+    return bench_run(call, true, false);
+}
+
+int command_bench_http(const struct call *call)
+{
+    return bench_run(call, false, false);
+}
+
+int command_latency(const struct call *call)
+{
+    return bench_run(call, false, true);
+}

@@ -1,0 +1,57 @@
+#include "electctl/bench/histogram.h"
+
+#include <stddef.h>
+
+/* Below 2 * FINE each microsecond has a bucket; each doubling above has FINE of them. */
+static size_t bucket_of(uint64_t us)
+{
+    unsigned shift = 0;
+    if (us >= 2 * HISTOGRAM_FINE) {
+        shift = 56U - (unsigned)__builtin_clzll(us); /* us >> shift is in FINE .. 2 * FINE - 1 */
+    }
+    size_t bucket = (size_t)shift * HISTOGRAM_FINE + (size_t)(us >> shift);
+    return bucket < HISTOGRAM_BUCKETS ? bucket : HISTOGRAM_BUCKETS - 1;
+}
+
+int64_t histogram_end(size_t bucket)
+{
+    if (bucket < 2 * HISTOGRAM_FINE) {
+        return (int64_t)bucket;
+    }
+    unsigned shift = (unsigned)(bucket / HISTOGRAM_FINE) - 1;
+    uint64_t within = bucket - (size_t)shift * HISTOGRAM_FINE;
+    return (int64_t)(((within + 1) << shift) - 1);
+}
+
+void histogram_add(struct histogram *histogram, int64_t us)
+{
+    us = us > 0 ? us : 0;
+    histogram->n++;
+    histogram->counts[bucket_of((uint64_t)us)]++;
+    histogram->longest_us = us > histogram->longest_us ? us : histogram->longest_us;
+}
+
+void histogram_merge(struct histogram *histogram, const struct histogram *other)
+{
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        histogram->counts[i] += other->counts[i];
+    }
+    histogram->n += other->n;
+    histogram->longest_us =
+        other->longest_us > histogram->longest_us ? other->longest_us : histogram->longest_us;
+}
+
+int64_t histogram_at(const struct histogram *histogram, unsigned ppm)
+{
+    __uint128_t all = (__uint128_t)histogram->n * ppm;
+    uint64_t wanted = (uint64_t)((all + 999999) / 1000000);
+    uint64_t seen = 0;
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        seen += histogram->counts[i];
+        if (seen >= wanted && seen > 0) {
+            int64_t end = histogram_end(i);
+            return i + 1 < HISTOGRAM_BUCKETS && end < histogram->longest_us ? end : histogram->longest_us;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,457 @@
+#include "electctl/bench/load.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "electctl/bench/load_private.h"
+
+#define SECOND_NS   INT64_C(1000000000)
+#define EVENTS      256
+#define INPUT_BYTES 16384
+#define CONNECT_S   5
+#define SPARE_FILES 64
+
+struct load {
+    struct load_options options;
+    struct sockaddr_storage address;
+    socklen_t address_n;
+    int epoll;
+    struct load_client *clients;
+    struct load_conn *conns;
+    unsigned n_conns;
+    struct load_client *idle;
+    struct load_conn *dirty; /* have something to write, or must be made anew */
+    unsigned in_flight;
+    unsigned through; /* clients that have nothing to ask any more */
+    bool draining;
+    uint64_t due; /* requests that were due by now, at a given rate */
+    int64_t began_ns;
+    struct error *error; /* of the call that runs */
+    enum err err;
+};
+
+int64_t load_now(void)
+{
+    struct timespec t;
+    (void)clock_gettime(CLOCK_MONOTONIC, &t);
+    return (int64_t)t.tv_sec * SECOND_NS + t.tv_nsec;
+}
+
+unsigned load_in_flight(const struct load *load)
+{
+    return load->in_flight;
+}
+
+static void fail(struct load *load, const char *what, int errnum)
+{
+    if (load->err == EA_OK) {
+        load->err = error_set_errno(load->error, EA_IO, errnum, "%s:%u: %s", load->options.host,
+                                    (unsigned)load->options.port, what);
+    }
+}
+
+void load_refuse(struct load_conn *conn, const char *why)
+{
+    struct load *load = conn->load;
+    if (load->err == EA_OK) {
+        load->err = error_set(load->error, EA_PROTOCOL, "%s:%u: %s", load->options.host,
+                              (unsigned)load->options.port, why);
+    }
+}
+
+static void touch(struct load_conn *conn)
+{
+    if (!conn->dirty) {
+        conn->dirty = true;
+        conn->next_dirty = conn->load->dirty;
+        conn->load->dirty = conn;
+    }
+}
+
+/* --- requests --- */
+
+static void write_request(struct load_conn *conn, struct load_client *client)
+{
+    if (conn->load->options.grpc) {
+        load_grpc_write(conn, client);
+    } else {
+        buf_add_str(&conn->out, buf_str(&client->request->bytes));
+    }
+    conn->written++;
+}
+
+static void ask(struct load *load, struct load_client *client, int64_t due_ns)
+{
+    struct load_conn *conn = client->conn;
+    client->request = load->options.next(load->options.user, (unsigned)(client - load->clients));
+    if (client->request == NULL) {
+        load->through++;
+        return;
+    }
+    client->good = false;
+    client->yes = false;
+    client->stream = 0;
+    client->message_n = 0;
+    client->due_ns = due_ns;
+    client->next = NULL;
+    *conn->end = client;
+    conn->end = &client->next;
+    load->in_flight++;
+    if (!conn->leaving) { /* else it waits for the next connection */
+        write_request(conn, client);
+    }
+    touch(conn);
+}
+
+void load_answered(struct load_client *client)
+{
+    struct load_conn *conn = client->conn;
+    struct load *load = conn->load;
+    int64_t now_ns = load_now();
+    struct load_answer answer = {
+        .good = client->good, .yes = client->good && client->yes, .delay_ns = now_ns - client->due_ns};
+    struct load_client **at = &conn->first;
+    while (*at != client) {
+        at = &(*at)->next;
+    }
+    *at = client->next;
+    if (conn->end == &client->next) {
+        conn->end = at;
+    }
+    conn->written--;
+    load->in_flight--;
+    touch(conn);
+    load->options.answered(load->options.user, (unsigned)(client - load->clients), &answer);
+    if (load->options.rate == 0 && !load->draining) {
+        ask(load, client, now_ns);
+    } else {
+        client->next = load->idle;
+        load->idle = client;
+    }
+}
+
+/* --- connections --- */
+
+static void shut(struct load_conn *conn)
+{
+    if (conn->fd >= 0) {
+        (void)close(conn->fd);
+    }
+    conn->fd = -1;
+    buf_fini(&conn->out);
+    buf_fini(&conn->kept);
+}
+
+/* What waits there is asked on the new one. */
+static void open_conn(struct load_conn *conn)
+{
+    struct load *load = conn->load;
+    int yes = 1;
+    struct timeval patience = {.tv_sec = CONNECT_S}; /* connect() heeds it, too */
+    shut(conn);
+    conn->leaving = false;
+    conn->written = 0;
+    conn->skip = 0;
+    conn->last = false;
+    conn->greeted = false;
+    conn->stream = 0;
+    conn->unacked = 0;
+    conn->n = 0;
+    conn->fd = socket(load->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (conn->fd >= 0) {
+        (void)setsockopt(conn->fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+        (void)setsockopt(conn->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+    }
+    if (conn->fd < 0 || connect(conn->fd, (struct sockaddr *)&load->address, load->address_n) < 0) {
+        fail(load, "cannot connect", errno == EINPROGRESS ? ETIMEDOUT : errno);
+        return;
+    }
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = conn};
+    if (epoll_ctl(load->epoll, EPOLL_CTL_ADD, conn->fd, &event) < 0) {
+        fail(load, "epoll_ctl", errno);
+    }
+    if (load->options.grpc) {
+        load_grpc_hello(&conn->out);
+    }
+    for (struct load_client *client = conn->first; client != NULL; client = client->next) {
+        write_request(conn, client);
+    }
+    touch(conn);
+}
+
+/* The server has closed it. What was under way is not asked again: it may have been done. */
+static void lose(struct load_conn *conn)
+{
+    conn->leaving = true;
+    while (conn->written > 0 && conn->first != NULL) {
+        conn->first->good = false;
+        load_answered(conn->first);
+    }
+}
+
+static void flush(struct load *load)
+{
+    while (load->dirty != NULL && load->err == EA_OK) {
+        struct load_conn *conn = load->dirty;
+        load->dirty = conn->next_dirty;
+        conn->dirty = false;
+        /* Over HTTP/1.1 the answer that says so is the last one, over HTTP/2 all are given. */
+        if (conn->leaving && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
+            open_conn(conn);
+        }
+        if (conn->out.n > 0 && load->err == EA_OK &&
+            send(conn->fd, conn->out.p, conn->out.n, MSG_NOSIGNAL) != (ssize_t)conn->out.n) {
+            lose(conn);
+        }
+        buf_clear(&conn->out);
+    }
+}
+
+enum err load_read(struct load_conn *conn, struct str input)
+{
+    if (conn->load->options.grpc) {
+        load_grpc_read(conn, input);
+    } else {
+        load_http_read(conn, input);
+    }
+    return conn->load->err;
+}
+
+static void read_input(struct load *load, struct load_conn *conn)
+{
+    char input[INPUT_BYTES];
+    ssize_t n = recv(conn->fd, input, sizeof input, MSG_DONTWAIT);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return;
+    }
+    if (n <= 0) {
+        lose(conn);
+        open_conn(conn);
+    } else {
+        (void)load_read(conn, str_from(input, (size_t)n));
+    }
+    if (conn->out.n > 0) {
+        touch(conn);
+    }
+}
+
+/* --- the run --- */
+
+/* Writes what was asked, and reads what arrives until then. */
+static void wait_until(struct load *load, int64_t until_ns)
+{
+    struct epoll_event events[EVENTS];
+    flush(load);
+    int64_t ns = until_ns - load_now();
+    struct timespec patience = {0, 0};
+    if (ns > 0) {
+        patience = (struct timespec){.tv_sec = ns / SECOND_NS, .tv_nsec = ns % SECOND_NS};
+    }
+    int n = load->err == EA_OK ? epoll_pwait2(load->epoll, events, EVENTS, &patience, NULL) : 0;
+    if (n < 0 && errno != EINTR) {
+        fail(load, "epoll_pwait2", errno);
+    }
+    for (int i = 0; i < n && load->err == EA_OK; i++) {
+        read_input(load, events[i].data.ptr);
+    }
+}
+
+/* Asks what is due; returns when something will be. */
+static int64_t ask_due(struct load *load, int64_t now_ns, int64_t until_ns)
+{
+    int64_t rate = load->options.rate;
+    int64_t next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
+    while (next_ns <= now_ns && load->idle != NULL) {
+        struct load_client *client = load->idle;
+        unsigned through = load->through;
+        load->idle = client->next;
+        ask(load, client, next_ns);
+        load->due += load->through == through;
+        next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
+    }
+    return load->idle != NULL && next_ns < until_ns ? next_ns : until_ns;
+}
+
+static bool is_over(const struct load *load)
+{
+    return load->err != EA_OK || (load->through == load->options.clients && load->in_flight == 0);
+}
+
+void load_ask(struct load *load)
+{
+    while (load->idle != NULL) {
+        struct load_client *client = load->idle;
+        load->idle = client->next;
+        ask(load, client, load_now());
+    }
+}
+
+enum err load_run(struct load *load, int64_t until_ns, struct error *error)
+{
+    load->error = error;
+    load->draining = false;
+    if (load->began_ns == 0) {
+        load->began_ns = load_now();
+    }
+    if (load->options.rate == 0) {
+        load_ask(load);
+    }
+    for (int64_t now_ns = load_now(); now_ns < until_ns && !is_over(load); now_ns = load_now()) {
+        int64_t wake_ns = load->options.rate > 0 ? ask_due(load, now_ns, until_ns) : until_ns;
+        if (!is_over(load)) {
+            wait_until(load, wake_ns);
+        }
+    }
+    return load->err;
+}
+
+enum err load_drain(struct load *load, int64_t until_ns, struct error *error)
+{
+    load->error = error;
+    load->draining = true;
+    while (load->in_flight > 0 && load->err == EA_OK && load_now() < until_ns) {
+        wait_until(load, until_ns);
+    }
+    return load->err;
+}
+
+enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
+{
+    load->error = error;
+    while (load->err == EA_OK && load_now() < until_ns) {
+        wait_until(load, until_ns);
+    }
+    return load->err;
+}
+
+/* --- life --- */
+
+enum err load_target_of(const char *text, uint16_t fallback, struct load_target *target, struct error *error)
+{
+    struct str host;
+    int32_t port;
+    const char *wrong = str_split_host(str_of(text), &host, &port);
+    if (wrong == NULL &&
+        (port == 0 || host.n == 0 || host.n >= sizeof target->host || str_has_control(host))) {
+        wrong = "want host:port of one server";
+    }
+    if (wrong != NULL) {
+        return error_set_str(error, EA_CONFIG, wrong, str_of(text));
+    }
+    memcpy(target->host, host.p, host.n);
+    target->host[host.n] = '\0';
+    target->port = port > 0 ? (uint16_t)port : fallback;
+    return EA_OK;
+}
+
+static enum err look_up(struct load *load, struct error *error)
+{
+    char port[8];
+    struct addrinfo *found = NULL;
+    struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG};
+    (void)snprintf(port, sizeof port, "%u", (unsigned)load->options.port);
+    int failed = getaddrinfo(load->options.host, port, &wanted, &found);
+    if (failed != 0) {
+        return error_set(error, EA_IO, "%s: %s", load->options.host, gai_strerror(failed));
+    }
+    /* The first that somebody listens at: "localhost" is two addresses. */
+    const struct addrinfo *one = found;
+    for (; one->ai_next != NULL; one = one->ai_next) {
+        int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        bool good = fd >= 0 && connect(fd, one->ai_addr, one->ai_addrlen) == 0;
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        if (good) {
+            break;
+        }
+    }
+    memcpy(&load->address, one->ai_addr, one->ai_addrlen);
+    load->address_n = one->ai_addrlen;
+    freeaddrinfo(found);
+    return EA_OK;
+}
+
+static enum err allow_files(rlim_t n, struct error *error)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < n) {
+        limit.rlim_cur = n;
+        if (setrlimit(RLIMIT_NOFILE, &limit) < 0) {
+            return error_set(error, EA_IO, "%llu connections need a higher limit of open files (ulimit -n)",
+                             (unsigned long long)n);
+        }
+    }
+    return EA_OK;
+}
+
+struct load *load_new(const struct load_options *options, struct error *error)
+{
+    struct load *load = mem_zalloc(sizeof *load);
+    unsigned shared = options->shared > 0 ? options->shared : 1;
+    load->options = *options;
+    load->error = error;
+    load->epoll = -1;
+    load->n_conns = (options->clients + shared - 1) / shared;
+    load->conns = mem_zalloc(load->n_conns * sizeof *load->conns);
+    load->clients = mem_zalloc(options->clients * sizeof *load->clients);
+    for (unsigned i = 0; i < load->n_conns; i++) {
+        load->conns[i].fd = -1;
+        load->conns[i].load = load;
+        load->conns[i].end = &load->conns[i].first;
+    }
+    for (unsigned i = options->clients; i-- > 0;) {
+        load->clients[i].conn = &load->conns[i / shared];
+        load->clients[i].next = load->idle;
+        load->idle = &load->clients[i];
+    }
+    return load;
+}
+
+struct load_conn *load_conn_of(const struct load *load, unsigned index)
+{
+    return &load->conns[index];
+}
+
+enum err load_open(struct load **out, const struct load_options *options, struct error *error)
+{
+    struct load *load = load_new(options, error);
+    load->epoll = epoll_create1(EPOLL_CLOEXEC);
+    load->err = allow_files((rlim_t)load->n_conns + SPARE_FILES, error);
+    if (load->err == EA_OK) {
+        load->err = look_up(load, error);
+    }
+    for (unsigned i = 0; i < load->n_conns && load->err == EA_OK; i++) {
+        open_conn(&load->conns[i]);
+    }
+    enum err err = load->err;
+    if (err != EA_OK) {
+        load_close(load);
+        return err;
+    }
+    *out = load;
+    return EA_OK;
+}
+
+void load_close(struct load *load)
+{
+    for (unsigned i = 0; i < load->n_conns; i++) {
+        shut(&load->conns[i]);
+    }
+    if (load->epoll >= 0) {
+        (void)close(load->epoll);
+    }
+    mem_free(load->conns);
+    mem_free(load->clients);
+    mem_free(load);
+}

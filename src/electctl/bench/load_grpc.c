@@ -1,0 +1,243 @@
+/* Requests and answers over HTTP/2, without a table to compress headers with: clients send literals, and skip what is answered. */
+#include <arpa/inet.h>
+#include <string.h>
+
+#include "electctl/bench/load_private.h"
+
+#define WINDOW_BYTES (UINT32_C(1) << 24)
+#define STREAM_LAST  (UINT32_C(1) << 30)
+#define STREAM_MAX   UINT32_C(0x7fffffff)
+#define FRAME_BYTES  16384 /* at most: we allow no more */
+
+enum { FRAME_DATA, FRAME_HEADERS, FRAME_RST = 3, FRAME_SETTINGS, FRAME_PING = 6, FRAME_GOAWAY, FRAME_WINDOW };
+enum { FLAG_END_STREAM = 1, FLAG_ACK = 1, FLAG_END_HEADERS = 4 };
+
+/* --- writing --- */
+
+static void add_byte(struct buf *out, unsigned value)
+{
+    buf_add(out, &(uint8_t){(uint8_t)value}, 1);
+}
+
+static void add_u32(struct buf *out, uint32_t value)
+{
+    buf_add(out, &(uint32_t){htonl(value)}, sizeof value);
+}
+
+static void add_varint(struct buf *out, uint64_t value)
+{
+    for (; value > 127; value >>= 7) {
+        add_byte(out, (unsigned)(value & 127) | 128);
+    }
+    add_byte(out, (unsigned)value);
+}
+
+static void add_frame(struct buf *out, size_t n, unsigned type, unsigned flags)
+{
+    add_byte(out, (unsigned)(n >> 16));
+    add_byte(out, (unsigned)(n >> 8));
+    add_byte(out, (unsigned)n);
+    add_byte(out, type);
+    add_byte(out, flags);
+    add_u32(out, 0);
+}
+
+void load_add_text(struct buf *message, unsigned field, const char *text)
+{
+    if (text != NULL && text[0] != '\0') {
+        add_varint(message, (uint64_t)field << 3 | 2);
+        add_varint(message, strlen(text));
+        buf_add_str(message, str_of(text));
+    }
+}
+
+void load_add_number(struct buf *message, unsigned field, uint64_t value)
+{
+    if (value != 0) {
+        add_varint(message, (uint64_t)field << 3);
+        add_varint(message, value);
+    }
+}
+
+/* A text of HPACK without Huffman code: so short that its length is a byte. */
+static void add_short(struct buf *out, const char *text)
+{
+    add_byte(out, (unsigned)strlen(text) & 127);
+    buf_add_str(out, str_of(text));
+}
+
+void load_grpc(struct load_request *request, const char *method, struct str message)
+{
+    struct buf fields = BUF_EMPTY;
+    add_byte(&fields, 0x20); /* a table of 0 bytes, as the agent offers */
+    add_byte(&fields, 0x83); /* :method POST */
+    add_byte(&fields, 0x86); /* :scheme http */
+    add_byte(&fields, 4);
+    add_short(&fields, method);
+    add_byte(&fields, 1); /* :authority */
+    add_short(&fields, "localhost");
+    add_byte(&fields, 0x0F); /* content-type */
+    add_byte(&fields, 31 - 0x0F);
+    add_short(&fields, "application/grpc");
+    add_byte(&fields, 0);
+    add_short(&fields, "te");
+    add_short(&fields, "trailers");
+    *request = (struct load_request){0};
+    add_frame(&request->bytes, fields.n, FRAME_HEADERS, FLAG_END_HEADERS);
+    buf_add_str(&request->bytes, buf_str(&fields));
+    request->data_at = request->bytes.n;
+    add_frame(&request->bytes, message.n + 5, FRAME_DATA, FLAG_END_STREAM);
+    add_byte(&request->bytes, 0); /* not compressed */
+    add_u32(&request->bytes, (uint32_t)message.n);
+    buf_add_str(&request->bytes, message);
+    buf_fini(&fields);
+}
+
+void load_grpc_hello(struct buf *out)
+{
+    buf_add_str(out, STR("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
+    add_frame(out, 6, FRAME_SETTINGS, 0);
+    add_byte(out, 0);
+    add_byte(out, 4); /* SETTINGS_INITIAL_WINDOW_SIZE */
+    add_u32(out, WINDOW_BYTES);
+    add_frame(out, 4, FRAME_WINDOW, 0);
+    add_u32(out, WINDOW_BYTES);
+}
+
+void load_grpc_write(struct load_conn *conn, struct load_client *client)
+{
+    const struct load_request *request = client->request;
+    conn->stream += conn->stream == 0 ? 1 : 2;
+    conn->leaving = conn->leaving || conn->stream >= STREAM_LAST;
+    client->stream = conn->stream;
+    uint32_t number = htonl(conn->stream);
+    size_t at = conn->out.n;
+    buf_add_str(&conn->out, buf_str(&request->bytes));
+    memcpy(conn->out.p + at + 5, &number, sizeof number);
+    memcpy(conn->out.p + at + request->data_at + 5, &number, sizeof number);
+}
+
+/* --- reading --- */
+
+static void open_window(struct load_conn *conn, uint32_t n)
+{
+    conn->unacked += n;
+    if (conn->unacked > WINDOW_BYTES / 2) {
+        add_frame(&conn->out, 4, FRAME_WINDOW, 0);
+        add_u32(&conn->out, conn->unacked);
+        conn->unacked = 0;
+    }
+}
+
+/* Whose answer a frame belongs to; NULL: one that is over. Most come in the order in which they were asked. */
+static struct load_client *client_of(const struct load_conn *conn)
+{
+    uint32_t number;
+    memcpy(&number, conn->head + 5, sizeof number);
+    uint32_t stream = ntohl(number) & STREAM_MAX;
+    struct load_client *client = stream != 0 ? conn->first : NULL; /* 0 have those that are not written */
+    while (client != NULL && client->stream != stream) {
+        client = client->next;
+    }
+    return client;
+}
+
+/* It may come in several frames. */
+static void take_message(struct load_client *client, const uint8_t *piece, size_t n)
+{
+    size_t room = MESSAGE_BYTES - client->message_n;
+    memcpy(client->message + client->message_n, piece, n < room ? n : room);
+    client->message_n += n < room ? n : room;
+    client->good = client->message_n >= 5;
+    client->yes =
+        client->message_n == MESSAGE_BYTES && client->message[5] == 1 << 3 && client->message[6] == 1;
+}
+
+static void take_control(struct load_conn *conn, uint8_t type, uint8_t flags, size_t length)
+{
+    if (type == FRAME_SETTINGS && (flags & FLAG_ACK) == 0) {
+        add_frame(&conn->out, 0, FRAME_SETTINGS, FLAG_ACK);
+    } else if (type == FRAME_PING && (flags & FLAG_ACK) == 0 && length == 8) {
+        add_frame(&conn->out, 8, FRAME_PING, FLAG_ACK);
+        buf_add(&conn->out, conn->head + FRAME_HEAD_BYTES, 8);
+    } else if (type == FRAME_GOAWAY) {
+        conn->leaving = true;
+    }
+}
+
+/* A whole frame; of its payload only the first CONTROL_BYTES are in head. */
+static void take_frame(struct load_conn *conn, size_t length)
+{
+    uint8_t type = conn->head[3];
+    uint8_t flags = conn->head[4];
+    if (type != FRAME_DATA && type != FRAME_HEADERS && type != FRAME_RST) {
+        take_control(conn, type, flags, length);
+        return;
+    }
+    struct load_client *client = client_of(conn);
+    if (type == FRAME_DATA) {
+        open_window(conn, (uint32_t)length);
+    }
+    if (client == NULL) {
+        return;
+    }
+    if (type == FRAME_DATA) {
+        take_message(client, conn->head + FRAME_HEAD_BYTES, length < CONTROL_BYTES ? length : CONTROL_BYTES);
+    }
+    client->good = client->good && type != FRAME_RST;
+    if (type == FRAME_RST || (flags & FLAG_END_STREAM) != 0) {
+        load_answered(client);
+    }
+}
+
+static size_t frame_length(const struct load_conn *conn)
+{
+    return (size_t)conn->head[0] << 16 | (size_t)conn->head[1] << 8 | conn->head[2];
+}
+
+/* What the head says can be: a server begins with its settings, whatever it is asked. */
+static bool is_frame(struct load_conn *conn)
+{
+    bool can_be = frame_length(conn) <= FRAME_BYTES && (conn->greeted || conn->head[3] == FRAME_SETTINGS);
+    conn->greeted = true;
+    return can_be;
+}
+
+void load_grpc_read(struct load_conn *conn, struct str input)
+{
+    const uint8_t *p = (const uint8_t *)input.p;
+    size_t n = input.n;
+    while (n > 0) {
+        if (conn->skip > 0) {
+            size_t skipped = n < conn->skip ? n : conn->skip;
+            conn->skip -= skipped;
+            p += skipped;
+            n -= skipped;
+            continue;
+        }
+        size_t length = 0;
+        size_t wanted = FRAME_HEAD_BYTES;
+        if (conn->n >= FRAME_HEAD_BYTES) {
+            length = frame_length(conn);
+            wanted += length < CONTROL_BYTES ? length : CONTROL_BYTES;
+        }
+        size_t taken = wanted - conn->n < n ? wanted - conn->n : n;
+        memcpy(conn->head + conn->n, p, taken);
+        conn->n += taken;
+        p += taken;
+        n -= taken;
+        if (conn->n < wanted) {
+            break;
+        }
+        if (wanted == FRAME_HEAD_BYTES && !is_frame(conn)) {
+            load_refuse(conn, "what answers there speaks no gRPC");
+            return;
+        }
+        if (wanted == FRAME_HEAD_BYTES && frame_length(conn) != 0) {
+            continue; /* now the length is known */
+        }
+        conn->n = 0;
+        conn->skip = length - (wanted - FRAME_HEAD_BYTES);
+        take_frame(conn, length);
+    }
+}

@@ -1,0 +1,136 @@
+/* Requests and answers over HTTP/1.1 with keep-alive. */
+#include <string.h>
+#include <strings.h>
+
+#include "electctl/bench/load_private.h"
+
+#define HEAD_BYTES_MAX ((size_t)16 * 1024)
+#define PROTOCOL       STR("HTTP/1.")
+#define ELECTED        STR("{\"elected\":true")
+
+void load_http(struct load_request *request, const char *host, const char *verb, struct str path,
+               struct str json)
+{
+    *request = (struct load_request){0};
+    buf_format(&request->bytes, "%s ", verb);
+    buf_add_str(&request->bytes, path);
+    buf_format(&request->bytes, " HTTP/1.1\r\nHost: %s\r\n", host);
+    if (json.n > 0) {
+        buf_format(&request->bytes, "Content-Type: application/json\r\nContent-Length: %zu\r\n", json.n);
+    }
+    buf_add(&request->bytes, "\r\n", 2);
+    buf_add_str(&request->bytes, json);
+}
+
+/* --- reading --- */
+
+/* The value of a field of the head, if the line is of that name. */
+static bool read_field(struct str line, struct str name, struct str *value)
+{
+    bool is = line.n > name.n && line.p[name.n] == ':' && strncasecmp(line.p, name.p, name.n) == 0;
+    if (is) {
+        *value = str_trim((struct str){line.p + name.n + 1, line.n - name.n - 1});
+    }
+    return is;
+}
+
+/* "close", or "upgrade, close" */
+static bool says_close(struct str value)
+{
+    bool close = false;
+    for (struct str word; str_split(&value, ',', &word);) {
+        close = close || str_eq_nocase(str_trim(word), STR("close"));
+    }
+    return close;
+}
+
+/*
+ * Where the body begins; 0: the head is not complete, or the words are not that tell whether somebody is elected. The body's length
+ * goes to conn->skip.
+ */
+static size_t read_head(struct load_conn *conn, struct load_client *client, struct str input)
+{
+    const char *end = memmem(input.p, input.n, "\r\n\r\n", 4);
+    struct str begins = {input.p, input.n < PROTOCOL.n ? input.n : PROTOCOL.n};
+    if (!str_starts(PROTOCOL, begins)) {
+        load_refuse(conn, "what answers there speaks no HTTP/1.1");
+        return 0;
+    }
+    if ((end != NULL ? (size_t)(end - input.p) + 3 : input.n) > HEAD_BYTES_MAX) {
+        load_refuse(conn, "the head of an answer has no end");
+        return 0;
+    }
+    if (end == NULL) {
+        return 0;
+    }
+    struct str rest = {input.p, (size_t)(end - input.p)};
+    struct str line;
+    struct str value;
+    uint64_t length = 0;
+    bool sized = false;
+    bool last = false;
+    bool good = rest.n >= 12 && memcmp(rest.p + 8, " 200", 4) == 0;
+    while (str_split(&rest, '\n', &line)) {
+        if (read_field(line, STR("content-length"), &value)) {
+            sized = str_to_u64(value, &length);
+        } else if (read_field(line, STR("connection"), &value)) {
+            last = last || says_close(value);
+        }
+    }
+    if (!sized && !last) {
+        load_refuse(conn, "an answer does not say how long it is: name the agent itself, no proxy before it");
+        return 0;
+    }
+    size_t head = (size_t)(end - input.p) + 4;
+    struct str body = {input.p + head, input.n - head};
+    if (body.n < ELECTED.n && body.n < length) {
+        return 0;
+    }
+    client->good = good;
+    client->yes = length >= ELECTED.n && str_starts(body, ELECTED);
+    conn->last = last;
+    conn->skip = length;
+    return head;
+}
+
+/* Answers come in the order of their questions. What comes behind the last one, or without a question, is none. */
+static struct str read_answers(struct load_conn *conn, struct str input)
+{
+    while (input.n > 0 && !conn->leaving) {
+        struct load_client *client = load_first(conn);
+        if (client == NULL) {
+            conn->leaving = true;
+            break;
+        }
+        if (conn->skip == 0) {
+            size_t body = read_head(conn, client, input);
+            if (body == 0) {
+                return input;
+            }
+            input = (struct str){input.p + body, input.n - body};
+        }
+        size_t skipped = input.n < conn->skip ? input.n : conn->skip;
+        conn->skip -= skipped;
+        input = (struct str){input.p + skipped, input.n - skipped};
+        if (conn->skip == 0) {
+            conn->leaving = conn->last;
+            load_answered(client);
+        }
+    }
+    return STR("");
+}
+
+void load_http_read(struct load_conn *conn, struct str input)
+{
+    struct buf left = BUF_EMPTY;
+    if (conn->kept.n > 0) {
+        buf_add_str(&conn->kept, input);
+        input = buf_str(&conn->kept);
+    }
+    input = read_answers(conn, input);
+    if (input.n > 0) {
+        buf_add_str(&left, input);
+    }
+    buf_fini(&conn->kept);
+    conn->kept = left;
+}

@@ -1,0 +1,341 @@
+/*
+ * electctl simulate: many candidates for a few elections at real agents, to whom things happen; and a judge who hears what each of
+ * them is told. For whoever wants to see that a deployment keeps its promises, also while its servers and agents are restarted.
+ */
+#include "electctl/bench/simulate.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "electctl/output.h"
+#include "electctl/tell.h"
+
+#define TICK_MS    INT64_C(1000)
+#define CLOSING_MS INT64_C(50)
+
+struct simulate_options {
+    uint32_t clients;
+    uint32_t candidates;
+    uint32_t elections;
+    uint32_t faults;
+    int64_t interval_us;
+    int64_t term_us;
+    int64_t duration_us;
+};
+
+const struct option options_simulate[] = {
+    OPTION(COUNT, struct simulate_options, clients, 'n', "clients", "NUMBER", "10",
+           "clients, spread over the agents that --host names", .low = 1, .high = 1000),
+    OPTION(COUNT, struct simulate_options, candidates, 'c', "candidates", "NUMBER", "5", "of each client",
+           .low = 1, .high = 1000),
+    OPTION(COUNT, struct simulate_options, elections, 'e', "elections", "NUMBER", "10",
+           "for which they stand, each for one", .low = 1, .high = 10000),
+    OPTION(DURATION, struct simulate_options, interval_us, 'i', "interval", "TIME", "100ms",
+           "between two campaigns of one that lost, unless it waits at the agent", .low = 10 * CONFIG_MS_US,
+           .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct simulate_options, term_us, 't', "term", "TIME", "2s", "of the elections",
+           .low = 100 * CONFIG_MS_US, .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct simulate_options, duration_us, 'd', "duration", "TIME", "30s",
+           "until the verdict; Ctrl-C brings it sooner", .low = CONFIG_SECOND_US,
+           .high = INT64_C(168) * CONFIG_HOUR_US),
+    OPTION(COUNT, struct simulate_options, faults, 'f', "failures", "PERCENT", "25",
+           "of a leader's steps, three a term, at which it crashes, pauses, loses an answer, resigns or "
+           "hands over",
+           .high = 100),
+    OPTION_END(struct simulate_options)};
+
+struct show_run {
+    struct simulation simulation;
+    const struct call *call;
+    struct remote **remotes;
+    uint32_t n_remotes;
+    struct mono began;
+    struct mono ends;
+    struct loop_timer timer;
+    uv_signal_t interrupt;
+    bool told; /* a line that is written anew stands on the terminal */
+};
+
+static const struct {
+    const char *word;
+    const char *key;
+} fault_names[] = {
+#define FAULT(name, word, key) {word, key},
+    FAULTS(FAULT)
+#undef FAULT
+};
+
+/* --- what is shown --- */
+
+static uint64_t tenures_of(const struct simulation *simulation)
+{
+    uint64_t n = 0;
+    for (uint32_t i = 0; i < simulation->n_elections; i++) {
+        n += simulation->elections[i].judge.tenures;
+    }
+    return n;
+}
+
+static void print_progress(struct show_run *run)
+{
+    const struct simulation *simulation = &run->simulation;
+    char p50[SHOW_SPAN_BYTES];
+    char p99[SHOW_SPAN_BYTES];
+    uint32_t led = 0;
+    for (uint32_t i = 0; i < simulation->n_elections; i++) {
+        led += simulation->elections[i].leader != NULL;
+    }
+    int64_t past_us = mono_sub(loop_now(simulation->loop), run->began);
+    bool terminal = isatty(STDERR_FILENO) == 1;
+    (void)fprintf(stderr,
+                  "%s%4" PRId64 " s  %u of %u led  %" PRIu64 " tenures  %" PRIu64
+                  " unanswered  without a leader p50 %s p99 %s  %" PRIu64 " violations%s",
+                  terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections,
+                  tenures_of(simulation), simulation->unanswered,
+                  show_span(histogram_at(&simulation->gaps, 500000), p50),
+                  show_span(histogram_at(&simulation->gaps, 990000), p99), simulation->violations,
+                  terminal ? "\033[K" : "\n");
+    run->told = terminal;
+}
+
+static void print_json(const struct simulation *simulation)
+{
+    json_t *faults = json_object();
+    for (unsigned i = 0; i < FAULT_COUNT; i++) {
+        (void)json_object_set_new(faults, fault_names[i].key,
+                                  json_integer((json_int_t)simulation->injected[i]));
+    }
+    json_t *value = json_pack(
+        "{s:I,s:I,s:I,s:I,s:o,s:{s:I,s:I,s:I}}", "violations", (json_int_t)simulation->violations, "tenures",
+        (json_int_t)tenures_of(simulation), "requests", (json_int_t)simulation->asked, "unanswered",
+        (json_int_t)simulation->unanswered, "injected", faults, "without_leader_us", "p50",
+        histogram_at(&simulation->gaps, 500000), "p99", histogram_at(&simulation->gaps, 990000), "longest",
+        histogram_at(&simulation->gaps, 1000000));
+    tell_json(value);
+    json_decref(value);
+}
+
+static void add_faults(const struct simulation *simulation, struct buf *out)
+{
+    for (unsigned i = 0; i < FAULT_COUNT; i++) {
+        buf_format(out, "%s%" PRIu64 " %s", i > 0 ? ", " : "", simulation->injected[i], fault_names[i].word);
+    }
+    buf_add(out, "", 1);
+}
+
+static void print_verdict(const struct simulation *simulation)
+{
+    struct sheet sheet = {.columns = 2};
+    struct buf faults = BUF_EMPTY;
+    char p50[SHOW_SPAN_BYTES];
+    char p99[SHOW_SPAN_BYTES];
+    char longest[SHOW_SPAN_BYTES];
+    add_faults(simulation, &faults);
+    sheet_add(&sheet, SHADE_FAINT, "requests");
+    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " without an answer that decides",
+                 simulation->asked, simulation->unanswered);
+    sheet_add(&sheet, SHADE_FAINT, "happened");
+    sheet_add(&sheet, SHADE_PLAIN, faults.p);
+    sheet_add(&sheet, SHADE_FAINT, "tenures");
+    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64, tenures_of(simulation));
+    sheet_add(&sheet, SHADE_FAINT, "without a leader");
+    sheet_format(&sheet, SHADE_PLAIN, "p50 %s, p99 %s, longest %s",
+                 show_span(histogram_at(&simulation->gaps, 500000), p50),
+                 show_span(histogram_at(&simulation->gaps, 990000), p99),
+                 show_span(histogram_at(&simulation->gaps, 1000000), longest));
+    sheet_add(&sheet, SHADE_FAINT, "verdict");
+    if (simulation->violations == 0) {
+        sheet_add(&sheet, SHADE_GOOD, "never two leaders, and tokens only grew");
+    } else {
+        sheet_format(&sheet, SHADE_BAD, "%" PRIu64 " violations", simulation->violations);
+    }
+    sheet_print(&sheet, stdout);
+    buf_fini(&faults);
+    if (simulation->wrong.n > 0) {
+        (void)fwrite(simulation->wrong.p, 1, simulation->wrong.n, stdout);
+    }
+}
+
+/* --- the course of it --- */
+
+static void close_all(struct simulation *simulation)
+{
+    simulation->closing = true;
+    for (uint32_t i = 0; i < simulation->n_candidates; i++) {
+        candidate_stop(&simulation->candidates[i]);
+    }
+}
+
+static void tick(struct loop *loop, struct loop_timer *timer)
+{
+    struct show_run *run = CONTAINER_OF(timer, struct show_run, timer);
+    struct simulation *simulation = &run->simulation;
+    struct mono now = loop_now(loop);
+    if (!simulation->closing) {
+        print_progress(run);
+        if (!mono_before(now, run->ends)) {
+            close_all(simulation);
+        }
+    } else {
+        bool over = true;
+        for (uint32_t i = 0; i < simulation->n_candidates; i++) {
+            over = over && candidate_is_over(&simulation->candidates[i]);
+        }
+        if (over) {
+            loop_stop(loop);
+            return;
+        }
+    }
+    int64_t left_ms = mono_sub(run->ends, now) / 1000 + 1;
+    int64_t next_ms = simulation->closing ? CLOSING_MS : left_ms < TICK_MS ? left_ms : TICK_MS;
+    loop_timer_start(loop, timer, mono_add_ms(now, next_ms));
+}
+
+static void on_interrupt(uv_signal_t *signal, int number)
+{
+    struct show_run *run = signal->data;
+    loop_enter(run->simulation.loop);
+    run->ends = loop_now(run->simulation.loop);
+    loop_timer_start(run->simulation.loop, &run->timer, run->ends);
+}
+
+/* The client's agents: each client has another one first. */
+static void rotate(const char *hosts, uint32_t by, struct buf *out)
+{
+    struct str rest = str_of(hosts);
+    struct str host;
+    uint32_t n = 1;
+    for (const char *p = hosts; *p != '\0'; p++) {
+        n += *p == ',';
+    }
+    struct buf first = BUF_EMPTY;
+    for (uint32_t i = 0; str_split(&rest, ',', &host); i++) {
+        struct buf *to = i < by % n ? out : &first;
+        buf_format(to, "%s%.*s", to->n > 0 ? "," : "", STR_ARG(host));
+    }
+    struct buf last = *out;
+    *out = first;
+    if (last.n > 0) {
+        buf_format(out, ",%.*s", STR_ARG(buf_str(&last)));
+    }
+    buf_fini(&last);
+}
+
+static enum err open_remotes(struct show_run *run, struct error *error)
+{
+    const struct simulate_options *own = run->call->own;
+    enum err err = EA_OK;
+    run->remotes = mem_zalloc(own->clients * sizeof(struct remote *));
+    for (uint32_t i = 0; i < own->clients && err == EA_OK; i++) {
+        struct buf hosts = BUF_EMPTY;
+        rotate(run->call->shared->host, i, &hosts);
+        struct tls_options tls;
+        struct remote_options options = {
+            .http = ask_options(run->simulation.loop, run->call->shared, buf_str(&hosts), &tls)};
+        err = remote_open(&run->remotes[i], &options, error);
+        run->n_remotes += err == EA_OK;
+        buf_fini(&hosts);
+    }
+    return err;
+}
+
+static void people(struct show_run *run)
+{
+    const struct simulate_options *own = run->call->own;
+    struct simulation *simulation = &run->simulation;
+    unsigned number = (unsigned)rng_next(loop_rng(simulation->loop));
+    simulation->n_elections = own->elections;
+    simulation->elections = mem_zalloc(own->elections * sizeof *simulation->elections);
+    for (uint32_t i = 0; i < own->elections; i++) {
+        (void)snprintf(simulation->elections[i].name, JUDGE_NAME_BYTES, "simulate-%08x-%u", number, i);
+    }
+    simulation->n_candidates = own->clients * own->candidates;
+    simulation->candidates = mem_zalloc(simulation->n_candidates * sizeof *simulation->candidates);
+    for (uint32_t i = 0; i < simulation->n_candidates; i++) {
+        struct candidate *candidate = &simulation->candidates[i];
+        candidate->simulation = simulation;
+        candidate->election = &simulation->elections[i % own->elections];
+        candidate->remote = run->remotes[i / own->candidates];
+        candidate->number = i;
+        candidate->waits = i / own->elections % 2 == 1; /* some of those for each election */
+        candidate_start(candidate);
+    }
+}
+
+static void run_all(struct show_run *run)
+{
+    const struct simulate_options *own = run->call->own;
+    struct loop *loop = run->simulation.loop;
+    people(run);
+    run->began = loop_now(loop);
+    run->ends = mono_add_us(run->began, own->duration_us);
+    run->timer.fire = tick;
+    loop_timer_start(loop, &run->timer, mono_add_ms(run->began, TICK_MS));
+    (void)uv_signal_init(loop_uv(loop), &run->interrupt);
+    run->interrupt.data = run;
+    (void)uv_signal_start(&run->interrupt, on_interrupt, SIGINT);
+    loop_run(loop);
+    uv_close((uv_handle_t *)&run->interrupt, NULL);
+    if (run->told) {
+        (void)fputc('\n', stderr);
+    }
+}
+
+static int judge_all(const struct show_run *run)
+{
+    const struct simulation *simulation = &run->simulation;
+    if (simulation->asked == simulation->unanswered || tenures_of(simulation) == 0) {
+        const char *why;
+        struct error error;
+        (void)remote_state(run->remotes[0], &why);
+        (void)error_set(&error, EA_TIMEOUT, "nobody was ever elected%s%s", why[0] != '\0' ? ": " : "", why);
+        return command_fail(&error);
+    }
+    if (run->call->shared->output == OUTPUT_JSON) {
+        print_json(simulation);
+    } else {
+        print_verdict(simulation);
+    }
+    return simulation->violations > 0 ? OUTCOME_NO : OUTCOME_YES;
+}
+
+int command_simulate(const struct call *call)
+{
+    const struct simulate_options *own = call->own;
+    struct error error = ERROR_NONE;
+    struct show_run *run = mem_zalloc(sizeof *run);
+    run->call = call;
+    run->simulation.kind = call->shared->kind;
+    run->simulation.term_ms = (int32_t)(own->term_us / 1000);
+    run->simulation.interval_ms = own->interval_us / 1000;
+    run->simulation.faults = own->faults;
+    log_set_level(LOG_ERROR); /* agents that fail are what it is about, and are counted */
+    enum err err = loop_new(&run->simulation.loop, &(struct loop_options){0}, &error);
+    int code;
+    if (err == EA_OK) {
+        err = open_remotes(run, &error);
+    }
+    if (err == EA_OK) {
+        run_all(run);
+        code = judge_all(run);
+    } else {
+        code = command_fail(&error);
+    }
+    for (uint32_t i = 0; i < run->n_remotes; i++) {
+        remote_close(run->remotes[i]);
+    }
+    if (run->simulation.loop != NULL) {
+        loop_free(run->simulation.loop);
+    }
+    mem_free(run->remotes);
+    mem_free(run->simulation.candidates);
+    mem_free(run->simulation.elections);
+    buf_fini(&run->simulation.wrong);
+    mem_free(run);
+    return code;
+}

@@ -1,0 +1,78 @@
+/* What the parts of electctl simulate share: simulate.c counts and shows, candidate.c stands for election. */
+#ifndef EA_ELECTCTL_SIMULATE_H
+#define EA_ELECTCTL_SIMULATE_H
+
+#include "base/random.h"
+#include "electctl/bench/histogram.h"
+#include "electctl/bench/safety_check.h"
+#include "remote/remote.h"
+
+/* What happens to a leader, one of them at a time. FAULT(NAME, word, key in JSON) */
+#define FAULTS(FAULT)                             \
+    FAULT(CRASH, "crashes", "crashes")            \
+    FAULT(PAUSE, "pauses", "pauses")              \
+    FAULT(CUT, "lost answers", "lost_answers")    \
+    FAULT(RESIGN, "resignations", "resignations") \
+    FAULT(HANDOVER, "handovers", "handovers")
+
+enum fault {
+#define FAULT(name, word, key) FAULT_##name,
+    FAULTS(FAULT)
+#undef FAULT
+        FAULT_COUNT
+};
+
+struct simulation {
+    struct loop *loop;
+    const char *kind;
+    int32_t term_ms;
+    int64_t interval_ms; /* between two campaigns of a candidate that lost */
+    uint32_t faults;     /* of 100 steps of a leader */
+    struct election *elections;
+    uint32_t n_elections;
+    struct candidate *candidates;
+    uint32_t n_candidates;
+    bool closing;
+    uint64_t asked;
+    uint64_t unanswered; /* no answer, or none that decides */
+    uint64_t injected[FAULT_COUNT];
+    struct histogram gaps; /* without a leader */
+    uint64_t violations;
+    struct buf wrong; /* the first of them, a line each */
+};
+
+struct election {
+    char name[JUDGE_NAME_BYTES];
+    struct judge judge;
+    struct candidate *leader; /* who believes so; NULL: nobody is known to */
+};
+
+enum candidate_state { CANDIDATE_STANDING, CANDIDATE_LEADING, CANDIDATE_AWAY };
+
+struct candidate {
+    struct simulation *simulation;
+    struct election *election;
+    struct remote *remote;
+    char name[JUDGE_NAME_BYTES];
+    uint32_t number;
+    uint32_t life;
+    bool waits; /* at the agent, instead of asking again and again */
+    enum candidate_state state;
+    uint64_t token;
+    uint64_t past;
+    struct mono until; /* leading: its validity */
+    uint64_t known;    /* when it asked */
+    bool asking;
+    struct election_request request;
+    struct remote_call call;
+    struct loop_timer timer;
+};
+
+/* Begins to stand, a moment later. */
+void candidate_start(struct candidate *candidate);
+
+/* Asks nothing more; a leader resigns, which candidate_is_over() waits for. */
+void candidate_stop(struct candidate *candidate);
+bool candidate_is_over(const struct candidate *candidate);
+
+#endif

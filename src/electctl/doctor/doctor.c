@@ -1,0 +1,191 @@
+/*
+ * electctl doctor: what is wrong with a deployment, and what cures it. doctor_agent.c looks at agents; what is known about Redis
+ * servers is the store's (store/redis/examine.h).
+ */
+#include "electctl/doctor/doctor.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "electctl/output.h"
+#include "electctl/tell.h"
+#include "net/loop.h"
+#include "store/redis/examine.h"
+
+#define OPERATION_TIMEOUT_MS 3000
+#define LOOK_AGAIN_MS        1000
+
+static const struct config_word mode_words[] = {{"single", REDIS_SINGLE, false},
+                                                {"sharding", REDIS_SHARDING, false},
+                                                {"cluster", REDIS_CLUSTER, false},
+                                                {NULL, 0, false}};
+
+struct doctor_options {
+    struct config_list redis;
+    int mode;
+    char *prefix;
+    char *server_name;
+    int64_t wait_us;
+};
+
+const struct option options_doctor[] = {
+    OPTION(LIST, struct doctor_options, redis, 0, "redis", "URL,...", NULL,
+           "looks at these Redis servers, too; what agents have in redis.urls", .variable = "ELECTCTL_REDIS",
+           .flags = CONFIG_MASKED, .low = 1, .high = 15),
+    OPTION(ENUM(mode), struct doctor_options, mode, 0, "redis-mode", "MODE", "single",
+           "redis.mode of the agents", .words = mode_words),
+    OPTION(TEXT, struct doctor_options, prefix, 0, "redis-prefix", "TEXT", "ela", "key_prefix of the agents"),
+    OPTION(TEXT, struct doctor_options, server_name, 0, "redis-server-name", "NAME", NULL,
+           "redis.tls.server_name of the agents"),
+    OPTION(DURATION, struct doctor_options, wait_us, 'w', "wait", "TIME", "0",
+           "looks again, for so long, until nothing is wrong and each server of the agents' store counts: "
+           "before the next one is restarted",
+           .low = 0, .high = INT64_C(86400) * 1000000),
+    OPTION_END(struct doctor_options)};
+
+/* --- findings --- */
+
+static const char *const grades[] = {[GRADE_GOOD] = "ok", [GRADE_NOTE] = "note", [GRADE_WRONG] = "wrong"};
+
+void doctor_tell(struct doctor *doctor, enum grade grade, const char *about, const char *text)
+{
+    doctor->healthy = doctor->healthy && grade != GRADE_WRONG;
+    (void)json_array_append_new(doctor->findings,
+                                json_pack("{s:s,s:o,s:o}", "grade", grades[grade], "about",
+                                          tell_text(str_of(about)), "text", tell_text(str_of(text))));
+}
+
+static void print(const struct doctor *doctor)
+{
+    struct sheet sheet = {.columns = 3};
+    size_t i;
+    json_t *one;
+    json_array_foreach(doctor->findings, i, one)
+    {
+        const char *grade = json_string_value(json_object_get(one, "grade"));
+        enum shade shade = strcmp(grade, grades[GRADE_GOOD]) == 0    ? SHADE_GOOD
+                           : strcmp(grade, grades[GRADE_WRONG]) == 0 ? SHADE_BAD
+                                                                     : SHADE_PLAIN;
+        sheet_add(&sheet, shade, grade);
+        sheet_add(&sheet, SHADE_HEAD, json_string_value(json_object_get(one, "about")));
+        sheet_add(&sheet, SHADE_PLAIN, json_string_value(json_object_get(one, "text")));
+    }
+    sheet_print(&sheet, stdout);
+}
+
+/* --- Redis --- */
+
+struct examination {
+    struct doctor *doctor;
+    struct loop *loop;
+};
+
+static void on_finding(void *user, enum redis_grade grade, const char *server, const char *text)
+{
+    static const enum grade same[] = {
+        [REDIS_GOOD] = GRADE_GOOD, [REDIS_NOTE] = GRADE_NOTE, [REDIS_WRONG] = GRADE_WRONG};
+    const struct examination *examination = user;
+    doctor_tell(examination->doctor, same[grade], server != NULL ? server : "redis", text);
+}
+
+static void on_done(void *user)
+{
+    const struct examination *examination = user;
+    loop_stop(examination->loop);
+}
+
+static enum err examine(struct doctor *doctor, const struct doctor_options *own, struct error *error)
+{
+    struct examination examination = {.doctor = doctor};
+    struct redis_examination *redis;
+    enum err err = loop_new(&examination.loop, &(struct loop_options){0}, error);
+    if (err != EA_OK) {
+        return err;
+    }
+    struct redis_examine_options options = {
+        .loop = examination.loop,
+        .redis = {.mode = (enum redis_mode)own->mode,
+                  .urls = (const char *const *)own->redis.items,
+                  .n_urls = own->redis.n,
+                  .prefix = own->prefix,
+                  .operation_timeout_ms = OPERATION_TIMEOUT_MS,
+                  .tls_ca = doctor->shared->tls_ca,
+                  .tls_cert = doctor->shared->tls_cert,
+                  .tls_key = doctor->shared->tls_key,
+                  .tls_server_name = own->server_name},
+        .tell = on_finding,
+        .done = on_done,
+        .user = &examination,
+    };
+    err = redis_examine(&redis, &options, error);
+    if (err == EA_OK) {
+        loop_run(examination.loop);
+        redis_examination_free(redis);
+    }
+    loop_free(examination.loop);
+    return err;
+}
+
+/* --- the command --- */
+
+static void look_at_agents(struct doctor *doctor, const struct call *call)
+{
+    const struct doctor_options *own = call->own;
+    struct str rest = str_of(call->shared->host);
+    /* Who names Redis servers alone may have no agent: programs with libelection need none. */
+    bool named = strcmp(call->shared->host, options_shared->value.fallback) != 0;
+    for (struct str host; str_split(&rest, ',', &host);) {
+        doctor_agent(doctor, str_trim(host), named || own->redis.n == 0);
+    }
+    if (json_object_size(doctor->versions) > 1) {
+        doctor_tell(doctor, GRADE_NOTE, "agents",
+                    "they have different versions: bring the upgrade to its end");
+    }
+}
+
+/* Whether it has come as far as that; else what is wrong is said. */
+static bool look(struct doctor *doctor, const struct call *call, struct error *error)
+{
+    const struct doctor_options *own = call->own;
+    json_array_clear(doctor->findings);
+    json_object_clear(doctor->versions);
+    doctor->healthy = true;
+    doctor->settled = true;
+    look_at_agents(doctor, call);
+    if (own->redis.n > 0 && examine(doctor, own, error) != EA_OK) {
+        return false;
+    }
+    doctor->healthy = doctor->healthy && (doctor->settled || own->wait_us == 0);
+    return true;
+}
+
+int command_doctor(const struct call *call)
+{
+    const struct doctor_options *own = call->own;
+    struct doctor doctor = {.shared = call->shared, .findings = json_array(), .versions = json_object()};
+    struct error error = ERROR_NONE;
+    struct mono until = mono_add_us(clock_mono(&clock_system), own->wait_us);
+    int code;
+    bool looked = look(&doctor, call, &error);
+    while (looked && !doctor.healthy && mono_before(clock_mono(&clock_system), until)) {
+        (void)poll(NULL, 0, LOOK_AGAIN_MS);
+        looked = look(&doctor, call, &error);
+    }
+    if (!looked) {
+        code = command_fail(&error);
+    } else {
+        if (call->shared->output == OUTPUT_JSON) {
+            json_t *value = json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings);
+            tell_json(value);
+            json_decref(value);
+        } else {
+            print(&doctor);
+        }
+        code = doctor.healthy ? OUTCOME_YES : OUTCOME_NO;
+    }
+    json_decref(doctor.findings);
+    json_decref(doctor.versions);
+    return code;
+}

@@ -1,0 +1,135 @@
+#include "electctl/request.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "remote/remote.h"
+
+struct http_client_options ask_options(struct loop *loop, const struct shared *shared, struct str servers,
+                                       struct tls_options *tls)
+{
+    *tls = (struct tls_options){
+        .ca_file = shared->tls_ca, .cert_file = shared->tls_cert, .key_file = shared->tls_key};
+    return (struct http_client_options){.loop = loop,
+                                        .servers = servers,
+                                        .port = REMOTE_PORT,
+                                        .name = "electctl",
+                                        .tls = tls,
+                                        .token = str_of(shared->bearer)};
+}
+
+enum err asker_open(struct asker *asker, const struct shared *shared, struct str servers, int64_t timeout_ms,
+                    struct error *error)
+{
+    *asker = (struct asker){.timeout_ms = timeout_ms};
+    enum err err = loop_new(&asker->loop, &(struct loop_options){0}, error);
+    if (err != EA_OK) {
+        return err;
+    }
+    struct tls_options tls;
+    struct http_client_options options = ask_options(asker->loop, shared, servers, &tls);
+    err = http_client_open(&asker->client, &options, error);
+    if (err != EA_OK) {
+        loop_free(asker->loop);
+        *asker = (struct asker){0};
+    }
+    return err;
+}
+
+static void stop(struct loop *loop, struct loop_timer *timer)
+{
+    loop_stop(loop);
+}
+
+void asker_close(struct asker *asker)
+{
+    if (asker->loop == NULL) {
+        return;
+    }
+    http_client_close(asker->client);
+    /* What was closed last is freed in a turn of its own. */
+    struct loop_timer timer = {.fire = stop};
+    loop_timer_start(asker->loop, &timer, loop_now(asker->loop));
+    loop_run(asker->loop);
+    loop_free(asker->loop);
+    *asker = (struct asker){0};
+}
+
+/* --- a question --- */
+
+struct question {
+    struct http_request request;
+    struct asker *asker;
+    struct answer *answer;
+};
+
+static void done(struct http_request *request)
+{
+    const struct question *question = request->user;
+    struct answer *answer = question->answer;
+    answer->err = request->err;
+    answer->error = request->error;
+    answer->status = request->status;
+    buf_add_str(&answer->text, request->body);
+    loop_stop(question->asker->loop);
+}
+
+void ask(struct asker *asker, const char *method, struct str path, const json_t *body, struct answer *answer)
+{
+    char *json = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
+    struct mono began = loop_refresh(asker->loop);
+    struct question question = {.asker = asker, .answer = answer};
+    answer_fini(answer);
+    question.request = (struct http_request){
+        .method = method,
+        .path = path,
+        .json = str_of(json),
+        .deadline = mono_add_ms(began, asker->timeout_ms),
+        .done = done,
+        .user = &question,
+    };
+    http_send(asker->client, &question.request);
+    loop_run(asker->loop);
+    answer->took_us = mono_sub(loop_refresh(asker->loop), began);
+    free(json); /* jansson's */
+    if (answer->text.n > 0) {
+        answer->json = json_loadb(answer->text.p, answer->text.n, 0, NULL);
+    }
+    if (!json_is_object(answer->json)) {
+        json_decref(answer->json);
+        answer->json = NULL;
+    }
+}
+
+void answer_fini(struct answer *answer)
+{
+    buf_fini(&answer->text);
+    json_decref(answer->json);
+    *answer = (struct answer){0};
+}
+
+const char *answer_text(const struct answer *answer, const char *name)
+{
+    const char *text = json_string_value(json_object_get(answer->json, name));
+    return text != NULL ? text : "";
+}
+
+int64_t answer_number(const struct answer *answer, const char *name)
+{
+    return json_integer_value(json_object_get(answer->json, name));
+}
+
+bool answer_is(const struct answer *answer, const char *name)
+{
+    return json_is_true(json_object_get(answer->json, name));
+}
+
+void add_path(struct buf *out, const char *page, const char *kind, const char *name)
+{
+    buf_format(out, "/%s/", page);
+    http_escape(out, str_of(kind));
+    if (name != NULL) { /* what an empty one lacks is told by the agent */
+        buf_add(out, "/", 1);
+        http_escape(out, str_of(name));
+    }
+}

@@ -1,0 +1,65 @@
+#include "electctl/run/deadlines.h"
+
+#include "config/value.h"
+#include "core/lease.h"
+
+#define KILL_AFTER_MS 5000 /* unless somebody wants another, or a third of the term is less */
+#define MARGIN_MIN_MS 20
+#define MARGIN_MAX_MS 500
+#define MARGIN_SHARE  10 /* of the term, its tenth */
+#define PROOF_SHARE   3  /* a third of the term, or one lost renewal would end the command */
+#define TICK_MAX_MS   1000
+#define LOOK_US       INT64_C(100000)
+#define LOOK_MIN_US   INT64_C(5000)
+#define LOOK_MAX_US   INT64_C(1000000)
+#define RENEWALS      3 /* in the time without one that is borne */
+
+static int64_t clamp(int64_t v, int64_t low, int64_t high)
+{
+    return v < low ? low : v > high ? high : v;
+}
+
+enum err run_times_plan(struct run_times *times, int64_t term_ms, int64_t kill_after_ms, struct error *error)
+{
+    int64_t margin_ms = clamp(term_ms / MARGIN_SHARE, MARGIN_MIN_MS, MARGIN_MAX_MS);
+    int64_t usable_ms = term_ms - (lease_drift_us(term_ms) + 999) / 1000 - margin_ms;
+    int64_t longest_ms = usable_ms - term_ms / PROOF_SHARE;
+    if (kill_after_ms == 0) {
+        kill_after_ms = clamp(term_ms / 3, 1, KILL_AFTER_MS);
+    }
+    if (kill_after_ms > longest_ms) {
+        char term[CONFIG_DURATION_BYTES];
+        char wanted[CONFIG_DURATION_BYTES];
+        char most[CONFIG_DURATION_BYTES];
+        return error_set(
+            error, EA_CONFIG,
+            "--kill-after=%s does not fit --term=%s: the command must be dead before another may "
+            "lead. At most %s, or a longer term",
+            config_duration_text(kill_after_ms * 1000, wanted), config_duration_text(term_ms * 1000, term),
+            config_duration_text(longest_ms * 1000, most));
+    }
+    int64_t proof_ms = usable_ms - kill_after_ms;
+    *times = (struct run_times){.term_ms = term_ms,
+                                .kill_after_ms = kill_after_ms,
+                                .margin_ms = margin_ms,
+                                .proof_ms = clamp(proof_ms, 0, term_ms * 9 / 10),
+                                .tick_ms = clamp(proof_ms / RENEWALS, 10, TICK_MAX_MS)};
+    return EA_OK;
+}
+
+struct mono run_times_end(const struct run_times *times, struct mono now, int64_t left_ms)
+{
+    return mono_add_ms(now, left_ms - times->margin_ms);
+}
+
+struct mono run_times_ask(const struct run_times *times, struct mono end)
+{
+    return (struct mono){end.us - times->kill_after_ms * 1000};
+}
+
+struct mono run_times_look(struct mono due, struct mono now)
+{
+    int64_t late_us = mono_sub(now, due);
+    return late_us < 0 ? mono_min(due, mono_add_us(now, LOOK_US))
+                       : mono_add_us(now, clamp(late_us, LOOK_MIN_US, LOOK_MAX_US));
+}

@@ -1,0 +1,278 @@
+/* The process that was started. While a command may run, nothing here waits but for everything at once. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "base/notify.h"
+#include "electctl/run/process_tree.h"
+#include "electctl/run/run.h"
+#include "electctl/run/spawn.h"
+
+#define KEEPER_DIED 70 /* exit code */
+
+struct front {
+    struct run *run;
+    pid_t keeper; /* 0: it has ended */
+    int code;     /* then: its exit code */
+    int link;
+    int signals;
+    bool told;       /* the service manager, that it is ready: before anybody leads */
+    int timer;       /* when the command must be dead */
+    int terminal;    /* -1: none */
+    bool lent;       /* the terminal's foreground is the command's */
+    bool asked;      /* the keeper has died, and the command was asked to end */
+    struct mono end; /* then: when it is killed */
+};
+
+/* --- the terminal --- */
+
+static bool in_foreground(const struct front *f)
+{
+    return f->terminal >= 0 && tcgetpgrp(f->terminal) == getpgrp();
+}
+
+static void lend_terminal(struct front *f)
+{
+    pid_t group = atomic_load(&f->run->bond->group);
+    f->lent = in_foreground(f) && group > 0 && tcsetpgrp(f->terminal, group) == 0;
+}
+
+static void take_terminal(struct front *f)
+{
+    if (f->lent) {
+        (void)tcsetpgrp(f->terminal, getpgrp()); /* SIGTTOU is blocked */
+        f->lent = false;
+    }
+}
+
+/* Stops our job as the terminal's key would; returns when it goes on. False: nobody could let it go on (no shell with job
+ * control is there), so the kernel does not stop it. */
+static bool stop_job(int signal)
+{
+    sigset_t only;
+    sigset_t before;
+    sigset_t pending;
+    (void)sigemptyset(&only);
+    (void)sigaddset(&only, signal);
+    (void)kill(0, signal); /* with us the rest of our pipeline */
+    (void)sigprocmask(SIG_UNBLOCK, &only, &before);
+    (void)sigprocmask(SIG_SETMASK, &before, NULL);
+    return sigpending(&pending) == 0 && sigismember(&pending, SIGCONT) == 1;
+}
+
+/*
+ * The command was stopped: by Ctrl-Z, or because it wants the terminal, of which it is in the background. It gets the
+ * foreground if that is ours to lend; else we stop as it did, so that the shell sees it and `fg` brings all back.
+ */
+static void on_stopped(struct front *f, int signal)
+{
+    bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
+    bool had_terminal = f->lent;
+    if (!wants_terminal && signal != SIGTSTP) {
+        return; /* somebody stopped it on purpose, and lets it go on */
+    }
+    if (!wants_terminal || !in_foreground(f)) {
+        take_terminal(f);
+        if (!stop_job(signal) && wants_terminal && !in_foreground(f)) {
+            run_say(f->run, RUN_ALWAYS,
+                    "the command wants a terminal that it can't have; start it with </dev/null");
+            run_send(f->link, RUN_GIVE_UP, 0, NULL);
+            return;
+        }
+    }
+    if (wants_terminal || had_terminal) {
+        lend_terminal(f);
+    }
+    run_send(f->link, RUN_CONTINUE, 0, NULL);
+}
+
+/* --- children --- */
+
+static void on_child(struct front *f)
+{
+    siginfo_t info = {.si_pid = 0};
+    while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
+        bool ended = info.si_code == CLD_EXITED || info.si_code == CLD_KILLED || info.si_code == CLD_DUMPED;
+        if (info.si_pid == f->keeper && ended) {
+            f->keeper = 0;
+            f->code = info.si_code == CLD_EXITED ? info.si_status : KEEPER_DIED;
+            if (info.si_code != CLD_EXITED) {
+                run_say(f->run, RUN_ALWAYS, "its keeper was killed (signal %d), and the command ends with it",
+                        info.si_status);
+            }
+        } else if (info.si_pid == f->keeper) {
+            (void)kill(f->keeper, SIGCONT); /* its clock must not stand still */
+        }
+        info.si_pid = 0; /* others were orphans: as process 1 we inherit all */
+    }
+}
+
+/* --- what others say --- */
+
+static void on_signal(struct front *f, int signal)
+{
+    switch (signal) {
+    case SIGCHLD:
+        on_child(f);
+        break;
+    case SIGTSTP:
+        if (atomic_load(&f->run->bond->group) == 0) {
+            (void)stop_job(SIGTSTP);
+            break;
+        }
+        run_send(f->link, RUN_SIGNAL, signal, NULL); /* we stop when the command has */
+        break;
+    case SIGTTIN:
+    case SIGTTOU:
+    case SIGPIPE:
+        break;
+    default:
+        run_send(f->link, RUN_SIGNAL, signal, NULL);
+        break;
+    }
+}
+
+static void on_signals(struct front *f)
+{
+    struct signalfd_siginfo info;
+    while (read(f->signals, &info, sizeof info) == sizeof info) {
+        on_signal(f, (int)info.ssi_signo);
+    }
+}
+
+static void on_note(struct front *f, const struct run_note *note)
+{
+    char state[sizeof note->text + 16];
+    switch (note->what) {
+    case RUN_STATUS:
+        (void)snprintf(state, sizeof state, "READY=1\nSTATUS=%s", note->text);
+        (void)notify_send(state, f->told ? 0 : NOTIFY_PATIENCE_MS);
+        f->told = true;
+        break;
+    case RUN_ASK:
+        run_set_timer(f->timer, (struct mono){atomic_load(&f->run->bond->end_us)});
+        run_send(f->link, RUN_GO, note->value, NULL);
+        break;
+    case RUN_STOPPED:
+        on_stopped(f, note->value);
+        break;
+    case RUN_ENDED:
+        take_terminal(f);
+        break;
+    default:
+        break;
+    }
+}
+
+/* --- the other guard of the command's time --- */
+
+/* The keeper has not done it: it hangs, or somebody stopped it. */
+static void on_timer(struct front *f)
+{
+    struct mono now = clock_mono(&clock_system);
+    struct mono end = {atomic_load(&f->run->bond->end_us)};
+    pid_t group = atomic_load(&f->run->bond->group);
+    if (mono_before(now, end)) {
+        run_set_timer(f->timer, end); /* renewed meanwhile */
+    } else if (group == 0) {
+        run_set_timer(f->timer, MONO_NEVER); /* armed again by the next RUN_ASK */
+    } else if (group == SPAWN_BEGINS) {
+        run_set_timer(f->timer, run_times_look(end, now));
+    } else {
+        (void)family_signal(group, f->keeper, SIGKILL);
+        run_set_timer(f->timer, run_times_look(end, now));
+    }
+}
+
+/* The keeper was killed while the command ran. True: all of it has ended. */
+static bool end_alone(struct front *f)
+{
+    struct mono now = clock_mono(&clock_system);
+    pid_t group = atomic_load(&f->run->bond->group);
+    if (group == 0) {
+        return true;
+    }
+    if (!f->asked) {
+        f->asked = true;
+        f->end = mono_min(mono_add_ms(now, f->run->times.kill_after_ms),
+                          (struct mono){atomic_load(&f->run->bond->end_us)});
+        (void)family_signal(group, 0, SIGTERM);
+        (void)family_signal(group, 0, SIGCONT);
+    }
+    bool late = !mono_before(now, f->end);
+    if (family_signal(group, 0, late ? SIGKILL : 0) == 0) {
+        atomic_store(&f->run->bond->group, 0);
+        return true;
+    }
+    run_set_timer(f->timer, run_times_look(f->end, now));
+    return false;
+}
+
+/* --- all together --- */
+
+/* What this process was told to ignore (nohup, a shell's background) goes on being ignored. */
+static int open_signals(void)
+{
+    sigset_t heeded;
+    struct sigaction action;
+    (void)sigfillset(&heeded);
+    for (int signal = 1; signal < NSIG; signal++) {
+        if (signal != SIGCHLD && sigaction(signal, NULL, &action) == 0 && action.sa_handler == SIG_IGN) {
+            (void)sigdelset(&heeded, signal);
+        }
+    }
+    (void)sigprocmask(SIG_SETMASK, &heeded, NULL);
+    return signalfd(-1, &heeded, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+static void turn(struct front *f, int timeout_ms)
+{
+    struct pollfd fds[] = {{.fd = f->signals, .events = POLLIN},
+                           {.fd = f->link, .events = POLLIN},
+                           {.fd = f->timer, .events = POLLIN}};
+    struct run_note note;
+    bool gone = false;
+    if (poll(fds, 3, timeout_ms) < 0) {
+        return;
+    }
+    on_signals(f);
+    while (f->link >= 0 && run_receive(f->link, &note, &gone)) {
+        on_note(f, &note);
+    }
+    if (gone) { /* it ends: SIGCHLD says so, too */
+        (void)close(f->link);
+        f->link = -1;
+    }
+    if (fds[2].revents != 0) {
+        on_timer(f);
+    }
+}
+
+int run_front(struct run *run, pid_t keeper, int link)
+{
+    struct front f = {.run = run,
+                      .keeper = keeper,
+                      .link = link,
+                      .signals = open_signals(),
+                      .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+                      .terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)};
+    int64_t watchdog_us = notify_watchdog_us();
+    int timeout_ms = watchdog_us > 0 && watchdog_us / 2000 < INT32_MAX ? (int)(watchdog_us / 2000) + 1 : -1;
+    while (f.keeper != 0 || !end_alone(&f)) {
+        turn(&f, timeout_ms);
+        if (timeout_ms > 0) {
+            (void)notify_send("WATCHDOG=1", 0);
+        }
+    }
+    take_terminal(&f);
+    (void)notify_send("STOPPING=1", NOTIFY_PATIENCE_MS);
+    return f.code;
+}

@@ -1,0 +1,59 @@
+#include "electctl/run/health.h"
+
+#include <stddef.h>
+
+#include "electctl/run/spawn.h"
+
+void health_start(struct health *health, char *const *env, struct mono now)
+{
+    health->env = env;
+    health->at = mono_add_us(now, health->interval_us);
+    health->failures = 0;
+}
+
+static void kill_check(struct health *health)
+{
+    if (health->pid != 0) {
+        (void)kill(-health->pid, SIGKILL);
+        health->pid = 0; /* whoever waits for children hears of it, and we don't mind */
+    }
+}
+
+void health_stop(struct health *health)
+{
+    kill_check(health);
+    health->env = NULL;
+}
+
+bool health_is_good(struct health *health, struct mono now)
+{
+    if (health->command == NULL || health->env == NULL) {
+        return true;
+    }
+    if (!mono_before(now, health->at)) {
+        char shell[] = "/bin/sh";
+        char flag[] = "-c";
+        char *argv[] = {shell, flag, health->command, NULL};
+        health->failures += health->pid != 0; /* no answer is one, too */
+        kill_check(health);
+        pid_t pid = spawn_start(&(struct spawn){
+            .argv = argv, .env = health->env, .mask = health->mask, .nice = health->nice, .quiet = true});
+        health->pid = pid > 0 ? pid : 0;
+        health->failures += pid < 0;
+        health->at = mono_add_us(now, health->interval_us);
+    }
+    return health->failures < health->failures_max;
+}
+
+struct mono health_wake(const struct health *health)
+{
+    return health->command != NULL && health->env != NULL ? health->at : MONO_NEVER;
+}
+
+void health_ended(struct health *health, pid_t pid, bool well)
+{
+    if (pid == health->pid && pid != 0) {
+        health->pid = 0;
+        health->failures = well ? 0 : health->failures + 1;
+    }
+}

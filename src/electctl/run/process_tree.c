@@ -1,0 +1,157 @@
+#include "electctl/run/process_tree.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+#define STAT_BYTES 512
+
+struct process {
+    pid_t pid;
+    pid_t parent;
+    pid_t group;
+    pid_t session;
+    bool dead;  /* a zombie */
+    bool below; /* this process */
+};
+
+struct processes {
+    struct process *all;
+    size_t n;
+    size_t cap;
+};
+
+/* proc(5): pid (name) state ppid pgrp session. The name may hold anything, also parentheses. */
+static bool read_process(int proc, const char *name, struct process *out)
+{
+    char path[64];
+    char text[STAT_BYTES];
+    char state = '\0';
+    int n = snprintf(path, sizeof path, "%s/stat", name);
+    int fd = n > 0 && n < (int)sizeof path ? openat(proc, path, O_RDONLY | O_CLOEXEC) : -1;
+    ssize_t got = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    if (got <= 0) {
+        return false; /* it has just ended */
+    }
+    text[got] = '\0';
+    const char *rest = strrchr(text, ')');
+    *out = (struct process){.pid = (pid_t)strtol(text, NULL, 10)};
+    bool read =
+        rest != NULL && sscanf(rest, ") %c %d %d %d", &state, &out->parent, &out->group, &out->session) == 4;
+    out->dead = state == 'Z' || state == 'X';
+    return read;
+}
+
+static void read_all(struct processes *processes)
+{
+    DIR *proc = opendir("/proc");
+    for (struct dirent *entry; proc != NULL && (entry = readdir(proc)) != NULL;) {
+        if (entry->d_name[0] < '1' || entry->d_name[0] > '9') {
+            continue;
+        }
+        if (processes->n == processes->cap) {
+            processes->cap = processes->cap > 0 ? 2 * processes->cap : 64;
+            processes->all = mem_realloc(processes->all, processes->cap * sizeof processes->all[0]);
+        }
+        processes->n += read_process(dirfd(proc), entry->d_name, &processes->all[processes->n]);
+    }
+    if (proc != NULL) {
+        (void)closedir(proc);
+    }
+}
+
+static int by_pid(const void *a, const void *b)
+{
+    const struct process *x = a;
+    const struct process *y = b;
+    return (x->pid > y->pid) - (x->pid < y->pid);
+}
+
+/* Parents have mostly lesser numbers than their children, so that one or two rounds find all. */
+static void find_below(struct processes *processes, pid_t root)
+{
+    if (processes->n == 0) {
+        return;
+    }
+    qsort(processes->all, processes->n, sizeof processes->all[0], by_pid);
+    for (bool more = true; more;) {
+        more = false;
+        for (size_t i = 0; i < processes->n; i++) {
+            struct process *process = &processes->all[i];
+            struct process key = {.pid = process->parent};
+            const struct process *parent = process->below ? NULL
+                                                          : bsearch(&key, processes->all, processes->n,
+                                                                    sizeof processes->all[0], by_pid);
+            if (process->below || (process->parent != root && (parent == NULL || !parent->below))) {
+                continue;
+            }
+            process->below = true;
+            more = true;
+        }
+    }
+}
+
+/* Of the living ones that stay: of several in a group the first stands for it. */
+static bool stands_for_group(const struct processes *processes, size_t at)
+{
+    for (size_t i = 0; i < at; i++) {
+        const struct process *other = &processes->all[i];
+        if (other->below && !other->dead && other->group == processes->all[at].group) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool family_hurry(pid_t process)
+{
+    const struct sched_param least = {.sched_priority = 1};
+    return sched_getscheduler(process) == SCHED_OTHER &&
+           sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &least) == 0;
+}
+
+void family_end_hurry(void)
+{
+    const struct sched_param none = {.sched_priority = 0};
+    (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none); /* only root may drop the flag */
+}
+
+unsigned family_signal(pid_t group, pid_t spare, int signal)
+{
+    struct processes processes = {NULL, 0, 0};
+    unsigned living = 0;
+    pid_t session = getsid(0);
+    if (group > 0 && signal != 0) {
+        (void)kill(-group, signal); /* first: to look for the others takes a while on a busy machine */
+    }
+    read_all(&processes);
+    find_below(&processes, getpid());
+    for (size_t i = 0; i < processes.n; i++) {
+        struct process *process = &processes.all[i];
+        process->below = process->below && process->session == session && process->pid != spare;
+        if (!process->below || process->dead) {
+            continue;
+        }
+        living++;
+        if (signal == SIGKILL) {
+            (void)kill(process->pid, signal);
+            (void)family_hurry(process->pid);
+        } else if (signal != 0 && process->group != group && stands_for_group(&processes, i)) {
+            (void)kill(-process->group, signal);
+        }
+    }
+    mem_free(processes.all);
+    bool blind = processes.n == 0; /* without /proc only the group is known */
+    return blind && group > 0 && kill(-group, 0) == 0 ? 1 : living;
+}

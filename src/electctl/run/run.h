@@ -1,0 +1,114 @@
+/*
+ * `electctl run`: a command that runs only while this machine leads.
+ *
+ *   the shell, systemd, cron, a container's runtime
+ *      └── front      the process that was started: signals, terminal, systemd, exit code
+ *            └── keeper     libelection, and the command's parent; a process group of its own
+ *                  └── command    a process group of its own
+ *
+ * Each of front and keeper ends the command when the other one is killed or stopped, by its own clock, which counts
+ * suspended time. They share a page (struct bond) that says until when, and a socket for notes. When both are killed, the
+ * kernel kills the command, and a third process, the witness, which does nothing else, its process group.
+ */
+#ifndef EA_ELECTCTL_RUN_H
+#define EA_ELECTCTL_RUN_H
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/clock.h"
+#include "electctl/run/deadlines.h"
+#include "election.h"
+
+#define RUN_CANDIDATE_BYTES 240 /* of what people choose: more is added to it */
+
+/* Behind the name of a leader: its command has done the work of --once, and nobody is to begin it again. */
+#define RUN_DONE "/done"
+
+/* As the command line has them. */
+struct run_options {
+    char *redis;
+    char *redis_prefix;
+    int redis_layout;
+    char *agent;
+    char *candidate;
+    int64_t term_us;
+    int64_t kill_after_us; /* 0: not given */
+    uint32_t priority;     /* 0: none */
+    bool once;
+    bool restart;
+    char *health_cmd;
+    int64_t health_interval_us;
+    uint32_t health_failures;
+    bool verbose;
+};
+
+/* Both processes read it. Of the bond, `group` is the keeper's; 0: nothing runs; else see spawn.h. */
+struct bond {
+    _Atomic int64_t end_us; /* clock_mono(): when everything must be dead */
+    _Atomic int32_t group;
+};
+
+struct run {
+    const struct run_options *options;
+    const char *election;
+    const char *agent; /* NULL: Redis */
+    const struct shared *shared;
+    char candidate[RUN_CANDIDATE_BYTES + 1];
+    char **command;
+    struct run_times times;
+    struct bond *bond;
+    sigset_t mask; /* of signals, as this process was started with */
+    int nice;      /* the same */
+};
+
+/* --- notes between the two --- */
+
+enum run_note_what {
+    /* to the front */
+    RUN_STATUS,  /* text: for the service manager, and whoever looks on */
+    RUN_ASK,     /* may the command start? `value` is said again in the answer */
+    RUN_STOPPED, /* the command was stopped by the signal `value` */
+    RUN_ENDED,   /* the command is no more */
+    /* to the keeper */
+    RUN_GO,
+    RUN_SIGNAL,   /* somebody sent it to the front */
+    RUN_CONTINUE, /* the stopped command may go on */
+    RUN_GIVE_UP   /* the stopped command will never have what it waits for */
+};
+
+struct run_note {
+    enum run_note_what what;
+    int value;
+    char text[ELECTION_NAME_BYTES + 64];
+};
+
+void run_send(int fd, enum run_note_what what, int value, const char *text);
+/* False: there is none now; *gone: nor will there be. */
+bool run_receive(int fd, struct run_note *out, bool *gone);
+
+/* --- the processes: their exit code is electctl's --- */
+
+int run_front(struct run *run, pid_t keeper, int link);
+int run_keeper(struct run *run, int link);
+
+/* --- run.c --- */
+
+/* Who hears a line: cron sends everything by mail, so that what goes as it should is said only to those who look on. */
+enum run_voice {
+    RUN_ALWAYS,
+    RUN_ON_TERMINAL, /* or with --verbose */
+    RUN_VERBOSE
+};
+
+/* A line on standard error. It waits for no reader. */
+void run_say(const struct run *run, enum run_voice voice, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* A timer of CLOCK_BOOTTIME, readable from `at` on; MONO_NEVER: never. */
+void run_set_timer(int fd, struct mono at);
+
+#endif

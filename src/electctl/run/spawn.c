@@ -1,0 +1,128 @@
+#include "electctl/run/spawn.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+
+#define PATH_BYTES 4096
+
+static bool is_program(const char *path)
+{
+    struct stat file;
+    return stat(path, &file) == 0 && S_ISREG(file.st_mode) && access(path, X_OK) == 0;
+}
+
+int spawn_check(const char *program)
+{
+    const char *path = getenv("PATH");
+    struct str rest = str_of(path != NULL ? path : "/bin:/usr/bin"); /* as execvp() */
+    struct str folder;
+    if (strchr(program, '/') != NULL) {
+        return is_program(program) ? 0 : access(program, F_OK) == 0 ? SPAWN_NOT_EXECUTABLE : SPAWN_NOT_FOUND;
+    }
+    while (str_split(&rest, ':', &folder)) {
+        char file[PATH_BYTES];
+        int n = snprintf(file, sizeof file, "%.*s%s%s", STR_ARG(folder), folder.n > 0 ? "/" : "", program);
+        if (n > 0 && n < PATH_BYTES && is_program(file)) {
+            return 0;
+        }
+    }
+    return SPAWN_NOT_FOUND;
+}
+
+char **spawn_env(char *const *env, const char *const *without, char *const *with)
+{
+    size_t n = 0;
+    size_t more = 0;
+    while (env[n] != NULL) {
+        n++;
+    }
+    while (with[more] != NULL) {
+        more++;
+    }
+    char **out = mem_alloc((n + more + 1) * sizeof(char *));
+    size_t at = 0;
+    for (size_t i = 0; i < n; i++) {
+        bool kept = true;
+        for (size_t j = 0; without[j] != NULL && kept; j++) {
+            size_t length = strlen(without[j]);
+            kept = strncmp(env[i], without[j], length) != 0 || env[i][length] != '=';
+        }
+        if (kept) {
+            out[at++] = env[i];
+        }
+    }
+    memcpy(out + at, with, (more + 1) * sizeof(char *));
+    return out;
+}
+
+static void read_nothing(void)
+{
+    int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)dup2(fd, STDIN_FILENO);
+        (void)dup2(fd, STDOUT_FILENO);
+    }
+}
+
+/* Between fork and exec in a process that had threads: only what is safe in a signal's handler. */
+static _Noreturn void become(const struct spawn *spawn, pid_t parent, int failed)
+{
+    (void)setpgid(0, 0);
+    if (spawn->group != NULL) {
+        atomic_store(spawn->group, getpid());
+    }
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) {
+        _exit(SPAWN_NOT_EXECUTABLE); /* it died before it could be heard */
+    }
+    (void)setpriority(PRIO_PROCESS, 0, spawn->nice);
+    if (spawn->quiet) {
+        read_nothing();
+    }
+    (void)sigprocmask(SIG_SETMASK, spawn->mask, NULL);
+    int why = ETIME;
+    if (spawn->end_us == NULL || clock_mono(&clock_system).us < atomic_load(spawn->end_us)) {
+        (void)execvpe(spawn->argv[0], spawn->argv, spawn->env);
+        why = errno;
+    }
+    (void)!write(failed, &why, sizeof why);
+    _exit(SPAWN_NOT_EXECUTABLE);
+}
+
+pid_t spawn_start(const struct spawn *spawn)
+{
+    int failed[2];
+    int why = 0;
+    pid_t parent = getpid();
+    if (pipe2(failed, O_CLOEXEC) != 0) {
+        return -errno;
+    }
+    if (spawn->group != NULL) {
+        atomic_store(spawn->group, SPAWN_BEGINS);
+    }
+    pid_t pid = fork();
+    if (pid == 0) {
+        become(spawn, parent, failed[1]);
+    }
+    why = pid < 0 ? errno : 0;
+    (void)close(failed[1]);
+    if (pid > 0 && read(failed[0], &why, sizeof why) == sizeof why) {
+        (void)waitpid(pid, NULL, 0);
+    }
+    (void)close(failed[0]);
+    if (why != 0 && spawn->group != NULL) {
+        atomic_store(spawn->group, 0);
+    }
+    return why != 0 ? -why : pid;
+}

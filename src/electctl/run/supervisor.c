@@ -1,0 +1,438 @@
+/*
+ * The process that keeps the leadership and the command. Its main thread alone starts and ends processes.
+ *
+ *   WAITING ──leads──► ASKING ──the front lets it──► RUNNING ──its end, or that of the leadership──► ENDING ──all dead──► RESTING
+ *      ▲                 │                                                                                                 │
+ *      └─────────────────┴──────────────────────────────────── --restart ─────────────────────────────────────────────────┘
+ */
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "electctl/run/process_tree.h"
+#include "electctl/run/health.h"
+#include "electctl/run/leadership.h"
+#include "electctl/run/run.h"
+#include "electctl/run/spawn.h"
+
+#define ASK_MS        1000 /* a front that is stopped does not answer: then another should lead */
+#define LEFT_MS       1000 /* so long what a command has left running may end by itself */
+#define START_PACE_MS 1000 /* with --restart: at most one start in that time */
+#define TROUBLE_MS    3000
+
+enum stage { WAITING, ASKING, RUNNING, ENDING, RESTING };
+
+struct keeper {
+    struct run *run;
+    struct leadership leadership;
+    char leader[ELECTION_NAME_BYTES]; /* who was said to lead */
+    int link;                         /* to the front; -1: it has died */
+    int signals;
+    int timer;
+
+    enum stage stage;
+    struct mono look_at; /* WAITING: whether elections are possible */
+    bool trouble;        /* they are not, and that was said */
+    int asked;           /* number of the question to the front */
+    struct mono asked_at;
+    bool allowed;
+    struct mono started_at;
+    struct mono end;      /* when the command must be dead, by what is proven */
+    struct mono ended_at; /* ENDING: since then */
+    struct mono kill_at;  /* and this is when it is killed; MONO_NEVER: it was not yet asked to end */
+    pid_t command;        /* 0: it has ended */
+    int code;             /* then: its exit code */
+    const char *why;      /* the leadership ended before the command; NULL: it did not */
+    int leaving;          /* the signal that asked for the end of everything; 0: none did */
+    struct health health;
+    char **env; /* of the command */
+};
+
+/* Takes note of renewals. False: the leadership is over. */
+static bool prove(struct keeper *k, struct mono now)
+{
+    struct election_context *context = leadership_context(&k->leadership);
+    int64_t left_ms = context != NULL ? election_context_left_ms(context) : 0;
+    if (left_ms == 0) {
+        return false;
+    }
+    k->end = run_times_end(&k->run->times, now, left_ms);
+    atomic_store(&k->run->bond->end_us, k->end.us);
+    return mono_before(now, run_times_ask(&k->run->times, k->end));
+}
+
+/* --- the command --- */
+
+static void tell(struct keeper *k, const char *format, const char *what)
+{
+    char text[sizeof((struct run_note *)NULL)->text];
+    (void)snprintf(text, sizeof text, format, what);
+    run_send(k->link, RUN_STATUS, 0, text);
+    run_say(k->run, RUN_ON_TERMINAL, "%s", text);
+}
+
+static void ask_to_end(struct keeper *k, struct mono now)
+{
+    pid_t group = atomic_load(&k->run->bond->group);
+    k->kill_at = mono_add_ms(now, k->run->times.kill_after_ms);
+    (void)family_signal(group, 0, SIGTERM);
+    (void)family_signal(group, 0, SIGCONT); /* what is stopped ends only when it goes on */
+}
+
+/* `why` unless the command has ended by itself: then what it left may still be writing its last lines. */
+static void begin_end(struct keeper *k, struct mono now, const char *why)
+{
+    k->stage = ENDING;
+    k->why = why;
+    k->ended_at = now;
+    k->kill_at = MONO_NEVER;
+    health_stop(&k->health);
+    if (why != NULL) {
+        run_say(k->run, RUN_ALWAYS, "%s: the command ends", why);
+        ask_to_end(k, now);
+    }
+}
+
+static void start_command(struct keeper *k, struct mono now, uint64_t token)
+{
+    static const char *const ours[] = {"ELECTION_TOKEN",
+                                       "ELECTION_NAME",
+                                       "ELECTION_CANDIDATE",
+                                       "NOTIFY_SOCKET",
+                                       "WATCHDOG_USEC",
+                                       "WATCHDOG_PID",
+                                       NULL};
+    char token_text[64];
+    char name[ELECTION_NAME_BYTES + 32];
+    char candidate[RUN_CANDIDATE_BYTES + 32];
+    (void)snprintf(token_text, sizeof token_text, "ELECTION_TOKEN=%llu", (unsigned long long)token);
+    (void)snprintf(name, sizeof name, "ELECTION_NAME=%s", k->run->election);
+    (void)snprintf(candidate, sizeof candidate, "ELECTION_CANDIDATE=%s", k->run->candidate);
+    mem_free(k->env);
+    k->env = spawn_env(environ, ours, (char *[]){token_text, name, candidate, NULL});
+    struct spawn spawn = {.argv = k->run->command,
+                          .env = k->env,
+                          .mask = &k->run->mask,
+                          .nice = k->run->nice,
+                          .group = &k->run->bond->group,
+                          .end_us = &k->run->bond->end_us};
+    pid_t pid = spawn_start(&spawn);
+    if (pid == -ETIME) { /* a busy machine took all of it to make a process */
+        leadership_release(&k->leadership, false);
+        k->stage = WAITING;
+        return;
+    }
+    k->started_at = now;
+    k->why = NULL;
+    k->command = pid > 0 ? pid : 0;
+    k->stage = RUNNING;
+    if (pid > 0) {
+        tell(k, "leading with token %s", token_text + strlen("ELECTION_TOKEN="));
+        health_start(&k->health, k->env, now);
+    } else {
+        k->code = pid == -ENOENT ? SPAWN_NOT_FOUND : SPAWN_NOT_EXECUTABLE;
+        run_say(k->run, RUN_ALWAYS, "%s: %s", k->run->command[0], strerror(-pid));
+    }
+}
+
+/* --- what others say --- */
+
+static void on_signal(struct keeper *k, int signal)
+{
+    bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+    pid_t group = atomic_load(&k->run->bond->group);
+    if (k->command == 0) {
+        k->leaving = ends || signal == SIGHUP ? signal : k->leaving;
+    } else if (ends || signal == SIGTSTP || signal == SIGCONT) {
+        k->leaving = ends ? signal : k->leaving;
+        (void)kill(-group, signal); /* as a terminal does */
+    } else {
+        /* What a program means by it only it knows: its children may die of it. */
+        (void)kill(k->command, signal);
+    }
+}
+
+static void on_notes(struct keeper *k)
+{
+    struct run_note note;
+    bool gone = false;
+    while (k->link >= 0 && run_receive(k->link, &note, &gone)) {
+        switch (note.what) {
+        case RUN_GO:
+            k->allowed = note.value == k->asked;
+            break;
+        case RUN_SIGNAL:
+            on_signal(k, note.value);
+            break;
+        case RUN_CONTINUE:
+            (void)family_signal(atomic_load(&k->run->bond->group), 0, SIGCONT);
+            break;
+        case RUN_GIVE_UP:
+            if (k->stage == RUNNING) {
+                k->leaving = SIGTTIN;
+                begin_end(k, clock_mono(&clock_system), "no terminal");
+            }
+            break;
+        default:
+            break;
+        }
+    }
+    if (gone) {
+        (void)close(k->link);
+        k->link = -1;
+    }
+}
+
+static void on_children(struct keeper *k)
+{
+    siginfo_t info = {.si_pid = 0};
+    while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
+        bool exited = info.si_code == CLD_EXITED;
+        if (info.si_code == CLD_STOPPED) {
+            if (info.si_pid == k->command) {
+                run_send(k->link, RUN_STOPPED, info.si_status, NULL);
+            }
+        } else if (info.si_pid == k->command) {
+            k->command = 0;
+            k->code = exited ? info.si_status : 128 + info.si_status;
+            if (!exited && info.si_status == SIGHUP) {
+                k->leaving = SIGHUP; /* its terminal has gone */
+            }
+        } else {
+            health_ended(&k->health, info.si_pid, exited && info.si_status == 0);
+        }
+        info.si_pid = 0;
+    }
+}
+
+/* --- the stages --- */
+
+/* True: another has done the work of --once, and nobody is to begin it again. */
+static bool hear_leader(struct keeper *k)
+{
+    char leader[ELECTION_NAME_BYTES];
+    leadership_leader(&k->leadership, leader);
+    bool is_news = strcmp(leader, k->leader) != 0;
+    memcpy(k->leader, leader, sizeof leader);
+    if (k->run->options->once && str_ends(str_of(leader), STR(RUN_DONE))) {
+        return true;
+    }
+    if (is_news && leader[0] != '\0' && strcmp(leader, k->run->candidate) != 0) {
+        tell(k, "waiting, %s leads", leader);
+    }
+    return false;
+}
+
+/* Whoever waits for an election that can't be held is told so, once. */
+static void tell_trouble(struct keeper *k, struct mono now)
+{
+    struct election_stats stats = {.size = sizeof stats};
+    if (mono_before(now, k->look_at)) {
+        return;
+    }
+    k->look_at = mono_add_ms(now, TROUBLE_MS);
+    if (election_stats(k->leadership.election, &stats) == ELECTION_OK && stats.store_up == k->trouble) {
+        k->trouble = !stats.store_up;
+        run_say(k->run, k->trouble ? RUN_ALWAYS : RUN_ON_TERMINAL, "%s%s",
+                k->trouble ? "nobody can be elected now, trying on: " : "elections are possible again",
+                stats.store_why);
+    }
+}
+
+/* True: all is over, with this exit code. */
+static bool wait_to_lead(struct keeper *k, struct mono now, int *code)
+{
+    *code = k->leaving != 0 ? 128 + k->leaving : 0;
+    if (k->leaving != 0 || k->link < 0 || hear_leader(k)) {
+        return true;
+    }
+    if (leadership_context(&k->leadership) == NULL) {
+        tell_trouble(k, now);
+    } else if (!prove(k, now)) {
+        leadership_release(&k->leadership, false); /* elected so late that nothing can begin */
+    } else {
+        k->stage = ASKING;
+        k->allowed = false;
+        k->asked_at = now;
+        run_send(k->link, RUN_ASK, ++k->asked, NULL);
+    }
+    return false;
+}
+
+static void ask_front(struct keeper *k, struct mono now)
+{
+    bool late = mono_sub(now, k->asked_at) >= ASK_MS * INT64_C(1000);
+    if (!prove(k, now) || k->leaving != 0 || k->link < 0 || late) {
+        leadership_release(&k->leadership, false);
+        k->stage = WAITING;
+    } else if (k->allowed) {
+        start_command(k, now, election_context_token(leadership_context(&k->leadership)));
+    }
+}
+
+static void look_after(struct keeper *k, struct mono now)
+{
+    if (k->command == 0) {
+        begin_end(k, now, NULL);
+    } else if (k->link < 0) {
+        k->leaving = SIGKILL;
+        begin_end(k, now, "electctl was killed");
+    } else if (!prove(k, now)) {
+        begin_end(k, now, "the leadership is lost");
+    } else if (!health_is_good(&k->health, now)) {
+        begin_end(k, now, "the health command has failed too often");
+    }
+}
+
+static void end_all(struct keeper *k, struct mono now)
+{
+    pid_t group = atomic_load(&k->run->bond->group);
+    bool leads = prove(k, now);
+    bool late = !mono_before(now, mono_min(k->kill_at, k->end));
+    if (k->command != 0 && !late) {
+        return;
+    }
+    if (family_signal(group, 0, late ? SIGKILL : 0) == 0 && k->command == 0) {
+        atomic_store(&k->run->bond->group, 0);
+        run_send(k->link, RUN_ENDED, 0, NULL);
+        k->stage = RESTING;
+    } else if (k->kill_at.us == MONO_NEVER.us &&
+               (!leads || mono_sub(now, k->ended_at) >= LEFT_MS * INT64_C(1000))) {
+        run_say(k->run, RUN_ALWAYS,
+                "what the command left running ends, too (let it `wait` for that, or `setsid` it)");
+        ask_to_end(k, now);
+    }
+}
+
+/* True: all is over, with this exit code. */
+static bool rest(struct keeper *k, struct mono now, int *code)
+{
+    const struct run_options *options = k->run->options;
+    /* Who was asked to end, and did so in order, has not done its work. */
+    bool done = options->once && k->code == 0 && k->why == NULL && k->leaving == 0;
+    bool leads = prove(k, now);
+    *code = k->code;
+    if (!options->restart || k->leaving != 0 || done) {
+        char name[ELECTION_NAME_BYTES];
+        (void)snprintf(name, sizeof name, "%s" RUN_DONE, k->run->candidate);
+        if (done && (!leads || election_hand_over(k->leadership.election, name) != ELECTION_OK)) {
+            run_say(k->run, RUN_ALWAYS, "the leadership ended with the command: another may run it again");
+        }
+        return true;
+    }
+    if (!leads || mono_sub(now, k->started_at) >= START_PACE_MS * INT64_C(1000)) {
+        leadership_release(&k->leadership, false); /* whoever waits comes first */
+        k->stage = WAITING;
+    }
+    return false;
+}
+
+/* Until nothing changes any more. True: all is over, with this exit code. */
+static bool advance(struct keeper *k, int *code)
+{
+    enum stage before;
+    do {
+        struct mono now = clock_mono(&clock_system);
+        before = k->stage;
+        switch (k->stage) {
+        case WAITING:
+            if (wait_to_lead(k, now, code)) {
+                return true;
+            }
+            break;
+        case ASKING:
+            ask_front(k, now);
+            break;
+        case RUNNING:
+            look_after(k, now);
+            break;
+        case ENDING:
+            end_all(k, now);
+            break;
+        case RESTING:
+            if (rest(k, now, code)) {
+                return true;
+            }
+            break;
+        }
+    } while (k->stage != before);
+    return false;
+}
+
+static struct mono next_look(const struct keeper *k, struct mono now)
+{
+    struct mono half = {now.us + (k->end.us - now.us) / 2}; /* until then it was renewed, mostly */
+    struct mono ask = run_times_ask(&k->run->times, k->end);
+    switch (k->stage) {
+    case WAITING:
+        return k->look_at;
+    case ASKING:
+        return mono_add_ms(k->asked_at, ASK_MS);
+    case RUNNING:
+        return mono_min(mono_min(half, ask), health_wake(&k->health));
+    case ENDING:
+        return run_times_look(mono_min(k->kill_at, k->end), now);
+    case RESTING:
+        return mono_min(ask, mono_add_ms(k->started_at, START_PACE_MS));
+    }
+    return now;
+}
+
+static void wait_for_news(struct keeper *k)
+{
+    struct election_context *context = leadership_context(&k->leadership);
+    bool looks = context != NULL && k->stage != WAITING && k->stage != ENDING;
+    struct pollfd fds[] = {{.fd = k->signals, .events = POLLIN},
+                           {.fd = k->link, .events = POLLIN},
+                           {.fd = k->leadership.news, .events = POLLIN},
+                           {.fd = k->timer, .events = POLLIN},
+                           {.fd = looks ? election_context_fd(context) : -1, .events = POLLIN}};
+    struct signalfd_siginfo info;
+    uint64_t ignored;
+    run_set_timer(k->timer, next_look(k, clock_mono(&clock_system)));
+    (void)poll(fds, 5, -1);
+    while (read(k->signals, &info, sizeof info) == sizeof info) {
+    }
+    (void)!read(k->leadership.news, &ignored, sizeof ignored);
+    if (fds[4].revents != 0 && !election_context_is_over(context)) {
+        (void)poll(NULL, 0, 1); /* for a deadline that a renewal is just moving */
+    }
+    on_children(k);
+    on_notes(k);
+}
+
+/* --- life --- */
+
+int run_keeper(struct run *run, int link)
+{
+    sigset_t children;
+    struct keeper k = {.run = run,
+                       .link = link,
+                       .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+                       .health = {.command = run->options->health_cmd,
+                                  .interval_us = run->options->health_interval_us,
+                                  .failures_max = run->options->health_failures,
+                                  .mask = &run->mask,
+                                  .nice = run->nice}};
+    (void)sigemptyset(&children);
+    (void)sigaddset(&children, SIGCHLD);
+    k.signals = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+    int code = leadership_begin(&k.leadership, run);
+    if (code != 0) {
+        return code;
+    }
+    k.look_at = mono_add_ms(clock_mono(&clock_system), TROUBLE_MS);
+    run_send(link, RUN_STATUS, 0, "standing for election");
+    while (!advance(&k, &code)) {
+        wait_for_news(&k);
+    }
+    leadership_end(&k.leadership);
+    mem_free(k.env);
+    return code;
+}
