@@ -291,10 +291,10 @@ static enum err write_errors(struct buf *out)
 }
 
 static const struct gen_document documents[] = {
-    {"configuration.md", write_configuration},
-    {"metrics.md", write_metrics},
-    {"errors.md", write_errors},
-    {"api.md", gen_docs_api},
+    {"reference/configuration.md", write_configuration},
+    {"reference/metrics.md", write_metrics},
+    {"reference/errors.md", write_errors},
+    {"reference/api.md", gen_docs_api},
     {NULL, NULL},
 };
 

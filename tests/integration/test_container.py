@@ -137,7 +137,7 @@ def test_the_base_for_images_of_others_has_what_electctl_loads():
 
 
 def test_the_document_builds_the_images_that_the_manifests_name():
-    commands = re.findall(r"docker build -f deploy/Dockerfile --target (\S+) -t (\S+) \.", (ROOT / "docs/run.md").read_text())
+    commands = re.findall(r"docker build -f deploy/Dockerfile --target (\S+) -t (\S+) \.", (ROOT / "docs/operations/install.md").read_text())
     assert dict(commands) == {"election-agent": "election-agent:0.1.0", "elector": "elector:0.1.0", "electctl": "electctl:0.1.0"}
     assert set(STAGES) == {"build", *dict(commands)}
     assert "image: elector:0.1.0\n" in (ROOT / "deploy/examples/elector-sidecar.yaml").read_text()

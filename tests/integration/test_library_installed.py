@@ -89,7 +89,7 @@ def test_the_installed_documents_link_only_to_what_is_installed(tree):
 
 @pytest.mark.skipif(not shutil.which("cmake"), reason="CMake is not installed")
 def test_cmake_finds_the_library_as_the_document_says(tree, tmp_path):
-    lines = re.search(r"```cmake\n(.*?)```", (ROOT / "docs/library.md").read_text(), re.S)[1]
+    lines = re.search(r"```cmake\n(.*?)```", (ROOT / "docs/clients/c.md").read_text(), re.S)[1]
     (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.7)\nproject(user C)\nadd_executable(minimal minimal.c)\n" + lines)
     shutil.copy(ROOT / "examples/c/minimal.c", tmp_path)
     # The tree is staged: it is not where its files say.
@@ -124,7 +124,7 @@ def test_a_program_is_linked_statically_altogether(tree, redis, leads, tmp_path)
 
 
 def test_the_document_says_how_to_link(tree):
-    document = (ROOT / "docs/library.md").read_text()
+    document = (ROOT / "docs/clients/c.md").read_text()
     for command in ("cc minimal.c -o minimal $(pkg-config --cflags --libs election)",
                     "cc minimal.c -o minimal \\\n"
                     "    $(pkg-config --cflags --static --libs election | sed s/-lelection/-l:libelection.a/)",
@@ -230,7 +230,7 @@ def test_the_python_example_runs_and_is_short(tree, redis, leads):
 def test_the_document_has_every_setting():
     fields = re.search(r"\nstruct election_config \{\n(.*?)\n\};", HEADER.read_text(), re.S)[1]
     names = set(re.findall(r"(?:\(\*(\w+)\)\(|(\w+);)", re.sub(r"/\*.*?\*/", "", fields, flags=re.S)))
-    document = (ROOT / "docs/library.md").read_text()
+    document = (ROOT / "docs/clients/c.md").read_text()
     assert len(names) > 20
     assert {name for pair in names for name in pair if name and f"`{name}`" not in document} <= {"size"}
 

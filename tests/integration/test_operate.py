@@ -13,7 +13,7 @@ from test_tour import ROOT
 
 pytestmark = pytest.mark.thorough
 
-PAGE = (ROOT / "docs/operate.md").read_text()
+PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
 WALK = PAGE[PAGE.index("## From package to production"):PAGE.index("\n## Probes")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 

@@ -61,7 +61,7 @@ def test_who_holds_the_election_of_the_readme_is_replaced_as_soon_as_he_ends(age
 def test_the_client_for_python_is_made_as_the_documents_say(tmp_path):
     (tmp_path / "api").symlink_to(ROOT / "api")
     (tmp_path / "examples" / "python").mkdir(parents=True)
-    command = re.search(r"^protoc .*?election_agent\.proto$", (ROOT / "docs/use.md").read_text(), re.M | re.S)[0]
+    command = re.search(r"^protoc .*?election_agent\.proto$", (ROOT / "docs/clients/protocol.md").read_text(), re.M | re.S)[0]
     subprocess.run(["bash", "-c", command], cwd=tmp_path, check=True)
     assert (tmp_path / "examples/python/election_agent_pb2_grpc.py").exists()
 
@@ -75,7 +75,7 @@ def anchors(document):
 
 def test_the_documents_link_only_to_what_is_there():
     broken = []
-    for document in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("src/**/*.md")]:
+    for document in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("src/**/*.md")]:
         for target, anchor in re.findall(r"\]\(([^)#\s]*)(?:#([^)]*))?\)", document.read_text()):
             there = document.parent / target if target else document
             if "://" not in target and (not there.exists() or anchor and anchor not in anchors(there)):
@@ -85,7 +85,7 @@ def test_the_documents_link_only_to_what_is_there():
 
 @needs_packages
 def test_the_types_for_typescript_are_made_as_the_document_says(tmp_path):
-    page = (ROOT / "docs/use.md").read_text().replace("\\\n", "")
+    page = (ROOT / "docs/clients/protocol.md").read_text().replace("\\\n", "")
     command = re.search(r"^npx (proto-loader-gen-types .*) +--outDir=types (\S+)$", page, re.M)
     tool, *options = command[1].split()
     subprocess.run([MODULES / ".bin" / tool, *options, f"--outDir={tmp_path}", command[2]], cwd=ROOT, check=True,
@@ -97,7 +97,7 @@ def test_the_types_for_typescript_are_made_as_the_document_says(tmp_path):
 @pytest.mark.thorough
 def test_grpcurl_lists_describes_and_calls_everything(agent):
     tool = servers.program("grpcurl", "grpcurl")
-    page = (ROOT / "docs/use.md").read_text().replace("\\\n", "")
+    page = (ROOT / "docs/clients/protocol.md").read_text().replace("\\\n", "")
     listing, campaign = [command.replace("localhost:50051", agent.grpc_target) for command in re.findall(r"^grpcurl .*$", page, re.M)]
 
     def say(command):

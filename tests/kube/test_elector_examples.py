@@ -114,7 +114,7 @@ def test_the_document_lists_every_flag_with_its_variable_and_its_default():
     told = subprocess.run([str(BUILD / "elector"), "--help"], capture_output=True, text=True, check=True).stdout
     flags = re.findall(r"^  --([a-z-]+)=.*\n      (.*)\n      (ELECTOR_[A-Z_]+)$", told, re.M)
     assert len(flags) >= 10
-    document = (ROOT / "docs" / "elector.md").read_text()
+    document = (ROOT / "docs/guides/sidecar.md").read_text()
     items = {m[1]: m[0] for m in re.finditer(r"^- \*\*`--([a-z-]+)`\*\*, .*$", document, re.M)}
     assert set(items) == {flag for flag, _, _ in flags}
     for flag, text, variable in flags:
@@ -123,7 +123,7 @@ def test_the_document_lists_every_flag_with_its_variable_and_its_default():
 
 
 def test_the_document_shows_the_manifest_of_the_examples():
-    document = (ROOT / "docs" / "elector.md").read_text()
+    document = (ROOT / "docs/guides/sidecar.md").read_text()
     manifest = (ROOT / "deploy" / "examples" / "elector-sidecar.yaml").read_text()
     named = set(re.findall(r"\b(?:ELECTOR_[A-Z_]+|POD_NAME)\b", re.search(r"```yaml\n(.*?)```", document, re.S)[1]))
     assert len(named) >= 4

@@ -274,7 +274,7 @@ def test_kustomize_itself_makes_the_same_of_it(overlay):
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_document_names_an_image_in_a_way_that_works(tmp_path):
-    script = re.search(r"^(mkdir -p mine.*?^END)$", (ROOT / "docs/run.md").read_text(), re.M | re.S)[1]
+    script = re.search(r"^(mkdir -p mine.*?^END)$", (ROOT / "docs/operations/install.md").read_text(), re.M | re.S)[1]
     shutil.copytree(DEPLOY, tmp_path / "deploy")
     subprocess.run(["sh", "-c", script], cwd=tmp_path, check=True)
     made = subprocess.run(["kubectl", "kustomize", "mine"], cwd=tmp_path, capture_output=True, text=True, check=True, timeout=60 * SLOW).stdout
@@ -318,7 +318,7 @@ def test_variables_that_are_named_exist(objects):
 
 def test_the_autoscaler_and_the_monitor_name_a_metric_and_a_page_that_exist():
     name = of_kind(SETS["production"](), "HorizontalPodAutoscaler")[0]["spec"]["metrics"][0]["pods"]["metric"]["name"]
-    assert name in (ROOT / "docs/metrics.md").read_text()
+    assert name in (ROOT / "docs/reference/metrics.md").read_text()
 
 
 def rules(objects):
