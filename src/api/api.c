@@ -2,18 +2,18 @@
 
 #include <stdio.h>
 
-#include "api/body.h"
-#include "api/control.h"
-#include "api/election_wait.h"
-#include "api/guard.h"
-#include "api/lane.h"
+#include "api/access/authorize.h"
+#include "api/access/quota.h"
+#include "api/call/lane.h"
+#include "api/codec/json_decode.h"
 #include "api/methods.h"
-#include "api/pods.h"
-#include "api/quota.h"
-#include "api/rest.h"
+#include "api/service/control.h"
+#include "api/service/pods.h"
+#include "api/service/wait.h"
 #include "api/services.h"
-#include "api/stand.h"
+#include "api/transport/rest.h"
 #include "base/mem.h"
+#include "scheduler/waiter.h"
 
 /* --- readiness --- */
 

@@ -1,8 +1,8 @@
 #include "api/methods.h"
 
-#include "api/grpc_bind.h"
-#include "api/pb.h"
+#include "api/codec/pb.h"
 #include "api/services.h"
+#include "api/transport/grpc.h"
 #include "base/mem.h"
 
 #define HTTP_GRPC_ONLY HTTP_OTHER

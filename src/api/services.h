@@ -2,7 +2,7 @@
 #ifndef EA_API_SERVICES_H
 #define EA_API_SERVICES_H
 
-#include "api/call.h"
+#include "api/call/call.h"
 
 /* election.c */
 void election_campaign(struct call *call);

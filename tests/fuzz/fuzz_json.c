@@ -5,8 +5,8 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "api/body.h"
-#include "api/message.h"
+#include "api/codec/json_decode.h"
+#include "api/codec/protobuf.h"
 #include "api/methods.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

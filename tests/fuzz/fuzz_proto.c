@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "api/message.h"
+#include "api/codec/protobuf.h"
 #include "api/methods.h"
 #include "reflection.pb-c.h"
 

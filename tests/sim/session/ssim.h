@@ -18,7 +18,7 @@
 #include "../ticker.h"
 #include "../trace.h"
 #include "api/api.h"
-#include "api/pb.h"
+#include "api/codec/pb.h"
 #include "base/arena.h"
 #include "base/buf.h"
 #include "base/mem.h"

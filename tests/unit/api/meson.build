@@ -1,41 +1,60 @@
-# One test program a source file; a test links only what its room may use.
-foreach name : ['api', 'body', 'jwriter', 'message', 'message_json', 'page_token', 'quota', 'rate']
+# One test program per source file.
+foreach path : [
+  'access/test_quota',
+  'access/test_rate',
+  'codec/test_json_decode',
+  'codec/test_json_encode',
+  'codec/test_json_writer',
+  'codec/test_page_token',
+  'codec/test_protobuf',
+  'test_api',
+]
+  name = path.split('test_')[1]
   test(
     'unit-api-' + name,
     executable(
       'test_api_' + name,
-      'test_' + name + '.c',
+      path + '.c',
       dependencies: [api_dep, memstream_dep, cmocka_dep],
-      include_directories: src_inc,
     ),
     suite: 'unit',
     protocol: 'exitcode',
   )
 endforeach
 
-# These run the API on a loop with a fake clock, over a store that answers by hand.
-foreach name : ['beat', 'call', 'election', 'election_check', 'election_twin', 'election_wait', 'grpc_bind', 'health', 'observe', 'pages', 'reflection', 'rest']
+# These run the API on a loop with a fake clock, over a store that the test completes manually.
+api_support_dep = declare_dependency(
+  link_with: static_library(
+    'api_test_support',
+    ['holders.c', 'support.c'],
+    dependencies: [api_dep, memstream_dep.partial_dependency(includes: true), cmocka_dep],
+  ),
+  include_directories: include_directories('.'),
+  dependencies: [api_dep, memstream_dep, cmocka_dep],
+)
+foreach path : [
+  'call/test_call',
+  'observe/test_observe',
+  'service/test_beat',
+  'service/test_election',
+  'service/test_health',
+  'service/test_hold',
+  'service/test_pages',
+  'service/test_path_alias',
+  'service/test_reflection',
+  'service/test_validate',
+  'service/test_wait',
+  'transport/test_grpc',
+  'transport/test_rest',
+  '../scheduler/test_queue',
+]
+  name = path.split('test_')[1]
   test(
     'unit-api-' + name,
     executable(
       'test_api_' + name,
-      ['test_' + name + '.c', 'support.c'],
-      dependencies: [api_dep, memstream_dep, cmocka_dep],
-      include_directories: src_inc,
-    ),
-    suite: 'unit',
-    protocol: 'exitcode',
-  )
-endforeach
-
-foreach name : ['hold', 'stands']
-  test(
-    'unit-api-' + name,
-    executable(
-      'test_api_' + name,
-      ['test_' + name + '.c', 'holders.c', 'support.c'],
-      dependencies: [api_dep, memstream_dep, cmocka_dep],
-      include_directories: src_inc,
+      path + '.c',
+      dependencies: [api_support_dep],
     ),
     suite: 'unit',
     protocol: 'exitcode',

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/message.h"
+#include "api/codec/protobuf.h"
 #include "base/mem.h"
 #include "http/conn.h"
 #include "support.h"

@@ -6,7 +6,7 @@
 #define EA_TESTS_API_SUPPORT_H
 
 #include "api/api.h"
-#include "api/pb.h"
+#include "api/codec/pb.h"
 #include "base/buf.h"
 #include "base/clock.h"
 #include "http/grpc.h"

@@ -1,0 +1,14 @@
+/*
+ * Who may have a connection: limits.connections, and limits.caller_connections. A few that come over a limit are let in for one
+ * request, so that probes, extensions and resignations are answered, and all else is told which limit it is; more than that are
+ * closed. Internal to api/.
+ */
+#ifndef EA_API_ACCESS_CONNECTION_LIMIT_H
+#define EA_API_ACCESS_CONNECTION_LIMIT_H
+
+#include "api/call/lane.h"
+
+/* The caller of this request is known, by a token or a certificate: its connection counts for it from now on, not for an address. */
+void door_recognise(struct api_lane *lane, struct exchange *ex, uint64_t who);
+
+#endif

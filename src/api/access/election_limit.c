@@ -1,0 +1,125 @@
+#include "api/access/election_limit.h"
+
+#include "api/access/authorize.h"
+#include "api/codec/pb.h"
+#include "core/names.h"
+#include "scheduler/queue.h"
+
+/* Far from the limit, elections are counted so often. */
+#define COUNT_US INT64_C(50000)
+
+/* --- how many there are --- */
+
+static void add_kind(void *arg, struct str kind, uint64_t elections)
+{
+    *(uint64_t *)arg += elections;
+}
+
+/* Where it matters they are counted once a turn, and each campaign let in since then may have made one more. */
+static bool is_full(struct api *api, struct mono now)
+{
+    struct room *room = &api->room;
+    uint64_t most = atomic_load_explicit(&room->most, memory_order_relaxed);
+    uint64_t led = atomic_load_explicit(&room->led, memory_order_relaxed);
+    uint64_t since = atomic_load_explicit(&room->since, memory_order_relaxed);
+    int64_t age_us = now.us - atomic_load_explicit(&room->at_us, memory_order_relaxed);
+    if (age_us >= COUNT_US || (led + since >= most && age_us != 0)) {
+        since = 0;
+        led = 0;
+        atomic_store_explicit(&room->since, 0, memory_order_relaxed);
+        store_count(api->options.store, add_kind, &led);
+        atomic_store_explicit(&room->led, led, memory_order_relaxed);
+        atomic_store_explicit(&room->at_us, now.us, memory_order_relaxed);
+    }
+    return led + since >= most;
+}
+
+static bool take_room(struct api *api, struct mono now)
+{
+    if (is_full(api, now)) {
+        return false;
+    }
+    (void)atomic_fetch_add_explicit(&api->room.since, 1, memory_order_relaxed);
+    return true;
+}
+
+/* --- whether it is one of them --- */
+
+struct question {
+    struct election_request request;
+    struct call *call;
+    bool left; /* the client does not want it any more */
+};
+
+static void on_end(struct call *call)
+{
+    ((struct question *)call->state)->left = true;
+}
+
+static void on_message(struct call *call, const ProtobufCMessage *message)
+{
+    if (((const PB(HoldRequest) *)(const void *)message)->leaving) {
+        on_end(call);
+    }
+}
+
+static bool somebody_stands(struct stands *stands, const struct election_request *request)
+{
+    uv_mutex_lock(&stands->lock);
+    bool found = stands_first(&stands->lines, request->kind, request->election) != NULL;
+    uv_mutex_unlock(&stands->lock);
+    return found;
+}
+
+static void told(struct election_request *request)
+{
+    const struct question *question = request->user;
+    struct call *call = question->call;
+    struct api *api = call->lane->api;
+    call->state = NULL;
+    call->on_message = NULL;
+    call->on_end = NULL;
+    if (call->gone || question->left) {
+        call_fail(call, EA_CANCELLED, STR(""));
+    } else if (request->err != EA_NOT_FOUND || somebody_stands(api->stands, request) ||
+               take_room(api, loop_now(call->lane->loop))) {
+        call->method->handle(call);
+    } else {
+        call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
+    }
+}
+
+bool room_for(struct call *call)
+{
+    struct api_lane *lane = call->lane;
+    struct api *api = lane->api;
+    enum method_id method = call->method->id;
+    if (atomic_load_explicit(&api->room.most, memory_order_relaxed) == 0 ||
+        (method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER) ||
+        take_room(api, loop_now(lane->loop))) {
+        return true;
+    }
+    struct str kind = guard_text(call->request, STR("kind"));
+    struct str election = guard_text(call->request, STR("election"));
+    kind = kind.n == 0 ? STR(KIND_DEFAULT) : kind;
+    if (name_check_kind(kind, NULL) != EA_OK || name_check("election", election, NULL) != EA_OK) {
+        return true; /* the method says what is wrong */
+    }
+    struct question *question = arena_zalloc(call->arena, sizeof *question);
+    question->call = call;
+    question->request = (struct election_request){
+        .op = OP_GET,
+        .kind = kind,
+        .election = election,
+        .start = call->arrived,
+        .deadline = mono_min(call->deadline, mono_add_ms(call->arrived, api->options.operation_timeout_ms)),
+        .arena = call->arena,
+        .done = told,
+        .user = question,
+    };
+    call->state = question;
+    call->on_message = on_message;
+    call->on_end = on_end;
+    store_submit(lane->store, lane->index, &question->request);
+    return false;
+}

@@ -1,0 +1,128 @@
+/*
+ * A call: one request and its answer, from decode to encode, whatever protocol carries it. Services know only
+ * this. Internal to api/.
+ *
+ * A call lives in its exchange's arena and holds the exchange until it is answered, exactly once: during its
+ * handler or later, on the lane's loop. If the client has gone by then the answer is dropped, and services need
+ * not check. What the request's slices point to lives as long as the call.
+ */
+#ifndef EA_API_CALL_CALL_H
+#define EA_API_CALL_CALL_H
+
+#include <protobuf-c/protobuf-c.h>
+#include <uv.h>
+
+#include "api/call/lane.h"
+#include "api/methods.h"
+#include "base/error.h"
+
+struct call;
+struct stand_bid;
+
+/* What a protocol (rest.c, grpc_bind.c) does for a call. */
+struct call_protocol {
+    /* Encodes; response and message live during the call. */
+    void (*send)(struct call *call, enum err err, const ProtobufCMessage *response, struct str message);
+    /* The same of a response in two parts, for call_answer_aside(). The first runs on another thread. */
+    struct str (*write)(const struct api_method *method, const ProtobufCMessage *response,
+                        struct arena *arena);
+    void (*send_written)(struct call *call, struct str written);
+    /* Streams: one message, see call_tell(). */
+    size_t (*tell)(struct call *call, struct str packed, struct str event);
+};
+
+/* A message by itself, which may be let go before its call ends. */
+struct call_message {
+    struct arena arena;
+    _Alignas(16) char block[512];
+};
+
+struct call {
+    struct list of_lane; /* api_lane.calls */
+    const struct api_method *method;
+    struct api_lane *lane;
+    struct exchange *ex;
+    struct arena *arena;             /* the exchange's */
+    const ProtobufCMessage *request; /* of the type method->request; NULL: not read yet, or forgotten */
+    struct call_message *first;      /* a dialog's: its memory; NULL: there is none */
+    const struct stand_bid *bid;     /* what a forgotten request was for */
+    struct mono arrived;             /* validity counts from here */
+    struct mono deadline;            /* the client's; MONO_NEVER if it named none */
+    uint64_t who;                    /* the caller, for its limits */
+    bool gone;                       /* the client is */
+    bool lasts;                      /* it is counted as such: see quota.h */
+    bool noted;                      /* an admin's, for the log: see guard_note() */
+    bool by_path;                    /* kind and election came by the path of a URL */
+    bool streams;                    /* something was told */
+    bool dialog;                     /* over gRPC: on_message is called */
+    bool begun;                      /* a dialog: its first message has come */
+
+    /* --- the service's --- */
+    void *state;
+    /* The client is gone. Called at most once, never after the answer. The call must still be answered. NULL:
+     * not wanted. */
+    void (*on_gone)(struct call *call);
+
+    /* ANSWER_DIALOG over gRPC: a message behind the first, valid during the call; and the client ends its side. */
+    void (*on_message)(struct call *call, const ProtobufCMessage *message);
+    void (*on_end)(struct call *call);
+
+    /* --- the protocol's --- */
+    const struct call_protocol *protocol;
+    void *carrier;
+};
+
+/* Zeroed but for what is known of the exchange; counted as in flight from here. */
+struct call *call_new(struct api_lane *lane, const struct api_method *method, struct exchange *ex);
+
+/* Whether the limits of calls let it in; else it is answered. Before decoding, which costs more. call->protocol
+ * is set. */
+bool call_admit(struct call *call);
+
+/* Runs the method's handler, if the caller may. call->request is set. */
+void call_run(struct call *call);
+
+/* The carrier has lost the client. */
+void call_lost(struct call *call);
+
+/* The call goes on for long, and needs nothing of its request any more but for whom it stands. `bid` lives as long as the call. */
+void call_forget_request(struct call *call, const struct stand_bid *bid);
+
+/*
+ * A method that answers with a stream (ANSWER_EVENTS) tells as many messages as it likes before call_fail() ends the
+ * call; it ends it, too, when the client is gone. Whoever has the same message for many writes it once, in both its
+ * forms: as protobuf, and as a server-sent event. Empty ones only begin the answer. Returns the bytes that wait for the
+ * client.
+ */
+size_t call_tell(struct call *call, struct str packed, struct str event);
+static inline size_t call_waiting(struct call *call)
+{
+    return exchange_write(call->ex, STR(""));
+}
+
+/* A client of a stream over HTTP/1.1 that confirms nothing for so long is gone, without a word. (HTTP/2 has PINGs.) */
+#define CALL_PATIENCE_MS 30000
+
+/* The two answers. The call must not be touched afterwards. */
+void call_answer(struct call *call, const ProtobufCMessage *response);
+void call_fail(struct call *call, enum err err, struct str message);
+/*
+ * As call_answer(), for an answer so long that writing it would keep others on this loop waiting: another thread writes
+ * it. Until `done`, response and arena are that thread's.
+ */
+struct call_aside {
+    struct call *call;
+    const ProtobufCMessage *response;
+    struct arena *arena;                    /* for what is written */
+    void (*done)(struct call_aside *aside); /* the call was answered */
+
+    uv_work_t work;
+    struct str written;
+};
+void call_answer_aside(struct call_aside *aside);
+/* Fails it because of a limit, counts that, and says which: "too many <what>: <setting> is reached". */
+void call_refuse(struct call *call, enum err err, enum metrics_limit limit, const char *what);
+/* Ends a stream that was told something: all is well. */
+void call_finish(struct call *call);
+
+#endif

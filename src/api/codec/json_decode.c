@@ -1,0 +1,380 @@
+#include "api/codec/json_decode.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <math.h>
+#include <stdlib.h>
+
+#include "api/codec/protobuf.h"
+
+/* An ordinary body is parsed in so much memory of the stack's. */
+#define PARSE_BYTES ((size_t)2048)
+
+/* JavaScript's largest whole number, Number.MAX_SAFE_INTEGER, and one more. */
+#define EXACT_LIMIT (INT64_C(1) << 53)
+
+/* --- jansson's memory --- */
+
+/* The arena of jansson's allocator, which takes no argument of ours. Set on this thread while body_read() runs. */
+static _Thread_local struct arena *parsing;
+
+static void *parse_alloc(size_t n)
+{
+    return parsing != NULL ? arena_alloc(parsing, n) : malloc(n);
+}
+
+static void parse_free(void *p)
+{
+    if (parsing == NULL) {
+        free(p);
+    }
+}
+
+void body_setup(void)
+{
+    json_set_alloc_funcs(parse_alloc, parse_free);
+}
+
+/* --- numbers --- */
+
+/* Numbers that count something other than milliseconds. All other int32 fields of requests are times. */
+static bool is_plain(const ProtobufCFieldDescriptor *field)
+{
+    return strcmp(field->name, "priority") == 0 || strcmp(field->name, "retries") == 0 ||
+           strcmp(field->name, "page_size") == 0;
+}
+
+static const char *whole_number(const ProtobufCFieldDescriptor *field)
+{
+    return is_plain(field) ? "a whole number" : "a whole number of milliseconds";
+}
+
+/* 10000.0 and 1e4 are whole numbers, too. */
+static bool whole_of_real(double v, int64_t *out)
+{
+    if (!(fabs(v) < (double)EXACT_LIMIT) || floor(v) != v) {
+        return false;
+    }
+    *out = (int64_t)v;
+    return true;
+}
+
+/* `text` has a terminator behind it. */
+static bool whole_of_text(struct str text, int64_t *out)
+{
+    static const char allowed[] = "0123456789.eE+-";
+    if (str_to_i64(text, out)) {
+        return true;
+    }
+    if (text.n == 0 || strspn(text.p, allowed) != text.n || text.p[0] == '+') {
+        return false;
+    }
+    char *end = NULL;
+    double v = strtod(text.p, &end);
+    return end == text.p + text.n && whole_of_real(v, out);
+}
+
+static bool whole_of_json(const json_t *value, int64_t *out)
+{
+    switch (json_typeof(value)) {
+    case JSON_INTEGER:
+        *out = json_integer_value(value);
+        return true;
+    case JSON_REAL:
+        return whole_of_real(json_real_value(value), out);
+    case JSON_STRING:
+        return whole_of_text(str_from(json_string_value(value), json_string_length(value)), out);
+    default:
+        return false;
+    }
+}
+
+/* --- fields --- */
+
+/* What a value looks like in an error, short and printable. */
+static const char *show(const json_t *value, char room[48])
+{
+    switch (json_typeof(value)) {
+    case JSON_INTEGER:
+        snprintf(room, 48, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+        return room;
+    case JSON_REAL:
+        snprintf(room, 48, "%.15g", json_real_value(value));
+        return room;
+    case JSON_STRING:
+        return "a string";
+    case JSON_TRUE:
+        return "true";
+    case JSON_FALSE:
+        return "false";
+    case JSON_ARRAY:
+        return "an array";
+    case JSON_OBJECT:
+        return "an object";
+    default:
+        return "null";
+    }
+}
+
+/* Sets fields, and remembers which. */
+struct setter {
+    ProtobufCMessage *message;
+    uint64_t *said;
+    struct arena *arena;
+    struct error *error;
+};
+
+static uint64_t bit_of(const struct setter *set, const ProtobufCFieldDescriptor *field)
+{
+    return UINT64_C(1) << (field - set->message->descriptor->fields);
+}
+
+static enum err set_text(const struct setter *set, const ProtobufCFieldDescriptor *field, struct str text)
+{
+    if ((*set->said & bit_of(set, field)) == 0) {
+        *set->said |= bit_of(set, field);
+        return message_set_text(set->message, field, text, set->arena, set->error);
+    }
+    const char *before = *(char *const *)(void *)((char *)set->message + field->offset);
+    if (text.n == 0 || str_eq(text, str_of(before))) { /* empty means not said */
+        return EA_OK;
+    }
+    char was[48];
+    char is[48];
+    str_escape(str_of(before), was, sizeof was);
+    str_escape(text, is, sizeof is);
+    return error_set(set->error, EA_INVALID, "%s: must be \"%s\", as the path or the query says, got \"%s\"",
+                     field->name, was, is);
+}
+
+static enum err set_int(const struct setter *set, const ProtobufCFieldDescriptor *field, int64_t v)
+{
+    int32_t before = *(int32_t *)(void *)((char *)set->message + field->offset);
+    if ((*set->said & bit_of(set, field)) != 0 && v != before) {
+        return error_set(set->error, EA_INVALID,
+                         "%s: must be %" PRId32 ", as the path or the query says, got %" PRId64, field->name,
+                         before, v);
+    }
+    *set->said |= bit_of(set, field);
+    return message_set_int(set->message, field, v, set->error);
+}
+
+static enum err set_token(const struct setter *set, const ProtobufCFieldDescriptor *field, uint64_t token)
+{
+    uint64_t before = *(uint64_t *)(void *)((char *)set->message + field->offset);
+    if ((*set->said & bit_of(set, field)) != 0 && token != before) {
+        return error_set(set->error, EA_INVALID,
+                         "%s: must be %" PRIu64 ", as the path or the query says, got %" PRIu64, field->name,
+                         before, token);
+    }
+    *set->said |= bit_of(set, field);
+    message_set_token(set->message, field, token);
+    return EA_OK;
+}
+
+static enum err set_bool(const struct setter *set, const ProtobufCFieldDescriptor *field, bool value)
+{
+    bool before = *(protobuf_c_boolean *)(void *)((char *)set->message + field->offset) != 0;
+    if ((*set->said & bit_of(set, field)) != 0 && value != before) {
+        return error_set(set->error, EA_INVALID, "%s: must be as the query says", field->name);
+    }
+    *set->said |= bit_of(set, field);
+    message_set_bool(set->message, field, value);
+    return EA_OK;
+}
+
+/* --- JSON --- */
+
+static enum err read_token(const struct setter *set, const ProtobufCFieldDescriptor *field,
+                           const json_t *value)
+{
+    uint64_t token = 0;
+    if (json_is_string(value) &&
+        str_to_u64(str_from(json_string_value(value), json_string_length(value)), &token)) {
+        return set_token(set, field, token);
+    }
+    if (json_is_integer(value) && json_integer_value(value) >= 0 && json_integer_value(value) < EXACT_LIMIT) {
+        return set_token(set, field, (uint64_t)json_integer_value(value));
+    }
+    char room[48];
+    return error_set(set->error, EA_INVALID,
+                     "%s: must be a string of digits or a whole number below 2^53, got %s", field->name,
+                     json_is_string(value) ? "another string" : show(value, room));
+}
+
+static enum err read_value(const struct setter *set, const ProtobufCFieldDescriptor *field,
+                           const json_t *value)
+{
+    char room[48];
+    int64_t number = 0;
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_STRING:
+        if (!json_is_string(value)) {
+            return error_set(set->error, EA_INVALID, "%s: must be a string, got %s", field->name,
+                             show(value, room));
+        }
+        return set_text(set, field, str_from(json_string_value(value), json_string_length(value)));
+    case PROTOBUF_C_TYPE_INT32:
+        if (!whole_of_json(value, &number)) {
+            return error_set(set->error, EA_INVALID, "%s: must be %s, got %s", field->name,
+                             whole_number(field), show(value, room));
+        }
+        return set_int(set, field, number);
+    case PROTOBUF_C_TYPE_UINT64:
+        return read_token(set, field, value);
+    case PROTOBUF_C_TYPE_BOOL:
+        return json_is_boolean(value) ? set_bool(set, field, json_is_true(value))
+                                      : error_set(set->error, EA_INVALID, "%s: must be true or false, got %s",
+                                                  field->name, show(value, room));
+    default:
+        return error_set(set->error, EA_INTERNAL, "%s: has a type that JSON bodies do not have", field->name);
+    }
+}
+
+static enum err read_members(const struct setter *set, json_t *object)
+{
+    const ProtobufCMessageDescriptor *type = set->message->descriptor;
+    const char *key;
+    json_t *value;
+    json_object_foreach(object, key, value)
+    {
+        const ProtobufCFieldDescriptor *field = NULL;
+        enum err err = message_field_said(type, str_of(key), &field, set->error);
+        if (err == EA_OK && field != NULL && !json_is_null(value)) {
+            err = read_value(set, field, value);
+        }
+        if (err != EA_OK) {
+            return err;
+        }
+    }
+    return EA_OK;
+}
+
+static enum err syntax_error(const json_error_t *at, struct error *error)
+{
+    char text[2 * JSON_ERROR_TEXT_LENGTH];
+    str_escape(str_of(at->text), text, sizeof text);
+    return error_set(error, EA_INVALID, "bad JSON: line %d, column %d: %s", at->line, at->column, text);
+}
+
+/* Programs on Windows write a byte order mark, and some UTF-16 (whose text begins with a brace and a zero, or a mark
+ * of its own). */
+static enum err check_encoding(struct str *body, struct error *error)
+{
+    static const char *const others[] = {"\xFF\xFE", "\xFE\xFF", "{\0", "\0{"};
+    if (str_starts(*body, STR("\xEF\xBB\xBF"))) {
+        *body = str_from(body->p + 3, body->n - 3);
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        if (str_starts(*body, str_from(others[i], 2))) {
+            return error_set(error, EA_INVALID, "must be JSON in UTF-8, got UTF-16");
+        }
+    }
+    return EA_OK;
+}
+
+static enum err read_object(const struct setter *set, struct str body)
+{
+    enum err err = check_encoding(&body, set->error);
+    if (err != EA_OK) {
+        return err;
+    }
+    if (str_trim(body).n == 0) {
+        return error_set(set->error, EA_INVALID, "must be a JSON object, got nothing");
+    }
+    json_error_t at;
+    json_t *object = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &at);
+    if (object == NULL) {
+        return syntax_error(&at, set->error);
+    }
+    if (!json_is_object(object)) {
+        char room[48];
+        return error_set(set->error, EA_INVALID, "must be a JSON object, got %s", show(object, room));
+    }
+    return read_members(set, object);
+}
+
+enum err body_read(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
+                   struct error *error)
+{
+    /* A value takes up to fifty times the memory of its text, and a call may live long after it was parsed. */
+    _Alignas(16) char room[PARSE_BYTES];
+    struct arena values;
+    arena_init(&values, room, sizeof room);
+    parsing = &values;
+    const struct setter set = {.message = message, .said = said, .arena = arena, .error = error};
+    enum err err = read_object(&set, body);
+    parsing = NULL;
+    arena_reset(&values);
+    return err != EA_OK ? error_wrap(error, "body") : EA_OK;
+}
+
+/* --- query --- */
+
+/* A copy in which %XX and + are what they stand for (URL standard, 5.1), terminated. False: a malformed escape. */
+static bool form_decode(struct str s, struct arena *arena, struct str *out)
+{
+    char *text = arena_alloc(arena, s.n + 1);
+    for (size_t i = 0; i < s.n; i++) {
+        text[i] = s.p[i] == '+' ? ' ' : s.p[i];
+    }
+    size_t n = str_percent_decode(str_from(text, s.n), text);
+    if (n == SIZE_MAX) {
+        return false;
+    }
+    text[n] = '\0';
+    *out = str_from(text, n);
+    return true;
+}
+
+static enum err read_pair(const struct setter *set, struct str key, struct str value)
+{
+    const ProtobufCFieldDescriptor *field = NULL;
+    if (!form_decode(key, set->arena, &key)) {
+        return EA_OK; /* no name of ours */
+    }
+    enum err err = message_field_said(set->message->descriptor, key, &field, set->error);
+    if (err != EA_OK || field == NULL) {
+        return err;
+    }
+    if (!form_decode(value, set->arena, &value)) {
+        return error_set(set->error, EA_INVALID, "%s: has a malformed percent escape", field->name);
+    }
+    int64_t number = 0;
+    uint64_t token = 0;
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_STRING:
+        return set_text(set, field, value);
+    case PROTOBUF_C_TYPE_UINT64:
+        return str_to_u64(value, &token)
+                   ? set_token(set, field, token)
+                   : error_set(set->error, EA_INVALID, "%s: must be a string of digits", field->name);
+    case PROTOBUF_C_TYPE_BOOL:
+        return str_eq(value, STR("true")) || str_eq(value, STR("false"))
+                   ? set_bool(set, field, value.n == 4)
+                   : error_set(set->error, EA_INVALID, "%s: must be true or false", field->name);
+    default:
+        return whole_of_text(value, &number)
+                   ? set_int(set, field, number)
+                   : error_set(set->error, EA_INVALID, "%s: must be %s", field->name, whole_number(field));
+    }
+}
+
+enum err body_read_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
+                         struct error *error)
+{
+    const struct setter set = {.message = message, .said = said, .arena = arena, .error = error};
+    struct str pair;
+    while (query.n > 0 && str_split(&query, '&', &pair)) {
+        struct str value = pair;
+        struct str key = {"", 0};
+        if (pair.n == 0 || !str_split(&value, '=', &key)) {
+            continue;
+        }
+        enum err err = read_pair(&set, key, value.p != NULL ? value : STR(""));
+        if (err != EA_OK) {
+            return error_wrap(error, "query");
+        }
+    }
+    return EA_OK;
+}

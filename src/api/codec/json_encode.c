@@ -1,0 +1,95 @@
+#include "api/codec/json_encode.h"
+
+#include <assert.h>
+
+static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+                          const ProtobufCMessage *message, const char *value);
+
+/* One value of a field. `at` is where it lies; NULL: it holds nothing. */
+static void write_value(struct jwriter *json, const char *key, const ProtobufCFieldDescriptor *field,
+                        const void *at)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_STRING:
+        jwriter_text(json, key, at != NULL ? str_of(*(const char *const *)at) : STR(""));
+        break;
+    case PROTOBUF_C_TYPE_BOOL:
+        jwriter_bool(json, key, at != NULL && *(const protobuf_c_boolean *)at != 0);
+        break;
+    case PROTOBUF_C_TYPE_INT32:
+        jwriter_int(json, key, at != NULL ? *(const int32_t *)at : 0);
+        break;
+    case PROTOBUF_C_TYPE_INT64:
+        jwriter_int(json, key, at != NULL ? *(const int64_t *)at : 0);
+        break;
+    case PROTOBUF_C_TYPE_UINT64:
+        jwriter_token(json, key, at != NULL ? *(const uint64_t *)at : 0);
+        break;
+    case PROTOBUF_C_TYPE_MESSAGE:
+        write_message(json, key, field->descriptor, at != NULL ? *(const ProtobufCMessage *const *)at : NULL,
+                      "value");
+        break;
+    default:
+        assert(false); /* a type that no answer has yet */
+    }
+}
+
+/* The bytes from one element of a repeated field to the next. */
+static size_t element_bytes(const ProtobufCFieldDescriptor *field)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_BOOL:
+        return sizeof(protobuf_c_boolean);
+    case PROTOBUF_C_TYPE_INT32:
+        return sizeof(int32_t);
+    case PROTOBUF_C_TYPE_INT64:
+    case PROTOBUF_C_TYPE_UINT64:
+        return sizeof(int64_t);
+    default:
+        return sizeof(void *);
+    }
+}
+
+static void write_list(struct jwriter *json, const char *key, const ProtobufCFieldDescriptor *field,
+                       const ProtobufCMessage *message)
+{
+    jwriter_array(json, key);
+    if (message != NULL) {
+        const char *base = (const char *)message;
+        size_t n = *(const size_t *)(const void *)(base + field->quantifier_offset);
+        const char *elements = *(const char *const *)(const void *)(base + field->offset);
+        for (size_t i = 0; i < n; i++) {
+            write_value(json, NULL, field, elements + i * element_bytes(field));
+        }
+    }
+    jwriter_end(json);
+}
+
+static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+                          const ProtobufCMessage *message, const char *value)
+{
+    jwriter_object(json, key);
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &type->fields[i];
+        const char *name = strcmp(field->name, "value") == 0 ? value : field->name;
+        if (name == NULL) {
+            continue;
+        }
+        if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+            write_list(json, name, field, message);
+        } else {
+            write_value(json, name, field, message != NULL ? (const char *)message + field->offset : NULL);
+        }
+    }
+    jwriter_end(json);
+}
+
+void message_json(struct jwriter *json, const char *key, const ProtobufCMessage *message)
+{
+    write_message(json, key, message->descriptor, message, "value");
+}
+
+void message_json_value(struct jwriter *json, const ProtobufCMessage *message, const char *value)
+{
+    write_message(json, NULL, message->descriptor, message, value);
+}

@@ -1,0 +1,126 @@
+#include "api/codec/json_writer.h"
+
+#include <assert.h>
+
+void jwriter_init(struct jwriter *json, struct arena *arena, char *room, size_t room_bytes)
+{
+    *json = (struct jwriter){.p = room, .cap = room_bytes, .arena = arena};
+}
+
+static char *reserve(struct jwriter *json, size_t n)
+{
+    if (n > json->cap - json->n) {
+        size_t cap = json->cap * 2 > json->n + n ? json->cap * 2 : json->n + n;
+        char *p = arena_alloc(json->arena, cap);
+        if (json->n > 0) {
+            memcpy(p, json->p, json->n);
+        }
+        json->p = p;
+        json->cap = cap;
+    }
+    return json->p + json->n;
+}
+
+static void put(struct jwriter *json, const char *p, size_t n)
+{
+    if (n > 0) {
+        memcpy(reserve(json, n), p, n);
+        json->n += n;
+    }
+}
+
+static void put_key(struct jwriter *json, const char *key)
+{
+    size_t n = key != NULL ? strlen(key) : 0;
+    char *at = reserve(json, n + 4);
+    if (json->comma) {
+        *at++ = ',';
+    }
+    json->comma = true;
+    if (key != NULL) {
+        *at++ = '"';
+        /* The quote is written behind it. NOLINTNEXTLINE(bugprone-not-null-terminated-result) */
+        memcpy(at, key, n);
+        at += n;
+        *at++ = '"';
+        *at++ = ':';
+    }
+    json->n = (size_t)(at - json->p);
+}
+
+static void open_level(struct jwriter *json, const char *key, bool array)
+{
+    assert(json->arrays >> 63 == 0);
+    put_key(json, key);
+    put(json, array ? "[" : "{", 1);
+    json->arrays = json->arrays << 1 | (array ? 1U : 0U);
+    json->comma = false;
+}
+
+void jwriter_object(struct jwriter *json, const char *key)
+{
+    open_level(json, key, false);
+}
+
+void jwriter_array(struct jwriter *json, const char *key)
+{
+    open_level(json, key, true);
+}
+
+void jwriter_end(struct jwriter *json)
+{
+    put(json, (json->arrays & 1) != 0 ? "]" : "}", 1);
+    json->arrays >>= 1;
+    json->comma = true;
+}
+
+void jwriter_text(struct jwriter *json, const char *key, struct str value)
+{
+    put_key(json, key);
+    put(json, "\"", 1);
+    while (value.n > 0) {
+        size_t used = str_plain(value);
+        put(json, value.p, used);
+        if (used < value.n) {
+            size_t written = 0;
+            used += str_json_next(str_from(value.p + used, value.n - used),
+                                  reserve(json, STR_ESCAPED_BYTES_MAX), &written);
+            json->n += written;
+        }
+        value = str_from(value.p + used, value.n - used);
+    }
+    put(json, "\"", 1);
+}
+
+void jwriter_int(struct jwriter *json, const char *key, int64_t value)
+{
+    put_key(json, key);
+    if (value < 0) {
+        put(json, "-", 1);
+    }
+    uint64_t size = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
+    json->n += str_from_u64(size, reserve(json, 20));
+}
+
+void jwriter_bool(struct jwriter *json, const char *key, bool value)
+{
+    put_key(json, key);
+    if (value) {
+        put(json, "true", 4);
+    } else {
+        put(json, "false", 5);
+    }
+}
+
+void jwriter_token(struct jwriter *json, const char *key, uint64_t value)
+{
+    put_key(json, key);
+    put(json, "\"", 1);
+    json->n += str_from_u64(value, reserve(json, 20));
+    put(json, "\"", 1);
+}
+
+void jwriter_end_line(struct jwriter *json)
+{
+    put(json, "\n", 1);
+}

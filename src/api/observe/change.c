@@ -1,0 +1,91 @@
+#include "api/observe/change.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "api/codec/json_encode.h"
+#include "api/codec/json_writer.h"
+#include "api/codec/pb.h"
+#include "api/codec/protobuf.h"
+#include "base/mem.h"
+#include "http/sse.h"
+
+/* An event is smaller, unless its names are very long. */
+#define ROOM_BYTES 2048
+#define ID_BYTES   (20 + 1 + 20 + 1)
+
+static char *text_of(struct arena *arena, struct str s)
+{
+    return (char *)arena_str(arena, s).p;
+}
+
+static struct str put(char **at, struct str s)
+{
+    struct str copy = {*at, s.n};
+    if (s.n > 0) {
+        memcpy(*at, s.p, s.n);
+    }
+    *at += s.n;
+    return copy;
+}
+
+struct change *change_new(const struct change_words *words)
+{
+    char block[ROOM_BYTES] __attribute__((aligned(16)));
+    char time[WALL_TEXT_BYTES];
+    char id[ID_BYTES] = "";
+    struct arena arena;
+    struct jwriter json;
+    struct buf event = BUF_EMPTY;
+    arena_init(&arena, block, sizeof block);
+    wall_format(words->at, time);
+    if (words->id.number != 0) {
+        snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, words->id.token, words->id.number);
+    }
+    PB(ElectionEvent) message = GRPC__ELECTION_AGENT__V1__ELECTION_EVENT__INIT;
+    message.at = time;
+    message.action = (char *)words->action;
+    message.kind = text_of(&arena, words->kind);
+    message.election = text_of(&arena, words->election);
+    message.leader = text_of(&arena, words->leader);
+    message.previous = text_of(&arena, words->previous);
+    message.token = words->token;
+    message.id = id;
+    struct str packed = message_pack(&message.base, &arena, NULL, 0);
+    jwriter_init(&json, &arena, NULL, 0);
+    message_json(&json, NULL, &message.base);
+    sse_encode(&event, &(struct sse_event){
+                           .id = str_of(id), .name = str_of(words->action), .data = jwriter_str(&json)});
+
+    struct change *change =
+        mem_alloc(sizeof *change + words->kind.n + words->election.n + packed.n + event.n);
+    char *at = change->bytes;
+    atomic_init(&change->uses, 1);
+    change->id = words->id;
+    change->kind = put(&at, words->kind);
+    change->election = put(&at, words->election);
+    change->packed = put(&at, packed);
+    change->event = put(&at, buf_str(&event));
+    buf_fini(&event);
+    arena_reset(&arena);
+    return change;
+}
+
+void change_use(struct change *change)
+{
+    atomic_fetch_add_explicit(&change->uses, 1, memory_order_relaxed);
+}
+
+void change_drop(struct change *change)
+{
+    if (atomic_fetch_sub_explicit(&change->uses, 1, memory_order_acq_rel) == 1) {
+        mem_free(change);
+    }
+}
+
+bool change_id_read(struct str text, struct change_id *out)
+{
+    struct str token;
+    return str_split(&text, '-', &token) && text.p != NULL && str_to_u64(token, &out->token) &&
+           str_to_u64(text, &out->number) && out->number != 0;
+}

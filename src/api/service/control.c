@@ -1,0 +1,262 @@
+/* The service Control: the agent itself. See control.h. */
+#include "api/service/control.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "api/codec/pb.h"
+#include "api/services.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "core/names.h"
+
+#define FIRST_MS 20 /* the next try, until it was read once */
+
+/* A SetStatus on its way to lane 0 and back. */
+struct order {
+    struct loop_message message;
+    struct control *control;
+    struct order *next;
+    struct call *call;
+    struct loop *loop; /* the call's */
+    enum control_state state;
+    enum err err;
+    char why[STORE_WHY_BYTES];
+};
+
+struct control {
+    struct api *api;
+    struct loop *loop; /* of lane 0, which everything but `state` belongs to */
+    atomic_int state;
+    struct store_memo memo;
+    bool asking;
+    bool began; /* somebody may wait for readiness */
+    struct order *first;
+    struct order **end;
+    struct loop_timer timer;
+};
+
+static const char *const words[] = {[CONTROL_ACTIVE] = "active", [CONTROL_STANDBY] = "standby"};
+
+enum control_state control_state(const struct api *api)
+{
+    return (enum control_state)atomic_load_explicit(&api->control->state, memory_order_relaxed);
+}
+
+static void become(struct control *control, enum control_state state)
+{
+    enum control_state before = control_state(control->api);
+    if (state == before) {
+        return;
+    }
+    atomic_store_explicit(&control->state, (int)state, memory_order_relaxed);
+    if (state == CONTROL_STANDBY) {
+        log_warning("agent", "stands by: nobody is elected or extended here");
+    } else if (before == CONTROL_STANDBY) {
+        log_info("agent", "is active: it elects again");
+    }
+    if (control->began) {
+        api_readiness_changed(control->api);
+    }
+}
+
+/* --- the memo --- */
+
+static void go_on(struct control *control);
+
+static void give_back(struct loop *loop, struct loop_message *message)
+{
+    struct order *order = CONTAINER_OF(message, struct order, message);
+    PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
+    value.value = true;
+    if (order->err == EA_OK) {
+        call_answer(order->call, &value.base);
+    } else {
+        call_fail(order->call, order->err, str_of(order->why));
+    }
+    mem_free(order);
+}
+
+static void on_memo(struct store_memo *memo)
+{
+    struct control *control = memo->user;
+    struct order *order = memo->write ? control->first : NULL;
+    bool standby = strcmp(memo->text, words[CONTROL_STANDBY]) == 0;
+    bool said = standby || strcmp(memo->text, words[CONTROL_ACTIVE]) == 0;
+    control->asking = false;
+    if (memo->err == EA_OK) {
+        standby = said ? standby : control->api->options.standby;
+        become(control, standby ? CONTROL_STANDBY : CONTROL_ACTIVE);
+    }
+    if (order != NULL) {
+        control->first = order->next;
+        control->end = control->first == NULL ? &control->first : control->end;
+        order->err = memo->err;
+        memcpy(order->why, memo->why, sizeof order->why);
+        order->message.deliver = give_back;
+        loop_post(order->loop, &order->message);
+    }
+    go_on(control);
+}
+
+static void ask(struct control *control, const struct order *order)
+{
+    struct store *store = control->api->options.store;
+    control->memo = (struct store_memo){
+        .name = control->api->options.name,
+        .write = order != NULL,
+        .done = on_memo,
+        .user = control,
+    };
+    if (order != NULL) {
+        (void)snprintf(control->memo.text, sizeof control->memo.text, "%s", words[order->state]);
+    }
+    control->asking = true;
+    if (store->ops->memo != NULL) {
+        store->ops->memo(store, &control->memo);
+    } else { /* it forgets its elections with the process, too */
+        on_memo(&control->memo);
+    }
+}
+
+static void go_on(struct control *control)
+{
+    bool known = control_state(control->api) != CONTROL_UNKNOWN;
+    if (control->first != NULL) {
+        ask(control, control->first);
+    } else if (!known || control->memo.again_ms > 0) {
+        loop_timer_start(control->loop, &control->timer,
+                         mono_add_ms(loop_now(control->loop), known ? control->memo.again_ms : FIRST_MS));
+    }
+}
+
+static void fire(struct loop *loop, struct loop_timer *timer)
+{
+    struct control *control = CONTAINER_OF(timer, struct control, timer);
+    if (!control->asking) {
+        ask(control, NULL);
+    }
+}
+
+static void take(struct loop *loop, struct loop_message *message)
+{
+    struct order *order = CONTAINER_OF(message, struct order, message);
+    struct control *control = order->control;
+    order->next = NULL;
+    *control->end = order;
+    control->end = &order->next;
+    if (!control->asking) {
+        go_on(control);
+    }
+}
+
+/* --- life --- */
+
+struct control *control_new(struct api *api)
+{
+    struct control *control = mem_zalloc(sizeof *control);
+    control->api = api;
+    control->loop = api->lanes[0].loop;
+    control->end = &control->first;
+    control->timer.fire = fire;
+    api->control = control;
+    ask(control, NULL);
+    control->began = true;
+    return control;
+}
+
+void control_free(struct control *control)
+{
+    while (control->first != NULL) {
+        struct order *order = control->first;
+        control->first = order->next;
+        mem_free(order);
+    }
+    loop_timer_stop(control->loop, &control->timer);
+    mem_free(control);
+}
+
+/* --- calls --- */
+
+/* The store has not said it yet: whoever asks is told what it lacks. */
+static void fail_unknown(struct call *call)
+{
+    struct store_status store;
+    char text[sizeof store.why + 64];
+    store_status(call->lane->store, &store);
+    (void)snprintf(text, sizeof text, "the agent does not know yet whether it stands by%s%s",
+                   store.why[0] != '\0' ? ": " : "", store.why);
+    call_fail(call, EA_UNAVAILABLE, str_of(text));
+}
+
+bool control_refuses(struct call *call)
+{
+    enum control_state state = control_state(call->lane->api);
+    if (state == CONTROL_ACTIVE) {
+        return false;
+    }
+    if (state == CONTROL_UNKNOWN) {
+        fail_unknown(call);
+        return true;
+    }
+    PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
+    PB(BoolValue) no = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
+    if (call->method->response == lost.base.descriptor) {
+        const PB(CampaignRequest) *request = (const PB(CampaignRequest) *)(const void *)call->request;
+        lost.kind = request->kind[0] != '\0' ? request->kind : (char *)KIND_DEFAULT;
+        call_answer(call, &lost.base);
+    } else if (grpc_is(call->ex)) {
+        call_answer(call, &no.base);
+    } else {
+        call_fail(call, call->method->action == METRICS_RESIGN ? EA_STANDBY : EA_INVALID,
+                  STR("this agent stands by, and decides nothing"));
+    }
+    return true;
+}
+
+void control_get_status(struct call *call)
+{
+    struct store_status store;
+    store_status(call->lane->store, &store);
+    enum control_state state = control_state(call->lane->api);
+    bool serves = store.state == STORE_UP && state != CONTROL_UNKNOWN;
+    PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
+    /* protobuf-c does not write to what it packs. */
+    status.state = (char *)(serves ? words[state] : "unavailable");
+    status.mode = (char *)"normal";
+    call_answer(call, &status.base);
+}
+
+static enum err check(const PB(AgentStatus) * status, enum control_state *state, struct error *error)
+{
+    bool standby = strcmp(status->state, words[CONTROL_STANDBY]) == 0;
+    if (!standby && strcmp(status->state, words[CONTROL_ACTIVE]) != 0) {
+        return error_set(error, EA_INVALID, "state: must be active or standby");
+    }
+    if (status->mode[0] != '\0' && strcmp(status->mode, "normal") != 0) {
+        return error_set(error, EA_INVALID, "mode: must be normal, or left out: there are no zones");
+    }
+    if (status->active_zone[0] != '\0') {
+        return error_set(error, EA_INVALID, "active_zone: must be left out: there are no zones");
+    }
+    *state = standby ? CONTROL_STANDBY : CONTROL_ACTIVE;
+    return EA_OK;
+}
+
+void control_set_status(struct call *call)
+{
+    struct api *api = call->lane->api;
+    struct error error = ERROR_NONE;
+    enum control_state state = CONTROL_UNKNOWN;
+    if (check((const PB(AgentStatus) *)(const void *)call->request, &state, &error) != EA_OK) {
+        call_fail(call, error.code, str_of(error.text));
+        return;
+    }
+    struct order *order = mem_zalloc(sizeof *order);
+    order->message.deliver = take;
+    order->control = api->control;
+    order->call = call;
+    order->loop = call->lane->loop;
+    order->state = state;
+    loop_post(api->control->loop, &order->message);
+}

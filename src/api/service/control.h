@@ -1,0 +1,24 @@
+/*
+ * Whether this agent serves or stands by. A standby elects and extends nobody. What SetStatus has said is
+ * kept in the store's memo, so that every agent of the same name follows within a second, and finds it after a restart; where
+ * nothing was said, default_state holds. Until the memo was read once the agent decides nothing.
+ */
+#ifndef EA_API_SERVICE_CONTROL_H
+#define EA_API_SERVICE_CONTROL_H
+
+#include "api/call/lane.h"
+
+struct call;
+
+struct control *
+control_new(struct api *api); /* begins to read; the loops do not run yet, and the lanes are there */
+void control_free(struct control *control);
+
+enum control_state { CONTROL_UNKNOWN, CONTROL_ACTIVE, CONTROL_STANDBY };
+/* Any thread. */
+enum control_state control_state(const struct api *api);
+
+/* True: the call was answered, since the agent decides nothing. For what elects, extends and ends. */
+bool control_refuses(struct call *call);
+
+#endif

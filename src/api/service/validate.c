@@ -1,0 +1,201 @@
+/* What clients may send to the service Election (docs/api.md). */
+#include <inttypes.h>
+
+#include "api/codec/page_token.h"
+#include "api/codec/pb.h"
+#include "api/service/election.h"
+#include "base/hlc.h"
+
+#define PRIORITY_DEFAULT      1
+#define PRIORITY_MAX          1000000
+#define RETRIES_MAX           10
+#define RETRY_INTERVAL_MAX_MS 1000
+#define WAIT_MAX_MS           INT64_C(3600000)
+#define PAGE_SIZE_DEFAULT     100
+#define PAGE_SIZE_MAX         1000
+
+#define REQUEST(name) ((const PB(name) *)(const void *)state->call->request)
+
+static enum err check_kind(struct election_call *state, const char *kind, struct error *error)
+{
+    struct str meant = str_of(kind);
+    state->request.kind = meant.n > 0 ? meant : STR(KIND_DEFAULT);
+    return name_check_kind(state->request.kind, error);
+}
+
+static enum err check_election(struct election_call *state, const char *kind, const char *election,
+                               struct error *error)
+{
+    enum err err = check_kind(state, kind, error);
+    if (err == EA_OK) {
+        state->request.election = str_of(election);
+        err = name_check("election", state->request.election, error);
+    }
+    return err;
+}
+
+/* `field` is what the request calls the candidate. */
+static enum err check_candidate(struct election_call *state, const char *field, const char *name,
+                                struct error *error)
+{
+    state->request.candidate = str_of(name);
+    return name_check(field, state->request.candidate, error);
+}
+
+static enum err check_term(struct election_call *state, int32_t term_ms, struct error *error)
+{
+    const struct api_options *options = &state->call->lane->api->options;
+    state->request.term_ms = term_ms;
+    return range_check("term", term_ms, options->min_term_ms, options->max_term_ms, error);
+}
+
+/* Tokens are below 2^53 (base/hlc.h): one that is not never was one. */
+static enum err check_token(const char *field, uint64_t token, uint64_t *out, struct error *error)
+{
+    *out = token;
+    return token < HLC_LIMIT
+               ? EA_OK
+               : error_set(error, EA_INVALID, "%s: must be below 2^53, is %" PRIu64, field, token);
+}
+
+enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
+                                struct strategy *out, struct error *error)
+{
+    *out = (struct strategy){fail_back_delay_ms, min_tenure_ms, lock_delay_ms};
+    enum err err = range_check("fail_back_delay", fail_back_delay_ms, 0, STRATEGY_MS_MAX, error);
+    if (err == EA_OK) {
+        err = range_check("min_tenure", min_tenure_ms, 0, STRATEGY_MS_MAX, error);
+    }
+    return err == EA_OK ? range_check("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
+}
+
+static enum err check_candidacy(struct election_call *state, const PB(CampaignRequest) * in,
+                                struct error *error)
+{
+    state->request.priority =
+        in->priority_given_case == GRPC__ELECTION_AGENT__V1__CAMPAIGN_REQUEST__PRIORITY_GIVEN_PRIORITY
+            ? in->priority
+            : PRIORITY_DEFAULT;
+    enum err err = range_check("priority", state->request.priority, 0, PRIORITY_MAX, error);
+    if (err != EA_OK) {
+        return err;
+    }
+    size_t n = strlen(in->metadata);
+    if (n > METADATA_BYTES_MAX) {
+        return error_set(error, EA_INVALID, "metadata: must be at most %d bytes, is %zu", METADATA_BYTES_MAX,
+                         n);
+    }
+    return election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay,
+                                  &state->request.options, error);
+}
+
+enum err election_check_campaign(struct election_call *state, struct error *error)
+{
+    const PB(CampaignRequest) *in = REQUEST(CampaignRequest);
+    enum err err = check_election(state, in->kind, in->election, error);
+    if (err == EA_OK) {
+        err = check_candidate(state, "candidate", in->candidate, error);
+    }
+    if (err == EA_OK) {
+        err = check_term(state, in->term, error);
+    }
+    if (err == EA_OK) {
+        err = check_candidacy(state, in, error);
+    }
+    if (err == EA_OK) {
+        err = check_token("past", in->past, &state->request.past, error);
+    }
+    if (err == EA_OK) {
+        state->wait_ms = in->wait;
+        err = range_check("wait", in->wait, 0, WAIT_MAX_MS, error);
+    }
+    return err;
+}
+
+enum err election_check_extend(struct election_call *state, struct error *error)
+{
+    const PB(ExtendElectedTermRequest) *in = REQUEST(ExtendElectedTermRequest);
+    enum err err = check_election(state, in->kind, in->election, error);
+    if (err == EA_OK) {
+        err = check_candidate(state, "leader", in->leader, error);
+    }
+    if (err == EA_OK) {
+        err = check_term(state, in->term, error);
+    }
+    if (err == EA_OK) {
+        err = check_token("token", in->token, &state->request.token, error);
+    }
+    if (err == EA_OK) {
+        state->retries = in->retries;
+        err = range_check("retries", in->retries, 0, RETRIES_MAX, error);
+    }
+    if (err == EA_OK) {
+        state->retry_interval_ms = in->retry_interval;
+        err = range_check("retry_interval", in->retry_interval, 0, RETRY_INTERVAL_MAX_MS, error);
+    }
+    return err;
+}
+
+enum err election_check_resign(struct election_call *state, struct error *error)
+{
+    const PB(ResignRequest) *in = REQUEST(ResignRequest);
+    enum err err = check_election(state, in->kind, in->election, error);
+    if (err == EA_OK) {
+        err = check_candidate(state, "leader", in->leader, error);
+    }
+    if (err == EA_OK) {
+        err = check_token("token", in->token, &state->request.token, error);
+    }
+    return err;
+}
+
+enum err election_check_handover(struct election_call *state, struct error *error)
+{
+    const PB(HandoverRequest) *in = REQUEST(HandoverRequest);
+    enum err err = check_election(state, in->kind, in->election, error);
+    if (err == EA_OK) {
+        err = check_candidate(state, "leader", in->leader, error);
+    }
+    if (err == EA_OK) {
+        err = check_term(state, in->term, error);
+    }
+    if (err == EA_OK && in->from[0] != '\0') {
+        state->request.from = str_of(in->from);
+        err = name_check("from", state->request.from, error);
+    }
+    if (err == EA_OK) {
+        err = check_token("token", in->token, &state->request.token, error);
+    }
+    if (err == EA_OK) {
+        state->drain_ms = in->drain;
+        err = range_check("drain", in->drain, 0, state->call->lane->api->options.max_term_ms, error);
+    }
+    return err;
+}
+
+enum err election_check_get_leader(struct election_call *state, struct error *error)
+{
+    const PB(GetLeaderRequest) *in = REQUEST(GetLeaderRequest);
+    return check_election(state, in->kind, in->election, error);
+}
+
+enum err election_check_get(struct election_call *state, struct error *error)
+{
+    const PB(GetElectionRequest) *in = REQUEST(GetElectionRequest);
+    return check_election(state, in->kind, in->election, error);
+}
+
+enum err election_check_list_leaders(struct election_call *state, struct error *error)
+{
+    const PB(ListLeadersRequest) *in = REQUEST(ListLeadersRequest);
+    enum err err = check_kind(state, in->kind, error);
+    if (err == EA_OK) {
+        err = range_check("page_size", in->page_size, 0, PAGE_SIZE_MAX, error);
+    }
+    if (err == EA_OK) {
+        state->request.page_size = in->page_size > 0 ? (uint32_t)in->page_size : PAGE_SIZE_DEFAULT;
+        state->request.after = page_token_name(str_of(in->page_token), state->call->arena);
+        err = in->page_token[0] != '\0' ? name_check("page_token", state->request.after, error) : EA_OK;
+    }
+    return err;
+}

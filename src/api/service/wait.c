@@ -1,0 +1,223 @@
+#include "api/service/wait.h"
+
+#include "api/service/control.h"
+#include "base/mem.h"
+#include "scheduler/waiter.h"
+
+/* The store is being asked when the time is over: its answer is as good as any. */
+#define ASKED_MS 5
+
+/* A leader that has had its time, and all of its term, has had enough: its agent cannot be told. */
+#define LATE_MS 2000
+
+enum leaving { STAYS, TIME_OVER, CLIENT_GONE, AGENT_GOES, HELD };
+
+struct waiting {
+    struct stand stand;
+    struct stand_work work;
+    struct list of_lane; /* api_lane.waiting */
+    struct election_call *state;
+    void (*decided)(struct election_request *request);
+    struct loop_timer until;
+    enum leaving leaving;
+    bool may_campaign; /* at the end of its time: nobody is before it */
+    uint64_t token;    /* a handover: of the tenure that it began with; 0: that is not known yet */
+    uint64_t named;    /* the one that it is asked for; 0: any */
+    struct mono
+        patient; /* a handover: until then it waits also for what an agent has extended that did not know of it */
+};
+
+static struct waiting *waiting_of(struct stand *stand)
+{
+    return CONTAINER_OF(stand, struct waiting, stand);
+}
+
+/* It waits no more; the call goes on as one that never did. */
+static struct election_call *end(struct waiting *waiting)
+{
+    struct election_call *state = waiting->state;
+    struct call *call = state->call;
+    loop_timer_stop(call->lane->loop, &waiting->until);
+    list_remove(&waiting->of_lane);
+    call->on_gone = NULL;
+    state->request.done = waiting->decided;
+    state->request.user = state;
+    return state;
+}
+
+static void decided(struct stand *stand)
+{
+    struct waiting *waiting = waiting_of(stand);
+    waiting->decided(&end(waiting)->request);
+}
+
+static void ask_last(struct election_call *state, enum election_op op,
+                     void (*done)(struct election_request *request))
+{
+    struct api_lane *lane = state->call->lane;
+    state->request.op = op;
+    state->request.done = done;
+    state->request.start = loop_now(lane->loop);
+    state->request.deadline = mono_add_ms(state->request.start, lane->api->options.operation_timeout_ms);
+    store_submit_with_options(lane->store, lane->index, &state->request);
+}
+
+/* Its time was over before its turn had come. */
+static void looked(struct election_request *request)
+{
+    struct election_call *state = request->user;
+    request->op = OP_CAMPAIGN;
+    if (request->err == EA_OK && str_eq(request->tenure.leader, request->candidate)) {
+        ask_last(state, OP_CAMPAIGN, state->waiting->decided); /* it leads already, and passes nobody */
+        return;
+    }
+    if (request->err == EA_NOT_FOUND) { /* those before it are about to lead */
+        election_request_clear(request, EA_OK, STR(""));
+    }
+    state->waiting->decided(request);
+}
+
+/* A handover came to nothing: with who leads. */
+static void told_leader(struct election_request *request)
+{
+    struct waiting *waiting = ((struct election_call *)request->user)->waiting;
+    request->op = OP_HANDOVER;
+    request->err = request->err == EA_OK || request->err == EA_NOT_FOUND ? EA_HELD : request->err;
+    waiting->decided(request);
+}
+
+static void left(struct stand *stand)
+{
+    struct waiting *waiting = waiting_of(stand);
+    struct election_call *state = end(waiting);
+    switch (waiting->leaving) {
+    case CLIENT_GONE:
+        call_fail(state->call, EA_CANCELLED, STR(""));
+        break;
+    case AGENT_GOES:
+        call_fail(state->call, EA_LEAVING, STR("the agent shuts down"));
+        break;
+    case STAYS:
+    case TIME_OVER: /* a last campaign tells who leads now */
+        if (control_refuses(state->call)) {
+            break;
+        }
+        if (stand->hands_over) {
+            ask_last(state, OP_GET, told_leader);
+        } else if (waiting->may_campaign) {
+            ask_last(state, OP_CAMPAIGN, waiting->decided);
+        } else {
+            ask_last(state, OP_GET, looked);
+        }
+        break;
+    case HELD:
+        state->request.op = OP_HANDOVER;
+        state->request.err = EA_HELD;
+        waiting->decided(&state->request);
+        break;
+    }
+}
+
+static void leave(struct waiting *waiting, enum leaving why)
+{
+    if (waiting->leaving == STAYS) {
+        waiting->leaving = why;
+        stand_leave(&waiting->stand);
+    }
+}
+
+static void until_fire(struct loop *loop, struct loop_timer *timer)
+{
+    struct waiting *waiting = CONTAINER_OF(timer, struct waiting, until);
+    if (waiting->stand.state == STAND_ASKING) {
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), ASKED_MS));
+    } else {
+        waiting->may_campaign = stands_may_campaign(&waiting->stand);
+        leave(waiting, TIME_OVER);
+    }
+}
+
+static void gone(struct call *call)
+{
+    struct election_call *state = call->state;
+    leave(state->waiting, CLIENT_GONE);
+}
+
+/* A handover looks who leads: whom it is asked to replace, at first. */
+static void look(struct stand *stand)
+{
+    struct waiting *waiting = waiting_of(stand);
+    const struct election_request *request = stand->request;
+    const struct election_tenure *tenure = &request->tenure;
+    bool is_bound = request->from.n > 0 || waiting->named != 0;
+    bool is_first = waiting->token == 0;
+    bool fits = (request->from.n == 0 || str_eq(request->from, tenure->leader)) &&
+                (waiting->named == 0 || waiting->named == tenure->token);
+    bool goes_on = tenure->token == waiting->token || tenure->token == 0;
+    if (is_bound && !(is_first ? fits : goes_on)) {
+        waiting->leaving = HELD;
+        stand->leaving = true;
+        return;
+    }
+    struct mono now = loop_now(stand->lane->loop);
+    struct mono enough = mono_add_ms(mono_max(now, tenure->expires), LATE_MS);
+    if (is_first) {
+        waiting->token = tenure->token;
+    }
+    if (waiting->patient.us == 0) {
+        waiting->patient = mono_add_ms(enough, stand->drain_ms);
+    }
+    if (mono_before(now, waiting->patient)) {
+        loop_timer_start(stand->lane->loop, &waiting->until, mono_max(waiting->patient, enough));
+    }
+}
+
+static const struct stand_hears candidate_hears = {.elected = decided, .failed = decided, .left = left};
+static const struct stand_hears handover_hears = {
+    .elected = decided, .lost = look, .failed = decided, .left = left};
+
+void election_wait(struct election_call *state, void (*on_decided)(struct election_request *request))
+{
+    struct call *call = state->call;
+    struct api_lane *lane = call->lane;
+    if (atomic_load(&lane->api->draining)) {
+        call_fail(call, EA_LEAVING, STR("the agent shuts down"));
+        return;
+    }
+    struct waiting *waiting = arena_zalloc(call->arena, sizeof *waiting);
+    waiting->state = state;
+    waiting->decided = on_decided;
+    waiting->stand = (struct stand){
+        .lane = lane,
+        .hears = &candidate_hears,
+        .bid = stand_bid_of(&state->request),
+        .request = &state->request,
+        .work = &waiting->work,
+    };
+    state->waiting = waiting;
+    call->ex->lasts = true;
+    list_insert(&lane->waiting, &waiting->of_lane);
+    waiting->until.fire = until_fire;
+    if (state->request.op == OP_HANDOVER) { /* what was begun goes on without the one who asked for it */
+        waiting->stand.hands_over = true;
+        waiting->stand.fresh = true;
+        waiting->stand.drain_ms = state->drain_ms;
+        waiting->stand.hears = &handover_hears;
+        waiting->named = state->request.token;
+        loop_timer_start(lane->loop, &waiting->until, /* unless the store says who leads */
+                         mono_add_ms(call->arrived, lane->api->options.operation_timeout_ms));
+    } else {
+        call->on_gone = gone;
+        loop_timer_start(lane->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
+    }
+    stand_begin(&waiting->stand);
+}
+
+void election_wait_drain(struct api_lane *lane)
+{
+    for (struct list *at = lane->waiting.next; at != &lane->waiting;) {
+        struct waiting *waiting = CONTAINER_OF(at, struct waiting, of_lane);
+        at = at->next;
+        leave(waiting, AGENT_GOES);
+    }
+}

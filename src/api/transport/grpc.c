@@ -1,0 +1,144 @@
+#include "api/transport/grpc.h"
+
+#include "api/call/call.h"
+#include "api/codec/protobuf.h"
+#include "base/mem.h"
+
+/* Most answers are smaller: a leader's name and a kind at their longest, a token, and a time. */
+#define ANSWER_BYTES 384
+
+static void send_answer(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
+{
+    struct grpc_call *grpc = call->carrier;
+    if (grpc->ended) {
+        return; /* the client is gone, or its deadline was answered */
+    }
+    if (err != EA_OK) {
+        grpc_finish(grpc, (enum grpc_status)err_grpc(err), message);
+        return;
+    }
+    if (response == NULL) {
+        grpc_finish(grpc, GRPC_OK, STR(""));
+        return;
+    }
+    char room[ANSWER_BYTES];
+    grpc_answer(grpc, message_pack(response, call->arena, room, sizeof room));
+}
+
+static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
+                              struct arena *arena)
+{
+    (void)method;
+    return message_pack(response, arena, NULL, 0);
+}
+
+static void send_written(struct call *call, struct str written)
+{
+    struct grpc_call *grpc = call->carrier;
+    if (!grpc->ended) {
+        grpc_answer(grpc, written);
+    }
+}
+
+static size_t tell(struct call *call, struct str packed, struct str event)
+{
+    return packed.n > 0 ? grpc_send(call->carrier, packed) : 0;
+}
+
+static void lost(struct grpc_call *grpc)
+{
+    call_lost(grpc->user);
+}
+
+static const struct call_protocol protocol = {
+    .send = send_answer,
+    .write = write_aside,
+    .send_written = send_written,
+    .tell = tell,
+};
+
+static struct call *begin(struct grpc_call *grpc)
+{
+    struct call *call = call_new(grpc->server_user, &api_methods[grpc->method->id], grpc->ex);
+    call->deadline = grpc->deadline;
+    call->protocol = &protocol;
+    call->carrier = grpc;
+    grpc->user = call;
+    grpc->on_cancel = lost;
+    return call_admit(call) ? call : NULL;
+}
+
+void grpc_bind_call(struct grpc_call *grpc, struct str message)
+{
+    struct call *call = begin(grpc);
+    if (call == NULL) {
+        return;
+    }
+    struct error error = ERROR_NONE;
+    ProtobufCMessage *request = NULL;
+    enum err err = message_unpack(call->method->request, message, call->arena, &request, &error);
+    if (err != EA_OK) {
+        call_fail(call, err, str_of(error.text));
+        return;
+    }
+    call->request = request;
+    call_run(call); /* all that it needs is in the arena now */
+}
+
+/* --- dialogs --- */
+
+static void on_first(struct grpc_call *grpc, struct str message)
+{
+    struct call *call = grpc->user;
+    struct error error = ERROR_NONE;
+    ProtobufCMessage *request = NULL;
+    call->begun = true;
+    call->first = mem_alloc(sizeof *call->first);
+    arena_init(&call->first->arena, call->first->block, sizeof call->first->block);
+    enum err err = message_unpack(call->method->request, message, &call->first->arena, &request, &error);
+    grpc_consumed(grpc, message.n);
+    if (err != EA_OK) {
+        call_fail(call, err, str_of(error.text));
+    } else {
+        call->request = request;
+        call_run(call);
+    }
+}
+
+static void on_message(struct grpc_call *grpc, struct str message)
+{
+    struct call *call = grpc->user;
+    ProtobufCMessage *request = NULL;
+    struct call_message memory; /* thousands may come on one stream */
+    if (!call->begun) {
+        on_first(grpc, message);
+        return;
+    }
+    arena_init(&memory.arena, memory.block, sizeof memory.block);
+    enum err err = message_unpack(call->method->request, message, &memory.arena, &request, NULL);
+    grpc_consumed(grpc, message.n);
+    if (err == EA_OK && call->on_message != NULL) {
+        call->on_message(call, request);
+    }
+    arena_reset(&memory.arena);
+}
+
+static void on_client_end(struct grpc_call *grpc)
+{
+    struct call *call = grpc->user;
+    if (!call->begun) {
+        call_fail(call, EA_INVALID, STR("message: must come before the stream ends"));
+    } else if (call->on_end != NULL) {
+        call->on_end(call);
+    }
+}
+
+void grpc_bind_dialog(struct grpc_call *grpc, struct str message)
+{
+    struct call *call = begin(grpc);
+    if (call != NULL) {
+        call->dialog = true;
+        grpc->on_message = on_message;
+        grpc->on_client_end = on_client_end;
+    }
+}

@@ -1,0 +1,378 @@
+#include "api/transport/rest.h"
+
+#include <assert.h>
+
+#include "api/call/call.h"
+#include "api/codec/json_decode.h"
+#include "api/codec/json_encode.h"
+#include "api/codec/json_writer.h"
+#include "api/codec/protobuf.h"
+#include "api/services.h"
+#include "api/transport/sse.h"
+#include "base/mem.h"
+#include "core/names.h"
+#include "http/router.h"
+
+/* Most answers are smaller; longer ones move to the arena. */
+#define ANSWER_BYTES 512
+
+/* What a path leads to: a method, or a page. */
+struct rest_route {
+    const struct api_method *method; /* NULL: a page */
+    const struct api_page *page;
+    /* The request's field that each parameter of the path sets. */
+    const ProtobufCFieldDescriptor *params[ROUTE_PARAMS_MAX];
+    uint64_t from_path; /* fields that the path says: a bit for each */
+    bool kind_left_out; /* it is `default` */
+};
+
+struct rest {
+    struct router *router;
+    struct rest_route brief_events;   /* GET /election/{election}/events */
+    struct rest_route brief_hold;     /* POST /election/{election}/hold */
+    const struct rest_route *in_full; /* GET /elections/{kind}/{election} */
+    size_t n_routes;
+    struct rest_route routes[2 * METHOD_COUNT + API_PAGES];
+};
+
+/* Takes the name of the next "{parameter}" from the front of *pattern. False: no more. */
+static bool next_param(const char **pattern, struct str *name)
+{
+    const char *open = strchr(*pattern, '{');
+    if (open == NULL) {
+        return false;
+    }
+    const char *shut = strchr(open, '}');
+    assert(shut != NULL);
+    *name = str_from(open + 1, (size_t)(shut - open) - 1);
+    *pattern = shut + 1;
+    return true;
+}
+
+/* The fields that a pattern's parameters name; their bits. */
+static uint64_t fields_of(const char *pattern, const ProtobufCMessageDescriptor *type,
+                          const ProtobufCFieldDescriptor *fields[ROUTE_PARAMS_MAX])
+{
+    uint64_t bits = 0;
+    struct str name = {NULL, 0};
+    for (size_t i = 0; next_param(&pattern, &name); i++) {
+        assert(i < ROUTE_PARAMS_MAX);
+        fields[i] = message_field(type, name);
+        assert(fields[i] != NULL);
+        bits |= UINT64_C(1) << (fields[i] - type->fields);
+    }
+    return bits;
+}
+
+static struct rest_route *add_route(struct rest *rest, enum http_method verb, const char *pattern)
+{
+    assert(rest->n_routes < ARRAY_LENGTH(rest->routes));
+    router_add(rest->router, verb, pattern, (int)rest->n_routes);
+    return &rest->routes[rest->n_routes++];
+}
+
+static void add_method(struct rest *rest, const struct api_method *method)
+{
+    struct rest_route *route = add_route(rest, method->verb, method->path);
+    if (method->id == METHOD_GET_ELECTION) {
+        rest->in_full = route;
+    }
+    route->method = method;
+    route->from_path = fields_of(method->path, method->request, route->params);
+    if (method->short_path != NULL) {
+        struct rest_route *brief = add_route(rest, method->verb, method->short_path);
+        brief->method = method;
+        fields_of(method->short_path, method->request, brief->params);
+        brief->from_path = route->from_path;
+        brief->kind_left_out = true;
+    }
+}
+
+/*
+ * A stream's path without {kind} looks like that of an election called "events" or "hold" of some kind. "events" is the
+ * stream's where the client says that it wants one; "hold" is, unless it says that it wants JSON.
+ */
+static void add_brief(struct rest_route *route, const struct api_method *method)
+{
+    route->method = method;
+    route->from_path = fields_of(method->path, method->request, route->params);
+    fields_of("/{election}", method->request, route->params);
+    route->kind_left_out = true;
+}
+
+struct rest *rest_new(bool admin, bool metrics)
+{
+    struct rest *rest = mem_zalloc(sizeof *rest);
+    rest->router = router_new();
+    for (size_t i = 0; i < METHOD_COUNT; i++) {
+        if (api_methods[i].path != NULL && (!admin || api_methods[i].verb == HTTP_GET)) {
+            add_method(rest, &api_methods[i]);
+        }
+    }
+    add_brief(&rest->brief_events, &api_methods[METHOD_OBSERVE]);
+    add_brief(&rest->brief_hold, &api_methods[METHOD_HOLD]);
+    for (size_t i = 0; i < API_PAGES; i++) {
+        const struct api_page *page = &api_pages[i];
+        if (page->handle == page_metrics ? metrics : !admin || page->admin) {
+            add_route(rest, HTTP_GET, page->path)->page = page;
+        }
+    }
+    return rest;
+}
+
+void rest_free(struct rest *rest)
+{
+    router_free(rest->router);
+    mem_free(rest);
+}
+
+/* --- answers --- */
+
+static void answer_text(struct exchange *ex, int status, struct str json)
+{
+    const struct http_field fields[] = {{STR("content-type"), REST_JSON_TYPE}, REST_NO_STORE};
+    exchange_answer(ex, status, fields, ARRAY_LENGTH(fields), json);
+}
+
+static void answer_json(struct exchange *ex, int status, struct jwriter *json)
+{
+    jwriter_end_line(json);
+    answer_text(ex, status, jwriter_str(json));
+}
+
+void rest_fail(struct exchange *ex, int status, struct str message)
+{
+    char room[ANSWER_BYTES];
+    struct jwriter json;
+    jwriter_init(&json, &ex->arena, room, sizeof room);
+    jwriter_object(&json, NULL);
+    jwriter_text(&json, "message", message);
+    jwriter_end(&json);
+    answer_json(ex, status, &json);
+}
+
+/* Which methods a path has: to OPTIONS, and to a method that it has not. */
+static void answer_allow(struct exchange *ex, int status, struct str allow)
+{
+    static const char body[] =
+        "{\"message\":\"method not allowed; the Allow header lists those that are\"}\n";
+    const struct http_field fields[] = {{STR("allow"), allow}, {STR("content-type"), REST_JSON_TYPE}};
+    if (status == 204) {
+        exchange_answer(ex, status, fields, 1, STR(""));
+    } else {
+        exchange_answer(ex, status, fields, 2, str_of(body));
+    }
+}
+
+static void write_response(struct jwriter *json, enum api_answer answer, const ProtobufCMessage *response)
+{
+    switch (answer) {
+    case ANSWER_WHOLE:
+    case ANSWER_EVENTS:
+    case ANSWER_DIALOG:
+        message_json(json, NULL, response);
+        break;
+    case ANSWER_LEADER:
+        message_json_value(json, response, "leader");
+        break;
+    case ANSWER_TENURE:
+        message_json_value(json, response, NULL);
+        break;
+    case ANSWER_NOTHING:
+        jwriter_object(json, NULL);
+        jwriter_end(json);
+        break;
+    }
+}
+
+static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
+                              struct arena *arena)
+{
+    struct jwriter json;
+    jwriter_init(&json, arena, NULL, 0);
+    write_response(&json, method->answer, response);
+    jwriter_end_line(&json);
+    return jwriter_str(&json);
+}
+
+static void send_written(struct call *call, struct str written)
+{
+    answer_text(call->ex, 200, written);
+}
+
+static void send_answer(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
+{
+    char room[ANSWER_BYTES];
+    struct jwriter json;
+    if (call->streams) {
+        rest_events_end(call);
+        return;
+    }
+    jwriter_init(&json, call->arena, room, sizeof room);
+    if (err == EA_OK) {
+        write_response(&json, call->method->answer, response);
+    } else {
+        jwriter_object(&json, NULL);
+        if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
+            jwriter_text(&json, "leader", STR("")); /* clients look at it without looking at the status */
+        }
+        jwriter_text(&json, "message", message);
+        jwriter_end(&json);
+    }
+    answer_json(call->ex, err_http(err), &json);
+}
+
+static void lost(struct exchange *ex)
+{
+    call_lost(ex->user);
+}
+
+/* --- requests --- */
+
+static enum err read_path(ProtobufCMessage *request, const struct rest_route *route,
+                          const struct route_match *match, struct arena *arena, struct error *error)
+{
+    if (route->kind_left_out) {
+        const ProtobufCFieldDescriptor *kind = message_field(request->descriptor, STR("kind"));
+        enum err err = message_set_text(request, kind, STR(KIND_DEFAULT), arena, error);
+        if (err != EA_OK) {
+            return err;
+        }
+    }
+    for (size_t i = 0; i < match->n_params; i++) {
+        enum err err = message_set_text(request, route->params[i], match->params[i], arena, error);
+        if (err != EA_OK) {
+            return err;
+        }
+    }
+    return EA_OK;
+}
+
+static enum err read_request(struct call *call, const struct rest_route *route,
+                             const struct route_match *match, struct error *error)
+{
+    const struct exchange *ex = call->ex;
+    ProtobufCMessage *request = message_new(call->method->request, call->arena);
+    call->request = request;
+    enum err err = read_path(request, route, match, call->arena, error);
+    uint64_t said = route->from_path;
+    if (err == EA_OK) {
+        err = body_read_query(request, ex->query, &said, call->arena, error);
+    }
+    /* Some proxies drop the body of a DELETE: then the query has the fields. */
+    bool whole = call->method->verb == HTTP_GET || (ex->body.n == 0 && said != route->from_path);
+    if (err == EA_OK && !whole) {
+        err = body_read(request, ex->body, &said, call->arena, error);
+    }
+    return err == EA_OK && call->method->answer == ANSWER_EVENTS
+               ? rest_events_read(request, ex, call->arena, error)
+               : err;
+}
+
+static const struct call_protocol protocol = {
+    .send = send_answer,
+    .write = write_aside,
+    .send_written = send_written,
+    .tell = rest_events_tell,
+};
+
+static void run_method(const struct rest_route *route, const struct route_match *match, struct exchange *ex,
+                       struct api_lane *lane)
+{
+    struct str coding = ex->header[HTTP_CONTENT_ENCODING];
+    if (coding.n > 0 && ex->body.n > 0 && !str_eq_nocase(coding, STR("identity"))) {
+        rest_fail(ex, 415, STR("the body must not be compressed (content-encoding)"));
+        return;
+    }
+    if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_HEAD) {
+        rest_events_head(ex); /* a stream that nobody hears would not end */
+        return;
+    }
+    struct call *call = call_new(lane, route->method, ex);
+    call->protocol = &protocol;
+    call->by_path = true;
+    ex->user = call;
+    ex->on_gone = lost;
+    if (!call_admit(call)) {
+        return;
+    }
+    struct error error = ERROR_NONE;
+    enum err err = read_request(call, route, match, &error);
+    if (err != EA_OK) {
+        call_fail(call, err, str_of(error.text));
+        return;
+    }
+    call_run(call); /* all that it needs is in the arena now */
+}
+
+static bool wants_json(const struct exchange *ex)
+{
+    struct str accept = ex->header[HTTP_ACCEPT];
+    return accept.n > 0 && memmem(accept.p, accept.n, "application/json", 16) != NULL;
+}
+
+/* The route that is meant, where an election is called "events" or "hold". See add_brief(); and /elections/{kind}/events is
+ * a stream unless the client wants JSON. */
+static const struct rest_route *meant(const struct rest *rest, struct route_match *match,
+                                      const struct exchange *ex)
+{
+    const struct rest_route *route = &rest->routes[match->route];
+    if (route->method == &api_methods[METHOD_GET_LEADER] && match->n_params == 2 &&
+        str_eq(match->params[1], STR("events")) && rest_events_wanted(ex)) {
+        match->n_params = 1;
+        return &rest->brief_events;
+    }
+    if (route->method == &api_methods[METHOD_CAMPAIGN] && match->n_params == 2 &&
+        str_eq(match->params[1], STR("hold")) && (rest_events_wanted(ex) || !wants_json(ex))) {
+        match->n_params = 1;
+        return &rest->brief_hold;
+    }
+    if (route->method == &api_methods[METHOD_OBSERVE] && match->n_params == 1 && !rest_events_wanted(ex) &&
+        wants_json(ex)) {
+        match->params[match->n_params++] = STR("events");
+        return rest->in_full;
+    }
+    return route;
+}
+
+static void run_route(const struct rest_route *route, const struct route_match *match, struct exchange *ex,
+                      struct api_lane *lane)
+{
+    if (route->method != NULL) {
+        run_method(route, match, ex, lane);
+    } else {
+        route->page->handle(ex, lane);
+    }
+}
+
+static void fail_unknown(const struct rest *rest, struct exchange *ex, const struct api_lane *lane)
+{
+    if (rest == lane->api->rest && ex->method == HTTP_POST && grpc_server_has(lane->grpc, ex->path)) {
+        rest_fail(ex, 415,
+                  STR("a gRPC method: it takes content-type application/grpc; for JSON see /openapi.yaml"));
+    } else {
+        rest_fail(ex, 404, STR("no such path"));
+    }
+}
+
+void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane)
+{
+    if (ex->method == HTTP_OPTIONS && str_eq(ex->path, STR("*"))) {
+        answer_allow(ex, 204, STR("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
+        return;
+    }
+    struct route_match match = {.route = -1};
+    struct error error = ERROR_NONE;
+    enum err err = router_match(rest->router, ex->method, ex->path, &ex->arena, &match, &error);
+    if (ex->method == HTTP_OPTIONS && match.allow != NULL) {
+        answer_allow(ex, 204, str_of(match.allow));
+    } else if (err == EA_BAD_METHOD) {
+        answer_allow(ex, 405, str_of(match.allow));
+    } else if (err == EA_UNKNOWN_METHOD) {
+        fail_unknown(rest, ex, lane);
+    } else if (err != EA_OK) {
+        rest_fail(ex, err_http(err), str_of(error.text));
+    } else {
+        run_route(meant(rest, &match, ex), &match, ex, lane);
+    }
+}

@@ -1,0 +1,28 @@
+/*
+ * REST: paths, queries and JSON bodies to calls, and back; and the pages. Internal to api/.
+ */
+#ifndef EA_API_TRANSPORT_REST_H
+#define EA_API_TRANSPORT_REST_H
+
+#include "api/call/lane.h"
+#include "api/methods.h"
+
+#define REST_JSON_TYPE STR("application/json; charset=utf-8")
+/* Who leads is true now only: a cache would serve a former leader (RFC 9111, 4.2.2). */
+#define REST_NO_STORE                         \
+    {                                         \
+        STR("cache-control"), STR("no-store") \
+    }
+
+/* The routes of methods.def: all of them, or those of the admin port, where nothing can be changed; with or without the
+ * metrics page. Immutable; shared by loops. */
+struct rest *rest_new(bool admin, bool metrics);
+void rest_free(struct rest *rest);
+
+/* Answers a request that has come in whole, now or later. */
+void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane);
+
+/* {"message": ...} */
+void rest_fail(struct exchange *ex, int status, struct str message);
+
+#endif
