@@ -7,7 +7,7 @@
 #include "client/internal.h"
 #include "core/names.h"
 #include "http/client.h"
-#include "store/redis/keys.h"
+#include "store/redis/schema/keys.h"
 
 #define TTL_DEFAULT_MS    3000
 #define TTL_MIN_MS        100

@@ -1,11 +1,11 @@
-/* A server's bytes as replies to each kind of command: store/redis/resp.c, wire_read.c. The first byte picks the
+/* A server's bytes as replies to each kind of command: store/redis/conn/resp.c, wire_read.c. The first byte picks the
  * verb, the second the edition and the size of the pieces. And as what a node remembers: recall.c. */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "store/redis/recall.h"
-#include "store/redis/wire.h"
+#include "store/redis/metadata/history.h"
+#include "store/redis/schema/wire.h"
 
 static void remember(const struct resp_value *value)
 {

@@ -1,10 +1,10 @@
-/* store/redis/url.c: no URL crashes it, and no password of a good one is shown. */
+/* store/redis/conn/url.c: no URL crashes it, and no password of a good one is shown. */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/redis/url.h"
+#include "store/redis/conn/url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.redis import Server
 
-REDIS = pathlib.Path(__file__).resolve().parents[2] / "src/store/redis"
+REDIS = pathlib.Path(__file__).resolve().parents[2] / "src/store/redis/schema"
 MARKER = "run repl 0 0"
 RECOVERING = "run repl 77 0"
 BLANK = "run repl 77 1"

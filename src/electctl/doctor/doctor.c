@@ -1,6 +1,6 @@
 /*
  * electctl doctor: what is wrong with a deployment, and what cures it. doctor_agent.c looks at agents; what is known about Redis
- * servers is the store's (store/redis/examine.h).
+ * servers is the store's (store/redis/doctor/examine.h).
  */
 #include "electctl/doctor/doctor.h"
 
@@ -12,7 +12,7 @@
 #include "electctl/output.h"
 #include "electctl/tell.h"
 #include "net/loop.h"
-#include "store/redis/examine.h"
+#include "store/redis/doctor/examine.h"
 
 #define OPERATION_TIMEOUT_MS 3000
 #define LOOK_AGAIN_MS        1000

@@ -9,7 +9,7 @@
 /* What a URL is: one server; a group of servers that share the elections; the seeds of a Redis Cluster. */
 enum redis_mode { REDIS_SINGLE, REDIS_SHARDING, REDIS_CLUSTER };
 
-/* Where the lease of the default kind lies: see store/redis/keys.h. */
+/* Where the lease of the default kind lies: see store/redis/schema/keys.h. */
 enum redis_layout {
     REDIS_FLAT,
     REDIS_KIND,

@@ -27,18 +27,7 @@ foreach test : [['ledger', store_memory_dep], ['memory', store_memory_dep], ['st
   )
 endforeach
 
-foreach name : ['redis_examine', 'redis_group', 'redis_keys', 'redis_layout', 'redis_news', 'redis_recall', 'redis_roster', 'redis_strategies', 'redis_throttle', 'redis_twins', 'redis_url', 'redis_wire']
-  test(
-    'unit-store-' + name,
-    executable(
-      'test_store_' + name,
-      'test_' + name + '.c',
-      dependencies: [store_redis_dep, core_dep, base_dep, cmocka_dep],
-    ),
-    suite: 'unit',
-    protocol: 'exitcode',
-  )
-endforeach
+subdir('redis')
 
 test(
   'unit-store-kubernetes_store',

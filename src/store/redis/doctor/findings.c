@@ -1,0 +1,247 @@
+#include "store/redis/doctor/findings.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/redis/conn/handshake.h"
+#include "store/redis/internal.h"
+
+#define CLOCK_APART_S 60
+#define SPEED_PERCENT 1 /* what elections allow for (core/quorum/DESIGN.md) */
+#define FULL_PERCENT  90
+#define TEXT_BYTES    400
+
+/* --- facts --- */
+
+static uint64_t number_of(struct str info, const char *name)
+{
+    uint64_t value = 0;
+    (void)!str_to_u64(greeting_fact(info, name), &value);
+    return value;
+}
+
+void examined_read_info(struct examined *seen, struct str info)
+{
+    struct str other = greeting_fact(info, "valkey_version");
+    struct str version = other.n > 0 ? other : greeting_fact(info, "redis_version");
+    struct str rest = greeting_fact(info, "redis_version");
+    struct str part;
+    char shown[32];
+    (void)str_escape(version, shown, sizeof shown);
+    (void)snprintf(seen->version, sizeof seen->version, "%s %s", other.n > 0 ? "Valkey" : "Redis", shown);
+    (void)!(str_split(&rest, '.', &part) && str_to_u64(part, &seen->major));
+    seen->replicas = number_of(info, "connected_slaves");
+    seen->memory = number_of(info, "used_memory");
+    seen->memory_max = number_of(info, "maxmemory");
+    seen->persists = str_eq(greeting_fact(info, "aof_enabled"), STR("1"));
+    seen->cannot_save = str_eq(greeting_fact(info, "rdb_last_bgsave_status"), STR("err")) ||
+                        str_eq(greeting_fact(info, "aof_last_write_status"), STR("err"));
+}
+
+enum layout_word examined_layout(const struct examined *seen, size_t n)
+{
+    enum layout_word words[REDIS_NODES_MAX] = {LAYOUT_UNHEARD};
+    unsigned nodes = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (seen[i].position == 0) {
+            words[nodes++] = seen[i].layout;
+        }
+    }
+    return layout_judge(words, nodes, true, LAYOUT_NONE).word;
+}
+
+/* --- one server --- */
+
+struct judge {
+    const struct redis_examine_options *options;
+    const struct examined *seen;
+    bool wrong;
+};
+
+static void __attribute__((format(printf, 3, 4)))
+tell(struct judge *judge, enum redis_grade grade, const char *format, ...)
+{
+    char text[TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    judge->wrong |= grade == REDIS_WRONG;
+    judge->options->tell(judge->options->user, grade, judge->seen != NULL ? judge->seen->name : NULL, text);
+}
+
+/* The clock's distance from this machine's; and how much quicker than ours it runs, as far as the round trips let it be told. */
+static void judge_clock(struct judge *judge)
+{
+    const struct examined_time *first = &judge->seen->first;
+    const struct examined_time *later = &judge->seen->later;
+    int64_t apart_s = (first->said_us - first->here_us) / 1000000;
+    if (first->took_us > 0 && llabs(apart_s) >= CLOCK_APART_S) {
+        tell(judge, REDIS_WRONG,
+             "its clock is %" PRId64
+             " s %s this machine's: set both by NTP, and never by hand while elections run",
+             (int64_t)llabs(apart_s), apart_s > 0 ? "ahead of" : "behind");
+    }
+    if (later->took_us > 0 && later->at_us > first->at_us) {
+        int64_t passed_us = later->at_us - first->at_us;
+        int64_t gained_us = later->said_us - first->said_us - passed_us;
+        int64_t doubt_us = (first->took_us + later->took_us) / 2;
+        if (llabs(gained_us) - doubt_us > passed_us * SPEED_PERCENT / 100) {
+            tell(judge, REDIS_WRONG,
+                 "its clock was set, or runs %s, while it was looked at (%+" PRId64 " ms in %" PRId64
+                 " ms): elections need clocks within %d %% of each other's speed that do not step",
+                 gained_us > 0 ? "fast" : "slow", gained_us / 1000, passed_us / 1000, SPEED_PERCENT);
+        }
+    }
+}
+
+static void judge_memory(struct judge *judge)
+{
+    const struct examined *seen = judge->seen;
+    if (seen->refusal[0] == '\0' && seen->memory_max > 0 &&
+        seen->memory / FULL_PERCENT >= seen->memory_max / 100) {
+        tell(judge, REDIS_NOTE,
+             "its memory is %" PRIu64 " %% full: raise maxmemory, or nobody new is elected soon",
+             seen->memory * 100 / seen->memory_max);
+    }
+    if (seen->cannot_save && seen->refusal[0] == '\0') {
+        tell(judge, REDIS_NOTE, "it cannot save: see its log");
+    }
+    if (seen->replicas > 0) {
+        tell(judge, REDIS_NOTE,
+             "it has %" PRIu64 " replica%s, which may lack the last writes when one takes over: elections "
+             "want servers of their own instead",
+             seen->replicas, seen->replicas == 1 ? "" : "s");
+    }
+}
+
+/* The same server at another address, which was looked at before. */
+static const struct examined *same_as(const struct examined *all, const struct examined *seen)
+{
+    for (const struct examined *other = all; other < seen; other++) {
+        if (other->answers && strcmp(other->hello.run_id, seen->hello.run_id) == 0) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
+static void judge_place(struct judge *judge, const struct examined *all)
+{
+    const struct examined *seen = judge->seen;
+    const struct examined *other = same_as(all, seen);
+    bool cluster = judge->options->redis.mode == REDIS_CLUSTER;
+    struct error error = ERROR_NONE;
+    if (seen->twins) {
+        (void)!address_refuse_twins(&error);
+    } else if (other != NULL && !cluster) {
+        (void)!address_refuse_same(other->name, &error);
+    } else if (seen->misplaced[0] != '\0') {
+        (void)error_set(&error, EA_UNAVAILABLE, "%s", seen->misplaced);
+    }
+    if (error.code != EA_OK) {
+        tell(judge, REDIS_WRONG, "%s", error.text);
+    }
+}
+
+static const char *const layouts[] = {
+    [LAYOUT_UNHEARD] = "not known",
+    [LAYOUT_NONE] = "not used for elections yet",
+    [LAYOUT_FLAT] = "keys flat",
+    [LAYOUT_KIND] = "keys by kind",
+};
+
+/* True if the server can be counted on. */
+static bool judge_server(struct judge *judge, const struct examined *all)
+{
+    const struct examined *seen = judge->seen;
+    const struct redis_examine_options *options = judge->options;
+    judge->wrong = false;
+    if (!seen->answers) {
+        tell(judge, REDIS_WRONG, "%s", seen->why[0] != '\0' ? seen->why : "it does not answer in time");
+        return false;
+    }
+    /* Any server of a cluster will do to ask for the others. */
+    const char *unfit = options->redis.mode == REDIS_CLUSTER && !seen->hello.master
+                            ? NULL
+                            : quorum_hello_unfit(&seen->hello, options->redis.allow_eviction);
+    if (unfit != NULL) {
+        tell(judge, REDIS_WRONG, "%s", unfit);
+    }
+    if (seen->refusal[0] != '\0' && seen->hello.master) {
+        tell(judge, REDIS_WRONG, "it refuses what elections need: %s", seen->refusal);
+    }
+    if (seen->deaf[0] != '\0') {
+        tell(judge, REDIS_WRONG, "agents cannot hear of changes there: %s", seen->deaf);
+    }
+    if (seen->hides_expiry) {
+        tell(judge, REDIS_NOTE,
+             "it forbids PEXPIRETIME: scripts take the place of some commands, which is slower");
+    }
+    judge_place(judge, all);
+    judge_clock(judge);
+    judge_memory(judge);
+    if (!judge->wrong) {
+        tell(judge, REDIS_GOOD, "%s, %s, answers in %.1f ms", seen->version, layouts[seen->layout],
+             (double)seen->first.took_us / 1000);
+    }
+    return !judge->wrong;
+}
+
+/* --- all together --- */
+
+static void judge_layouts(struct judge *judge, const struct examined *all, size_t n)
+{
+    size_t counts[LAYOUT_KIND + 1] = {0};
+    for (size_t i = 0; i < n; i++) {
+        counts[all[i].layout]++;
+    }
+    if (counts[LAYOUT_FLAT] > 0 && counts[LAYOUT_KIND] > 0) {
+        tell(judge, REDIS_WRONG,
+             "the keys have two layouts, %zu servers flat and %zu by kind: agents agree on one of them and "
+             "refuse the "
+             "others. Stop every agent for the longest term, empty the servers that differ, and start again",
+             counts[LAYOUT_FLAT], counts[LAYOUT_KIND]);
+    } else if (counts[LAYOUT_NONE] > 0 && counts[LAYOUT_FLAT] + counts[LAYOUT_KIND] > 0) {
+        tell(judge, REDIS_NOTE,
+             "%zu of %zu servers remember no elections: they are new or were emptied, or the agents have "
+             "another "
+             "key_prefix than %s",
+             counts[LAYOUT_NONE], n, judge->options->redis.prefix);
+    }
+}
+
+void examined_judge(const struct examined *seen, size_t n, size_t shards,
+                    const struct redis_examine_options *options)
+{
+    struct judge judge = {.options = options};
+    size_t nodes = n / shards;
+    bool old = false;
+    bool dead_shard = false;
+    size_t good[REDIS_SERVERS_MAX] = {0};
+    for (size_t i = 0; i < n; i++) {
+        judge.seen = &seen[i];
+        good[seen[i].position] += judge_server(&judge, seen);
+        old |= seen[i].answers && seen[i].major < 7;
+    }
+    for (size_t i = 0; i < shards; i++) {
+        dead_shard |= good[i] < nodes / 2 + 1;
+    }
+    judge.seen = NULL;
+    judge_layouts(&judge, seen, n);
+    if (dead_shard) {
+        tell(&judge, REDIS_WRONG,
+             "too few servers can be counted on: nobody is elected without %zu of %zu nodes", nodes / 2 + 1,
+             nodes);
+    }
+    if (nodes == 1) {
+        tell(&judge, REDIS_NOTE, "one node is a single point of failure%s: three survive the loss of one",
+             seen[0].answers && !seen[0].persists ? ", and this one forgets elections when it restarts" : "");
+    }
+    if (old) {
+        tell(&judge, REDIS_NOTE, "before Redis 7.0 some commands are replaced by scripts, which is slower");
+    }
+}

@@ -1,0 +1,77 @@
+#include "store/redis/metadata/options_cache.h"
+
+#include <string.h>
+
+void kept_strategy_merge(struct kept_strategy *kept, const struct kept_strategy *other)
+{
+    if (other->since != 0 && (kept->since == 0 || other->since < kept->since)) {
+        *kept = *other;
+    }
+}
+
+size_t kept_strategy_write(const struct kept_strategy *kept, char out[STRATEGIES_TEXT_BYTES])
+{
+    size_t n = str_from_u64(kept->since, out);
+    out[n++] = ' ';
+    return n + strategy_write(&kept->options, out + n);
+}
+
+bool kept_strategy_read(struct str text, struct kept_strategy *out)
+{
+    struct str digits;
+    struct kept_strategy kept;
+    if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &kept.since) || kept.since == 0 ||
+        !strategy_read(text, &kept.options)) {
+        return false;
+    }
+    *out = kept;
+    return true;
+}
+
+static bool is_fresh(const struct strategies_mark *mark, struct mono now)
+{
+    return mono_before(now, mono_add_ms(mark->heard, STRATEGIES_KNOWN_MS));
+}
+
+/* Of two places its own, or the one that was heard of longer ago. */
+static const struct strategies_mark *look(const struct strategies *known, uint64_t hash)
+{
+    const struct strategies_mark *a = &known->marks[hash % STRATEGIES_MARKS];
+    const struct strategies_mark *b = &known->marks[(hash >> 32) % STRATEGIES_MARKS];
+    if (a->hash == hash || b->hash == hash) {
+        return a->hash == hash ? a : b;
+    }
+    return mono_before(a->heard, b->heard) ? a : b;
+}
+
+static struct strategies_mark *mark_of(struct strategies *known, uint64_t hash, struct mono now)
+{
+    struct strategies_mark *mark = &known->marks[look(known, hash) - known->marks];
+    if (mark->hash != hash || !is_fresh(mark, now)) {
+        *mark = (struct strategies_mark){.hash = hash};
+    }
+    mark->heard = now;
+    return mark;
+}
+
+void strategies_hear(struct strategies *known, uint64_t hash, const struct kept_strategy *kept,
+                     struct mono now)
+{
+    kept_strategy_merge(&mark_of(known, hash, now)->kept, kept);
+}
+
+struct kept_strategy strategies_find(const struct strategies *known, uint64_t hash, struct mono now)
+{
+    const struct strategies_mark *mark = look(known, hash);
+    return mark->hash == hash && is_fresh(mark, now) ? mark->kept : (struct kept_strategy){.since = 0};
+}
+
+bool strategies_tell(struct strategies *known, uint64_t hash, struct mono now)
+{
+    struct strategies_mark *mark = mark_of(known, hash, now);
+    if (mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, STRATEGIES_AGAIN_MS))) {
+        return false;
+    }
+    mark->told = now;
+    return true;
+}

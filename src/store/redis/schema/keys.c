@@ -1,0 +1,300 @@
+#include "store/redis/schema/keys.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#define SEPARATOR '/'
+
+static const struct str words[] = {
+#define KEY(name, word) STR_INIT(word),
+    REDIS_KEYS(KEY)
+#undef KEY
+};
+
+static const struct str reserved[] = {
+#define KEY(name, word) STR_INIT(word "/"),
+    REDIS_KEYS(KEY)
+#undef KEY
+        STR_INIT("info/"),
+};
+
+/* --- what is allowed --- */
+
+enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *error)
+{
+    if (prefix.n == 0 || prefix.n > REDIS_PREFIX_BYTES_MAX) {
+        return error_set(error, EA_CONFIG, "key_prefix: %zu bytes; 1 to %d are allowed", prefix.n,
+                         REDIS_PREFIX_BYTES_MAX);
+    }
+    if (!str_is_utf8(prefix) || str_has_control(prefix)) {
+        return error_set(error, EA_CONFIG, "key_prefix: only UTF-8 without control characters is allowed");
+    }
+    /* A tag of the prefix would put every key of a cluster into one slot. */
+    if (tags && memchr(prefix.p, '{', prefix.n) != NULL) {
+        return error_set(error, EA_CONFIG, "key_prefix: { is not allowed in mode cluster");
+    }
+    return EA_OK;
+}
+
+/* Of the name; in cluster mode alone. */
+static bool has_tag(const struct redis_keys *keys)
+{
+    return keys->tags && keys->layout != REDIS_SHARED;
+}
+
+static bool stands_bare(const struct redis_keys *keys, struct str kind)
+{
+    return keys->layout == REDIS_FLAT && str_eq(kind, STR(KIND_DEFAULT));
+}
+
+enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, struct str election,
+                               struct error *error)
+{
+    /* In cluster mode the brace keeps them apart, but the rule is the same in every mode, so that a
+     * deployment can move. */
+    for (size_t i = 0; stands_bare(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
+        if (str_starts(election, reserved[i])) {
+            return error_set(
+                error, EA_INVALID,
+                "election: names of the default kind must not begin with \"%.*s\", where the store "
+                "keeps keys of its own; use another kind or redis.key_layout kind",
+                STR_ARG(reserved[i]));
+        }
+    }
+    if (has_tag(keys) && election.n > 0 && election.p[0] == '}') {
+        return error_set(error, EA_INVALID,
+                         "election: on a Redis Cluster a name must not begin with \"}\" (an empty hash tag "
+                         "would spread its keys)");
+    }
+    return EA_OK;
+}
+
+/* --- writing --- */
+
+static char *put(char *out, struct str s)
+{
+    if (s.n > 0) {
+        memcpy(out, s.p, s.n);
+    }
+    return out + s.n;
+}
+
+static char *put_name(const struct redis_keys *keys, struct str election, char *out)
+{
+    if (has_tag(keys)) {
+        *out++ = '{';
+    }
+    out = put(out, election);
+    if (has_tag(keys)) {
+        *out++ = '}';
+    }
+    return out;
+}
+
+static char *put_tag(char *out, uint32_t tag)
+{
+    *out++ = '{';
+    out += str_from_u64(tag, out);
+    *out++ = '}';
+    return out;
+}
+
+/* Everything before the name. */
+static char *put_head(const struct redis_keys *keys, enum redis_key which, struct str kind, char *out)
+{
+    out = put(out, keys->prefix);
+    *out++ = SEPARATOR;
+    if (which != REDIS_KEY_LEASE || !stands_bare(keys, kind)) {
+        out = put(out, words[which]);
+        *out++ = SEPARATOR;
+        out = put(out, kind);
+        *out++ = SEPARATOR;
+    }
+    return out;
+}
+
+/* p/tenure/{TAG}/KIND/NAME: in the slot of a lease that has no tag. */
+static size_t write_beside(const struct redis_keys *keys, enum redis_key which, struct str kind,
+                           struct str election, char *out)
+{
+    uint32_t tag = keys->slot_tags[redis_slot_of(keys, kind, election)];
+    char *end = put(out, keys->prefix);
+    *end++ = SEPARATOR;
+    end = put(end, words[which]);
+    *end++ = SEPARATOR;
+    end = put_tag(end, tag);
+    *end++ = SEPARATOR;
+    end = put(end, kind);
+    *end++ = SEPARATOR;
+    return (size_t)(put(end, election) - out);
+}
+
+size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, struct str kind,
+                       struct str election, char *out)
+{
+    if (which != REDIS_KEY_LEASE && keys->tags && !has_tag(keys)) {
+        return write_beside(keys, which, kind, election, out);
+    }
+    char *end = put_name(keys, election, put_head(keys, which, kind, out));
+    return (size_t)(end - out);
+}
+
+static size_t write_info(const struct redis_keys *keys, struct str word, uint32_t tag, char *out)
+{
+    char *end = put(put(put(out, keys->prefix), STR("/info/")), word);
+    if (keys->tags) {
+        *end++ = SEPARATOR;
+        end = put_tag(end, tag);
+    }
+    return (size_t)(end - out);
+}
+
+size_t redis_key_write_node(const struct redis_keys *keys, uint32_t tag, char *out)
+{
+    return write_info(keys, STR("node"), tag, out);
+}
+
+size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *out)
+{
+    return write_info(keys, STR("probe"), tag, out);
+}
+
+/* --- finding --- */
+
+/* As it is, for SCAN MATCH. */
+static char *put_plain(char *out, struct str s)
+{
+    for (size_t i = 0; i < s.n; i++) {
+        if (strchr("*?[]^\\", s.p[i]) != NULL) {
+            *out++ = '\\';
+        }
+        *out++ = s.p[i];
+    }
+    return out;
+}
+
+size_t redis_key_write_any(const struct redis_keys *keys, char *out)
+{
+    return (size_t)(put(put_plain(out, keys->prefix), STR("/*")) - out);
+}
+
+/* In cluster mode the name stands in braces. */
+static bool take_tags(const struct redis_keys *keys, struct str *election)
+{
+    if (!has_tag(keys)) {
+        return true;
+    }
+    if (election->n < 3 || election->p[0] != '{' || election->p[election->n - 1] != '}') {
+        return false;
+    }
+    *election = (struct str){election->p + 1, election->n - 2};
+    return true;
+}
+
+/* Where leases of the default kind stand bare, nothing tells them from all other keys below the prefix: so they are found by
+ * their tenures. "lease/..." and "tenure/..." are the only words that begin so. */
+size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
+{
+    bool bare = stands_bare(keys, STR(KIND_DEFAULT));
+    return (size_t)(put(put_plain(out, keys->prefix), bare ? STR("/[lt]e*") : STR("/lease/*")) - out);
+}
+
+/* Takes "WORD/" off. */
+static bool skip(struct str *rest, struct str word)
+{
+    bool there = rest->n > word.n && str_starts(*rest, word) && rest->p[word.n] == SEPARATOR;
+    size_t n = there ? word.n + 1 : 0;
+    *rest = (struct str){rest->p + n, rest->n - n};
+    return there;
+}
+
+bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election)
+{
+    struct str rest = key;
+    struct error ignored;
+    if (!skip(&rest, keys->prefix)) {
+        return false;
+    }
+    bool by_tenure = skip(&rest, words[REDIS_KEY_TENURE]);
+    if ((!by_tenure && !skip(&rest, words[REDIS_KEY_LEASE])) || !str_split(&rest, SEPARATOR, kind) ||
+        rest.p == NULL || name_check_kind(*kind, &ignored) != EA_OK ||
+        stands_bare(keys, *kind) != by_tenure) {
+        return false;
+    }
+    *election = rest;
+    return take_tags(keys, election) && name_check("election", *election, &ignored) == EA_OK &&
+           redis_keys_check_name(keys, *kind, *election, &ignored) == EA_OK;
+}
+
+/* --- slots and shards --- */
+
+/* CRC16-CCITT, polynomial 0x1021, as the Redis Cluster specification has it ("Key distribution model"). */
+static uint16_t crc16(struct str s)
+{
+    uint16_t crc = 0;
+    for (size_t i = 0; i < s.n; i++) {
+        crc = (uint16_t)(crc ^ (uint16_t)((unsigned char)s.p[i] << 8));
+        for (int bit = 0; bit < 8; bit++) {
+            crc = (uint16_t)((crc & 0x8000) != 0 ? (crc << 1) ^ 0x1021 : crc << 1);
+        }
+    }
+    return crc;
+}
+
+unsigned redis_slot(struct str key)
+{
+    const char *open = key.n > 0 ? memchr(key.p, '{', key.n) : NULL;
+    if (open != NULL) {
+        size_t left = key.n - (size_t)(open - key.p) - 1;
+        const char *close = memchr(open + 1, '}', left);
+        if (close != NULL && close > open + 1) {
+            key = (struct str){open + 1, (size_t)(close - open) - 1};
+        }
+    }
+    return crc16(key) % REDIS_SLOTS;
+}
+
+unsigned redis_slot_of(const struct redis_keys *keys, struct str kind, struct str election)
+{
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write(keys, REDIS_KEY_LEASE, kind, election, key);
+    return redis_slot((struct str){key, n});
+}
+
+void redis_slot_tags(uint32_t *tags)
+{
+    char digits[20];
+    unsigned found = 0;
+    memset(tags, 0xFF, REDIS_SLOTS * sizeof *tags);
+    for (uint32_t number = 0; found < REDIS_SLOTS; number++) {
+        size_t n = str_from_u64(number, digits);
+        unsigned slot = crc16((struct str){digits, n}) % REDIS_SLOTS;
+        if (tags[slot] == UINT32_MAX) {
+            tags[slot] = number;
+            found++;
+        }
+    }
+}
+
+uint64_t redis_hash(struct str kind, struct str election)
+{
+    char text[KIND_BYTES_MAX + NAME_BYTES_MAX + 1];
+    assert(kind.n + election.n + 1 <= sizeof text);
+    char *end = put(text, kind);
+    *end++ = SEPARATOR; /* a kind has none */
+    end = put(end, election);
+    return XXH64(text, (size_t)(end - text), 0);
+}
+
+unsigned redis_shard_of(const struct redis_keys *keys, struct str kind, struct str election, unsigned n)
+{
+    if (keys->layout == REDIS_SHARED) {
+        char key[REDIS_KEY_BYTES_MAX];
+        size_t length = redis_key_write(keys, REDIS_KEY_LEASE, kind, election, key);
+        return crc16((struct str){key, length}) % n;
+    }
+    return (unsigned)((redis_hash(kind, election) >> 32) * n >> 32);
+}

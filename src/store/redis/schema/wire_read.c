@@ -1,0 +1,452 @@
+/* Replies of a server: see wire.h. Nothing of them is trusted. */
+#include "store/redis/schema/wire.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/hlc.h"
+#include "base/mem.h"
+
+/* --- pieces --- */
+
+static enum err failed(const struct resp_value *value, struct quorum_reply *reply,
+                       const struct redis_failure **failure)
+{
+    reply->answer = QUORUM_FAILED;
+    *failure = redis_failure_of(value->str);
+    return EA_OK;
+}
+
+/* A lease that holds what can be no candidate: its node can't tell who leads. */
+static enum err not_a_name(struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    reply->answer = QUORUM_FAILED;
+    *failure = redis_failure_of(STR("WRONGTYPE"));
+    return EA_OK;
+}
+
+static bool is_name(struct str name)
+{
+    struct error ignored;
+    return name_check("leader", name, &ignored) == EA_OK;
+}
+
+/* Tokens and fences: a damaged or missing one is none. One over the limit stays as it is, so that it is seen to
+ * be too high. */
+static uint64_t number_of(const struct resp_value *value)
+{
+    uint64_t number = 0;
+    return resp_to_u64(value, &number) ? number : 0;
+}
+
+/* "<token> <owner> <name>[\n...]": the token, if it is `name`'s; else 0. */
+static uint64_t token_of(const struct resp_value *tenure, struct str name)
+{
+    struct str rest = tenure->type == RESP_STRING ? tenure->str : (struct str){NULL, 0};
+    struct str line;
+    struct str token;
+    struct str owner;
+    uint64_t number = 0;
+    if (!str_split(&rest, '\n', &line) || !str_split(&line, ' ', &token) || !str_split(&line, ' ', &owner) ||
+        line.p == NULL || !str_eq(line, name) || !str_to_u64(token, &number) || number >= HLC_LIMIT) {
+        return 0;
+    }
+    return number;
+}
+
+/* --- the words of scripts --- */
+
+/* What scripts answer with, and how many items that has. */
+struct word {
+    struct str word;
+    enum quorum_answer answer;
+    size_t n; /* items with the word */
+};
+
+static const struct word words[] = {
+    {STR_INIT("no"), QUORUM_NO, 1},       {STR_INIT("changed"), QUORUM_CHANGED, 1},
+    {STR_INIT("low"), QUORUM_LOW, 2},     {STR_INIT("missing"), QUORUM_MISSING, 2},
+    {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_BARE, 2},
+    {STR_INIT("none"), QUORUM_NONE, 1},   {STR_INIT("amnesiac"), QUORUM_AMNESIAC, 1},
+    {STR_INIT("name"), QUORUM_NAME, 4},   {STR_INIT("ok"), QUORUM_OK, 1},
+};
+
+/* One that has nothing to follow may come without an array. */
+static const struct word *word_of(const struct resp_value *value)
+{
+    bool alone = value->type == RESP_STRING;
+    const struct resp_value *first = value->type == RESP_ARRAY && value->n > 0 ? &value->items[0] : value;
+    size_t n = alone ? 1 : value->n;
+    if (first->type != RESP_STRING) {
+        return NULL;
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (str_eq(first->str, words[i].word)) {
+            return n >= words[i].n ? &words[i] : NULL;
+        }
+    }
+    return NULL;
+}
+
+void wire_keep_left(struct wire_first *first, const struct resp_value *value)
+{
+    bool known = value->type == RESP_INTEGER && value->integer >= 0; /* else it has gone, or never ends */
+    if (first->n_left < WIRE_READS_MAX) {
+        first->left_ms[first->n_left++] = known ? value->integer : -1;
+    }
+}
+
+static int64_t left_of(const struct wire_first *first, size_t i)
+{
+    return i < first->n_left ? first->left_ms[i] : -1;
+}
+
+/* Name and token behind the word: of OTHER and NO, and of handover's OK. A name may be empty: nobody. */
+static enum err take_name(const struct resp_value *value, struct quorum_reply *reply,
+                          const struct redis_failure **failure)
+{
+    if (value->n < 3 || value->items[1].type != RESP_STRING) {
+        return EA_PROTOCOL;
+    }
+    reply->name = value->items[1].str;
+    reply->token = number_of(&value->items[2]);
+    reply->committed = reply->token != 0;
+    return reply->name.n == 0 || is_name(reply->name) ? EA_OK : not_a_name(reply, failure);
+}
+
+/* Token and former expiry of a lease that was extended; then, if they are others than the token and the one who asked, fence
+ * and owner. It has no word: there are many of them. */
+static bool is_extended(const struct resp_value *value)
+{
+    return value->type == RESP_ARRAY && (value->n == 2 || value->n == 4) &&
+           value->items[0].type == RESP_INTEGER;
+}
+
+static enum err take_extended(const struct resp_value *value, struct quorum_owner asked,
+                              struct quorum_reply *reply)
+{
+    reply->answer = QUORUM_OK;
+    if (!resp_to_u64(&value->items[0], &reply->token) || reply->token == 0 || reply->token >= HLC_LIMIT ||
+        !resp_to_i64(&value->items[1], &reply->expires_ms)) {
+        return EA_PROTOCOL;
+    }
+    reply->fence = reply->token;
+    reply->owner = asked;
+    if (value->n == 4) {
+        reply->fence = number_of(&value->items[2]);
+        bool owned =
+            value->items[3].type == RESP_STRING && wire_owner_read(value->items[3].str, &reply->owner);
+        return owned ? EA_OK : EA_PROTOCOL;
+    }
+    return EA_OK;
+}
+
+static enum err take_look(const struct resp_value *value, struct quorum_reply *reply,
+                          const struct redis_failure **failure)
+{
+    switch (reply->answer) {
+    case QUORUM_OTHER:
+        if (value->n < 5 || !resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < -1) {
+            return EA_PROTOCOL;
+        }
+        reply->fence = number_of(&value->items[4]);
+        return take_name(value, reply, failure);
+    case QUORUM_MISSING:
+    case QUORUM_BARE:
+        reply->fence = number_of(&value->items[1]);
+        return EA_OK;
+    case QUORUM_AMNESIAC:
+        return EA_OK;
+    default:
+        return EA_PROTOCOL;
+    }
+}
+
+static enum err take_node(const struct resp_value *value, struct quorum_reply *reply)
+{
+    if (reply->answer == QUORUM_AMNESIAC) {
+        return EA_OK;
+    }
+    if (value->n != 6 || value->items[1].type != RESP_STRING ||
+        !resp_to_u64(&value->items[2], &reply->floor) || !resp_to_u64(&value->items[3], &reply->ceiling) ||
+        !resp_to_i64(&value->items[4], &reply->max_term_ms) ||
+        !resp_to_i64(&value->items[5], &reply->node_us)) {
+        return EA_PROTOCOL;
+    }
+    wire_marker_read(value->items[1].str, &reply->marker);
+    return EA_OK;
+}
+
+/* The answers that each script may give. */
+static const uint32_t allowed[QUORUM_VERB_COUNT] = {
+#define A(answer) (UINT32_C(1) << QUORUM_##answer)
+    [QUORUM_CLAIM] = A(OK) | A(NO) | A(CHANGED) | A(LOW) | A(AMNESIAC),
+    [QUORUM_LOOK] = A(MISSING) | A(OTHER) | A(BARE) | A(AMNESIAC),
+    [QUORUM_REPAIR] = A(OK) | A(LOW) | A(OTHER) | A(AMNESIAC),
+    [QUORUM_UNDO] = A(OK),
+    [QUORUM_RESIGN] = A(OK) | A(NONE) | A(NO),
+    [QUORUM_HANDOVER] = A(OK) | A(NO) | A(LOW) | A(AMNESIAC),
+    [QUORUM_RESTORE] = A(OK),
+    [QUORUM_RESTORE_EXPIRY] = A(OK),
+    [QUORUM_READ] = A(NONE) | A(NAME) | A(AMNESIAC),
+    [QUORUM_NODE_READ] = A(OK),
+    [QUORUM_NODE_MARK] = A(OK) | A(CHANGED),
+    [QUORUM_NODE_RAISE] = A(OK) | A(AMNESIAC),
+#undef A
+};
+
+static enum err take_exact(const struct resp_value *value, struct quorum_reply *reply,
+                           const struct redis_failure **failure)
+{
+    size_t fences = reply->answer == QUORUM_NAME ? 5 : 1;
+    if (value->n != fences + 2) {
+        return EA_PROTOCOL;
+    }
+    reply->fence = number_of(&value->items[fences]);
+    reply->fence_alone = number_of(&value->items[fences + 1]);
+    if (reply->answer != QUORUM_NAME) {
+        return EA_OK;
+    }
+    const struct resp_value *owner = &value->items[4];
+    bool owned =
+        owner->type == RESP_STRING && (owner->str.n == 0 || wire_owner_read(owner->str, &reply->owner));
+    if (!owned || !resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < -1) {
+        return EA_PROTOCOL;
+    }
+    return take_name(value, reply, failure);
+}
+
+static enum err take_script(enum quorum_verb verb, const struct resp_value *value, struct quorum_reply *reply,
+                            const struct redis_failure **failure)
+{
+    if (value->type == RESP_ERROR) {
+        return failed(value, reply, failure);
+    }
+    const struct word *word = word_of(value);
+    if (word == NULL || (allowed[verb] >> word->answer & 1) == 0) {
+        return EA_PROTOCOL;
+    }
+    reply->answer = word->answer;
+    switch (verb) {
+    case QUORUM_LOOK:
+        return take_look(value, reply, failure);
+    case QUORUM_NODE_READ:
+    case QUORUM_NODE_MARK:
+    case QUORUM_NODE_RAISE:
+        return take_node(value, reply);
+    case QUORUM_READ:
+        return take_exact(value, reply, failure);
+    case QUORUM_HANDOVER:
+        if (word->answer == QUORUM_OK || word->answer == QUORUM_NO) {
+            return take_name(value, reply, failure);
+        }
+        break;
+    case QUORUM_RESIGN:
+        if (word->answer == QUORUM_NO) {
+            return take_name(value, reply, failure);
+        }
+        if (word->answer == QUORUM_OK) {
+            return value->n == 2 && resp_to_u64(&value->items[1], &reply->token) ? EA_OK : EA_PROTOCOL;
+        }
+        break;
+    default:
+        break;
+    }
+    if (word->answer == QUORUM_LOW) {
+        reply->fence = number_of(&value->items[1]);
+    }
+    return EA_OK;
+}
+
+/* --- plain commands --- */
+
+static enum err take_lease(const struct resp_value *lease, enum quorum_answer nobody,
+                           struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    if (lease->type == RESP_NIL) {
+        reply->answer = nobody;
+        return EA_OK;
+    }
+    if (lease->type != RESP_STRING) {
+        return EA_PROTOCOL;
+    }
+    reply->answer = QUORUM_NAME;
+    reply->name = lease->str;
+    return is_name(lease->str) ? EA_OK : not_a_name(reply, failure);
+}
+
+/* [lease, fence, tenure]; of the script for old servers also what is left of the lease. */
+static enum err take_three(const struct resp_value *value, enum quorum_answer nobody,
+                           struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    if (value->type == RESP_ERROR) {
+        return failed(value, reply, failure);
+    }
+    if (value->type != RESP_ARRAY || value->n < 3) {
+        return EA_PROTOCOL;
+    }
+    enum err err = take_lease(&value->items[0], nobody, reply, failure);
+    reply->fence = number_of(&value->items[1]);
+    reply->token = reply->answer == QUORUM_NAME ? token_of(&value->items[2], reply->name) : 0;
+    if (value->n > 3 && (!resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < 0)) {
+        reply->left_ms = -1;
+    }
+    return err;
+}
+
+/* SET's own reply: the old value, or nil when it was set. Kept until the other one comes. */
+static enum err keep_first(const struct resp_value *value, struct wire_first *first)
+{
+    struct quorum_reply reply = {.answer = QUORUM_FAILED};
+    first->there = true;
+    first->failure = NULL;
+    first->n = 0;
+    enum err err = value->type == RESP_ERROR ? failed(value, &reply, &first->failure)
+                                             : take_lease(value, QUORUM_NEW, &reply, &first->failure);
+    first->answer = reply.answer;
+    if (err == EA_OK && reply.answer == QUORUM_NAME) {
+        memcpy(first->name, reply.name.p, reply.name.n);
+        first->n = reply.name.n;
+    }
+    return err;
+}
+
+/* [fence, tenure] behind SET. If the SET was executed and this was not, the set still counts. */
+static enum err take_second(const struct resp_value *value, struct wire_first *first,
+                            struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    if (!first->there) {
+        return EA_PROTOCOL;
+    }
+    first->there = false;
+    reply->answer = first->answer;
+    *failure = first->failure;
+    reply->name = (struct str){first->name, first->n};
+    if (value->type == RESP_ERROR) {
+        *failure = redis_failure_of(value->str);
+        return EA_OK;
+    }
+    if (value->type != RESP_ARRAY || value->n != 2) {
+        return EA_PROTOCOL;
+    }
+    reply->fence = number_of(&value->items[0]);
+    reply->token = reply->answer == QUORUM_NAME ? token_of(&value->items[1], reply->name) : 0;
+    return EA_OK;
+}
+
+/* --- a scan --- */
+
+void wire_fini(struct wire_first *first)
+{
+    mem_free(first->elections);
+    first->elections = NULL;
+    first->elections_max = 0;
+}
+
+/* [cursor, [key...]], or of a slot [key...] alone. */
+static enum err take_scan(const struct wire *wire, const struct resp_value *value, struct wire_first *first,
+                          struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    if (value->type == RESP_ERROR) {
+        return failed(value, reply, failure);
+    }
+    const struct resp_value *found = value;
+    if (!wire->keys->tags) {
+        if (value->type != RESP_ARRAY || value->n != 2 || !resp_to_u64(&value->items[0], &reply->cursor)) {
+            return EA_PROTOCOL;
+        }
+        found = &value->items[1];
+    }
+    if (found->type != RESP_ARRAY) {
+        return EA_PROTOCOL;
+    }
+    if (wire->keys->tags && found->n >= WIRE_SLOT_KEYS_MAX) {
+        return EA_OK; /* QUORUM_FAILED: not all of them */
+    }
+    if (found->n > first->elections_max) {
+        first->elections = mem_realloc(first->elections, found->n * sizeof first->elections[0]);
+        first->elections_max = found->n;
+    }
+    for (size_t i = 0; i < found->n; i++) {
+        struct quorum_election *e = &first->elections[reply->n_elections];
+        bool is_one = found->items[i].type == RESP_STRING &&
+                      redis_key_names(wire->keys, found->items[i].str, &e->kind, &e->election);
+        reply->n_elections += is_one ? 1 : 0;
+    }
+    reply->elections = first->elections;
+    reply->answer = QUORUM_OK;
+    return EA_OK;
+}
+
+/* --- what a command is answered --- */
+
+static enum err take_last(const struct quorum_command *command, enum redis_edition edition,
+                          const struct resp_value *value, struct wire_first *first,
+                          struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    enum err err;
+    switch (command->verb) {
+    case QUORUM_SET:
+        if (edition == REDIS_EDITION_6) {
+            return take_three(value, QUORUM_NEW, reply, failure);
+        }
+        err = take_second(value, first, reply, failure);
+        break;
+    case QUORUM_PEEK:
+        err = take_three(value, QUORUM_NONE, reply, failure);
+        break;
+    default:
+        return wire_batch_max(command) > 0
+                   ? wire_read_item(command->verb, command->owner, value, 0, 1, first, reply, failure)
+                   : take_script(command->verb, value, reply, failure);
+    }
+    reply->left_ms = reply->answer == QUORUM_NAME ? left_of(first, 0) : -1;
+    return err;
+}
+
+enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
+                   unsigned left, const struct resp_value *value, struct wire_first *first,
+                   struct quorum_reply *reply, const struct redis_failure **failure)
+{
+    *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
+    *failure = NULL;
+    if (left > 0) {
+        if (command->verb == QUORUM_SET && !first->there) {
+            return keep_first(value, first);
+        }
+        wire_keep_left(first, value);
+        return EA_OK;
+    }
+    enum err err = command->verb == QUORUM_NODE_SCAN
+                       ? take_scan(wire, value, first, reply, failure)
+                       : take_last(command, edition, value, first, reply, failure);
+    first->n_left = 0;
+    return err;
+}
+
+enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const struct resp_value *value,
+                        size_t i, size_t n, const struct wire_first *first, struct quorum_reply *reply,
+                        const struct redis_failure **failure)
+{
+    bool plain = verb == QUORUM_READ; /* two values each: lease, tenure */
+    *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
+    *failure = NULL;
+    if (value->type == RESP_ERROR) {
+        return failed(value, reply, failure);
+    }
+    if (value->type != RESP_ARRAY || value->n != (plain ? 2 * n : n)) {
+        return EA_PROTOCOL;
+    }
+    if (verb == QUORUM_LOOK && is_extended(&value->items[i])) {
+        return take_extended(&value->items[i], asked, reply);
+    }
+    if (!plain) {
+        return take_script(verb, &value->items[i], reply, failure);
+    }
+    enum err err = take_lease(&value->items[2 * i], QUORUM_NONE, reply, failure);
+    if (reply->answer == QUORUM_NAME) {
+        reply->token = token_of(&value->items[2 * i + 1], reply->name);
+        reply->left_ms = left_of(first, i);
+    }
+    return err;
+}

@@ -1,0 +1,22 @@
+foreach source : [
+  'catalog/test_names.c',
+  'conn/test_url.c',
+  'doctor/test_findings.c',
+  'events/test_merge.c',
+  'metadata/test_history.c',
+  'metadata/test_options_cache.c',
+  'metadata/test_throttle.c',
+  'schema/test_keys.c',
+  'schema/test_layout.c',
+  'schema/test_wire.c',
+  'test_group.c',
+  'topology/test_run_ids.c',
+]
+  name = 'redis_' + source.split('test_')[1].split('.')[0]
+  test(
+    'unit-store-' + name,
+    executable('test_store_' + name, source, dependencies: [store_redis_dep, core_dep, base_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+  )
+endforeach
