@@ -1,5 +1,5 @@
 /* A server's bytes as replies to each kind of command: store/redis/conn/resp.c, wire_read.c. The first byte picks the
- * verb, the second the edition and the size of the pieces. And as what a node remembers: recall.c. */
+ * verb, the second the edition and the size of the pieces. And as what a node remembers: history.c. */
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -11,15 +11,16 @@ static void remember(const struct resp_value *value)
 {
     static const struct quorum_now now = {{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
     struct arena arena;
-    struct recall recall;
+    struct redis_history recall;
     struct election_request request = {.op = OP_INFO};
     arena_init(&arena, NULL, 0);
-    recall_init(&recall, 1, &arena);
-    (void)!recall_take_meta(&recall, 0, value);
-    (void)!recall_take_candidates(&recall, value);
-    (void)!recall_take_fence(&recall, value, now.wall);
-    recall_answer(&recall, now, &request);
-    if (request.info.n_events > ELECTION_EVENTS_KEPT || request.info.n_candidates > RECALL_CANDIDATES_MAX) {
+    redis_history_init(&recall, 1, &arena);
+    (void)!redis_history_take_meta(&recall, 0, value);
+    (void)!redis_history_take_candidates(&recall, value);
+    (void)!redis_history_take_fence(&recall, value, now.wall);
+    redis_history_answer(&recall, now, &request);
+    if (request.info.n_events > ELECTION_EVENTS_KEPT ||
+        request.info.n_candidates > REDIS_HISTORY_CANDIDATES_MAX) {
         abort();
     }
     arena_reset(&arena);
@@ -32,7 +33,7 @@ static void take(const struct quorum_command *command, enum redis_edition editio
     static const struct redis_keys keys = {STR_INIT("p"), REDIS_FLAT, false};
     static const struct wire wire = {&keys, STR_INIT("p/events")};
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     if (wire_read(&wire, command, edition, left, value, &first, &reply, &failure) == EA_OK &&
         reply.answer == QUORUM_NAME && reply.name.n > NAME_BYTES_MAX) {
         abort();

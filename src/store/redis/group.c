@@ -34,7 +34,7 @@ static void event(void *arg, const struct election_event *event)
     struct redis_group *group = arg;
     const struct store_options *options = &group->lane->store->options;
     if (event->action == ACTION_RESIGNED) {
-        redis_tally_ended(&group->lane->tally, redis_hash(event->kind, event->election));
+        redis_counts_ended(&group->lane->tally, redis_hash(event->kind, event->election));
     }
     bool watched = atomic_load_explicit(&group->lane->store->watched, memory_order_relaxed);
     if (options->on_event != NULL && !watched) {
@@ -44,7 +44,7 @@ static void event(void *arg, const struct election_event *event)
 
 static void lost(void *arg, const struct quorum_names *names, int32_t priority)
 {
-    redis_losers_add(arg, names, priority);
+    redis_candidates_add(arg, names, priority);
 }
 
 static void node(void *arg, unsigned index, enum quorum_node_state state, const char *why)
@@ -118,7 +118,7 @@ static void fire(struct loop *loop, struct loop_timer *timer)
     if (group->lane->clusters != NULL && group->index != 0 && !group->was_up && !group_is_new(group)) {
         tell_slow_start(group);
     }
-    redis_tally_sweep(&group->lane->tally, loop_now(loop));
+    redis_counts_sweep(&group->lane->tally, loop_now(loop));
     group_touch(group);
 }
 
@@ -257,7 +257,7 @@ static void settle(struct loop *loop, struct loop_task *task)
     struct redis_group *group = CONTAINER_OF(task, struct redis_group, settle);
     struct quorum_status status;
     drop_homeless(group);
-    redis_losers_flush(group);
+    redis_candidates_flush(group);
     bool unused = is_unused(group);
     if (unused && is_at_rest(group)) {
         retire(group);

@@ -88,7 +88,7 @@ void health_group_node(struct redis_group *group, unsigned node, enum quorum_nod
 
 /* The server's words say what happened, the cure what helps. Of errors without a word of their own each is news. */
 void health_refusal(struct redis_store *store, unsigned node, unsigned position, const char *name,
-                    const char *what, const struct redis_failure *failure, const char *words)
+                    const char *what, const struct redis_error *failure, const char *words)
 {
     struct redis_health *health = health_of(store, node, position);
     char text[sizeof health->trouble] = "";
@@ -114,7 +114,7 @@ void health_refusal(struct redis_store *store, unsigned node, unsigned position,
     }
 }
 
-void health_trouble(struct redis_server *server, const char *what, const struct redis_failure *failure,
+void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
                     const char *words)
 {
     health_refusal(server->lane->store, server->node, server->position, server->address->text, what, failure,

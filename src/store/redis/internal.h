@@ -1,26 +1,9 @@
 /*
- * Inside the Redis store: what its files share. It carries out what the quorum (core/quorum) decides, and
- * decides nothing about elections itself.
+ * State shared by the files of the Redis store. The store executes the commands of core/quorum and makes no
+ * election decisions itself. DESIGN.md describes the directories.
  *
- *   redis.c    the store's operations: open, submit, status, count, close
- *   survey.c   before that: which layout the keys have (layout.c)
- *   memo.c     what agents share besides elections
- *   group.c    a quorum object and its seats: which server is its node 0, 1, 2...
- *   server.c   a server as one lane sees it: the queue of commands, batches, replies
- *   address.c  which server is behind an address;  twins.c  whether several are
- *   redirect.c MOVED, ASK, TRYAGAIN
- *   cluster.c  the slot map of each Redis Cluster, and which server owns a group's slot
- *   health.c   what is told about nodes: status, log lines;  weather.c  whether a server refuses what elections need
- *   info.c     OP_INFO beyond the tenure;  recall.c  what several nodes remember, put together;  list.c  OP_LIST
- *   election_options.c  the options of elections;  strategies.c  what was heard of them
- *   losers.c    what servers are told for display: who lost, as far as throttle.c lets it;  beat.c  who lives;  say.c  words
- *   catalog.c  which elections there are, for lists;  roster.c  their names;  ear.c  what a server publishes
- *   listen.c   a watched store listens to the nodes' notices;  news.c  what they add up to
- *   tally.c     elections led, per kind
- *   conn.c, greeting.c, resp.c, wire_*.c, keys.c, url.c, failure.c, script.h: one server, without the quorum
- *
- * A lane has a quorum object for each set of servers that decides together: one in single mode, one per shard,
- * and in cluster mode one per slot in use. Everything of a lane is touched on its loop only.
+ * A lane (worker thread) has one quorum object per group of servers that decide together: one in single mode,
+ * one per shard, or one per cluster slot in use. A lane's state is accessed only on its own loop.
  */
 #ifndef EA_STORE_REDIS_INTERNAL_H
 #define EA_STORE_REDIS_INTERNAL_H
@@ -108,7 +91,7 @@ struct redis_group {
     uint64_t told_claims_low; /* what of its quorum is in the store's counts */
     uint64_t told_undos;
     uint64_t told_thin;
-    struct buf lost_keys; /* losers.c: who lost in this turn, as the words of the command to come */
+    struct buf lost_keys; /* candidates.c: who lost in this turn, as the words of the command to come */
     struct buf lost_members;
     size_t n_lost;
     struct redis_seat seats[]; /* one per node */
@@ -130,22 +113,22 @@ struct redis_server {
     struct slab calls;
     struct wire_first before;      /* what a call's first replies told */
     char words[REDIS_WORDS_BYTES]; /* of the last error that it answered */
-    const struct redis_failure
-        *trouble; /* weather.c: what was told last, and of which command; NULL: nothing */
+    const struct redis_error
+        *trouble; /* write_probe.c: what was told last, and of which command; NULL: nothing */
     const char *trouble_with;
     struct redis_call probe;
-    struct loop_timer weather;
+    struct loop_timer probe_timer;
     bool probing;
-    bool refuses;          /* what elections need */
-    bool own_address;      /* cluster: made from a slot map */
-    struct mono scanned;   /* catalog.c: its keys are known as of then; 0: they are not */
-    struct redis_ear *ear; /* NULL: none yet */
-    bool leaving;          /* cluster: it is no part of that any more */
-    struct mono wanted;    /* cluster: when it was last named */
+    bool refuses;            /* what elections need */
+    bool own_address;        /* cluster: made from a slot map */
+    struct mono scanned;     /* catalog.c: its keys are known as of then; 0: they are not */
+    struct redis_feed *feed; /* NULL: none yet */
+    bool leaving;            /* cluster: it is no part of that any more */
+    struct mono wanted;      /* cluster: when it was last named */
 };
 
 struct redis_cluster;
-struct redis_listen;
+struct redis_pubsub;
 
 struct redis_lane {
     struct redis_store *store;
@@ -164,10 +147,10 @@ struct redis_lane {
     const struct redis_group *recovering; /* whose node that is */
     char refusal[STORE_WHY_BYTES];        /* what requests are told while a majority refuses */
     struct loop_message start;
-    struct redis_tally tally;
-    struct throttle *losers;       /* losers.c; NULL: they tell of themselves */
-    struct strategies *strategies; /* election_options.c; NULL: nobody has named any */
-    struct redis_scout *scouts;    /* of lane 0 */
+    struct redis_counts tally;
+    struct throttle *losers;          /* candidates.c; NULL: they tell of themselves */
+    struct options_cache *strategies; /* options.c; NULL: nobody has named any */
+    struct redis_scout *scouts;       /* of lane 0 */
     size_t n_scouts;
     struct redis_list *lists; /* that wait for the catalog */
 };
@@ -177,10 +160,10 @@ struct redis_health {
     const char *name; /* "host:port"; cluster: its first seed */
     enum quorum_node_state state;
     char why[sizeof((struct error *)0)->text];
-    const struct redis_failure *failure; /* what it refuses commands for, if it does; and in words */
+    const struct redis_error *failure; /* what it refuses commands for, if it does; and in words */
     char trouble[sizeof((struct error *)0)->text];
     bool refuses; /* what elections need */
-    struct twins twins;
+    struct run_ids twins;
 };
 
 /* memo.c */
@@ -233,12 +216,12 @@ struct redis_store {
     atomic_bool status_posted;
     struct loop_message watch_message; /* to lane 0 */
     atomic_bool watch_posted;
-    atomic_bool watched;         /* events are told by `listen`, all of them on lane 0 */
-    atomic_bool hears;           /* there is a `listen`, or will be */
-    atomic_uint lessons;         /* on their way to lane 0 */
-    struct redis_listen *listen; /* of lane 0; NULL until it hears */
-    struct redis_survey *survey; /* of lane 0; NULL: not needed */
-    atomic_uint starts;          /* of lanes, on their way */
+    atomic_bool watched;                     /* events are told by `listen`, all of them on lane 0 */
+    atomic_bool hears;                       /* there is a `listen`, or will be */
+    atomic_uint lessons;                     /* on their way to lane 0 */
+    struct redis_pubsub *pubsub;             /* of lane 0; NULL until it hears */
+    struct redis_layout_probe *layout_probe; /* of lane 0; NULL: not needed */
+    atomic_uint starts;                      /* of lanes, on their way */
     struct redis_catalog *catalog;
     struct redis_memo memo; /* of lane 0 */
     unsigned n_lanes;
@@ -313,12 +296,12 @@ struct buf *server_call(struct redis_server *server, struct redis_call *call);
 bool redirect_read(struct str error, struct str *host, uint64_t *port);
 
 /* An error reply said where a command belongs: NULL if that is nowhere. */
-struct redis_server *redirect_target(struct redis_server *server, const struct redis_failure *failure,
+struct redis_server *redirect_target(struct redis_server *server, const struct redis_error *failure,
                                      struct str error);
 
 /* The command was refused, so not executed. True: it is kept, and sent again; `target` may be NULL. */
-bool redirect(struct redis_server *server, struct quorum_command *command,
-              const struct redis_failure *failure, struct redis_server *target);
+bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
+              struct redis_server *target);
 
 /* Keeps a command until its seat can be asked again. */
 void redirect_hold(struct redis_seat *seat, struct quorum_command *command, int64_t ms);
@@ -352,14 +335,14 @@ struct redis_server *lane_next_server(const struct redis_lane *lane, const struc
 
 void redis_memo(struct store *store, struct store_memo *memo);
 
-/* --- survey.c --- */
+/* --- layout_probe.c --- */
 
-struct redis_survey *survey_new(struct redis_store *store);
+struct redis_layout_probe *layout_probe_new(struct redis_store *store);
 /* It is over, or a majority of nodes can be reached or has not failed yet. */
-bool survey_is_coming(const struct redis_survey *survey);
-void survey_close(struct redis_survey *survey);
-bool survey_is_closed(const struct redis_survey *survey);
-void survey_free(struct redis_survey *survey);
+bool layout_probe_is_coming(const struct redis_layout_probe *survey);
+void layout_probe_close(struct redis_layout_probe *survey);
+bool layout_probe_is_closed(const struct redis_layout_probe *survey);
+void layout_probe_free(struct redis_layout_probe *survey);
 
 /* --- health.c --- */
 
@@ -367,12 +350,12 @@ void health_address(struct redis_store *store, unsigned node, unsigned position,
                     enum quorum_node_state state, const char *why);
 /* NULL: it takes commands. */
 void health_refusal(struct redis_store *store, unsigned node, unsigned position, const char *name,
-                    const char *what, const struct redis_failure *failure, const char *words);
+                    const char *what, const struct redis_error *failure, const char *words);
 void health_node(struct redis_server *server, enum quorum_node_state state, const char *why);
 void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
                        const char *why);
 /* `what` is refused (a verb; "set"), in the server's words, if it said any. NULL: it is done again. */
-void health_trouble(struct redis_server *server, const char *what, const struct redis_failure *failure,
+void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
                     const char *words);
 void health_refuses(struct redis_server *server, bool refuses);
 void health_lane(struct redis_lane *lane);
@@ -381,61 +364,61 @@ void health_explain(struct redis_store *store, char *out, size_t cap);
 void health_status(struct redis_store *store, struct store_status *out);
 void health_message(struct loop *loop, struct loop_message *message);
 
-/* --- address.c --- */
+/* --- identity.c --- */
 
 /* For redis_conn_options: whether the server may be this node. */
-enum err address_admit(struct redis_conn *conn, struct error *error);
+enum err redis_identity_admit(struct redis_conn *conn, struct error *error);
 
 /* Their words for a server that is another node, too, and for an address that leads to several. */
-enum err address_refuse_same(const char *other, struct error *error);
-enum err address_refuse_twins(struct error *error);
+enum err redis_identity_refuse_same(const char *other, struct error *error);
+enum err redis_identity_refuse_twins(struct error *error);
 
 /* Not in cluster mode. Closed and freed like connections. */
-void scouts_open(struct redis_lane *lane);
-void scouts_close(struct redis_lane *lane);
-bool scouts_are_closed(const struct redis_lane *lane);
-void scouts_free(struct redis_lane *lane);
+void redis_identity_scouts_open(struct redis_lane *lane);
+void redis_identity_scouts_close(struct redis_lane *lane);
+bool redis_identity_scouts_are_closed(const struct redis_lane *lane);
+void redis_identity_scouts_free(struct redis_lane *lane);
 
-/* --- weather.c --- */
+/* --- write_probe.c --- */
 
-void weather_up(struct redis_server *server);
-void weather_down(struct redis_server *server);
+void write_probe_up(struct redis_server *server);
+void write_probe_down(struct redis_server *server);
 /* A command was refused, or done; `what` is one word in static memory for each kind of them. */
-void weather_refused(struct redis_server *server, const char *what, const struct redis_failure *failure,
-                     const char *words);
-void weather_took(struct redis_server *server, const char *what);
+void write_probe_refused(struct redis_server *server, const char *what, const struct redis_error *failure,
+                         const char *words);
+void write_probe_took(struct redis_server *server, const char *what);
 
-/* --- ear.c --- */
+/* --- feed.c --- */
 
 /* On lane 0. Begins to hear the server, if nobody does yet; asks it to confirm that all of before was heard. */
-void ear_ask(struct redis_server *server);
-bool ear_hears(const struct redis_server *server);
+void feed_ask(struct redis_server *server);
+bool feed_hears(const struct redis_server *server);
 /* Up to when all notices are known, if they are without a gap from `since` on; else `since`. */
-struct mono ear_heard(const struct redis_server *server, struct mono since);
-void ear_close(struct redis_server *server);
-bool ear_is_closed(const struct redis_server *server);
-void ear_free(struct redis_server *server);
+struct mono feed_heard(const struct redis_server *server, struct mono since);
+void feed_close(struct redis_server *server);
+bool feed_is_closed(const struct redis_server *server);
+void feed_free(struct redis_server *server);
 
-/* --- listen.c --- */
+/* --- pubsub.c --- */
 
-struct redis_listen *listen_new(struct redis_store *store);
-void listen_close(struct redis_listen *listen);
-bool listen_is_closed(const struct redis_listen *listen);
-void listen_free(struct redis_listen *listen);
+struct redis_pubsub *pubsub_new(struct redis_store *store);
+void pubsub_close(struct redis_pubsub *listen);
+bool pubsub_is_closed(const struct redis_pubsub *listen);
+void pubsub_free(struct redis_pubsub *listen);
 
 /* Any lane was answered who leads: how that goes on is to be told. */
-void listen_learnt(struct redis_store *store, const struct election_request *request);
+void pubsub_learnt(struct redis_store *store, const struct election_request *request);
 
-/* --- losers.c --- */
+/* --- candidates.c --- */
 
-/* A candidate of the group campaigned and lost. It is told to the servers with redis_losers_flush(), at the turn's end. */
-void redis_losers_add(struct redis_group *group, const struct quorum_names *names, int32_t priority);
-void redis_losers_flush(struct redis_group *group);
+/* A candidate of the group campaigned and lost. It is told to the servers with redis_candidates_flush(), at the turn's end. */
+void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority);
+void redis_candidates_flush(struct redis_group *group);
 
 /* A tenure was extended on this server. */
 void redis_meta_renew(struct redis_server *server, const struct quorum_command *command);
 
-/* --- election_options.c --- */
+/* --- options.c --- */
 
 /* As group_submit(), of a request that may name options, or is answered with those of its election. */
 void redis_options_submit(struct redis_group *group, struct election_request *request);
@@ -446,10 +429,10 @@ void redis_options_take(struct redis_lane *lane, const struct quorum_names *name
 /* What was heard lately; all 0: nothing. */
 struct strategy redis_options_of(const struct redis_lane *lane, struct str kind, struct str election);
 
-/* --- beat.c, info.c, list.c --- */
+/* --- candidates.c, info.c, list.c --- */
 
-void redis_beat(struct redis_group *group, const struct election_beat *beat);
-void redis_say(struct redis_group *group, struct str text);
+void redis_candidates_beat(struct redis_group *group, const struct election_beat *beat);
+void pubsub_publish(struct redis_group *group, struct str text);
 
 void redis_info_submit(struct redis_group *group, struct election_request *request);
 /* kinds: store_ops.kinds instead of an OP_LIST. */

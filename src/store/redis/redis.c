@@ -101,7 +101,7 @@ static void beat(struct store *store, unsigned lane, const struct election_beat 
 {
     struct redis_store *self = redis_of(store);
     if (!self->closing && self->lanes[lane].open) {
-        redis_beat(group_of(&self->lanes[lane], beat->kind, beat->election), beat);
+        redis_candidates_beat(group_of(&self->lanes[lane], beat->kind, beat->election), beat);
     } else if (beat->done != NULL) {
         beat->done(beat->user);
     }
@@ -116,7 +116,7 @@ static void say(struct store *store, unsigned lane, struct str kind, struct str 
 {
     struct redis_store *self = redis_of(store);
     if (!self->closing && self->lanes[lane].open) {
-        redis_say(group_of(&self->lanes[lane], kind, election), text);
+        pubsub_publish(group_of(&self->lanes[lane], kind, election), text);
     }
 }
 
@@ -129,7 +129,7 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 {
     struct redis_store *self = redis_of(store);
     for (unsigned i = 0; i < self->n_lanes; i++) {
-        redis_tally_tell(&self->lanes[i].tally, row, arg);
+        redis_counts_tell(&self->lanes[i].tally, row, arg);
     }
 }
 
@@ -173,8 +173,8 @@ static void watch_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *self = CONTAINER_OF(message, struct redis_store, watch_message);
     bool is_open = self->lanes[0].open; /* else it begins when the lane opens */
-    if (!self->closing && is_open && self->listen == NULL) {
-        self->listen = listen_new(self);
+    if (!self->closing && is_open && self->pubsub == NULL) {
+        self->pubsub = pubsub_new(self);
     }
     atomic_store_explicit(&self->watch_posted, false, memory_order_release);
 }
@@ -291,7 +291,7 @@ static void prepare_lane(struct redis_store *self, unsigned index)
     }
     lane->agent = rng_next(&random) | 1; /* not 0 */
     lane->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
-    redis_tally_init(&lane->tally);
+    redis_counts_init(&lane->tally);
     lane->losers = self->redis.beats ? NULL : mem_zalloc(sizeof *lane->losers);
 }
 
@@ -315,7 +315,7 @@ static void open_lane(struct redis_lane *lane)
         seat_move(&lane->groups[shard]->seats[node], lane->servers[i]);
     }
     if (lane->index == 0) {
-        scouts_open(lane);
+        redis_identity_scouts_open(lane);
     }
 }
 
@@ -327,7 +327,7 @@ static void start_lane(struct loop *loop, struct loop_message *message)
         open_lane(lane);
         if (lane->index == 0 && atomic_load_explicit(&self->hears, memory_order_relaxed) &&
             !atomic_load_explicit(&self->watch_posted, memory_order_relaxed)) {
-            self->listen = listen_new(self);
+            self->pubsub = pubsub_new(self);
         }
     }
     atomic_fetch_sub_explicit(&self->starts, 1, memory_order_release);
@@ -410,9 +410,9 @@ static void find_layout(struct redis_store *self)
     }
     struct mono give_up = mono_add_us(clock_mono(&clock_system), OPEN_PATIENCE_US);
     atomic_store_explicit(&self->starts, self->n_lanes, memory_order_relaxed);
-    self->survey = survey_new(self);
-    while (atomic_load_explicit(&self->starts, memory_order_relaxed) > 0 && survey_is_coming(self->survey) &&
-           mono_before(clock_mono(&clock_system), give_up)) {
+    self->layout_probe = layout_probe_new(self);
+    while (atomic_load_explicit(&self->starts, memory_order_relaxed) > 0 &&
+           layout_probe_is_coming(self->layout_probe) && mono_before(clock_mono(&clock_system), give_up)) {
         step(self);
     }
 }
@@ -481,13 +481,14 @@ static bool is_closed(struct redis_store *self)
     for (unsigned i = 0; i < self->n_lanes; i++) {
         for (struct redis_server *server = lane_next_server(&self->lanes[i], NULL); server != NULL;
              server = lane_next_server(&self->lanes[i], server)) {
-            if (!conn_is_closed(&server->conn) || !ear_is_closed(server)) {
+            if (!conn_is_closed(&server->conn) || !feed_is_closed(server)) {
                 return false;
             }
         }
     }
-    return scouts_are_closed(&self->lanes[0]) && (self->listen == NULL || listen_is_closed(self->listen)) &&
-           (self->survey == NULL || survey_is_closed(self->survey)) && !is_starting(self) &&
+    return redis_identity_scouts_are_closed(&self->lanes[0]) &&
+           (self->pubsub == NULL || pubsub_is_closed(self->pubsub)) &&
+           (self->layout_probe == NULL || layout_probe_is_closed(self->layout_probe)) && !is_starting(self) &&
            !atomic_load_explicit(&self->watch_posted, memory_order_acquire) &&
            catalog_is_quiet(self->catalog) &&
            atomic_load_explicit(&self->lessons, memory_order_acquire) == 0 &&
@@ -511,7 +512,7 @@ static void close_lane(struct redis_lane *lane)
 {
     struct redis_store *self = lane->store;
     struct redis_server *next;
-    scouts_free(lane);
+    redis_identity_scouts_free(lane);
     for (unsigned j = 0; j < self->groups; j++) {
         if (lane->groups[j] != NULL) {
             group_free(lane->groups[j]);
@@ -522,7 +523,7 @@ static void close_lane(struct redis_lane *lane)
         server_free(server);
     }
     cluster_fini(lane);
-    redis_tally_fini(&lane->tally);
+    redis_counts_fini(&lane->tally);
     mem_free(lane->losers);
     mem_free(lane->strategies);
     mem_free(lane->servers);
@@ -547,15 +548,15 @@ static void close_store(struct store *store)
         for (struct redis_server *server = lane_next_server(&self->lanes[i], NULL); server != NULL;
              server = lane_next_server(&self->lanes[i], server)) {
             conn_close(&server->conn);
-            ear_close(server);
+            feed_close(server);
         }
     }
-    scouts_close(&self->lanes[0]);
-    if (self->listen != NULL) {
-        listen_close(self->listen);
+    redis_identity_scouts_close(&self->lanes[0]);
+    if (self->pubsub != NULL) {
+        pubsub_close(self->pubsub);
     }
-    if (self->survey != NULL) {
-        survey_close(self->survey);
+    if (self->layout_probe != NULL) {
+        layout_probe_close(self->layout_probe);
     }
     while (!is_closed(self)) {
         step(self);
@@ -564,11 +565,11 @@ static void close_store(struct store *store)
     for (unsigned i = 0; i < self->n_lanes; i++) {
         close_lane(&self->lanes[i]);
     }
-    if (self->listen != NULL) {
-        listen_free(self->listen);
+    if (self->pubsub != NULL) {
+        pubsub_free(self->pubsub);
     }
-    if (self->survey != NULL) {
-        survey_free(self->survey);
+    if (self->layout_probe != NULL) {
+        layout_probe_free(self->layout_probe);
     }
     catalog_free(self->catalog);
     free_store(self);

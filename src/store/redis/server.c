@@ -88,31 +88,30 @@ static void tell_operation(const struct work *work, enum quorum_verb verb, bool 
 }
 
 static void look_at_failure(struct redis_server *server, enum quorum_verb verb,
-                            const struct redis_failure *failure)
+                            const struct redis_error *failure)
 {
     if (failure == NULL) {
-        weather_took(server, quorum_verb_word(verb));
+        write_probe_took(server, quorum_verb_word(verb));
         return;
     }
-    if (redis_failure_is(failure, "MOVED")) {
+    if (redis_error_is(failure, "MOVED")) {
         cluster_moved(server);
     }
-    if (redis_failure_is(failure, "CLUSTERDOWN")) {
+    if (redis_error_is(failure, "CLUSTERDOWN")) {
         cluster_down(server);
     }
-    if (redis_failure_is(failure, "READONLY") || redis_failure_is(failure, "MASTERDOWN")) {
+    if (redis_error_is(failure, "READONLY") || redis_error_is(failure, "MASTERDOWN")) {
         conn_recheck(&server->conn);
     }
-    bool said =
-        !redis_failure_is(failure, "WRONGTYPE"); /* of a lease that holds no name we say it ourselves */
-    weather_refused(server, quorum_verb_word(verb), failure, said ? server->words : "");
+    bool said = !redis_error_is(failure, "WRONGTYPE"); /* of a lease that holds no name we say it ourselves */
+    write_probe_refused(server, quorum_verb_word(verb), failure, said ? server->words : "");
 }
 
 /* NOSCRIPT: nothing ran. The scripts are loaded, and behind them the command goes out once more. */
 static bool goes_again(struct redis_server *server, struct quorum_command *command,
-                       const struct redis_failure *failure)
+                       const struct redis_error *failure)
 {
-    if (!redis_failure_is(failure, "NOSCRIPT") || ++command->redirects > LOADS_MAX ||
+    if (!redis_error_is(failure, "NOSCRIPT") || ++command->redirects > LOADS_MAX ||
         server->lane->store->closing) {
         return false;
     }
@@ -123,7 +122,7 @@ static bool goes_again(struct redis_server *server, struct quorum_command *comma
 
 /* True if the command was not executed, and is on its way again: here, or where the server sent it. */
 static bool went_on(struct work *work, struct item *item, const struct quorum_reply *reply,
-                    const struct redis_failure *failure)
+                    const struct redis_error *failure)
 {
     struct quorum_command *command = item->command;
     if (command == NULL || failure == NULL || reply->answer != QUORUM_FAILED ||
@@ -132,7 +131,7 @@ static bool went_on(struct work *work, struct item *item, const struct quorum_re
         return false;
     }
     item->command = NULL;
-    if (redis_failure_is(failure, "MOVED")) {
+    if (redis_error_is(failure, "MOVED")) {
         cluster_moved(work->server);
     }
     return true;
@@ -167,9 +166,9 @@ static void take_options(const struct work *work, const struct quorum_command *c
 static void note_error(struct work *work, const struct resp_value *value)
 {
     if (value->type == RESP_ERROR) {
-        redis_failure_words(value->str, work->server->words);
+        redis_error_words(value->str, work->server->words);
         if (work->target == NULL) {
-            work->target = redirect_target(work->server, redis_failure_of(value->str), value->str);
+            work->target = redirect_target(work->server, redis_error_of(value->str), value->str);
         }
     }
 }
@@ -179,7 +178,7 @@ static enum err one_reply(struct redis_conn *conn, struct redis_call *call, cons
     struct work *work = CONTAINER_OF(call, struct work, call);
     struct redis_server *server = work->server;
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     unsigned left = call->replies;
     if (work->one.command == NULL) { /* handed back already */
         if (left == 0) {
@@ -214,7 +213,7 @@ static enum err one_reply(struct redis_conn *conn, struct redis_call *call, cons
 static enum err many_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     struct work *work = CONTAINER_OF(call, struct work, call);
-    const struct redis_failure *trouble = NULL;
+    const struct redis_error *trouble = NULL;
     enum quorum_verb verb = work->verb;
     enum err err = EA_OK;
     note_error(work, value);
@@ -224,7 +223,7 @@ static enum err many_reply(struct redis_conn *conn, struct redis_call *call, con
     }
     for (size_t i = 0; i < work->n; i++) {
         struct quorum_reply reply = {.answer = QUORUM_LOST, .left_ms = -1};
-        const struct redis_failure *failure = NULL;
+        const struct redis_error *failure = NULL;
         const struct item *item = &work->items[i];
         struct quorum_owner asked = {0, 0};
         if (item->command != NULL) {
@@ -549,7 +548,7 @@ static void up(struct redis_conn *conn)
 {
     struct redis_server *server = conn->options.user;
     wire_forget(&server->before);
-    weather_up(server); /* ahead of the quorum's questions: who refuses is known before it counts */
+    write_probe_up(server); /* ahead of the quorum's questions: who refuses is known before it counts */
     for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
         if (!seat->arriving) { /* its timer sees to it */
             seat_up(seat);
@@ -569,7 +568,7 @@ static void renewed(struct redis_conn *conn)
 static void down(struct redis_conn *conn, const char *why)
 {
     struct redis_server *server = conn->options.user;
-    weather_down(server);
+    write_probe_down(server);
     while (server->queue.first != NULL) {
         drop(server, true); /* an answer may make the quorum send more, until it knows */
     }
@@ -595,7 +594,7 @@ struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned
     server->retry.fire = retry;
     slab_init(&server->calls, sizeof(struct work), CALLS_KEEP);
     struct redis_conn_options options = redis_conn_options(lane, node, address);
-    options.admit = address_admit;
+    options.admit = redis_identity_admit;
     options.up = up;
     options.renewed = renewed;
     options.down = down;
@@ -611,9 +610,9 @@ struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned
 void server_free(struct redis_server *server)
 {
     loop_timer_stop(server->lane->loop, &server->retry);
-    loop_timer_stop(server->lane->loop, &server->weather);
+    loop_timer_stop(server->lane->loop, &server->probe_timer);
     conn_fini(&server->conn);
-    ear_free(server);
+    feed_free(server);
     slab_fini(&server->calls);
     wire_fini(&server->before);
     if (server->own_address) {

@@ -1,8 +1,8 @@
 /*
- * Whether a server takes what elections need. A script that changes nothing (scripts/probe.lua) is called ahead of
- * everything else on a new connection, when a command was refused, and now and then; each second while the server
- * refuses. One that does is no node to count on (group.c), though commands still go there: a full server lets a leader
- * extend and resign, and the first command that it takes again is as good as any.
+ * Checks that a server accepts the writes that elections need. A script without effect (probe.lua) runs
+ * first on every new connection, after a rejected command, periodically, and every second while it fails. A
+ * server that fails it does not count toward readiness (group.c) but still receives commands: a server that
+ * is out of memory can still renew and release leases.
  */
 #include <stdio.h>
 
@@ -20,7 +20,7 @@ static struct redis_server *server_of(struct redis_call *probe)
 static void plan(struct redis_server *server, int64_t ms)
 {
     struct loop *loop = server->lane->loop;
-    loop_timer_start(loop, &server->weather, mono_add_ms(loop_now(loop), ms));
+    loop_timer_start(loop, &server->probe_timer, mono_add_ms(loop_now(loop), ms));
 }
 
 static void set_refuses(struct redis_server *server, bool refuses)
@@ -36,8 +36,8 @@ static void set_refuses(struct redis_server *server, bool refuses)
 
 /* --- what commands were answered --- */
 
-void weather_refused(struct redis_server *server, const char *what, const struct redis_failure *failure,
-                     const char *words)
+void write_probe_refused(struct redis_server *server, const char *what, const struct redis_error *failure,
+                         const char *words)
 {
     if (server->trouble != failure || server->trouble_with != what) {
         server->trouble = failure;
@@ -49,7 +49,7 @@ void weather_refused(struct redis_server *server, const char *what, const struct
     }
 }
 
-void weather_took(struct redis_server *server, const char *what)
+void write_probe_took(struct redis_server *server, const char *what)
 {
     if (server->trouble != NULL && server->trouble_with == what) {
         server->trouble = NULL;
@@ -63,12 +63,12 @@ static const char probe_word[] = "probe";
 
 static void take(struct redis_server *server, struct str command, struct str error)
 {
-    const struct redis_failure *failure = redis_failure_of(error);
+    const struct redis_error *failure = redis_error_of(error);
     if (!failure->passes && server->conn.edition != REDIS_EDITION_6 && str_eq(command, STR("PEXPIRETIME"))) {
         conn_do_without_expiry(&server->conn);
         return;
     }
-    if (redis_failure_is(failure, "NOSCRIPT")) {
+    if (redis_error_is(failure, "NOSCRIPT")) {
         conn_load_scripts(&server->conn);
         plan(server, 0);
         return;
@@ -76,10 +76,10 @@ static void take(struct redis_server *server, struct str command, struct str err
     if (!failure->passes) {
         char words[REDIS_WORDS_BYTES];
         char shown[REDIS_WORDS_BYTES + 24];
-        redis_failure_words(error, words);
+        redis_error_words(error, words);
         (void)snprintf(shown, sizeof shown, "%.*s: %s", (int)(command.n < 20 ? command.n : 20), command.p,
                        words);
-        weather_refused(server, probe_word, failure, shown);
+        write_probe_refused(server, probe_word, failure, shown);
         set_refuses(server, true);
     }
 }
@@ -99,7 +99,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     } else {
         /* What was refused besides, if anything, may still be: that tells its own command. */
         server->trouble_with = server->refuses ? probe_word : server->trouble_with;
-        weather_took(server, probe_word);
+        write_probe_took(server, probe_word);
         set_refuses(server, false);
     }
     if (server->refuses) {
@@ -138,18 +138,18 @@ static void ask(struct redis_server *server)
 
 static void fire(struct loop *loop, struct loop_timer *timer)
 {
-    ask(CONTAINER_OF(timer, struct redis_server, weather));
+    ask(CONTAINER_OF(timer, struct redis_server, probe_timer));
 }
 
-void weather_up(struct redis_server *server)
+void write_probe_up(struct redis_server *server)
 {
-    server->weather.fire = fire;
+    server->probe_timer.fire = fire;
     ask(server);
 }
 
-void weather_down(struct redis_server *server)
+void write_probe_down(struct redis_server *server)
 {
-    loop_timer_stop(server->lane->loop, &server->weather);
+    loop_timer_stop(server->lane->loop, &server->probe_timer);
     server->trouble = NULL;
     set_refuses(server, false);
 }

@@ -1,10 +1,10 @@
 /*
- * On lane 0. A round scans every server; a server whose notices were heard without a gap since its scan began is known
- * for good. That all notices of before a question have arrived is asked of the server that sends them (ear.c). A tenure stands
- * on a majority, and any majority shares a server with any other: so a majority of each group's servers is enough.
+ * Keeps the catalog up to date, on lane 0. A round scans every server. After that, a server's notices keep
+ * the catalog complete as long as the subscription has no gap (feed.c). Every lease is on a majority, so a
+ * majority of each group's servers is enough.
  *
- * What nobody publishes is found by another round now and then: the leases of foreign agents, and of leaders that only
- * repairs have brought to the servers that are known. The same round forgets what has ended.
+ * Periodic rounds remove finished elections and find leases that nobody published: those of other election
+ * agents, and those written only by repairs.
  */
 #include "store/redis/catalog/catalog.h"
 
@@ -38,7 +38,7 @@ struct scan {
 struct redis_catalog {
     struct redis_store *store;
     struct redis_lane *lane;
-    struct roster roster;
+    struct redis_names roster;
     struct loop_message message;
     atomic_bool posted;
     atomic_int_least64_t knows_us;  /* what was granted before */
@@ -51,7 +51,7 @@ struct redis_catalog {
     bool active;
     bool due; /* a round: somebody was deaf */
     bool sweeping;
-    struct roster_place place;
+    struct redis_names_place place;
     unsigned open; /* scans */
     struct scan *scans;
 };
@@ -61,7 +61,7 @@ struct redis_catalog {
 static struct mono known_of(const struct redis_server *server)
 {
     struct mono unknown = {0};
-    return server == NULL || server->scanned.us == 0 ? unknown : ear_heard(server, server->scanned);
+    return server == NULL || server->scanned.us == 0 ? unknown : feed_heard(server, server->scanned);
 }
 
 /* Of the servers of one group: up to when a majority of them knows. */
@@ -121,7 +121,7 @@ const char *catalog_why(const struct redis_catalog *catalog)
                : "the names of the elections are still being collected: ask again in some seconds";
 }
 
-struct roster *catalog_roster(struct redis_catalog *catalog)
+struct redis_names *catalog_roster(struct redis_catalog *catalog)
 {
     return &catalog->roster;
 }
@@ -146,7 +146,7 @@ static bool is_waited_for(const struct redis_catalog *catalog)
 
 static void add(struct redis_catalog *catalog, struct str kind, struct str election)
 {
-    if (!roster_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->lane->loop))) &&
+    if (!redis_names_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->lane->loop))) &&
         !atomic_exchange_explicit(&catalog->full, true, memory_order_relaxed)) {
         log_warning("redis", "there are more elections than can be listed");
     }
@@ -167,7 +167,7 @@ static void scan_over(struct scan *scan, bool whole)
     catalog->scans = NULL;
     /* What this round did not find has ended. */
     catalog->sweeping = atomic_load_explicit(&catalog->knows_us, memory_order_relaxed) >= catalog->began.us;
-    catalog->place = (struct roster_place){.kind_n = 0};
+    catalog->place = (struct redis_names_place){.kind_n = 0};
     plan(catalog, TICK_MS);
 }
 
@@ -197,8 +197,8 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     const struct resp_value *items = value->items;
     if (value->type == RESP_ERROR) {
         char words[REDIS_WORDS_BYTES];
-        redis_failure_words(value->str, words);
-        weather_refused(scan->server, scan_word, redis_failure_of(value->str), words);
+        redis_error_words(value->str, words);
+        write_probe_refused(scan->server, scan_word, redis_error_of(value->str), words);
         scan_over(scan, false);
         return EA_OK;
     }
@@ -207,7 +207,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
         scan_over(scan, false);
         return EA_PROTOCOL;
     }
-    weather_took(scan->server, scan_word);
+    write_probe_took(scan->server, scan_word);
     for (size_t i = 0; i < items[1].n; i++) {
         struct str kind;
         struct str election;
@@ -276,14 +276,14 @@ static void rest(struct redis_catalog *catalog)
     catalog->sweeping = false;
     atomic_store_explicit(&catalog->full, false, memory_order_relaxed);
     reckon(catalog);
-    roster_clear(&catalog->roster);
+    redis_names_clear(&catalog->roster);
 }
 
 static bool all_hear(const struct redis_catalog *catalog)
 {
     const struct redis_server *server = NULL;
     while ((server = lane_next_server(catalog->lane, server)) != NULL) {
-        if (is_asked(server) && !ear_hears(server)) {
+        if (is_asked(server) && !feed_hears(server)) {
             return false;
         }
     }
@@ -302,7 +302,7 @@ static void fire(struct loop *loop, struct loop_timer *timer)
         return;
     }
     if (catalog->sweeping) {
-        catalog->sweeping = !roster_sweep(&catalog->roster, catalog->began, &catalog->place, SWEEP_MOST);
+        catalog->sweeping = !redis_names_sweep(&catalog->roster, catalog->began, &catalog->place, SWEEP_MOST);
         plan(catalog, TICK_MS);
     } else if (mono_sub(now, wanted) > UNUSED_MS * 1000) {
         rest(catalog);
@@ -333,7 +333,7 @@ static void wanted(struct loop *loop, struct loop_message *message)
     struct redis_server *server = NULL;
     while ((server = lane_next_server(catalog->lane, server)) != NULL) {
         if (is_asked(server)) {
-            ear_ask(server);
+            feed_ask(server);
         }
     }
     plan(catalog, all_hear(catalog) ? LISTEN_MS : 0);
@@ -350,7 +350,7 @@ void catalog_changed(struct redis_catalog *catalog, bool began_to_hear)
     }
 }
 
-void catalog_heard(struct redis_catalog *catalog, const struct news_notice *notice)
+void catalog_heard(struct redis_catalog *catalog, const struct merge_notice *notice)
 {
     if (catalog->active && notice->action != ACTION_RESIGNED) {
         add(catalog, notice->kind, notice->election);
@@ -366,7 +366,7 @@ struct redis_catalog *catalog_new(struct redis_store *store)
     catalog->lane = &store->lanes[0];
     catalog->message.deliver = wanted;
     catalog->timer.fire = fire;
-    if (!roster_init(&catalog->roster)) {
+    if (!redis_names_init(&catalog->roster)) {
         mem_free(catalog);
         return NULL;
     }
@@ -382,6 +382,6 @@ void catalog_free(struct redis_catalog *catalog)
 {
     loop_timer_stop(catalog->lane->loop, &catalog->timer);
     mem_free(catalog->scans);
-    roster_fini(&catalog->roster);
+    redis_names_fini(&catalog->roster);
     mem_free(catalog);
 }

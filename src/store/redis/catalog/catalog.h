@@ -1,9 +1,9 @@
 /*
- * Which elections the servers hold, for lists: collected once by a scan of all their keys, then kept by what they publish. So a
- * list costs what it shows, whatever else the servers keep, and whoever writes there.
+ * The set of elections on the servers, used for listing. It is built by one key scan and then maintained
+ * from pub/sub, so the cost of a list does not depend on the size of the database.
  */
-#ifndef EA_STORE_REDIS_CATALOG_H
-#define EA_STORE_REDIS_CATALOG_H
+#ifndef EA_STORE_REDIS_CATALOG_CATALOG_H
+#define EA_STORE_REDIS_CATALOG_CATALOG_H
 
 #include <stdbool.h>
 
@@ -18,7 +18,7 @@ struct redis_catalog *catalog_new(struct redis_store *store);
 /* Nothing of it is on its way to lane 0. */
 bool catalog_is_quiet(const struct redis_catalog *catalog);
 void catalog_free(struct redis_catalog *catalog); /* quiet, and the connections are closed */
-struct roster *catalog_roster(struct redis_catalog *catalog);
+struct redis_names *catalog_roster(struct redis_catalog *catalog);
 
 /* Any thread. True: what was granted before `asked` is in the roster. Else that comes about: ask again in a moment. */
 bool catalog_knows(struct redis_catalog *catalog, struct mono asked);
@@ -26,9 +26,9 @@ bool catalog_knows(struct redis_catalog *catalog, struct mono asked);
 /* Any thread, and only when it does not. Why that takes so long. */
 const char *catalog_why(const struct redis_catalog *catalog);
 
-/* --- from ear.c, on lane 0 --- */
+/* --- from feed.c, on lane 0 --- */
 
-void catalog_heard(struct redis_catalog *catalog, const struct news_notice *notice);
+void catalog_heard(struct redis_catalog *catalog, const struct merge_notice *notice);
 /* One of the ears knows more, or less. */
 void catalog_changed(struct redis_catalog *catalog, bool began_to_hear);
 

@@ -14,7 +14,7 @@ struct entry {
     unsigned kind;
 };
 
-void redis_tally_init(struct redis_tally *tally)
+void redis_counts_init(struct redis_counts *tally)
 {
     memset(tally, 0, sizeof *tally);
     if (uv_mutex_init(&tally->lock) != 0) {
@@ -24,7 +24,7 @@ void redis_tally_init(struct redis_tally *tally)
     slab_init(&tally->entries, sizeof(struct entry), SLAB_KEEP);
 }
 
-static void forget(struct redis_tally *tally, struct entry *entry)
+static void forget(struct redis_counts *tally, struct entry *entry)
 {
     uv_mutex_lock(&tally->lock);
     tally->kinds[entry->kind].elections--;
@@ -38,7 +38,7 @@ static void forget_node(struct map_node *node, void *arg)
     forget(arg, CONTAINER_OF(node, struct entry, node));
 }
 
-void redis_tally_fini(struct redis_tally *tally)
+void redis_counts_fini(struct redis_counts *tally)
 {
     uint64_t cursor = 0;
     do {
@@ -49,29 +49,29 @@ void redis_tally_fini(struct redis_tally *tally)
     uv_mutex_destroy(&tally->lock);
 }
 
-static struct entry *find(const struct redis_tally *tally, uint64_t hash)
+static struct entry *find(const struct redis_counts *tally, uint64_t hash)
 {
     struct map_node *node = map_first(&tally->led, hash);
     return node != NULL ? CONTAINER_OF(node, struct entry, node) : NULL;
 }
 
-/* REDIS_TALLY_KINDS_MAX: no room. With the lock. */
-static unsigned kind_index(struct redis_tally *tally, struct str kind)
+/* REDIS_COUNTS_KINDS_MAX: no room. With the lock. */
+static unsigned kind_index(struct redis_counts *tally, struct str kind)
 {
     for (unsigned i = 0; i < tally->n_kinds; i++) {
         if (str_eq((struct str){tally->kinds[i].kind, tally->kinds[i].n}, kind)) {
             return i;
         }
     }
-    if (tally->n_kinds < REDIS_TALLY_KINDS_MAX) {
+    if (tally->n_kinds < REDIS_COUNTS_KINDS_MAX) {
         memcpy(tally->kinds[tally->n_kinds].kind, kind.p, kind.n);
         tally->kinds[tally->n_kinds].n = (uint8_t)kind.n;
         return tally->n_kinds++;
     }
-    return REDIS_TALLY_KINDS_MAX;
+    return REDIS_COUNTS_KINDS_MAX;
 }
 
-void redis_tally_led(struct redis_tally *tally, uint64_t hash, struct str kind, struct mono until)
+void redis_counts_led(struct redis_counts *tally, uint64_t hash, struct str kind, struct mono until)
 {
     struct entry *entry = find(tally, hash);
     if (entry != NULL) {
@@ -80,11 +80,11 @@ void redis_tally_led(struct redis_tally *tally, uint64_t hash, struct str kind, 
     }
     uv_mutex_lock(&tally->lock);
     unsigned index = kind_index(tally, kind);
-    if (index < REDIS_TALLY_KINDS_MAX) {
+    if (index < REDIS_COUNTS_KINDS_MAX) {
         tally->kinds[index].elections++;
     }
     uv_mutex_unlock(&tally->lock);
-    if (index == REDIS_TALLY_KINDS_MAX) {
+    if (index == REDIS_COUNTS_KINDS_MAX) {
         return;
     }
     entry = slab_alloc(&tally->entries);
@@ -92,7 +92,7 @@ void redis_tally_led(struct redis_tally *tally, uint64_t hash, struct str kind, 
     map_add(&tally->led, &entry->node, hash);
 }
 
-void redis_tally_ended(struct redis_tally *tally, uint64_t hash)
+void redis_counts_ended(struct redis_counts *tally, uint64_t hash)
 {
     struct entry *entry = find(tally, hash);
     if (entry != NULL) {
@@ -101,7 +101,7 @@ void redis_tally_ended(struct redis_tally *tally, uint64_t hash)
 }
 
 struct sweep {
-    struct redis_tally *tally;
+    struct redis_counts *tally;
     struct mono now;
 };
 
@@ -114,7 +114,7 @@ static void sweep_node(struct map_node *node, void *arg)
     }
 }
 
-void redis_tally_sweep(struct redis_tally *tally, struct mono now)
+void redis_counts_sweep(struct redis_counts *tally, struct mono now)
 {
     struct sweep sweep = {tally, now};
     for (int i = 0; i < SWEEP_BUCKETS && tally->led.nodes > 0; i++) {
@@ -122,8 +122,8 @@ void redis_tally_sweep(struct redis_tally *tally, struct mono now)
     }
 }
 
-void redis_tally_tell(struct redis_tally *tally, void (*row)(void *arg, struct str kind, uint64_t n),
-                      void *arg)
+void redis_counts_tell(struct redis_counts *tally, void (*row)(void *arg, struct str kind, uint64_t n),
+                       void *arg)
 {
     uv_mutex_lock(&tally->lock);
     for (unsigned i = 0; i < tally->n_kinds; i++) {

@@ -1,12 +1,12 @@
 /*
- * For the catalog: hears what one server publishes, on a connection of its own (lane 0). A server tells its own listeners in the
- * order in which it did things, and answers a PING behind that. (listen.c is content with one server of a Redis Cluster, which
- * passes on the others' notices when it gets them.)
+ * Feeds the catalog from one server's notices, on a separate connection (lane 0). A server delivers its own
+ * notices in order, so a PING reply proves that all earlier ones have arrived. The subscription in
+ * events/pubsub.c cannot prove this in a Redis Cluster, where it receives forwarded notices.
  */
 #include "base/mem.h"
 #include "store/redis/internal.h"
 
-struct redis_ear {
+struct redis_feed {
     struct redis_conn conn;
     struct redis_server *server;
     struct redis_call ping;
@@ -17,120 +17,120 @@ struct redis_ear {
     bool again;
 };
 
-static struct mono now_of(const struct redis_ear *ear)
+static struct mono now_of(const struct redis_feed *feed)
 {
-    return clock_mono(loop_clock(ear->server->lane->loop));
+    return clock_mono(loop_clock(feed->server->lane->loop));
 }
 
-static struct redis_catalog *catalog_of(const struct redis_ear *ear)
+static struct redis_catalog *catalog_of(const struct redis_feed *feed)
 {
-    return ear->server->lane->store->catalog;
+    return feed->server->lane->store->catalog;
 }
 
 static void on_message(struct redis_conn *conn, struct str text)
 {
-    const struct redis_ear *ear = conn->options.user;
-    struct news_notice notice;
-    if (news_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
-        catalog_heard(catalog_of(ear), &notice);
+    const struct redis_feed *feed = conn->options.user;
+    struct merge_notice notice;
+    if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
+        catalog_heard(catalog_of(feed), &notice);
     }
 }
 
 static void up(struct redis_conn *conn)
 {
-    struct redis_ear *ear = conn->options.user;
-    ear->hears = now_of(ear);
-    ear->heard.us = 0;
-    catalog_changed(catalog_of(ear), true);
+    struct redis_feed *feed = conn->options.user;
+    feed->hears = now_of(feed);
+    feed->heard.us = 0;
+    catalog_changed(catalog_of(feed), true);
 }
 
 static void down(struct redis_conn *conn, const char *why) /* the server's other connection tells it */
 {
-    struct redis_ear *ear = conn->options.user;
-    if (ear->hears.us != 0) {
-        ear->hears.us = 0;
-        catalog_changed(catalog_of(ear), false);
+    struct redis_feed *feed = conn->options.user;
+    if (feed->hears.us != 0) {
+        feed->hears.us = 0;
+        catalog_changed(catalog_of(feed), false);
     }
 }
 
-static void ping(struct redis_ear *ear);
+static void ping(struct redis_feed *feed);
 
 static enum err on_pong(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct redis_ear *ear = conn->options.user;
-    ear->pinged = false;
-    ear->heard = ear->asked;
-    catalog_changed(catalog_of(ear), false);
-    if (ear->again) {
-        ping(ear);
+    struct redis_feed *feed = conn->options.user;
+    feed->pinged = false;
+    feed->heard = feed->asked;
+    catalog_changed(catalog_of(feed), false);
+    if (feed->again) {
+        ping(feed);
     }
     return EA_OK;
 }
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    ((struct redis_ear *)conn->options.user)->pinged = false;
+    ((struct redis_feed *)conn->options.user)->pinged = false;
 }
 
-static void ping(struct redis_ear *ear)
+static void ping(struct redis_feed *feed)
 {
-    ear->again = ear->pinged;
-    if (ear->pinged || !conn_is_ready(&ear->conn)) {
+    feed->again = feed->pinged;
+    if (feed->pinged || !conn_is_ready(&feed->conn)) {
         return;
     }
-    ear->pinged = true;
-    ear->asked = now_of(ear);
-    ear->ping = (struct redis_call){.replies = 1, .reply = on_pong, .lost = on_lost};
-    resp_begin(&ear->conn.output, 1);
-    resp_add(&ear->conn.output, STR("PING"));
-    conn_sent(&ear->conn, &ear->ping);
-    conn_flush(&ear->conn);
+    feed->pinged = true;
+    feed->asked = now_of(feed);
+    feed->ping = (struct redis_call){.replies = 1, .reply = on_pong, .lost = on_lost};
+    resp_begin(&feed->conn.output, 1);
+    resp_add(&feed->conn.output, STR("PING"));
+    conn_sent(&feed->conn, &feed->ping);
+    conn_flush(&feed->conn);
 }
 
-void ear_ask(struct redis_server *server)
+void feed_ask(struct redis_server *server)
 {
-    if (server->ear == NULL) {
-        struct redis_ear *ear = mem_zalloc(sizeof *ear);
+    if (server->feed == NULL) {
+        struct redis_feed *feed = mem_zalloc(sizeof *feed);
         struct redis_conn_options options = redis_conn_options(server->lane, server->node, server->address);
-        ear->server = server;
-        server->ear = ear;
+        feed->server = server;
+        server->feed = feed;
         options.channel = str_of(server->lane->store->channel);
         options.message = on_message;
         options.up = up;
         options.down = down;
-        options.user = ear;
-        conn_init(&ear->conn, &options);
+        options.user = feed;
+        conn_init(&feed->conn, &options);
     }
-    ping(server->ear);
+    ping(server->feed);
 }
 
-bool ear_hears(const struct redis_server *server)
+bool feed_hears(const struct redis_server *server)
 {
-    return server->ear != NULL && server->ear->hears.us != 0;
+    return server->feed != NULL && server->feed->hears.us != 0;
 }
 
-struct mono ear_heard(const struct redis_server *server, struct mono since)
+struct mono feed_heard(const struct redis_server *server, struct mono since)
 {
-    bool whole = ear_hears(server) && !mono_before(since, server->ear->hears);
-    return whole && mono_before(since, server->ear->heard) ? server->ear->heard : since;
+    bool whole = feed_hears(server) && !mono_before(since, server->feed->hears);
+    return whole && mono_before(since, server->feed->heard) ? server->feed->heard : since;
 }
 
-void ear_close(struct redis_server *server)
+void feed_close(struct redis_server *server)
 {
-    if (server->ear != NULL) {
-        conn_close(&server->ear->conn);
+    if (server->feed != NULL) {
+        conn_close(&server->feed->conn);
     }
 }
 
-bool ear_is_closed(const struct redis_server *server)
+bool feed_is_closed(const struct redis_server *server)
 {
-    return server->ear == NULL || conn_is_closed(&server->ear->conn);
+    return server->feed == NULL || conn_is_closed(&server->feed->conn);
 }
 
-void ear_free(struct redis_server *server)
+void feed_free(struct redis_server *server)
 {
-    if (server->ear != NULL) {
-        conn_fini(&server->ear->conn);
-        mem_free(server->ear);
+    if (server->feed != NULL) {
+        conn_fini(&server->feed->conn);
+        mem_free(server->feed);
     }
 }

@@ -1,6 +1,6 @@
 /*
- * OP_LIST: the names come from the catalog; whether somebody leads is then asked of the quorum, name by name, as GetLeader
- * does. So a page costs what it shows. The kinds that elections have are listed the same way, and nobody is asked about them.
+ * Lists elections and kinds. Names come from the catalog; the leader of each election on the page is then
+ * read from the quorum.
  */
 #include <string.h>
 
@@ -64,9 +64,9 @@ static void take_reads(struct redis_list *list)
         if (read->err == EA_OK && list->n_leaders <= list->request->page_size) {
             list->leaders[list->n_leaders++] =
                 (struct election_leader){read->election, read->tenure.leader, read->tenure.token};
-            listen_learnt(store, read);
+            pubsub_learnt(store, read);
         } else if (read->err == EA_NOT_FOUND) {
-            roster_drop(catalog_roster(store->catalog), read->kind, read->election, read->start);
+            redis_names_drop(catalog_roster(store->catalog), read->kind, read->election, read->start);
         } else if (read->err != EA_OK && list->err == EA_OK) {
             list->err = read->err;
             list->why = read->why;
@@ -96,8 +96,8 @@ static void read_more(struct redis_list *list)
         fail(list, list->err, list->why);
         return;
     }
-    size_t n = roster_names(catalog_roster(list->lane->store->catalog), request->kind, list->after, names,
-                            wanted < READS_MAX ? wanted : READS_MAX, request->arena);
+    size_t n = redis_names_page(catalog_roster(list->lane->store->catalog), request->kind, list->after, names,
+                                wanted < READS_MAX ? wanted : READS_MAX, request->arena);
     if (n == 0) {
         succeed(list);
         return;
@@ -134,8 +134,8 @@ static void take_kinds(struct redis_list *list)
     struct election_request *request = list->request;
     size_t most = (size_t)request->page_size + 1;
     struct str *names = arena_alloc(request->arena, most * sizeof *names);
-    size_t n =
-        roster_kinds(catalog_roster(list->lane->store->catalog), request->after, names, most, request->arena);
+    size_t n = redis_names_kinds(catalog_roster(list->lane->store->catalog), request->after, names, most,
+                                 request->arena);
     for (size_t i = 0; i < n; i++) {
         list->leaders[list->n_leaders++] = (struct election_leader){.election = names[i]};
     }

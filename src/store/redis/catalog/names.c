@@ -8,7 +8,7 @@
 #define BYTES_MAX  ((size_t)256 * 1024 * 1024)
 #define NODE_BYTES 48 /* what the tree takes for each, about */
 
-struct roster_name {
+struct redis_name {
     struct str kind;
     struct str election;
     struct mono seen;
@@ -16,14 +16,14 @@ struct roster_name {
 
 /* What is looked for: it remembers the least entry above it that was passed on the way down. */
 struct search {
-    const struct roster_name *key;
-    const struct roster_name **next;
+    const struct redis_name *key;
+    const struct redis_name **next;
 };
 
 static int by_name(const void *a, const void *b)
 {
-    const struct roster_name *x = a;
-    const struct roster_name *y = b;
+    const struct redis_name *x = a;
+    const struct redis_name *y = b;
     int order = str_cmp(x->kind, y->kind);
     return order != 0 ? order : str_cmp(x->election, y->election);
 }
@@ -40,10 +40,10 @@ static int upwards(const void *key, const void *node)
 }
 
 /* With the lock. NULL: it was the last. */
-static const struct roster_name *behind(const struct roster *roster, struct str kind, struct str election)
+static const struct redis_name *behind(const struct redis_names *roster, struct str kind, struct str election)
 {
-    const struct roster_name key = {.kind = kind, .election = election};
-    const struct roster_name *next = NULL;
+    const struct redis_name key = {.kind = kind, .election = election};
+    const struct redis_name *next = NULL;
     const struct search search = {.key = &key, .next = &next};
     void *tree = roster->tree;
     (void)tfind(&search, &tree, upwards);
@@ -51,7 +51,7 @@ static const struct roster_name *behind(const struct roster *roster, struct str 
 }
 
 /* With the lock. */
-static void drop(struct roster *roster, struct roster_name *entry)
+static void drop(struct redis_names *roster, struct redis_name *entry)
 {
     (void)tdelete(entry, &roster->tree, by_name);
     roster->n--;
@@ -59,13 +59,13 @@ static void drop(struct roster *roster, struct roster_name *entry)
     mem_free(entry);
 }
 
-bool roster_init(struct roster *roster)
+bool redis_names_init(struct redis_names *roster)
 {
-    *roster = (struct roster){.tree = NULL};
+    *roster = (struct redis_names){.tree = NULL};
     return uv_mutex_init(&roster->lock) == 0;
 }
 
-void roster_clear(struct roster *roster)
+void redis_names_clear(struct redis_names *roster)
 {
     uv_mutex_lock(&roster->lock);
     tdestroy(roster->tree, mem_free);
@@ -75,24 +75,24 @@ void roster_clear(struct roster *roster)
     uv_mutex_unlock(&roster->lock);
 }
 
-void roster_fini(struct roster *roster)
+void redis_names_fini(struct redis_names *roster)
 {
-    roster_clear(roster);
+    redis_names_clear(roster);
     uv_mutex_destroy(&roster->lock);
 }
 
 /* With the lock. */
-static struct roster_name *find(const struct roster *roster, struct str kind, struct str election)
+static struct redis_name *find(const struct redis_names *roster, struct str kind, struct str election)
 {
-    const struct roster_name key = {.kind = kind, .election = election};
+    const struct redis_name key = {.kind = kind, .election = election};
     void *tree = roster->tree;
     void *found = tfind(&key, &tree, by_name);
-    return found != NULL ? *(struct roster_name **)found : NULL;
+    return found != NULL ? *(struct redis_name **)found : NULL;
 }
 
-static struct roster_name *entry_new(struct str kind, struct str election)
+static struct redis_name *entry_new(struct str kind, struct str election)
 {
-    struct roster_name *entry = mem_alloc(sizeof *entry + kind.n + election.n);
+    struct redis_name *entry = mem_alloc(sizeof *entry + kind.n + election.n);
     char *bytes = (char *)(entry + 1);
     memcpy(bytes, kind.p, kind.n);
     memcpy(bytes + kind.n, election.p, election.n);
@@ -101,11 +101,11 @@ static struct roster_name *entry_new(struct str kind, struct str election)
     return entry;
 }
 
-bool roster_add(struct roster *roster, struct str kind, struct str election, struct mono now)
+bool redis_names_add(struct redis_names *roster, struct str kind, struct str election, struct mono now)
 {
     bool there = true;
     uv_mutex_lock(&roster->lock);
-    struct roster_name *entry = find(roster, kind, election);
+    struct redis_name *entry = find(roster, kind, election);
     if (entry == NULL && roster->bytes < BYTES_MAX) {
         entry = entry_new(kind, election);
         if (tsearch(entry, &roster->tree, by_name) != NULL) {
@@ -125,21 +125,22 @@ bool roster_add(struct roster *roster, struct str kind, struct str election, str
     return there;
 }
 
-void roster_drop(struct roster *roster, struct str kind, struct str election, struct mono asked)
+void redis_names_drop(struct redis_names *roster, struct str kind, struct str election, struct mono asked)
 {
     uv_mutex_lock(&roster->lock);
-    struct roster_name *entry = find(roster, kind, election);
+    struct redis_name *entry = find(roster, kind, election);
     if (entry != NULL && mono_before(entry->seen, asked)) {
         drop(roster, entry);
     }
     uv_mutex_unlock(&roster->lock);
 }
 
-bool roster_sweep(struct roster *roster, struct mono since, struct roster_place *place, size_t most)
+bool redis_names_sweep(struct redis_names *roster, struct mono since, struct redis_names_place *place,
+                       size_t most)
 {
     struct str kind = {place->kind, place->kind_n};
     struct str election = {place->election, place->election_n};
-    const struct roster_name *entry = NULL;
+    const struct redis_name *entry = NULL;
     uv_mutex_lock(&roster->lock);
     for (size_t i = 0; i < most; i++) {
         entry = behind(roster, kind, election);
@@ -160,12 +161,12 @@ bool roster_sweep(struct roster *roster, struct mono since, struct roster_place 
     return entry == NULL;
 }
 
-size_t roster_names(struct roster *roster, struct str kind, struct str after, struct str *out, size_t n,
-                    struct arena *arena)
+size_t redis_names_page(struct redis_names *roster, struct str kind, struct str after, struct str *out,
+                        size_t n, struct arena *arena)
 {
     size_t found = 0;
     uv_mutex_lock(&roster->lock);
-    const struct roster_name *entry = behind(roster, kind, after);
+    const struct redis_name *entry = behind(roster, kind, after);
     while (found < n && entry != NULL && str_eq(entry->kind, kind)) {
         out[found++] = arena_str(arena, entry->election);
         entry = behind(roster, kind, entry->election);
@@ -174,12 +175,13 @@ size_t roster_names(struct roster *roster, struct str kind, struct str after, st
     return found;
 }
 
-size_t roster_kinds(struct roster *roster, struct str after, struct str *out, size_t n, struct arena *arena)
+size_t redis_names_kinds(struct redis_names *roster, struct str after, struct str *out, size_t n,
+                         struct arena *arena)
 {
     static const char last_name[] = "\xff"; /* above every name: they are UTF-8 */
     size_t found = 0;
     uv_mutex_lock(&roster->lock);
-    const struct roster_name *entry = behind(roster, after, STR(last_name));
+    const struct redis_name *entry = behind(roster, after, STR(last_name));
     while (found < n && entry != NULL) {
         out[found++] = arena_str(arena, entry->kind);
         entry = behind(roster, entry->kind, STR(last_name));

@@ -249,7 +249,7 @@ void conn_load_scripts(struct redis_conn *conn)
         return;
     }
     conn->loading = (struct redis_call){.reply = loading_reply, .lost = lost_ours};
-    conn->loading.replies = greeting_write_scripts(conn->edition, &conn->output);
+    conn->loading.replies = handshake_write_scripts(conn->edition, &conn->output);
     conn->loading_sent = true;
     conn_sent(conn, &conn->loading);
     conn_flush(conn);
@@ -259,10 +259,10 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
                               const struct resp_value *value)
 {
     conn->recheck_sent = false;
-    if (greeting_renews(conn, value) && conn->options.renewed != NULL) {
+    if (handshake_renews(conn, value) && conn->options.renewed != NULL) {
         conn->options.renewed(conn);
     }
-    const char *difference = greeting_difference(conn, value);
+    const char *difference = handshake_difference(conn, value);
     struct error error = ERROR_NONE;
     if (difference != NULL) {
         drop(conn, difference);
@@ -279,7 +279,7 @@ static bool ask_what_it_is(struct redis_conn *conn)
         return false;
     }
     conn->recheck = (struct redis_call){.replies = 1, .reply = recheck_reply, .lost = lost_ours};
-    greeting_write_recheck(&conn->output);
+    handshake_write_recheck(&conn->output);
     conn->recheck_sent = true;
     conn->rechecked = loop_now(conn->options.loop);
     conn->asked = clock_mono(loop_clock(conn->options.loop));
@@ -347,8 +347,8 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
 {
     struct error error = ERROR_NONE;
     bool greeted = sm_now(&conn->sm) == GREETING;
-    enum err err = greeted ? greeting_take_fact(conn, call->replies, value, &error)
-                           : greeting_take_preparation(conn, call->replies, value, &error);
+    enum err err = greeted ? handshake_take_fact(conn, call->replies, value, &error)
+                           : handshake_take_preparation(conn, call->replies, value, &error);
     if (err != EA_OK) {
         drop(conn, error.text);
         return EA_OK;
@@ -361,7 +361,7 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
         drop(conn, "it has seen enough");
     } else if (greeted) {
         sm_move(&conn->sm, PREPARING);
-        call->replies = greeting_write_preparation(conn, &conn->output);
+        call->replies = handshake_write_preparation(conn, &conn->output);
         conn_sent(conn, call);
         conn_flush(conn);
     } else if (conn->options.admit != NULL && conn->options.admit(conn, &error) != EA_OK) {
@@ -387,7 +387,7 @@ static void on_connected(void *user, struct stream *stream, enum err err, const 
     conn->asked = clock_mono(loop_clock(conn->options.loop));
     stream_start(stream, &handler, conn);
     conn->greeting = (struct redis_call){.reply = greeting_reply, .lost = lost_ours};
-    conn->greeting.replies = greeting_write_hello(conn, &conn->output);
+    conn->greeting.replies = handshake_write_hello(conn, &conn->output);
     conn_sent(conn, &conn->greeting);
     conn_flush(conn);
     set_timer(conn, conn->options.silence_ms);

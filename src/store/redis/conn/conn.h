@@ -10,8 +10,8 @@
  * again. Before anything else the next connection has the server kill the last one, if it is still the same
  * server process: what lies in its queue then never runs.
  */
-#ifndef EA_STORE_REDIS_CONN_H
-#define EA_STORE_REDIS_CONN_H
+#ifndef EA_STORE_REDIS_CONN_CONN_H
+#define EA_STORE_REDIS_CONN_CONN_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -12,7 +12,7 @@
     }
 #define SAYS(text) {NULL, 0}, STR_INIT(text)
 
-static const struct redis_failure failures[] = {
+static const struct redis_error failures[] = {
     {WORD("READONLY"), "it is a replica: name its master in redis.urls", true},
     {WORD("LOADING"), "it is loading its data and comes back by itself", true},
     {WORD("BUSY"), "somebody's script blocks it: end that with SCRIPT KILL", true},
@@ -78,17 +78,17 @@ static bool lacks_right(struct str error)
            str_starts(error, STR("ERR ACL failure in script"));
 }
 
-const struct redis_failure *redis_failure_of(struct str error)
+const struct redis_error *redis_error_of(struct str error)
 {
     struct str word = lacks_right(error) ? STR("NOPERM") : first_word(inner(error));
-    const struct redis_failure *row = failures;
+    const struct redis_error *row = failures;
     while ((row->word.n > 0 && !str_eq(row->word, word)) || (row->says.n > 0 && !has(error, row->says))) {
         row++;
     }
     return row;
 }
 
-bool redis_failure_is(const struct redis_failure *failure, const char *word)
+bool redis_error_is(const struct redis_error *failure, const char *word)
 {
     return str_eq(failure->word, str_of(word));
 }
@@ -107,7 +107,7 @@ static size_t own_words(struct str words)
     return words.n;
 }
 
-void redis_failure_words(struct str error, char out[REDIS_WORDS_BYTES])
+void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES])
 {
     struct str words = inner(error);
     size_t n = 0;

@@ -1,12 +1,12 @@
-/* What a server's error means for us, and what cures it. */
-#ifndef EA_STORE_REDIS_FAILURE_H
-#define EA_STORE_REDIS_FAILURE_H
+/* Classifies Redis error replies and provides the advice for each. */
+#ifndef EA_STORE_REDIS_CONN_ERRORS_H
+#define EA_STORE_REDIS_CONN_ERRORS_H
 
 #include <stdbool.h>
 
 #include "base/str.h"
 
-struct redis_failure {
+struct redis_error {
     struct str word; /* "READONLY"; empty: it is told by `says` */
     struct str
         says; /* what stands in the text of an error without a word of its own; both empty in the last row: any other */
@@ -15,12 +15,12 @@ struct redis_failure {
 };
 
 /* The row of an error reply's text, also of one that a script passed on. Never NULL. */
-const struct redis_failure *redis_failure_of(struct str error);
+const struct redis_error *redis_error_of(struct str error);
 
-bool redis_failure_is(const struct redis_failure *failure, const char *word);
+bool redis_error_is(const struct redis_error *failure, const char *word);
 
 /* The server's own words, printable, without what it adds about scripts and arguments. */
 #define REDIS_WORDS_BYTES 120
-void redis_failure_words(struct str error, char out[REDIS_WORDS_BYTES]);
+void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES]);
 
 #endif

@@ -10,14 +10,14 @@
 static enum err refuse(struct error *error, const char *what, const struct resp_value *value)
 {
     char shown[REDIS_WORDS_BYTES];
-    const struct redis_failure *failure = redis_failure_of(value->str);
-    redis_failure_words(value->str, shown);
+    const struct redis_error *failure = redis_error_of(value->str);
+    redis_error_words(value->str, shown);
     return error_set(error, EA_UNAVAILABLE, "%s: %s (%s)", what, shown, failure->cure);
 }
 
 /* --- hello --- */
 
-unsigned greeting_write_hello(const struct redis_conn *conn, struct buf *out)
+unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
 {
     const struct redis_url *url = conn->options.url;
     unsigned replies = 2;
@@ -63,7 +63,7 @@ static enum err take_hello(struct redis_conn *conn, const struct resp_value *val
 
 /* --- INFO --- */
 
-struct str greeting_fact(struct str info, const char *name)
+struct str handshake_fact(struct str info, const char *name)
 {
     size_t n = strlen(name);
     for (struct str line; str_split(&info, '\n', &line);) {
@@ -128,20 +128,20 @@ static enum err check_kind(const struct redis_conn *conn, struct str mode, struc
 /* Valkey 8 has renamed it, unless extended-redis-compatibility is set. */
 static struct str mode_of(struct str info)
 {
-    struct str mode = greeting_fact(info, "redis_mode");
-    return mode.n > 0 ? mode : greeting_fact(info, "server_mode");
+    struct str mode = handshake_fact(info, "redis_mode");
+    return mode.n > 0 ? mode : handshake_fact(info, "server_mode");
 }
 
 static bool says_it_evicts(struct str info)
 {
-    return !str_eq(greeting_fact(info, "maxmemory"), STR("0")) &&
-           !str_eq(greeting_fact(info, "maxmemory_policy"), STR("noeviction"));
+    return !str_eq(handshake_fact(info, "maxmemory"), STR("0")) &&
+           !str_eq(handshake_fact(info, "maxmemory_policy"), STR("noeviction"));
 }
 
 /* No other replication's heir: see quorum_hello. */
 static bool is_original(struct str info)
 {
-    struct str former = greeting_fact(info, "master_replid2");
+    struct str former = handshake_fact(info, "master_replid2");
     size_t zeros = 0;
     while (zeros < former.n && former.p[zeros] == '0') {
         zeros++;
@@ -157,9 +157,9 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
     if (value->type != RESP_STRING) {
         return error_set(error, EA_UNAVAILABLE, "what it answers to INFO is no answer of a Redis");
     }
-    struct str run_id = greeting_fact(value->str, "run_id");
-    struct str replication_id = greeting_fact(value->str, "master_replid");
-    enum err err = check_version(conn, greeting_fact(value->str, "redis_version"), error);
+    struct str run_id = handshake_fact(value->str, "run_id");
+    struct str replication_id = handshake_fact(value->str, "master_replid");
+    enum err err = check_version(conn, handshake_fact(value->str, "redis_version"), error);
     if (err == EA_OK) {
         err = check_kind(conn, mode_of(value->str), error);
     }
@@ -171,24 +171,24 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
     }
     copy_fact(conn->hello.run_id, sizeof conn->hello.run_id, run_id);
     copy_fact(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
-    conn->hello.master = str_eq(greeting_fact(value->str, "role"), STR("master"));
+    conn->hello.master = str_eq(handshake_fact(value->str, "role"), STR("master"));
     conn->hello.evicts = says_it_evicts(value->str);
     conn->hello.original = is_original(value->str);
     return EA_OK;
 }
 
 /* Without a section, since before 7.0 only one can be named: it costs a server some 20 microseconds. */
-void greeting_write_recheck(struct buf *out)
+void handshake_write_recheck(struct buf *out)
 {
     resp_begin(out, 1);
     resp_add(out, STR("INFO"));
 }
 
-bool greeting_renews(struct redis_conn *conn, const struct resp_value *value)
+bool handshake_renews(struct redis_conn *conn, const struct resp_value *value)
 {
     struct str info = value->type == RESP_STRING ? value->str : STR("");
-    struct str id = greeting_fact(info, "master_replid");
-    bool renews = conn->hello.master && str_eq(greeting_fact(info, "role"), STR("master")) && is_id(id) &&
+    struct str id = handshake_fact(info, "master_replid");
+    bool renews = conn->hello.master && str_eq(handshake_fact(info, "role"), STR("master")) && is_id(id) &&
                   !str_eq(id, str_of(conn->hello.replication_id)) && is_original(info);
     if (renews) {
         copy_fact(conn->hello.replication_id, sizeof conn->hello.replication_id, id);
@@ -197,26 +197,26 @@ bool greeting_renews(struct redis_conn *conn, const struct resp_value *value)
     return renews;
 }
 
-const char *greeting_difference(const struct redis_conn *conn, const struct resp_value *value)
+const char *handshake_difference(const struct redis_conn *conn, const struct resp_value *value)
 {
     if (value->type != RESP_STRING) {
         return NULL;
     }
-    struct str role = greeting_fact(value->str, "role");
-    struct str id = greeting_fact(value->str, "master_replid");
+    struct str role = handshake_fact(value->str, "role");
+    struct str id = handshake_fact(value->str, "master_replid");
     bool same_role = role.n == 0 || str_eq(role, STR("master")) == conn->hello.master;
     if (!same_role || (id.n > 0 && !str_eq(id, str_of(conn->hello.replication_id)))) {
         return conn->hello.master ? "it is no longer the master that it was, and is looked at anew"
                                   : "it is no longer the replica that it was, and is looked at anew";
     }
-    if (greeting_fact(value->str, "maxmemory").n > 0 && says_it_evicts(value->str) != conn->hello.evicts) {
+    if (handshake_fact(value->str, "maxmemory").n > 0 && says_it_evicts(value->str) != conn->hello.evicts) {
         return "its maxmemory-policy was changed: it is looked at anew";
     }
     return NULL;
 }
 
-enum err greeting_take_fact(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                            struct error *error)
+enum err handshake_take_fact(struct redis_conn *conn, unsigned left, const struct resp_value *value,
+                             struct error *error)
 {
     bool selects = conn->options.url->db != 0;
     if (left == (selects ? 2U : 1U)) {
@@ -230,7 +230,7 @@ enum err greeting_take_fact(struct redis_conn *conn, unsigned left, const struct
 
 /* --- preparation --- */
 
-unsigned greeting_write_scripts(enum redis_edition edition, struct buf *out)
+unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
 {
     for (unsigned i = 0; i < REDIS_SCRIPT_COUNT; i++) {
         resp_begin(out, 3);
@@ -250,7 +250,7 @@ static bool kills(const struct redis_conn *conn)
     return conn->client_id != 0 && strcmp(conn->client_run_id, conn->hello.run_id) == 0;
 }
 
-unsigned greeting_write_preparation(const struct redis_conn *conn, struct buf *out)
+unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out)
 {
     unsigned replies = 1;
     resp_begin(out, 4);
@@ -278,7 +278,7 @@ unsigned greeting_write_preparation(const struct redis_conn *conn, struct buf *o
         resp_add(out, conn->options.shards_key);
         replies++;
     }
-    return replies + greeting_write_scripts(conn->edition, out);
+    return replies + handshake_write_scripts(conn->edition, out);
 }
 
 static unsigned shards_replies(const struct redis_conn *conn)
@@ -316,8 +316,8 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
     return EA_OK;
 }
 
-enum err greeting_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                                   struct error *error)
+enum err handshake_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
+                                    struct error *error)
 {
     unsigned behind_kill = REDIS_SCRIPT_COUNT + shards_replies(conn);
     enum err err = EA_OK;
@@ -330,7 +330,7 @@ enum err greeting_take_preparation(struct redis_conn *conn, unsigned left, const
         err = check_shards(conn, value, error);
     } else if (left == behind_kill && value->type == RESP_ERROR) {
         err = refuse(error, "CLIENT KILL", value);
-    } /* else SET: a server that writes nothing now may hold leases all the same, and is asked again (weather.c) */
+    } /* else SET: a server that writes nothing now may hold leases all the same, and is asked again (write_probe.c) */
     if (err == EA_OK && left == 0) {
         conn->client_id = conn->greeted_id;
         memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);

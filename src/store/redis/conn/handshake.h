@@ -1,31 +1,31 @@
 /*
- * What is said on a new connection before it is used: who we are, who the server is, and that the last
- * connection is dead. Commands and replies only; conn.c moves them.
+ * The commands and replies that prepare a new connection: authenticate, identify the server, terminate the
+ * previous connection and load the scripts. conn.c does the I/O.
  */
-#ifndef EA_STORE_REDIS_GREETING_H
-#define EA_STORE_REDIS_GREETING_H
+#ifndef EA_STORE_REDIS_CONN_HANDSHAKE_H
+#define EA_STORE_REDIS_CONN_HANDSHAKE_H
 
 #include "store/redis/conn/conn.h"
 
 /* Each writes commands and returns how many replies they have. */
-unsigned greeting_write_hello(const struct redis_conn *conn, struct buf *out);
-unsigned greeting_write_preparation(const struct redis_conn *conn, struct buf *out);
-unsigned greeting_write_scripts(enum redis_edition edition, struct buf *out);
+unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out);
+unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out);
+unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out);
 
 /* A reply, `left` more follow. An error says what is wrong with the server, and the connection is of no use. */
-enum err greeting_take_fact(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                            struct error *error) EA_MUST_CHECK;
-enum err greeting_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                                   struct error *error) EA_MUST_CHECK;
+enum err handshake_take_fact(struct redis_conn *conn, unsigned left, const struct resp_value *value,
+                             struct error *error) EA_MUST_CHECK;
+enum err handshake_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
+                                    struct error *error) EA_MUST_CHECK;
 
 /* The value of "name:value\r\n" in what INFO answers; empty if there is none. */
-struct str greeting_fact(struct str info, const char *name);
+struct str handshake_fact(struct str info, const char *name);
 
 /* Asks whether the server still is what it said; one reply. */
-void greeting_write_recheck(struct buf *out);
+void handshake_write_recheck(struct buf *out);
 /* It got its first replica, or a backup, or has been without for long: its replication has another id, which is taken over. */
-bool greeting_renews(struct redis_conn *conn, const struct resp_value *value);
+bool handshake_renews(struct redis_conn *conn, const struct resp_value *value);
 /* What has changed, in words; NULL: nothing. So is what is no answer. */
-const char *greeting_difference(const struct redis_conn *conn, const struct resp_value *value);
+const char *handshake_difference(const struct redis_conn *conn, const struct resp_value *value);
 
 #endif

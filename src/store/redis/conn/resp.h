@@ -1,10 +1,10 @@
 /*
- * The Redis protocol (RESP2) as bytes in, values out. hiredis' reader takes replies apart; the values live in
- * an arena of ours instead of a heap block each, and every size that a server chooses is bounded. Commands are
- * written straight into the output: hiredis' formatter allocates a string for each. No I/O. One thread.
+ * Encodes and decodes the Redis protocol (RESP2), without I/O. hiredis parses replies into an arena, with a
+ * limit on every size. Commands are written directly to the output buffer, because the hiredis formatter
+ * allocates for each one.
  */
-#ifndef EA_STORE_REDIS_RESP_H
-#define EA_STORE_REDIS_RESP_H
+#ifndef EA_STORE_REDIS_CONN_RESP_H
+#define EA_STORE_REDIS_CONN_RESP_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,12 +1,11 @@
 /*
- * The scripts of scripts/, as the build embeds them. What each does is said in core/quorum/command.h.
+ * The embedded Lua scripts of schema/scripts, which core/quorum/command.h specifies.
  *
- * Every script is loaded before the first command, and called by its SHA-1. One that the server has forgotten
- * meanwhile did not run: it is loaded again, and called once more. Those that the protocol does not drop (what gives
- * something back) travel with their text instead.
+ * The handshake loads them, and commands call them by SHA-1. After NOSCRIPT, a script is reloaded and
+ * retried once. Scripts that must not be dropped, such as rollbacks, are sent in full.
  */
-#ifndef EA_STORE_REDIS_SCRIPT_H
-#define EA_STORE_REDIS_SCRIPT_H
+#ifndef EA_STORE_REDIS_CONN_SCRIPT_H
+#define EA_STORE_REDIS_CONN_SCRIPT_H
 
 #include <stdbool.h>
 

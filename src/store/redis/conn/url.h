@@ -2,8 +2,8 @@
  * The addresses of Redis: `redis[s]://user:password@host:port/db?addr=host2:port2&addr=...`. Each URL is one
  * node of the quorum. No I/O. A message never holds a password.
  */
-#ifndef EA_STORE_REDIS_URL_H
-#define EA_STORE_REDIS_URL_H
+#ifndef EA_STORE_REDIS_CONN_URL_H
+#define EA_STORE_REDIS_CONN_URL_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /*
- * Each server has a connection that asks what it is, what it refuses, its time and the layout of its keys. When all have said
- * so, or will not, others greet it as an agent's do, to see whether it fits its place and whether the same one answers; and its time
- * is asked once more, to see how fast its clock runs. What is made of the answers stands in examine_judge.c.
+ * Collects facts about each server for findings.c. The first connection reads its INFO, permissions, clock
+ * and key layout. Further connections perform an agent's handshake, to check the shard position and that the
+ * address leads to one server. A second clock reading gives the clock rate.
  */
 #include "store/redis/doctor/examine.h"
 
@@ -25,7 +25,7 @@ struct greeter {
     bool begun;
     bool over;
     bool met; /* it got as far as being used */
-    bool ear;
+    bool feed;
 };
 
 struct visit {
@@ -105,10 +105,10 @@ static void take_time(struct visit *visit, struct examined_time *best, const str
 /* Refused for what does not pass by itself. */
 static void take_error(struct examined *seen, const char *command, struct str error)
 {
-    const struct redis_failure *failure = redis_failure_of(error);
+    const struct redis_error *failure = redis_error_of(error);
     if (!failure->passes) {
         char words[REDIS_WORDS_BYTES];
-        redis_failure_words(error, words);
+        redis_error_words(error, words);
         (void)snprintf(seen->refusal, sizeof seen->refusal, "%s: %s (%s)", command, words, failure->cure);
     }
 }
@@ -138,7 +138,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     if (value->type == RESP_ERROR) {
         take_error(seen, asked_words[step < ASK_NOTHING ? step : ASK_TIME], value->str);
     } else if (step == ASK_INFO && value->type == RESP_STRING) {
-        examined_read_info(seen, value->str);
+        findings_read_info(seen, value->str);
     } else if (step == ASK_PROBE) {
         take_probe(seen, value);
     } else if (step == ASK_LAYOUT && value->type == RESP_STRING) {
@@ -222,7 +222,7 @@ static void greeter_up(struct redis_conn *conn)
     greeter->met = true;
     greeter->over = true;
     /* The first connection is still there, and so is whom it has met. */
-    seen->twins |= !is_cluster(greeter->visit) && !greeter->ear && conn_is_ready(&greeter->visit->conn) &&
+    seen->twins |= !is_cluster(greeter->visit) && !greeter->feed && conn_is_ready(&greeter->visit->conn) &&
                    strcmp(conn->hello.run_id, seen->hello.run_id) != 0;
     conn_close(conn);
 }
@@ -233,7 +233,7 @@ static void greeter_down(struct redis_conn *conn, const char *why)
     struct examined *seen = greeter->visit->seen;
     if (!greeter->over) {
         greeter->over = true;
-        (void)snprintf(greeter->ear ? seen->deaf : seen->misplaced, sizeof seen->deaf, "%s", why);
+        (void)snprintf(greeter->feed ? seen->deaf : seen->misplaced, sizeof seen->deaf, "%s", why);
         conn_close(conn);
     }
 }
@@ -265,11 +265,11 @@ static void greet(struct visit *visit)
         struct redis_conn_options options = options_of(visit);
         greeter->visit = visit;
         greeter->begun = true;
-        greeter->ear = i == 0;
+        greeter->feed = i == 0;
         options.up = greeter_up;
         options.down = greeter_down;
         options.user = greeter;
-        if (greeter->ear) {
+        if (greeter->feed) {
             options.channel = str_of(x->channel);
             options.message = hear_nothing;
         } else if (!is_cluster(visit)) {
@@ -296,7 +296,7 @@ static bool first_is_over(const struct redis_examination *x, struct mono now)
 
 static void begin_second(struct redis_examination *x, struct mono now)
 {
-    bool kind = examined_layout(x->seen, x->n) == LAYOUT_KIND;
+    bool kind = findings_layout(x->seen, x->n) == LAYOUT_KIND;
     x->greeted = now;
     for (size_t i = 0; i < x->shards; i++) {
         (void)snprintf(x->places[i], sizeof x->places[i], kind ? "%zu of %zu kind" : "%zu of %zu", i + 1,
@@ -353,7 +353,7 @@ static void tick(struct loop *loop, struct loop_timer *timer)
     if (!x->closing && x->greeted.us == 0 && first_is_over(x, now)) {
         begin_second(x, now);
     } else if (!x->closing && x->greeted.us != 0 && second_is_over(x, now)) {
-        examined_judge(x->seen, x->n, x->shards, &x->options);
+        findings_report(x->seen, x->n, x->shards, &x->options);
         x->closing = true;
     }
     if (x->closing && close_all(x)) {

@@ -1,9 +1,6 @@
-/*
- * Looks at the servers of a deployment as an agent would, and changes nothing on them: what is wrong, and what cures it. For a
- * person who asks once. Loop thread.
- */
-#ifndef EA_STORE_REDIS_EXAMINE_H
-#define EA_STORE_REDIS_EXAMINE_H
+/* A read-only check of a Redis deployment for `electctl doctor`. Runs on the loop thread. */
+#ifndef EA_STORE_REDIS_DOCTOR_EXAMINE_H
+#define EA_STORE_REDIS_DOCTOR_EXAMINE_H
 
 #include "base/error.h"
 #include "net/loop.h"

@@ -19,15 +19,15 @@
 static uint64_t number_of(struct str info, const char *name)
 {
     uint64_t value = 0;
-    (void)!str_to_u64(greeting_fact(info, name), &value);
+    (void)!str_to_u64(handshake_fact(info, name), &value);
     return value;
 }
 
-void examined_read_info(struct examined *seen, struct str info)
+void findings_read_info(struct examined *seen, struct str info)
 {
-    struct str other = greeting_fact(info, "valkey_version");
-    struct str version = other.n > 0 ? other : greeting_fact(info, "redis_version");
-    struct str rest = greeting_fact(info, "redis_version");
+    struct str other = handshake_fact(info, "valkey_version");
+    struct str version = other.n > 0 ? other : handshake_fact(info, "redis_version");
+    struct str rest = handshake_fact(info, "redis_version");
     struct str part;
     char shown[32];
     (void)str_escape(version, shown, sizeof shown);
@@ -36,12 +36,12 @@ void examined_read_info(struct examined *seen, struct str info)
     seen->replicas = number_of(info, "connected_slaves");
     seen->memory = number_of(info, "used_memory");
     seen->memory_max = number_of(info, "maxmemory");
-    seen->persists = str_eq(greeting_fact(info, "aof_enabled"), STR("1"));
-    seen->cannot_save = str_eq(greeting_fact(info, "rdb_last_bgsave_status"), STR("err")) ||
-                        str_eq(greeting_fact(info, "aof_last_write_status"), STR("err"));
+    seen->persists = str_eq(handshake_fact(info, "aof_enabled"), STR("1"));
+    seen->cannot_save = str_eq(handshake_fact(info, "rdb_last_bgsave_status"), STR("err")) ||
+                        str_eq(handshake_fact(info, "aof_last_write_status"), STR("err"));
 }
 
-enum layout_word examined_layout(const struct examined *seen, size_t n)
+enum layout_word findings_layout(const struct examined *seen, size_t n)
 {
     enum layout_word words[REDIS_NODES_MAX] = {LAYOUT_UNHEARD};
     unsigned nodes = 0;
@@ -136,9 +136,9 @@ static void judge_place(struct judge *judge, const struct examined *all)
     bool cluster = judge->options->redis.mode == REDIS_CLUSTER;
     struct error error = ERROR_NONE;
     if (seen->twins) {
-        (void)!address_refuse_twins(&error);
+        (void)!redis_identity_refuse_twins(&error);
     } else if (other != NULL && !cluster) {
-        (void)!address_refuse_same(other->name, &error);
+        (void)!redis_identity_refuse_same(other->name, &error);
     } else if (seen->misplaced[0] != '\0') {
         (void)error_set(&error, EA_UNAVAILABLE, "%s", seen->misplaced);
     }
@@ -214,8 +214,8 @@ static void judge_layouts(struct judge *judge, const struct examined *all, size_
     }
 }
 
-void examined_judge(const struct examined *seen, size_t n, size_t shards,
-                    const struct redis_examine_options *options)
+void findings_report(const struct examined *seen, size_t n, size_t shards,
+                     const struct redis_examine_options *options)
 {
     struct judge judge = {.options = options};
     size_t nodes = n / shards;

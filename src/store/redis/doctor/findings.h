@@ -1,6 +1,6 @@
-/* What an examination has seen of each server, and what that means. Deciding code. */
-#ifndef EA_STORE_REDIS_EXAMINE_JUDGE_H
-#define EA_STORE_REDIS_EXAMINE_JUDGE_H
+/* Turns the facts collected by examine.c into findings. Pure logic. */
+#ifndef EA_STORE_REDIS_DOCTOR_FINDINGS_H
+#define EA_STORE_REDIS_DOCTOR_FINDINGS_H
 
 #include "core/quorum/quorum.h"
 #include "store/redis/doctor/examine.h"
@@ -43,13 +43,13 @@ struct examined {
     bool hides_expiry; /* PEXPIRETIME is refused, which agents do without */
 };
 
-void examined_read_info(struct examined *seen, struct str info);
+void findings_read_info(struct examined *seen, struct str info);
 
 /* The layout that the deployment has; LAYOUT_NONE: none yet. */
-enum layout_word examined_layout(const struct examined *seen, size_t n);
+enum layout_word findings_layout(const struct examined *seen, size_t n);
 
 /* Tells what is wrong with the n servers, node by node, of which each has so many, and of all together. */
-void examined_judge(const struct examined *seen, size_t n, size_t shards,
-                    const struct redis_examine_options *options);
+void findings_report(const struct examined *seen, size_t n, size_t shards,
+                     const struct redis_examine_options *options);
 
 #endif

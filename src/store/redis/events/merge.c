@@ -38,7 +38,7 @@ struct hint {
  *     unknown ──any──► led ◄──start── vacant ──a minute──► (freed)
  *                       └────end────────►
  */
-struct news_item {
+struct merge_item {
     struct map_node node;
     struct wheel_entry timer;
     bool known;
@@ -60,7 +60,7 @@ struct news_item {
 
 /* --- the text form --- */
 
-bool news_notice_read(struct str text, struct news_notice *out)
+bool merge_notice_read(struct str text, struct merge_notice *out)
 {
     struct str part[8];
     struct error ignored;
@@ -107,21 +107,21 @@ static char *put(char **at, struct str s)
     return out;
 }
 
-static struct str leader_of(const struct news_item *item)
+static struct str leader_of(const struct merge_item *item)
 {
     return (struct str){item->leader, item->leader_bytes};
 }
 
-static uint64_t hash_of(const struct news *news, struct str kind, struct str election)
+static uint64_t hash_of(const struct merge *news, struct str kind, struct str election)
 {
     return str_hash(election, str_hash(kind, news->seed));
 }
 
-static struct news_item *find(const struct news *news, struct str kind, struct str election)
+static struct merge_item *find(const struct merge *news, struct str kind, struct str election)
 {
     uint64_t hash = hash_of(news, kind, election);
     for (struct map_node *n = map_first(&news->items, hash); n != NULL; n = map_next(n, hash)) {
-        struct news_item *item = CONTAINER_OF(n, struct news_item, node);
+        struct merge_item *item = CONTAINER_OF(n, struct merge_item, node);
         if (str_eq(item->election, election) && str_eq(item->kind, kind)) {
             return item;
         }
@@ -129,13 +129,13 @@ static struct news_item *find(const struct news *news, struct str kind, struct s
     return NULL;
 }
 
-static struct news_item *find_or_add(struct news *news, struct str kind, struct str election)
+static struct merge_item *find_or_add(struct merge *news, struct str kind, struct str election)
 {
-    struct news_item *item = find(news, kind, election);
+    struct merge_item *item = find(news, kind, election);
     if (item != NULL) {
         return item;
     }
-    if (news->items.nodes >= NEWS_ELECTIONS_MAX) {
+    if (news->items.nodes >= MERGE_ELECTIONS_MAX) {
         news->dropped++;
         return NULL;
     }
@@ -148,7 +148,7 @@ static struct news_item *find_or_add(struct news *news, struct str kind, struct 
     return item;
 }
 
-static void set_leader(struct news_item *item, struct str leader)
+static void set_leader(struct merge_item *item, struct str leader)
 {
     char *copy = mem_dup(leader.p, leader.n); /* it may be a slice of the present one */
     mem_free(item->leader);
@@ -156,7 +156,7 @@ static void set_leader(struct news_item *item, struct str leader)
     item->leader_bytes = (uint8_t)leader.n;
 }
 
-static void drop_first(struct news_item *item)
+static void drop_first(struct merge_item *item)
 {
     struct hint *hint = item->hints;
     item->hints = hint->next;
@@ -164,7 +164,7 @@ static void drop_first(struct news_item *item)
     mem_free(hint);
 }
 
-static void free_item(struct news *news, struct news_item *item)
+static void free_item(struct merge *news, struct merge_item *item)
 {
     while (item->hints != NULL) {
         drop_first(item);
@@ -190,7 +190,7 @@ static int order(uint64_t token, bool end, const struct hint *hint)
 }
 
 /* It was told, or something later was. */
-static bool is_stale(const struct news_item *item, uint64_t token, bool end)
+static bool is_stale(const struct merge_item *item, uint64_t token, bool end)
 {
     if (!item->known || token > item->token) {
         return false;
@@ -198,7 +198,8 @@ static bool is_stale(const struct news_item *item, uint64_t token, bool end)
     return token < item->token || !end || !item->led;
 }
 
-static void add_hint(struct news_item *item, struct mono now, unsigned node, const struct news_notice *notice)
+static void add_hint(struct merge_item *item, struct mono now, unsigned node,
+                     const struct merge_notice *notice)
 {
     struct hint **at = &item->hints;
     while (*at != NULL && order(notice->token, is_end(notice->action), *at) > 0) {
@@ -225,7 +226,7 @@ static void add_hint(struct news_item *item, struct mono now, unsigned node, con
 
 /* --- telling --- */
 
-static void tell(struct news *news, const struct news_item *item, enum election_action action,
+static void tell(struct merge *news, const struct merge_item *item, enum election_action action,
                  struct str leader, struct str previous, uint64_t token, struct wall at)
 {
     news->hooks.event(news->hooks.arg, &(struct election_event){
@@ -244,21 +245,21 @@ static struct wall earlier(struct wall a, struct wall b)
     return a.us < b.us ? a : b;
 }
 
-static void end(struct news *news, struct news_item *item, enum election_action action, struct wall at)
+static void end(struct merge *news, struct merge_item *item, enum election_action action, struct wall at)
 {
     item->led = false;
     tell(news, item, action, leader_of(item), (struct str){NULL, 0}, item->token, at);
 }
 
 /* A tenure begins that was told of; nothing is known to have ended the one before. */
-static void end_for_next(struct news *news, struct news_item *item, struct str next, struct wall at)
+static void end_for_next(struct merge *news, struct merge_item *item, struct str next, struct wall at)
 {
     bool starts_over = str_eq(next, leader_of(item)) && at.us < item->expires_at.us;
     end(news, item, starts_over ? ACTION_RESIGNED : ACTION_EXPIRED,
         starts_over ? at : earlier(at, item->expires_at));
 }
 
-static void begin(struct news *news, struct news_item *item, enum election_action action, struct str leader,
+static void begin(struct merge *news, struct merge_item *item, enum election_action action, struct str leader,
                   struct str previous, uint64_t token, struct wall at)
 {
     bool moves = action == ACTION_HANDED_OVER && (item->led || (!item->known && previous.n > 0));
@@ -275,7 +276,7 @@ static void begin(struct news *news, struct news_item *item, enum election_actio
     item->token = token;
 }
 
-static void apply(struct news *news, struct news_item *item, const struct hint *hint, struct mono now)
+static void apply(struct merge *news, struct merge_item *item, const struct hint *hint, struct mono now)
 {
     if (!is_end(hint->action)) {
         begin(news, item, hint->action, hint->leader, hint->previous, hint->token, hint->at);
@@ -302,7 +303,7 @@ static unsigned popcount(unsigned bits)
 }
 
 /* Who has published something later will not publish this any more. */
-static bool can_be_confirmed(const struct news *news, const struct hint *hint)
+static bool can_be_confirmed(const struct merge *news, const struct hint *hint)
 {
     unsigned passed = 0;
     for (const struct hint *later = hint->next; later != NULL; later = later->next) {
@@ -313,13 +314,13 @@ static bool can_be_confirmed(const struct news *news, const struct hint *hint)
 
 /* Nearly every tenure has been extended long before it should end. So many are asked for at one moment, a little early, which
  * costs little; one that nobody has extended is asked for again when it ends. */
-static struct mono ask_about_end(const struct news_item *item, struct mono now)
+static struct mono ask_about_end(const struct merge_item *item, struct mono now)
 {
     bool soon = mono_before(item->expires, mono_add_ms(now, SOON_MS));
     return mono_add_us(item->expires, soon ? 0 : -(item->expires.us % (TOGETHER_MS * INT64_C(1000))));
 }
 
-static void schedule(struct news *news, struct news_item *item, struct mono now)
+static void schedule(struct merge *news, struct merge_item *item, struct mono now)
 {
     struct mono at = item->ask_at;
     if (item->led) {
@@ -339,7 +340,7 @@ static void schedule(struct news *news, struct news_item *item, struct mono now)
 }
 
 /* Tells what is certain by now. */
-static void settle(struct news *news, struct news_item *item, struct mono now)
+static void settle(struct merge *news, struct merge_item *item, struct mono now)
 {
     while (item->hints != NULL) {
         struct hint *hint = item->hints;
@@ -354,10 +355,10 @@ static void settle(struct news *news, struct news_item *item, struct mono now)
     schedule(news, item, now);
 }
 
-void news_heard(struct news *news, struct news_now now, unsigned node, const struct news_notice *notice)
+void merge_heard(struct merge *news, struct merge_now now, unsigned node, const struct merge_notice *notice)
 {
     assert(node < news->nodes);
-    struct news_item *item = find_or_add(news, notice->kind, notice->election);
+    struct merge_item *item = find_or_add(news, notice->kind, notice->election);
     if (item != NULL && !is_stale(item, notice->token, is_end(notice->action))) {
         add_hint(item, now.mono, node, notice);
         settle(news, item, now.mono);
@@ -367,7 +368,7 @@ void news_heard(struct news *news, struct news_now now, unsigned node, const str
 /* --- what the quorum says --- */
 
 /* The hints in the light of who leads now (0: nobody). */
-static void judge_hints(struct news_item *item, struct news_now now, uint64_t token)
+static void judge_hints(struct merge_item *item, struct merge_now now, uint64_t token)
 {
     struct hint **at = &item->hints;
     while (*at != NULL) {
@@ -387,15 +388,15 @@ static void judge_hints(struct news_item *item, struct news_now now, uint64_t to
     }
 }
 
-static void set_expiry(struct news_item *item, struct news_now now, const struct news_present *present)
+static void set_expiry(struct merge_item *item, struct merge_now now, const struct merge_present *present)
 {
     item->expires = present->expires.us != 0 ? present->expires : mono_add_ms(now.mono, RETRY_MS);
     item->expires_at.us = now.wall.us + mono_sub(item->expires, now.mono);
 }
 
 /* True if it could be used. */
-static bool take_led(struct news *news, struct news_item *item, struct news_now now,
-                     const struct news_present *present)
+static bool take_led(struct merge *news, struct merge_item *item, struct merge_now now,
+                     const struct merge_present *present)
 {
     if (present->token ==
         0) { /* a foreign agent's, or a tenure that stands on too few nodes at this moment */
@@ -422,7 +423,7 @@ static bool take_led(struct news *news, struct news_item *item, struct news_now 
     return true;
 }
 
-static void take_nobody(struct news *news, struct news_item *item, struct news_now now)
+static void take_nobody(struct merge *news, struct merge_item *item, struct merge_now now)
 {
     judge_hints(item, now, 0);
     settle(news, item, now.mono);
@@ -431,16 +432,16 @@ static void take_nobody(struct news *news, struct news_item *item, struct news_n
     }
 }
 
-void news_answered(struct news *news, struct news_now now, struct news_item *item,
-                   const struct news_present *present)
+void merge_answered(struct merge *news, struct merge_now now, struct merge_item *item,
+                    const struct merge_present *present)
 {
     assert(item->asked);
     item->asked = false;
     item->ask_at = MONO_NEVER;
     bool decided = false;
-    if (present->answer == NEWS_LED) {
+    if (present->answer == MERGE_LED) {
         decided = take_led(news, item, now, present);
-    } else if (present->answer == NEWS_NOBODY) {
+    } else if (present->answer == MERGE_NOBODY) {
         take_nobody(news, item, now);
         decided = true;
     }
@@ -450,13 +451,13 @@ void news_answered(struct news *news, struct news_now now, struct news_item *ite
     schedule(news, item, now.mono);
 }
 
-void news_learnt(struct news *news, struct news_now now, struct str kind, struct str election,
-                 const struct news_present *present)
+void merge_learnt(struct merge *news, struct merge_now now, struct str kind, struct str election,
+                  const struct merge_present *present)
 {
-    if (present->answer != NEWS_LED || present->token == 0) {
+    if (present->answer != MERGE_LED || present->token == 0) {
         return;
     }
-    struct news_item *item = find_or_add(news, kind, election);
+    struct merge_item *item = find_or_add(news, kind, election);
     if (item != NULL && !item->asked && (!item->known || present->token >= item->token)) {
         (void)take_led(news, item, now, present);
         schedule(news, item, now.mono);
@@ -466,7 +467,7 @@ void news_learnt(struct news *news, struct news_now now, struct str kind, struct
 /* --- time --- */
 
 /* Nothing is in doubt but whether it was extended, and it was: through this agent. */
-static bool runs_on(const struct news *news, struct news_item *item, struct news_now now)
+static bool runs_on(const struct merge *news, struct merge_item *item, struct merge_now now)
 {
     if (!item->led || item->hints != NULL || item->ask_at.us != MONO_NEVER.us) {
         return false;
@@ -480,7 +481,7 @@ static bool runs_on(const struct news *news, struct news_item *item, struct news
     return true;
 }
 
-static void on_item(struct news *news, struct news_item *item, struct news_now now)
+static void on_item(struct merge *news, struct merge_item *item, struct merge_now now)
 {
     bool vacant = !item->led && item->hints == NULL && item->ask_at.us == MONO_NEVER.us;
     if (vacant) {
@@ -501,21 +502,21 @@ static void on_item(struct news *news, struct news_item *item, struct news_now n
 
 static void ask_soon(struct map_node *node, void *arg)
 {
-    struct news_item *item = CONTAINER_OF(node, struct news_item, node);
-    struct news *news = arg;
+    struct merge_item *item = CONTAINER_OF(node, struct merge_item, node);
+    struct merge *news = arg;
     if (!item->asked) {
         item->ask_at = news->sweep_at;
         wheel_start(&news->wheel, &item->timer, item->ask_at);
     }
 }
 
-void news_listening(struct news *news, struct news_now now)
+void merge_listening(struct merge *news, struct merge_now now)
 {
     news->sweep_cursor = 0;
     wheel_start(&news->wheel, &news->sweep, now.mono);
 }
 
-static void sweep(struct news *news, struct news_now now)
+static void sweep(struct merge *news, struct merge_now now)
 {
     news->sweep_at = now.mono;
     for (unsigned i = 0; i < SWEEP_BUCKETS; i++) {
@@ -527,39 +528,39 @@ static void sweep(struct news *news, struct news_now now)
     wheel_start(&news->wheel, &news->sweep, mono_add_ms(now.mono, 1));
 }
 
-void news_timer(struct news *news, struct news_now now)
+void merge_timer(struct merge *news, struct merge_now now)
 {
     struct wheel_entry *entry;
     while ((entry = wheel_pop(&news->wheel, now.mono)) != NULL) {
         if (entry == &news->sweep) {
             sweep(news, now);
         } else {
-            on_item(news, CONTAINER_OF(entry, struct news_item, timer), now);
+            on_item(news, CONTAINER_OF(entry, struct merge_item, timer), now);
         }
     }
 }
 
-struct mono news_next(const struct news *news)
+struct mono merge_next(const struct merge *news)
 {
     return wheel_next(&news->wheel);
 }
 
 /* --- life --- */
 
-void news_init(struct news *news, unsigned nodes, uint64_t seed, const struct news_hooks *hooks,
-               struct mono now)
+void merge_init(struct merge *news, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
+                struct mono now)
 {
-    *news = (struct news){.nodes = nodes, .quorum = nodes / 2 + 1, .seed = seed, .hooks = *hooks};
+    *news = (struct merge){.nodes = nodes, .quorum = nodes / 2 + 1, .seed = seed, .hooks = *hooks};
     map_init(&news->items);
     wheel_init(&news->wheel, now);
 }
 
 static void free_visited(struct map_node *node, void *arg)
 {
-    free_item(arg, CONTAINER_OF(node, struct news_item, node));
+    free_item(arg, CONTAINER_OF(node, struct merge_item, node));
 }
 
-void news_fini(struct news *news)
+void merge_fini(struct merge *news)
 {
     uint64_t cursor = 0;
     while (news->items.nodes > 0) {

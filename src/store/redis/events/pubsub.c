@@ -1,6 +1,7 @@
 /*
- * Listening to what the nodes publish, for stores that are watched: a connection beside the one for commands
- * per server (cluster: to one server of each, which hears them all), on lane 0, where the news are told.
+ * Redis pub/sub for leader changes and messages between agents. Lane 0 subscribes on a separate connection
+ * to each server (in a Redis Cluster, to one server, which receives all messages). Messages are published on
+ * every reachable node.
  */
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +14,7 @@
 #define QUESTIONS_MAX 256 /* to the quorum at once */
 
 struct listener {
-    struct redis_listen *listen;
+    struct redis_pubsub *listen;
     struct redis_conn conn;
     unsigned node;
     size_t address; /* cluster: which of the seeds */
@@ -22,14 +23,14 @@ struct listener {
 
 struct question {
     struct election_request request;
-    struct redis_listen *listen;
-    struct news_item *item;
+    struct redis_pubsub *listen;
+    struct merge_item *item;
 };
 
-struct redis_listen {
+struct redis_pubsub {
     struct redis_store *store;
     struct redis_lane *lane;
-    struct news news;
+    struct merge news;
     struct loop_timer timer;
     struct loop_task settle;
     struct slab questions;
@@ -39,31 +40,31 @@ struct redis_listen {
     struct listener listeners[];
 };
 
-static struct news_now news_now_of(const struct redis_listen *listen)
+static struct merge_now merge_now_of(const struct redis_pubsub *listen)
 {
-    return (struct news_now){loop_now(listen->lane->loop), loop_wall(listen->lane->loop)};
+    return (struct merge_now){loop_now(listen->lane->loop), loop_wall(listen->lane->loop)};
 }
 
-static void touch(struct redis_listen *listen)
+static void touch(struct redis_pubsub *listen)
 {
     loop_at_end(listen->lane->loop, LOOP_STAGE_STORE, &listen->settle);
 }
 
 static void settle(struct loop *loop, struct loop_task *task)
 {
-    struct redis_listen *listen = CONTAINER_OF(task, struct redis_listen, settle);
-    loop_timer_start(loop, &listen->timer, news_next(&listen->news)); /* MONO_NEVER stops it */
+    struct redis_pubsub *listen = CONTAINER_OF(task, struct redis_pubsub, settle);
+    loop_timer_start(loop, &listen->timer, merge_next(&listen->news)); /* MONO_NEVER stops it */
     if (listen->news.dropped > 0 && !listen->told_dropped) {
         listen->told_dropped = true;
         log_warning("redis", "there are more elections than changes can be followed of",
-                    LOG_UINT("followed", NEWS_ELECTIONS_MAX));
+                    LOG_UINT("followed", MERGE_ELECTIONS_MAX));
     }
 }
 
 static void fire(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_listen *listen = CONTAINER_OF(timer, struct redis_listen, timer);
-    news_timer(&listen->news, news_now_of(listen));
+    struct redis_pubsub *listen = CONTAINER_OF(timer, struct redis_pubsub, timer);
+    merge_timer(&listen->news, merge_now_of(listen));
     touch(listen);
 }
 
@@ -71,7 +72,7 @@ static void fire(struct loop *loop, struct loop_timer *timer)
 
 static void on_event(void *arg, const struct election_event *event)
 {
-    const struct redis_listen *listen = arg;
+    const struct redis_pubsub *listen = arg;
     const struct store_options *options = &listen->store->options;
     if (!listen->store->closing) {
         options->on_event(options->user, listen->lane->index, event);
@@ -81,24 +82,24 @@ static void on_event(void *arg, const struct election_event *event)
 static void answered(struct election_request *request)
 {
     struct question *question = request->user;
-    struct redis_listen *listen = question->listen;
-    struct news_present present = {
-        .answer = request->err == EA_OK          ? NEWS_LED
-                  : request->err == EA_NOT_FOUND ? NEWS_NOBODY
-                                                 : NEWS_UNDECIDED,
+    struct redis_pubsub *listen = question->listen;
+    struct merge_present present = {
+        .answer = request->err == EA_OK          ? MERGE_LED
+                  : request->err == EA_NOT_FOUND ? MERGE_NOBODY
+                                                 : MERGE_UNDECIDED,
         .leader = request->tenure.leader,
         .token = request->tenure.token,
         .expires = request->tenure.expires,
     };
-    news_answered(&listen->news, news_now_of(listen), question->item, &present);
+    merge_answered(&listen->news, merge_now_of(listen), question->item, &present);
     listen->n_questions--;
     slab_free(&listen->questions, question);
     touch(listen);
 }
 
-static bool on_ask(void *arg, struct news_item *item, struct str kind, struct str election)
+static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct str election)
 {
-    struct redis_listen *listen = arg;
+    struct redis_pubsub *listen = arg;
     struct redis_lane *lane = listen->lane;
     struct redis_group *group = group_of(lane, kind, election);
     if (listen->n_questions == QUESTIONS_MAX || listen->store->closing || !group->is_up) {
@@ -123,7 +124,7 @@ static bool on_ask(void *arg, struct news_item *item, struct str kind, struct st
 
 static struct mono on_runs(void *arg, struct str kind, struct str election, uint64_t token)
 {
-    const struct redis_listen *listen = arg;
+    const struct redis_pubsub *listen = arg;
     return quorum_runs(group_of(listen->lane, kind, election)->quorum, kind, election, token);
 }
 
@@ -132,11 +133,11 @@ static struct mono on_runs(void *arg, struct str kind, struct str election, uint
 static void on_message(struct redis_conn *conn, struct str text)
 {
     struct listener *listener = conn->options.user;
-    struct redis_listen *listen = listener->listen;
-    struct news_notice notice;
-    if (news_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
+    struct redis_pubsub *listen = listener->listen;
+    struct merge_notice notice;
+    if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
         if (atomic_load_explicit(&listen->store->watched, memory_order_relaxed)) {
-            news_heard(&listen->news, news_now_of(listen), listener->node, &notice);
+            merge_heard(&listen->news, merge_now_of(listen), listener->node, &notice);
             touch(listen);
         }
     } else if (listen->store->options.on_say != NULL && !listen->store->closing) {
@@ -151,7 +152,7 @@ static void up(struct redis_conn *conn)
         listener->deaf = false;
         log_info("redis", "notices are heard again", LOG_TEXT("server", conn->options.address->text));
     }
-    news_listening(&listener->listen->news, news_now_of(listener->listen));
+    merge_listening(&listener->listen->news, merge_now_of(listener->listen));
     touch(listener->listen);
 }
 
@@ -171,7 +172,7 @@ static void down(struct redis_conn *conn, const char *why)
     }
 }
 
-static void open_listener(struct redis_listen *listen, size_t index, unsigned node, unsigned position)
+static void open_listener(struct redis_pubsub *listen, size_t index, unsigned node, unsigned position)
 {
     struct redis_store *store = listen->store;
     struct listener *listener = &listen->listeners[index];
@@ -188,10 +189,10 @@ static void open_listener(struct redis_listen *listen, size_t index, unsigned no
 
 /* --- life --- */
 
-struct redis_listen *listen_new(struct redis_store *store)
+struct redis_pubsub *pubsub_new(struct redis_store *store)
 {
     size_t n = store->n_nodes * store->shards;
-    struct redis_listen *listen = mem_zalloc(sizeof *listen + n * sizeof listen->listeners[0]);
+    struct redis_pubsub *listen = mem_zalloc(sizeof *listen + n * sizeof listen->listeners[0]);
     struct redis_lane *lane = &store->lanes[0];
     listen->store = store;
     listen->lane = lane;
@@ -199,9 +200,9 @@ struct redis_listen *listen_new(struct redis_store *store)
     listen->timer.fire = fire;
     listen->settle.run = settle;
     slab_init(&listen->questions, sizeof(struct question), QUESTIONS_MAX);
-    const struct news_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = listen};
-    news_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(lane->loop)), &hooks,
-              loop_now(lane->loop));
+    const struct merge_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = listen};
+    merge_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(lane->loop)), &hooks,
+               loop_now(lane->loop));
     for (unsigned i = 0; i < n; i++) {
         open_listener(listen, i, i / store->shards, i % store->shards);
     }
@@ -213,7 +214,7 @@ struct redis_listen *listen_new(struct redis_store *store)
 struct lesson {
     struct loop_message message;
     struct redis_store *store;
-    struct news_present present;
+    struct merge_present present;
     struct str kind;
     struct str election;
     char bytes[];
@@ -222,9 +223,9 @@ struct lesson {
 static void learn(struct loop *loop, struct loop_message *message)
 {
     struct lesson *lesson = CONTAINER_OF(message, struct lesson, message);
-    struct redis_listen *listen = lesson->store->listen;
+    struct redis_pubsub *listen = lesson->store->pubsub;
     if (listen != NULL && !lesson->store->closing) {
-        news_learnt(&listen->news, news_now_of(listen), lesson->kind, lesson->election, &lesson->present);
+        merge_learnt(&listen->news, merge_now_of(listen), lesson->kind, lesson->election, &lesson->present);
         touch(listen);
     }
     atomic_fetch_sub_explicit(&lesson->store->lessons, 1, memory_order_release);
@@ -239,7 +240,7 @@ static struct str put(char **at, struct str s)
     return out;
 }
 
-void listen_learnt(struct redis_store *store, const struct election_request *request)
+void pubsub_learnt(struct redis_store *store, const struct election_request *request)
 {
     const struct election_tenure *tenure = &request->tenure;
     if (!atomic_load_explicit(&store->watched, memory_order_relaxed) || tenure->leader.n == 0) {
@@ -252,19 +253,19 @@ void listen_learnt(struct redis_store *store, const struct election_request *req
     lesson->kind = put(&at, request->kind);
     lesson->election = put(&at, request->election);
     lesson->present =
-        (struct news_present){NEWS_LED, put(&at, tenure->leader), tenure->token, tenure->expires};
+        (struct merge_present){MERGE_LED, put(&at, tenure->leader), tenure->token, tenure->expires};
     atomic_fetch_add_explicit(&store->lessons, 1, memory_order_relaxed);
     loop_post(store->lanes[0].loop, &lesson->message);
 }
 
-void listen_close(struct redis_listen *listen)
+void pubsub_close(struct redis_pubsub *listen)
 {
     for (size_t i = 0; i < listen->n_listeners; i++) {
         conn_close(&listen->listeners[i].conn);
     }
 }
 
-bool listen_is_closed(const struct redis_listen *listen)
+bool pubsub_is_closed(const struct redis_pubsub *listen)
 {
     for (size_t i = 0; i < listen->n_listeners; i++) {
         if (!conn_is_closed(&listen->listeners[i].conn)) {
@@ -274,13 +275,43 @@ bool listen_is_closed(const struct redis_listen *listen)
     return true;
 }
 
-void listen_free(struct redis_listen *listen)
+void pubsub_free(struct redis_pubsub *listen)
 {
     loop_timer_stop(listen->lane->loop, &listen->timer);
     for (size_t i = 0; i < listen->n_listeners; i++) {
         conn_fini(&listen->listeners[i].conn);
     }
-    news_fini(&listen->news);
+    merge_fini(&listen->news);
     slab_fini(&listen->questions);
     mem_free(listen);
+}
+
+/* --- messages to other agents --- */
+
+static enum err on_published(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+{
+    mem_free(call); /* whether anybody heard it does not matter */
+    return EA_OK;
+}
+
+static void on_publish_lost(struct redis_conn *conn, struct redis_call *call)
+{
+    mem_free(call);
+}
+
+void pubsub_publish(struct redis_group *group, struct str text)
+{
+    for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
+        struct redis_server *server = group->seats[i].server;
+        if (server == NULL || !conn_is_ready(&server->conn)) {
+            continue;
+        }
+        struct redis_call *call = mem_zalloc(sizeof *call);
+        *call = (struct redis_call){.replies = 1, .reply = on_published, .lost = on_publish_lost};
+        struct buf *out = server_call(server, call);
+        resp_begin(out, 3);
+        resp_add(out, STR("PUBLISH"));
+        resp_add(out, str_of(group->lane->store->channel));
+        resp_add(out, text);
+    }
 }

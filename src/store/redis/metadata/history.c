@@ -11,12 +11,13 @@
 #define PRIORITY          1                     /* of a candidate that never said one */
 #define WEEK_US           INT64_C(604800000000) /* the fence outlives the lease by so much: scripts/common.lua */
 
-void recall_init(struct recall *recall, unsigned nodes, struct arena *arena)
+void redis_history_init(struct redis_history *recall, unsigned nodes, struct arena *arena)
 {
-    *recall = (struct recall){.nodes = nodes, .quorum = nodes / 2 + 1, .arena = arena, .priority = PRIORITY};
+    *recall =
+        (struct redis_history){.nodes = nodes, .quorum = nodes / 2 + 1, .arena = arena, .priority = PRIORITY};
     recall->events = arena_alloc(arena, (size_t)nodes * ELECTION_EVENTS_KEPT * sizeof recall->events[0]);
     recall->candidates =
-        arena_alloc(arena, ((size_t)nodes * RECALL_CANDIDATES_MAX + 2) * sizeof recall->candidates[0]);
+        arena_alloc(arena, ((size_t)nodes * REDIS_HISTORY_CANDIDATES_MAX + 2) * sizeof recall->candidates[0]);
     for (unsigned i = 0; i < nodes; i++) {
         recall->oldest[i] = UINT64_MAX;
     }
@@ -87,14 +88,14 @@ static bool tells_more(const struct election_event *a, const struct election_eve
     return knowledge(a) != knowledge(b) ? knowledge(a) > knowledge(b) : a->at.us > b->at.us;
 }
 
-static void add_event(struct recall *recall, unsigned node, struct election_event *event)
+static void add_event(struct redis_history *recall, unsigned node, struct election_event *event)
 {
     uint16_t bit = (uint16_t)(1U << node);
     recall->oldest[node] = event->token < recall->oldest[node] ? event->token : recall->oldest[node];
     event->leader = arena_str(recall->arena, event->leader);
     event->previous = arena_str(recall->arena, event->previous);
     for (size_t i = 0; i < recall->n_events; i++) {
-        struct recall_event *kept = &recall->events[i];
+        struct redis_history_event *kept = &recall->events[i];
         if (kept->event.token == event->token && begins(kept->event.action) == begins(event->action)) {
             kept->nodes |= bit;
             if (tells_more(event, &kept->event)) {
@@ -103,10 +104,10 @@ static void add_event(struct recall *recall, unsigned node, struct election_even
             return;
         }
     }
-    recall->events[recall->n_events++] = (struct recall_event){*event, bit};
+    recall->events[recall->n_events++] = (struct redis_history_event){*event, bit};
 }
 
-enum err recall_take_meta(struct recall *recall, unsigned node, const struct resp_value *value)
+enum err redis_history_take_meta(struct redis_history *recall, unsigned node, const struct resp_value *value)
 {
     struct wall elected_at = {0};
     int32_t term_ms = 0;
@@ -149,7 +150,7 @@ enum err recall_take_meta(struct recall *recall, unsigned node, const struct res
     return EA_OK;
 }
 
-static void add_candidate(struct recall *recall, struct str name, int32_t priority, struct wall seen)
+static void add_candidate(struct redis_history *recall, struct str name, int32_t priority, struct wall seen)
 {
     for (size_t i = 0; i < recall->n_candidates; i++) {
         struct election_candidate *candidate = &recall->candidates[i];
@@ -161,13 +162,13 @@ static void add_candidate(struct recall *recall, struct str name, int32_t priori
             return;
         }
     }
-    assert(recall->n_candidates < (size_t)recall->nodes * RECALL_CANDIDATES_MAX + 2);
+    assert(recall->n_candidates < (size_t)recall->nodes * REDIS_HISTORY_CANDIDATES_MAX + 2);
     recall->candidates[recall->n_candidates++] = (struct election_candidate){
         .name = arena_str(recall->arena, name), .priority = priority, .last_seen = seen};
 }
 
 /* "name\tpriority", with a third part if it comes from a sign of life (beat.lua). */
-static void take_candidate(struct recall *recall, struct str text, struct wall seen)
+static void take_candidate(struct redis_history *recall, struct str text, struct wall seen)
 {
     struct str name;
     struct str digits;
@@ -178,12 +179,12 @@ static void take_candidate(struct recall *recall, struct str text, struct wall s
     }
 }
 
-enum err recall_take_candidates(struct recall *recall, const struct resp_value *value)
+enum err redis_history_take_candidates(struct redis_history *recall, const struct resp_value *value)
 {
     if (value->type == RESP_ERROR) {
         return EA_OK;
     }
-    if (value->type != RESP_ARRAY || value->n % 2 != 0 || value->n / 2 > RECALL_CANDIDATES_MAX) {
+    if (value->type != RESP_ARRAY || value->n % 2 != 0 || value->n / 2 > REDIS_HISTORY_CANDIDATES_MAX) {
         return EA_PROTOCOL;
     }
     for (size_t i = 0; i < value->n; i += 2) {
@@ -197,7 +198,8 @@ enum err recall_take_candidates(struct recall *recall, const struct resp_value *
     return EA_OK;
 }
 
-enum err recall_take_fence(struct recall *recall, const struct resp_value *value, struct wall now)
+enum err redis_history_take_fence(struct redis_history *recall, const struct resp_value *value,
+                                  struct wall now)
 {
     int64_t left_ms;
     if (value->type == RESP_ERROR) {
@@ -217,8 +219,8 @@ enum err recall_take_fence(struct recall *recall, const struct resp_value *value
 
 static int in_order(const void *a, const void *b)
 {
-    const struct election_event *x = &((const struct recall_event *)a)->event;
-    const struct election_event *y = &((const struct recall_event *)b)->event;
+    const struct election_event *x = &((const struct redis_history_event *)a)->event;
+    const struct election_event *y = &((const struct redis_history_event *)b)->event;
     if (x->token != y->token) {
         return x->token < y->token ? -1 : 1;
     }
@@ -226,7 +228,7 @@ static int in_order(const void *a, const void *b)
 }
 
 /* Whether a quorum can have held it: those that remember it, and those whose memory does not reach back so far. */
-static bool can_be(const struct recall *recall, uint64_t token)
+static bool can_be(const struct redis_history *recall, uint64_t token)
 {
     uint16_t nodes = 0;
     unsigned n = 0;
@@ -240,7 +242,7 @@ static bool can_be(const struct recall *recall, uint64_t token)
 }
 
 /* Of events in order: the one behind an end that only some nodes have noted says that the election was handed over. */
-static bool was_handed_over(const struct recall *recall, size_t i)
+static bool was_handed_over(const struct redis_history *recall, size_t i)
 {
     const struct election_event *next = i + 1 < recall->n_events ? &recall->events[i + 1].event : NULL;
     return next != NULL && next->action == ACTION_HANDED_OVER &&
@@ -248,9 +250,9 @@ static bool was_handed_over(const struct recall *recall, size_t i)
 }
 
 /* Leaves what a quorum can have held; `running` is the token of who leads. */
-static void sort_out(struct recall *recall, uint64_t running)
+static void sort_out(struct redis_history *recall, uint64_t running)
 {
-    struct recall_event *kept = arena_alloc(recall->arena, (recall->n_events + 1) * sizeof *kept);
+    struct redis_history_event *kept = arena_alloc(recall->arena, (recall->n_events + 1) * sizeof *kept);
     size_t n = 0;
     for (size_t i = 0; i < recall->n_events; i++) {
         const struct election_event *event = &recall->events[i].event;
@@ -277,7 +279,7 @@ static void sort_out(struct recall *recall, uint64_t running)
 }
 
 /* Until when a quorum had the last lease: a grant that failed on one node says nothing. 0: not known. */
-static struct wall ended(const struct recall *recall)
+static struct wall ended(const struct redis_history *recall)
 {
     struct wall best = {0};
     for (unsigned i = 0; i < recall->n_ended; i++) {
@@ -293,7 +295,7 @@ static struct wall ended(const struct recall *recall)
 }
 
 /* Nobody leads, and nobody has noted how the last tenure ended. False: or it began a moment ago. */
-static bool end_last(const struct recall *recall, struct wall now, struct election_event *out)
+static bool end_last(const struct redis_history *recall, struct wall now, struct election_event *out)
 {
     const struct election_event *last =
         recall->n_events > 0 ? &recall->events[recall->n_events - 1].event : NULL;
@@ -306,7 +308,7 @@ static bool end_last(const struct recall *recall, struct wall now, struct electi
     return true;
 }
 
-static void answer_events(struct recall *recall, struct wall now, struct election_request *request)
+static void answer_events(struct redis_history *recall, struct wall now, struct election_request *request)
 {
     struct election_info *info = &request->info;
     struct election_event end;
@@ -329,7 +331,7 @@ static void answer_events(struct recall *recall, struct wall now, struct electio
     }
 }
 
-static void answer_tenure(const struct recall *recall, struct quorum_now now,
+static void answer_tenure(const struct redis_history *recall, struct quorum_now now,
                           struct election_request *request)
 {
     struct election_tenure *tenure = &request->tenure;
@@ -360,7 +362,7 @@ static int most_recently_seen_first(const void *a, const void *b)
 
 /* The leader is shown as its tenure says. What it said when it stood is older than its election, unless it says it with
  * every sign of life. */
-static void mark_leader(struct recall *recall, const struct election_tenure *tenure, struct wall now)
+static void mark_leader(struct redis_history *recall, const struct election_tenure *tenure, struct wall now)
 {
     struct wall seen = tenure->renewed_at.us != 0 ? tenure->renewed_at : now;
     bool known = tenure->elected_at.us != 0 && tenure->elected_at.us == recall->elected_at.us;
@@ -376,7 +378,7 @@ static void mark_leader(struct recall *recall, const struct election_tenure *ten
     }
 }
 
-static void answer_candidates(struct recall *recall, struct wall now, struct election_request *request)
+static void answer_candidates(struct redis_history *recall, struct wall now, struct election_request *request)
 {
     struct election_info *info = &request->info;
     size_t others = 0;
@@ -395,7 +397,8 @@ static void answer_candidates(struct recall *recall, struct wall now, struct ele
     }
 }
 
-void recall_answer(struct recall *recall, struct quorum_now now, struct election_request *request)
+void redis_history_answer(struct redis_history *recall, struct quorum_now now,
+                          struct election_request *request)
 {
     request->info = (struct election_info){.options = recall->kept.options};
     answer_events(recall, now.wall, request);

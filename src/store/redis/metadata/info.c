@@ -1,7 +1,6 @@
 /*
- * OP_INFO: the quorum tells the tenure; what is kept for display (the election's meta and candidates) is then
- * asked of every server that holds it, and what they say is put together (recall.h). Display only: a server that does
- * not answer is left out.
+ * Implements OP_INFO. The quorum provides the lease. History and candidates are then read from every
+ * reachable server and merged (history.h).
  */
 #include "base/mem.h"
 #include "store/redis/internal.h"
@@ -24,7 +23,7 @@ struct info {
     struct loop_timer timer;
     unsigned open; /* questions without an answer; the last one frees */
     bool answered;
-    struct recall recall;
+    struct redis_history recall;
     struct question questions[];
 };
 
@@ -46,8 +45,8 @@ static void finish(struct info *info)
             outer->tenure = info->inner.tenure;
             redis_options_hear(info->group->lane, redis_hash(outer->kind, outer->election),
                                &info->recall.kept);
-            recall_answer(&info->recall, redis_now(info->group->lane), outer);
-            listen_learnt(info->group->lane->store, outer);
+            redis_history_answer(&info->recall, redis_now(info->group->lane), outer);
+            pubsub_learnt(info->group->lane->store, outer);
             outer->done(outer);
         } else {
             redis_refuse(outer, info->inner.err, info->inner.why);
@@ -79,11 +78,11 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     enum err err = EA_OK;
     bool wanted = !info->answered; /* else the arena is gone */
     if (wanted && call->replies == 2) {
-        err = recall_take_meta(&info->recall, question->node, value);
+        err = redis_history_take_meta(&info->recall, question->node, value);
     } else if (wanted && call->replies == 1) {
-        err = recall_take_candidates(&info->recall, value);
+        err = redis_history_take_candidates(&info->recall, value);
     } else if (wanted) {
-        err = recall_take_fence(&info->recall, value, loop_wall(info->group->lane->loop));
+        err = redis_history_take_fence(&info->recall, value, loop_wall(info->group->lane->loop));
     }
     if (call->replies == 0) {
         question_over(question);
@@ -120,7 +119,7 @@ static void ask(struct info *info, unsigned node, struct redis_server *server)
     resp_add(out, STR("ZREVRANGE"));
     add_key(info, REDIS_KEY_CANDIDATES, out);
     resp_add(out, STR("0"));
-    resp_add_u64(out, RECALL_CANDIDATES_MAX - 1);
+    resp_add_u64(out, REDIS_HISTORY_CANDIDATES_MAX - 1);
     resp_add(out, STR("WITHSCORES"));
     resp_begin(out, 2);
     resp_add(out, STR("PTTL"));
@@ -160,6 +159,6 @@ void redis_info_submit(struct redis_group *group, struct election_request *reque
     info->inner.user = info;
     info->outer = request;
     info->group = group;
-    recall_init(&info->recall, (unsigned)nodes, request->arena);
+    redis_history_init(&info->recall, (unsigned)nodes, request->arena);
     group_submit(group, &info->inner);
 }

@@ -1,7 +1,7 @@
 /*
- * The agents' memo (store.h): a field of each node's facts, with a version. Who asks tells what it knows, so that a node that
- * missed a write, or lost its memory, learns it again; what a majority has said cannot be missed by another majority. In
- * sharding mode it is on the first shard's servers, in cluster mode where slot 0 is. On lane 0.
+ * Stores the agents' shared memo (store.h) as a versioned field on each node. Every read also writes the
+ * newest known version, which repairs nodes that missed a write or lost data. The memo is on the first
+ * shard, or in slot 0 of a Redis Cluster. Runs on lane 0.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 /*
- * The options that candidates name (election_request.options), kept on the nodes for all agents. Nothing waits for that and no
- * grant depends on it: a server that does not answer is left out.
+ * Stores election options (election_request.options) on the nodes for all agents.
  *
- * Who names some says so ahead of its campaign, on the same connections: so a majority has answered when that has. Who names
- * none costs no command: a grant's script tells what the election has.
+ * Options are sent ahead of the campaign on the same connections, so a majority has replied when the
+ * campaign completes. A campaign without options needs no extra command, because the grant script returns
+ * the stored ones.
  */
 #include <string.h>
 
@@ -17,7 +17,7 @@ struct tell {
 };
 
 /* Made when the first election has options. */
-static struct strategies *known_of(struct redis_lane *lane)
+static struct options_cache *known_of(struct redis_lane *lane)
 {
     if (lane->strategies == NULL) {
         lane->strategies = mem_zalloc(sizeof *lane->strategies);
@@ -28,7 +28,7 @@ static struct strategies *known_of(struct redis_lane *lane)
 void redis_options_hear(struct redis_lane *lane, uint64_t hash, const struct kept_strategy *kept)
 {
     if (kept->since != 0) {
-        strategies_hear(known_of(lane), hash, kept, loop_now(lane->loop));
+        options_cache_hear(known_of(lane), hash, kept, loop_now(lane->loop));
     }
 }
 
@@ -46,7 +46,7 @@ struct strategy redis_options_of(const struct redis_lane *lane, struct str kind,
     if (lane->strategies == NULL) {
         return (struct strategy){0};
     }
-    return strategies_find(lane->strategies, redis_hash(kind, election), loop_now(lane->loop)).options;
+    return options_cache_find(lane->strategies, redis_hash(kind, election), loop_now(lane->loop)).options;
 }
 
 /* --- telling the nodes --- */
@@ -91,11 +91,11 @@ static void tell_nodes(struct redis_group *group, const struct election_request 
     struct mono now = loop_now(lane->loop);
     uint64_t hash = redis_hash(request->kind, request->election);
     char key[REDIS_KEY_BYTES_MAX];
-    char text[STRATEGIES_TEXT_BYTES];
-    if (!strategies_tell(known_of(lane), hash, now)) {
+    char text[OPTIONS_CACHE_TEXT_BYTES];
+    if (!options_cache_tell(known_of(lane), hash, now)) {
         return;
     }
-    struct kept_strategy kept = strategies_find(lane->strategies, hash, now);
+    struct kept_strategy kept = options_cache_find(lane->strategies, hash, now);
     bool known = kept.since != 0;
     if (!known) {
         int64_t wall_us = loop_wall(lane->loop).us;
@@ -123,8 +123,8 @@ static void decided(struct election_request *request)
     memcpy(&request->done, &request->scratch[SCRATCH_DONE], sizeof request->done);
     memcpy(&request->user, &request->scratch[SCRATCH_USER], sizeof request->user);
     if (request->err == EA_OK) {
-        redis_tally_led(&lane->tally, redis_hash(request->kind, request->election), request->kind,
-                        mono_add_ms(loop_now(lane->loop), request->term_ms));
+        redis_counts_led(&lane->tally, redis_hash(request->kind, request->election), request->kind,
+                         mono_add_ms(loop_now(lane->loop), request->term_ms));
     }
     if (request->err == EA_OK && request->tenure.leader.n > 0) {
         request->tenure.options = redis_options_of(lane, request->kind, request->election);

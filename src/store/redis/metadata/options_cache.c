@@ -9,7 +9,7 @@ void kept_strategy_merge(struct kept_strategy *kept, const struct kept_strategy 
     }
 }
 
-size_t kept_strategy_write(const struct kept_strategy *kept, char out[STRATEGIES_TEXT_BYTES])
+size_t kept_strategy_write(const struct kept_strategy *kept, char out[OPTIONS_CACHE_TEXT_BYTES])
 {
     size_t n = str_from_u64(kept->since, out);
     out[n++] = ' ';
@@ -28,48 +28,48 @@ bool kept_strategy_read(struct str text, struct kept_strategy *out)
     return true;
 }
 
-static bool is_fresh(const struct strategies_mark *mark, struct mono now)
+static bool is_fresh(const struct options_cache_mark *mark, struct mono now)
 {
-    return mono_before(now, mono_add_ms(mark->heard, STRATEGIES_KNOWN_MS));
+    return mono_before(now, mono_add_ms(mark->heard, OPTIONS_CACHE_KNOWN_MS));
 }
 
 /* Of two places its own, or the one that was heard of longer ago. */
-static const struct strategies_mark *look(const struct strategies *known, uint64_t hash)
+static const struct options_cache_mark *look(const struct options_cache *known, uint64_t hash)
 {
-    const struct strategies_mark *a = &known->marks[hash % STRATEGIES_MARKS];
-    const struct strategies_mark *b = &known->marks[(hash >> 32) % STRATEGIES_MARKS];
+    const struct options_cache_mark *a = &known->marks[hash % OPTIONS_CACHE_MARKS];
+    const struct options_cache_mark *b = &known->marks[(hash >> 32) % OPTIONS_CACHE_MARKS];
     if (a->hash == hash || b->hash == hash) {
         return a->hash == hash ? a : b;
     }
     return mono_before(a->heard, b->heard) ? a : b;
 }
 
-static struct strategies_mark *mark_of(struct strategies *known, uint64_t hash, struct mono now)
+static struct options_cache_mark *mark_of(struct options_cache *known, uint64_t hash, struct mono now)
 {
-    struct strategies_mark *mark = &known->marks[look(known, hash) - known->marks];
+    struct options_cache_mark *mark = &known->marks[look(known, hash) - known->marks];
     if (mark->hash != hash || !is_fresh(mark, now)) {
-        *mark = (struct strategies_mark){.hash = hash};
+        *mark = (struct options_cache_mark){.hash = hash};
     }
     mark->heard = now;
     return mark;
 }
 
-void strategies_hear(struct strategies *known, uint64_t hash, const struct kept_strategy *kept,
-                     struct mono now)
+void options_cache_hear(struct options_cache *known, uint64_t hash, const struct kept_strategy *kept,
+                        struct mono now)
 {
     kept_strategy_merge(&mark_of(known, hash, now)->kept, kept);
 }
 
-struct kept_strategy strategies_find(const struct strategies *known, uint64_t hash, struct mono now)
+struct kept_strategy options_cache_find(const struct options_cache *known, uint64_t hash, struct mono now)
 {
-    const struct strategies_mark *mark = look(known, hash);
+    const struct options_cache_mark *mark = look(known, hash);
     return mark->hash == hash && is_fresh(mark, now) ? mark->kept : (struct kept_strategy){.since = 0};
 }
 
-bool strategies_tell(struct strategies *known, uint64_t hash, struct mono now)
+bool options_cache_tell(struct options_cache *known, uint64_t hash, struct mono now)
 {
-    struct strategies_mark *mark = mark_of(known, hash, now);
-    if (mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, STRATEGIES_AGAIN_MS))) {
+    struct options_cache_mark *mark = mark_of(known, hash, now);
+    if (mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, OPTIONS_CACHE_AGAIN_MS))) {
         return false;
     }
     mark->told = now;

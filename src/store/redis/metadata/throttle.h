@@ -1,10 +1,9 @@
 /*
- * Who is worth telling of: each of many now and then, and all together so many a second. It remembers a fixed
- * number; of the others it forgets when they were told of last, and lets them pass earlier. Deciding code: no I/O, no
- * clock, one thread.
+ * Limits how often candidates are recorded, per candidate and in total. The table has a fixed size; a
+ * candidate evicted from it may pass early. Pure logic, single-threaded.
  */
-#ifndef EA_STORE_REDIS_THROTTLE_H
-#define EA_STORE_REDIS_THROTTLE_H
+#ifndef EA_STORE_REDIS_METADATA_THROTTLE_H
+#define EA_STORE_REDIS_METADATA_THROTTLE_H
 
 #include <stdbool.h>
 #include <stdint.h>

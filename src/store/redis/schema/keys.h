@@ -15,8 +15,8 @@
  * a node) there are p/info/node, a hash of marker, floor, ceiling and max_term, and p/info/shards; in cluster
  * mode p/info/node/{TAG} with the least number TAG that falls into the slot.
  */
-#ifndef EA_STORE_REDIS_KEYS_H
-#define EA_STORE_REDIS_KEYS_H
+#ifndef EA_STORE_REDIS_SCHEMA_KEYS_H
+#define EA_STORE_REDIS_SCHEMA_KEYS_H
 
 #include <stdbool.h>
 #include <stddef.h>

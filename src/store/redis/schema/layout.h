@@ -1,11 +1,10 @@
 /*
- * Which layout the keys of a deployment have (keys.h). It is written on the servers: `layout` in the first node key, where
- * nothing stands in a deployment that is older than the word, which is flat. A deployment keeps its layout for ever; a
- * fresh one gets it from the first agent that writes it on the first server that can be reached, since that agent, and
- * any other, writes the same on the next ones. Decides only; survey.c asks the servers.
+ * Determines a deployment's key layout (keys.h) from the `layout` field of the first node key. Deployments
+ * older than that field are flat. The layout never changes: the first agent writes it to the first reachable
+ * server, and every agent copies it to the others. Pure logic; topology/layout_probe.c does the I/O.
  */
-#ifndef EA_STORE_REDIS_LAYOUT_H
-#define EA_STORE_REDIS_LAYOUT_H
+#ifndef EA_STORE_REDIS_SCHEMA_LAYOUT_H
+#define EA_STORE_REDIS_SCHEMA_LAYOUT_H
 
 #include <stdbool.h>
 

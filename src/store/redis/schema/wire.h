@@ -1,9 +1,9 @@
 /*
- * The quorum's commands as Redis commands, and the replies as the quorum's replies: core/quorum/command.h is
- * the contract. Bytes in, bytes out; a server's replies are checked word by word.
+ * Translates quorum commands (core/quorum/command.h) to Redis commands, and validates and translates the
+ * replies. No I/O.
  */
-#ifndef EA_STORE_REDIS_WIRE_H
-#define EA_STORE_REDIS_WIRE_H
+#ifndef EA_STORE_REDIS_SCHEMA_WIRE_H
+#define EA_STORE_REDIS_SCHEMA_WIRE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -59,7 +59,7 @@ unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
 struct wire_first {
     bool there;
     enum quorum_answer answer;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     char name[NAME_BYTES_MAX];
     size_t n;
     size_t n_left; /* remaining times */
@@ -81,13 +81,13 @@ static inline void wire_forget(struct wire_first *first)
 
 enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
                    unsigned left, const struct resp_value *value, struct wire_first *first,
-                   struct quorum_reply *reply, const struct redis_failure **failure) EA_MUST_CHECK;
+                   struct quorum_reply *reply, const struct redis_error **failure) EA_MUST_CHECK;
 
 /* The item of the reply to a batch of n of this verb; `asked` is the owner of the one who asked for it. EA_PROTOCOL if it
  * has not n. */
 enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const struct resp_value *value,
                         size_t i, size_t n, const struct wire_first *first, struct quorum_reply *reply,
-                        const struct redis_failure **failure) EA_MUST_CHECK;
+                        const struct redis_error **failure) EA_MUST_CHECK;
 
 /* The text forms. */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES]);

@@ -10,18 +10,18 @@
 /* --- pieces --- */
 
 static enum err failed(const struct resp_value *value, struct quorum_reply *reply,
-                       const struct redis_failure **failure)
+                       const struct redis_error **failure)
 {
     reply->answer = QUORUM_FAILED;
-    *failure = redis_failure_of(value->str);
+    *failure = redis_error_of(value->str);
     return EA_OK;
 }
 
 /* A lease that holds what can be no candidate: its node can't tell who leads. */
-static enum err not_a_name(struct quorum_reply *reply, const struct redis_failure **failure)
+static enum err not_a_name(struct quorum_reply *reply, const struct redis_error **failure)
 {
     reply->answer = QUORUM_FAILED;
-    *failure = redis_failure_of(STR("WRONGTYPE"));
+    *failure = redis_error_of(STR("WRONGTYPE"));
     return EA_OK;
 }
 
@@ -103,7 +103,7 @@ static int64_t left_of(const struct wire_first *first, size_t i)
 
 /* Name and token behind the word: of OTHER and NO, and of handover's OK. A name may be empty: nobody. */
 static enum err take_name(const struct resp_value *value, struct quorum_reply *reply,
-                          const struct redis_failure **failure)
+                          const struct redis_error **failure)
 {
     if (value->n < 3 || value->items[1].type != RESP_STRING) {
         return EA_PROTOCOL;
@@ -142,7 +142,7 @@ static enum err take_extended(const struct resp_value *value, struct quorum_owne
 }
 
 static enum err take_look(const struct resp_value *value, struct quorum_reply *reply,
-                          const struct redis_failure **failure)
+                          const struct redis_error **failure)
 {
     switch (reply->answer) {
     case QUORUM_OTHER:
@@ -196,7 +196,7 @@ static const uint32_t allowed[QUORUM_VERB_COUNT] = {
 };
 
 static enum err take_exact(const struct resp_value *value, struct quorum_reply *reply,
-                           const struct redis_failure **failure)
+                           const struct redis_error **failure)
 {
     size_t fences = reply->answer == QUORUM_NAME ? 5 : 1;
     if (value->n != fences + 2) {
@@ -217,7 +217,7 @@ static enum err take_exact(const struct resp_value *value, struct quorum_reply *
 }
 
 static enum err take_script(enum quorum_verb verb, const struct resp_value *value, struct quorum_reply *reply,
-                            const struct redis_failure **failure)
+                            const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
         return failed(value, reply, failure);
@@ -261,7 +261,7 @@ static enum err take_script(enum quorum_verb verb, const struct resp_value *valu
 /* --- plain commands --- */
 
 static enum err take_lease(const struct resp_value *lease, enum quorum_answer nobody,
-                           struct quorum_reply *reply, const struct redis_failure **failure)
+                           struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (lease->type == RESP_NIL) {
         reply->answer = nobody;
@@ -277,7 +277,7 @@ static enum err take_lease(const struct resp_value *lease, enum quorum_answer no
 
 /* [lease, fence, tenure]; of the script for old servers also what is left of the lease. */
 static enum err take_three(const struct resp_value *value, enum quorum_answer nobody,
-                           struct quorum_reply *reply, const struct redis_failure **failure)
+                           struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
         return failed(value, reply, failure);
@@ -313,7 +313,7 @@ static enum err keep_first(const struct resp_value *value, struct wire_first *fi
 
 /* [fence, tenure] behind SET. If the SET was executed and this was not, the set still counts. */
 static enum err take_second(const struct resp_value *value, struct wire_first *first,
-                            struct quorum_reply *reply, const struct redis_failure **failure)
+                            struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (!first->there) {
         return EA_PROTOCOL;
@@ -323,7 +323,7 @@ static enum err take_second(const struct resp_value *value, struct wire_first *f
     *failure = first->failure;
     reply->name = (struct str){first->name, first->n};
     if (value->type == RESP_ERROR) {
-        *failure = redis_failure_of(value->str);
+        *failure = redis_error_of(value->str);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY || value->n != 2) {
@@ -345,7 +345,7 @@ void wire_fini(struct wire_first *first)
 
 /* [cursor, [key...]], or of a slot [key...] alone. */
 static enum err take_scan(const struct wire *wire, const struct resp_value *value, struct wire_first *first,
-                          struct quorum_reply *reply, const struct redis_failure **failure)
+                          struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
         return failed(value, reply, failure);
@@ -382,7 +382,7 @@ static enum err take_scan(const struct wire *wire, const struct resp_value *valu
 
 static enum err take_last(const struct quorum_command *command, enum redis_edition edition,
                           const struct resp_value *value, struct wire_first *first,
-                          struct quorum_reply *reply, const struct redis_failure **failure)
+                          struct quorum_reply *reply, const struct redis_error **failure)
 {
     enum err err;
     switch (command->verb) {
@@ -406,7 +406,7 @@ static enum err take_last(const struct quorum_command *command, enum redis_editi
 
 enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
                    unsigned left, const struct resp_value *value, struct wire_first *first,
-                   struct quorum_reply *reply, const struct redis_failure **failure)
+                   struct quorum_reply *reply, const struct redis_error **failure)
 {
     *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
@@ -426,7 +426,7 @@ enum err wire_read(const struct wire *wire, const struct quorum_command *command
 
 enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const struct resp_value *value,
                         size_t i, size_t n, const struct wire_first *first, struct quorum_reply *reply,
-                        const struct redis_failure **failure)
+                        const struct redis_error **failure)
 {
     bool plain = verb == QUORUM_READ; /* two values each: lease, tenure */
     *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};

@@ -1,6 +1,6 @@
 /*
- * Redis Clusters: each URL is one, known by its seeds. The slot map is read from whichever server answers, and
- * again when a server says that a slot is elsewhere; what becomes of the command is redirect.c's.
+ * The Redis Cluster topology. Each URL lists the seeds of one cluster. The slot map is read from any
+ * reachable server and refreshed after a redirect (redirect.c).
  */
 #include <assert.h>
 #include <stdio.h>
@@ -111,7 +111,7 @@ static void drop_strangers(struct redis_cluster *cluster)
             unwanted_us >= STRANGER_MS * 1000 && !owns_a_slot(cluster, server)) {
             server->leaving = true;
             conn_close(&server->conn);
-            ear_close(server);
+            feed_close(server);
         }
     }
 }
@@ -121,7 +121,7 @@ static void free_left(struct redis_cluster *cluster)
     struct redis_server **at = &cluster->servers;
     while (*at != NULL) {
         struct redis_server *server = *at;
-        if (server->leaving && conn_is_closed(&server->conn) && ear_is_closed(server) &&
+        if (server->leaving && conn_is_closed(&server->conn) && feed_is_closed(server) &&
             server->queue.first == NULL && !server->flush.queued && server->seats == NULL) {
             *at = server->next;
             cluster->asked = cluster->asked == server ? NULL : cluster->asked;
@@ -152,14 +152,14 @@ static enum err take_map(struct redis_conn *conn, struct redis_call *call, const
     if (value->type == RESP_ERROR) {
         cluster->doubted = true;
         char words[REDIS_WORDS_BYTES];
-        redis_failure_words(value->str, words);
-        weather_refused(cluster->asked, slots_word, redis_failure_of(value->str), words);
+        redis_error_words(value->str, words);
+        write_probe_refused(cluster->asked, slots_word, redis_error_of(value->str), words);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY) {
         return EA_PROTOCOL;
     }
-    weather_took(cluster->asked, slots_word);
+    write_probe_took(cluster->asked, slots_word);
     if (value->n == 0) {
         take_none(cluster);
         return EA_OK;

@@ -1,8 +1,7 @@
 /*
- * What stands behind the addresses of redis.urls must be as many servers as there are nodes: neither one server under two
- * names, nor several behind one address. Every connection tells whom it has reached, at its greeting and with each look.
- * Connections may stay for days, and all reach the same one of several; so a scout comes anew now and then, says who it is
- * and asks who is there.
+ * Verifies that each address leads to exactly one server, and that no server has two addresses. Connections
+ * report the server's run_id at the handshake and at every recheck. Long-lived connections may all reach the
+ * same backend of a load balancer, so a scout connection also reconnects periodically.
  */
 #include <string.h>
 
@@ -24,19 +23,19 @@ static bool is_one_server(const struct redis_server *server, struct mono asked, 
     uint64_t id = str_hash(str_of(conn->hello.run_id), 0) | 1;
     struct redis_health *health = &store->health[server->node * store->shards + server->position];
     uv_mutex_lock(&store->lock);
-    bool one = twins_heard(&health->twins, id, asked, clock_mono(loop_clock(server->lane->loop)));
+    bool one = run_ids_add(&health->twins, id, asked, clock_mono(loop_clock(server->lane->loop)));
     uv_mutex_unlock(&store->lock);
     return one;
 }
 
-enum err address_refuse_same(const char *other, struct error *error)
+enum err redis_identity_refuse_same(const char *other, struct error *error)
 {
     return error_set(error, EA_UNAVAILABLE,
                      "it is the same server as %s, and counts as one node with it: correct redis.urls",
                      other);
 }
 
-enum err address_refuse_twins(struct error *error)
+enum err redis_identity_refuse_twins(struct error *error)
 {
     return error_set(error, EA_UNAVAILABLE,
                      "its address leads to several Redis servers in turn (a balancer, a Service over "
@@ -44,7 +43,7 @@ enum err address_refuse_twins(struct error *error)
                      "with elections of its own: name one server in redis.urls");
 }
 
-enum err address_admit(struct redis_conn *conn, struct error *error)
+enum err redis_identity_admit(struct redis_conn *conn, struct error *error)
 {
     const struct redis_server *server = conn->options.user;
     for (const struct redis_server *other = lane_next_server(server->lane, NULL); other != NULL;
@@ -52,10 +51,10 @@ enum err address_admit(struct redis_conn *conn, struct error *error)
         /* Of the names of one cluster's servers several may be of one, which is not two nodes. */
         if (other->node != server->node && conn_is_ready(&other->conn) &&
             strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
-            return address_refuse_same(other->address->text, error);
+            return redis_identity_refuse_same(other->address->text, error);
         }
     }
-    return is_one_server(server, conn->asked, conn) ? EA_OK : address_refuse_twins(error);
+    return is_one_server(server, conn->asked, conn) ? EA_OK : redis_identity_refuse_twins(error);
 }
 
 /* --- scouts --- */
@@ -81,7 +80,7 @@ static enum err scout_saw(struct redis_conn *conn, struct error *error)
 
 static void scout_down(struct redis_conn *conn, const char *why) {} /* the server's own connection tells it */
 
-void scouts_open(struct redis_lane *lane)
+void redis_identity_scouts_open(struct redis_lane *lane)
 {
     struct redis_store *store = lane->store;
     size_t n = store->n_nodes * store->shards;
@@ -101,14 +100,14 @@ void scouts_open(struct redis_lane *lane)
     }
 }
 
-void scouts_close(struct redis_lane *lane)
+void redis_identity_scouts_close(struct redis_lane *lane)
 {
     for (size_t i = 0; i < lane->n_scouts; i++) {
         conn_close(&lane->scouts[i].conn);
     }
 }
 
-bool scouts_are_closed(const struct redis_lane *lane)
+bool redis_identity_scouts_are_closed(const struct redis_lane *lane)
 {
     for (size_t i = 0; i < lane->n_scouts; i++) {
         if (!conn_is_closed(&lane->scouts[i].conn)) {
@@ -118,7 +117,7 @@ bool scouts_are_closed(const struct redis_lane *lane)
     return true;
 }
 
-void scouts_free(struct redis_lane *lane)
+void redis_identity_scouts_free(struct redis_lane *lane)
 {
     for (size_t i = 0; i < lane->n_scouts; i++) {
         conn_fini(&lane->scouts[i].conn);

@@ -1,7 +1,7 @@
 /*
- * Before a store's lanes open, its servers are asked which layout the keys have; layout.c decides. One server of each node
- * keeps the word: the first of a group, in a Redis Cluster the owner of slot 0. Where none of them remembers anything, all
- * servers are searched for other agents' keys. On lane 0's loop, with connections of its own, which end when it is known.
+ * Reads the key layout before the lanes open; schema/layout.c evaluates the replies. Each node stores it on
+ * its first shard, or in slot 0 of a Redis Cluster. If no node has one, all servers are scanned for the keys
+ * of other election agents. Runs on lane 0 with temporary connections.
  */
 #include <string.h>
 
@@ -15,7 +15,7 @@
 #define SCAN_COUNT  1000
 
 struct visit {
-    struct redis_survey *survey;
+    struct redis_layout_probe *survey;
     struct visit *next;
     unsigned node;
     unsigned position;
@@ -30,7 +30,7 @@ struct visit {
     struct redis_call call;
 };
 
-struct redis_survey {
+struct redis_layout_probe {
     struct redis_store *store;
     struct redis_lane *lane;
     struct visit *visits;
@@ -43,7 +43,7 @@ struct redis_survey {
     struct loop_task judge;
 };
 
-static void touch(struct redis_survey *survey)
+static void touch(struct redis_layout_probe *survey)
 {
     loop_at_end(survey->lane->loop, LOOP_STAGE_STORE, &survey->judge);
 }
@@ -55,13 +55,13 @@ static void tell(const struct visit *visit, enum quorum_node_state state, const 
     health_address(visit->survey->store, visit->node, visit->position, visit->address->text, state, why);
 }
 
-static void tell_refusal(const struct visit *visit, const struct redis_failure *failure, const char *words)
+static void tell_refusal(const struct visit *visit, const struct redis_error *failure, const char *words)
 {
     health_refusal(visit->survey->store, visit->node, visit->position, visit->address->text, "layout",
                    failure, words);
 }
 
-static bool is_cluster(const struct redis_survey *survey)
+static bool is_cluster(const struct redis_layout_probe *survey)
 {
     return survey->store->redis.mode == REDIS_CLUSTER;
 }
@@ -105,7 +105,7 @@ static void down(struct redis_conn *conn, const char *why)
     }
 }
 
-static struct visit *add_visit(struct redis_survey *survey, unsigned node, unsigned position,
+static struct visit *add_visit(struct redis_layout_probe *survey, unsigned node, unsigned position,
                                const struct redis_address *address)
 {
     struct visit *visit = mem_zalloc(sizeof *visit);
@@ -160,13 +160,12 @@ static struct buf *ask(struct visit *visit,
 /* The word is kept by another server of the cluster. What else is refused is asked again, since it may pass. */
 static void refused(struct visit *visit, struct str error)
 {
-    const struct redis_failure *failure = redis_failure_of(error);
+    const struct redis_error *failure = redis_error_of(error);
     struct str host;
     uint64_t port;
     visit->troubled = true;
     visit->pauses = true;
-    if (is_cluster(visit->survey) && redis_failure_is(failure, "MOVED") &&
-        redirect_read(error, &host, &port)) {
+    if (is_cluster(visit->survey) && redis_error_is(failure, "MOVED") && redirect_read(error, &host, &port)) {
         struct visit *keeper = visit_member(visit, host, port);
         if (keeper != NULL) {
             visit->keeps_word = false;
@@ -175,10 +174,10 @@ static void refused(struct visit *visit, struct str error)
         }
     }
     char words[REDIS_WORDS_BYTES];
-    redis_failure_words(error, words);
+    redis_error_words(error, words);
     tell_refusal(visit, failure, words);
     /* It may have been taken out of its cluster, which the others know. */
-    if (is_cluster(visit->survey) && redis_failure_is(failure, "CLUSTERDOWN") &&
+    if (is_cluster(visit->survey) && redis_error_is(failure, "CLUSTERDOWN") &&
         visit->survey->store->urls[visit->node].n_servers > 1) {
         conn_misfit(&visit->conn, failure->cure);
     }
@@ -187,7 +186,7 @@ static void refused(struct visit *visit, struct str error)
 static enum err take_word(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    struct redis_survey *survey = visit->survey;
+    struct redis_layout_probe *survey = visit->survey;
     visit->asked = false;
     if (value->type == RESP_ERROR) {
         refused(visit, value->str);
@@ -243,7 +242,7 @@ static void scan(struct visit *visit, struct str cursor)
 static enum err take_keys(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    struct redis_survey *survey = visit->survey;
+    struct redis_layout_probe *survey = visit->survey;
     size_t prefix = survey->store->keys.prefix.n + 1;
     visit->asked = false;
     touch(survey);
@@ -304,7 +303,7 @@ static void explore(struct visit *visit)
 
 /* --- deciding --- */
 
-static void explore_all(struct redis_survey *survey)
+static void explore_all(struct redis_layout_probe *survey)
 {
     const struct redis_store *store = survey->store;
     survey->exploring = true;
@@ -329,7 +328,7 @@ static bool is_coming(const struct visit *visit)
 }
 
 /* All that can be reached were searched. */
-static bool is_explored(const struct redis_survey *survey)
+static bool is_explored(const struct redis_layout_probe *survey)
 {
     for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         if (!visit->explored && (is_coming(visit) || !survey->patient)) {
@@ -339,7 +338,7 @@ static bool is_explored(const struct redis_survey *survey)
     return true;
 }
 
-static enum layout_word word_of_fresh(const struct redis_survey *survey)
+static enum layout_word word_of_fresh(const struct redis_layout_probe *survey)
 {
     if (survey->store->redis.layout == REDIS_SHARED || survey->foreign) {
         return LAYOUT_KIND;
@@ -347,7 +346,7 @@ static enum layout_word word_of_fresh(const struct redis_survey *survey)
     return survey->exploring && is_explored(survey) ? LAYOUT_FLAT : LAYOUT_UNHEARD;
 }
 
-static void ask_all(struct redis_survey *survey, const struct layout_verdict *verdict)
+static void ask_all(struct redis_layout_probe *survey, const struct layout_verdict *verdict)
 {
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         if (visit->asked || visit->pauses || !conn_is_ready(&visit->conn) || !is_master(visit)) {
@@ -362,7 +361,7 @@ static void ask_all(struct redis_survey *survey, const struct layout_verdict *ve
     }
 }
 
-static void finish(struct redis_survey *survey, bool kind)
+static void finish(struct redis_layout_probe *survey, bool kind)
 {
     enum redis_layout wanted = survey->store->redis.layout;
     survey->over = true;
@@ -387,7 +386,7 @@ static void finish(struct redis_survey *survey, bool kind)
 
 static void judge(struct loop *loop, struct loop_task *task)
 {
-    struct redis_survey *survey = CONTAINER_OF(task, struct redis_survey, judge);
+    struct redis_layout_probe *survey = CONTAINER_OF(task, struct redis_layout_probe, judge);
     unsigned n = (unsigned)survey->store->n_nodes;
     if (survey->over || survey->store->closing) {
         return;
@@ -405,7 +404,7 @@ static void judge(struct loop *loop, struct loop_task *task)
 
 static void fire(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_survey *survey = CONTAINER_OF(timer, struct redis_survey, timer);
+    struct redis_layout_probe *survey = CONTAINER_OF(timer, struct redis_layout_probe, timer);
     survey->patient = true;
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         visit->pauses = false;
@@ -416,9 +415,9 @@ static void fire(struct loop *loop, struct loop_timer *timer)
 
 /* --- life --- */
 
-struct redis_survey *survey_new(struct redis_store *store)
+struct redis_layout_probe *layout_probe_new(struct redis_store *store)
 {
-    struct redis_survey *survey = mem_zalloc(sizeof *survey);
+    struct redis_layout_probe *survey = mem_zalloc(sizeof *survey);
     struct loop *loop = store->lanes[0].loop;
     survey->store = store;
     survey->lane = &store->lanes[0];
@@ -431,7 +430,7 @@ struct redis_survey *survey_new(struct redis_store *store)
     return survey;
 }
 
-bool survey_is_coming(const struct redis_survey *survey)
+bool layout_probe_is_coming(const struct redis_layout_probe *survey)
 {
     unsigned coming = 0;
     for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
@@ -440,7 +439,7 @@ bool survey_is_coming(const struct redis_survey *survey)
     return survey->over || coming > survey->store->n_nodes / 2;
 }
 
-void survey_close(struct redis_survey *survey)
+void layout_probe_close(struct redis_layout_probe *survey)
 {
     survey->over = true;
     loop_timer_stop(survey->lane->loop, &survey->timer);
@@ -449,7 +448,7 @@ void survey_close(struct redis_survey *survey)
     }
 }
 
-bool survey_is_closed(const struct redis_survey *survey)
+bool layout_probe_is_closed(const struct redis_layout_probe *survey)
 {
     for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         if (!conn_is_closed(&visit->conn)) {
@@ -459,7 +458,7 @@ bool survey_is_closed(const struct redis_survey *survey)
     return !survey->judge.queued;
 }
 
-void survey_free(struct redis_survey *survey)
+void layout_probe_free(struct redis_layout_probe *survey)
 {
     while (survey->visits != NULL) {
         struct visit *visit = survey->visits;

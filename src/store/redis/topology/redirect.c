@@ -38,12 +38,12 @@ bool redirect_read(struct str error, struct str *host, uint64_t *port)
     return str_to_u64((struct str){colon + 1, error.n - host->n - 1}, port);
 }
 
-struct redis_server *redirect_target(struct redis_server *server, const struct redis_failure *failure,
+struct redis_server *redirect_target(struct redis_server *server, const struct redis_error *failure,
                                      struct str error)
 {
     struct str host;
     uint64_t port;
-    bool names = redis_failure_is(failure, "MOVED") || redis_failure_is(failure, "ASK");
+    bool names = redis_error_is(failure, "MOVED") || redis_error_is(failure, "ASK");
     return names && server->lane->clusters != NULL && redirect_read(error, &host, &port)
                ? cluster_server(server, host, port)
                : NULL;
@@ -113,14 +113,14 @@ static void retry(struct loop *loop, struct loop_timer *timer)
 
 /* --- redirections --- */
 
-bool redirect(struct redis_server *server, struct quorum_command *command,
-              const struct redis_failure *failure, struct redis_server *target)
+bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
+              struct redis_server *target)
 {
     struct redis_seat *seat = command->user;
-    bool moved = redis_failure_is(failure, "MOVED");
-    bool asks = redis_failure_is(failure, "ASK");
+    bool moved = redis_error_is(failure, "MOVED");
+    bool asks = redis_error_is(failure, "ASK");
     if (server->lane->clusters == NULL || server->lane->store->closing ||
-        !(moved || asks || redis_failure_is(failure, "TRYAGAIN"))) {
+        !(moved || asks || redis_error_is(failure, "TRYAGAIN"))) {
         return false;
     }
     if (moved && target != NULL && target != server && seat->server == server) {

@@ -1,28 +1,28 @@
 /*
- * One address must lead to one server. Behind a balancer, or a Service over independent pods, connections reach several, each
- * with elections of its own. A server's run_id never comes back after a restart: so when it is heard again behind another
- * one's, both live at that address. Deciding code: no I/O, no clock; the caller locks.
+ * Detects several servers behind one address, such as a Service over independent pods. A run_id never
+ * returns after a restart, so seeing one again after another proves that both servers are running. Pure
+ * logic; the caller locks.
  */
-#ifndef EA_STORE_REDIS_TWINS_H
-#define EA_STORE_REDIS_TWINS_H
+#ifndef EA_STORE_REDIS_TOPOLOGY_RUN_IDS_H
+#define EA_STORE_REDIS_TOPOLOGY_RUN_IDS_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
 
-#define TWINS_KNOWN    4
-#define TWINS_NEAR_MS  INT64_C(10000) /* a master that comes back later was a replica meanwhile */
-#define TWINS_SPLIT_MS INT64_C(30000) /* so long after the last return of a run_id the address is refused */
+#define RUN_IDS_KNOWN    4
+#define RUN_IDS_NEAR_MS  INT64_C(10000) /* a master that comes back later was a replica meanwhile */
+#define RUN_IDS_SPLIT_MS INT64_C(30000) /* so long after the last return of a run_id the address is refused */
 
-struct twins {
-    uint64_t ids[TWINS_KNOWN]; /* hashes of run_ids; 0: none */
-    unsigned last;             /* heard last */
-    struct mono since;         /* and first behind another's */
+struct run_ids {
+    uint64_t ids[RUN_IDS_KNOWN]; /* hashes of run_ids; 0: none */
+    unsigned last;               /* heard last */
+    struct mono since;           /* and first behind another's */
     struct mono split_until;
 };
 
 /* The master with this run_id has answered what it was asked at `asked`. False: the address is no node. */
-bool twins_heard(struct twins *twins, uint64_t id, struct mono asked, struct mono now);
+bool run_ids_add(struct run_ids *twins, uint64_t id, struct mono asked, struct mono now);
 
 #endif

@@ -152,7 +152,7 @@ static void test_what_a_former_owner_refused_is_sent_when_the_new_one_was_looked
     struct town *t = *state;
     struct redis_server *first = server_of(t, 0, 7001, true);
     struct redis_server *second = server_of(t, 0, 7002, true);
-    const struct redis_failure *moved = redis_failure_of(STR("MOVED 0 127.0.0.1:7002"));
+    const struct redis_error *moved = redis_error_of(STR("MOVED 0 127.0.0.1:7002"));
     const struct quorum_names names = {STR("default"), STR("job"), STR("alice"), {NULL, 0}, 1};
     struct quorum_command look = {
         .verb = QUORUM_LOOK, .names = &names, .deadline = MONO_NEVER, .user = t->seat};

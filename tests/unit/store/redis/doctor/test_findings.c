@@ -51,14 +51,14 @@ static void a_clock_may_differ_and_must_run_evenly(void **state)
     seen[0].later.said_us += 30 * S;
     seen[1].later.said_us += 15000; /* as much as may be the round trips' doing */
     seen[1].later.took_us += 10000;
-    examined_judge(seen, 3, 1, &options);
+    findings_report(seen, 3, 1, &options);
     assert_string_equal(told, "");
     well(seen);
     seen[0].first.said_us += 3600 * S;
     seen[0].later.said_us += 3600 * S;
     seen[1].later.said_us += 60000; /* 3 % fast */
     seen[2].later.said_us -= 5 * S; /* stepped back */
-    examined_judge(seen, 3, 1, &options);
+    findings_report(seen, 3, 1, &options);
     assert_non_null(strstr(told, "wrong a: its clock is 3600 s ahead of this machine's"));
     assert_non_null(
         strstr(told, "wrong b: its clock was set, or runs fast, while it was looked at (+60 ms in 2000 ms)"));
@@ -75,7 +75,7 @@ static void notes_are_no_illness(void **state)
     seen[1].memory_max = 100;
     seen[2].layout = LAYOUT_NONE;
     seen[2].major = 6;
-    examined_judge(seen, 3, 1, &options);
+    findings_report(seen, 3, 1, &options);
     assert_null(strstr(told, "wrong"));
     assert_non_null(strstr(told, "note a: it has 1 replica,"));
     assert_non_null(strstr(told, "note b: its memory is 95 % full"));
@@ -94,10 +94,10 @@ static void one_shard_without_a_majority_is_too_few(void **state)
         (void)snprintf(six[i].hello.run_id, sizeof six[i].hello.run_id, "%zu", i);
     }
     six[1].answers = false;
-    examined_judge(six, 6, 2, &options);
+    findings_report(six, 6, 2, &options);
     assert_null(strstr(told, "too few"));
     six[3].answers = false;
-    examined_judge(six, 6, 2, &options);
+    findings_report(six, 6, 2, &options);
     assert_non_null(strstr(told, "too few"));
 }
 

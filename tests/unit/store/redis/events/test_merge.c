@@ -14,11 +14,11 @@
 #define TERM_MS 5000
 
 struct table {
-    struct news news;
-    struct news_now now;
+    struct merge news;
+    struct merge_now now;
     char told[4096]; /* "elected A 5 after B; " */
     struct wall last_at;
-    struct news_item *asked;
+    struct merge_item *asked;
     unsigned questions;
     bool busy;
     uint64_t runs; /* the token of a tenure that was extended here, and until when it is valid */
@@ -38,7 +38,7 @@ static void on_event(void *arg, const struct election_event *event)
     t->last_at = event->at;
 }
 
-static bool on_ask(void *arg, struct news_item *item, struct str kind, struct str election)
+static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct str election)
 {
     struct table *t = arg;
     assert_null(t->asked);
@@ -58,9 +58,9 @@ static struct mono on_runs(void *arg, struct str kind, struct str election, uint
 static int set_up(void **state)
 {
     struct table *t = mem_zalloc(sizeof *t);
-    const struct news_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = t};
-    t->now = (struct news_now){{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
-    news_init(&t->news, 3, 7, &hooks, t->now.mono);
+    const struct merge_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = t};
+    t->now = (struct merge_now){{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
+    merge_init(&t->news, 3, 7, &hooks, t->now.mono);
     *state = t;
     return 0;
 }
@@ -68,7 +68,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     struct table *t = *state;
-    news_fini(&t->news);
+    merge_fini(&t->news);
     mem_free(t);
     return 0;
 }
@@ -76,7 +76,7 @@ static int tear_down(void **state)
 static void heard(struct table *t, unsigned node, enum election_action action, const char *leader,
                   uint64_t token)
 {
-    struct news_notice notice = {
+    struct merge_notice notice = {
         .action = action,
         .token = token,
         .at = t->now.wall,
@@ -86,7 +86,7 @@ static void heard(struct table *t, unsigned node, enum election_action action, c
         .previous = STR("P"),
         .term_ms = action == ACTION_RESIGNED ? 0 : TERM_MS,
     };
-    news_heard(&t->news, t->now, node, &notice);
+    merge_heard(&t->news, t->now, node, &notice);
 }
 
 static void heard_by_two(struct table *t, enum election_action action, const char *leader, uint64_t token)
@@ -99,17 +99,17 @@ static void advance_ms(struct table *t, int64_t ms)
 {
     t->now.mono.us += ms * 1000;
     t->now.wall.us += ms * 1000;
-    news_timer(&t->news, t->now);
+    merge_timer(&t->news, t->now);
 }
 
-static void answer(struct table *t, enum news_answer what, const char *leader, uint64_t token,
+static void answer(struct table *t, enum merge_answer what, const char *leader, uint64_t token,
                    int64_t left_ms)
 {
-    struct news_item *item = t->asked;
+    struct merge_item *item = t->asked;
     assert_non_null(item);
     t->asked = NULL;
-    news_answered(&t->news, t->now, item,
-                  &(struct news_present){what, str_of(leader), token, mono_add_ms(t->now.mono, left_ms)});
+    merge_answered(&t->news, t->now, item,
+                   &(struct merge_present){what, str_of(leader), token, mono_add_ms(t->now.mono, left_ms)});
 }
 
 static void expect(struct table *t, const char *told)
@@ -160,11 +160,11 @@ static void what_one_node_says_is_asked_for_after_a_moment(void **state)
     advance_ms(t, 99);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, NEWS_LED, "A", 5, 4900);
+    answer(t, MERGE_LED, "A", 5, 4900);
     expect(t, "elected A 5 after P; ");
     heard(t, 0, ACTION_RESIGNED, "A", 5);
     advance_ms(t, 100);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "resigned A 5; ");
 }
 
@@ -173,10 +173,10 @@ static void a_grant_that_the_quorum_never_confirms_is_told_to_nobody(void **stat
     struct table *t = *state;
     heard(t, 0, ACTION_ELECTED, "A", 5);
     advance_ms(t, 100);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     for (int i = 0; i < 5; i++) {
         advance_ms(t, 1000);
-        answer(t, NEWS_NOBODY, "", 0, 0);
+        answer(t, MERGE_NOBODY, "", 0, 0);
     }
     advance_ms(t, 2000);
     assert_null(t->asked);
@@ -189,7 +189,7 @@ static void a_resignation_that_did_not_reach_a_majority_is_none(void **state)
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     heard(t, 0, ACTION_RESIGNED, "A", 5);
     advance_ms(t, 100);
-    answer(t, NEWS_LED, "A", 5, 60000);
+    answer(t, MERGE_LED, "A", 5, 60000);
     expect(t, "elected A 5 after P; ");
 }
 
@@ -201,12 +201,12 @@ static void an_expiry_is_noticed_and_an_extension_is_none(void **state)
     advance_ms(t, TERM_MS - 1);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, NEWS_LED, "A", 5, 3000);
+    answer(t, MERGE_LED, "A", 5, 3000);
     advance_ms(t, 2999);
     assert_null(t->asked);
     advance_ms(t, 1);
     struct wall ends = t->now.wall;
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "expired A 5; ");
     assert_int_equal(t->last_at.us, ends.us);
 }
@@ -221,7 +221,7 @@ static void a_tenure_that_is_extended_here_is_asked_for_when_that_is_over(void *
     advance_ms(t, 2999);
     assert_int_equal(t->questions, 0);
     advance_ms(t, 1);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
@@ -232,11 +232,11 @@ static void another_tenure_than_the_one_that_is_extended_here_is_asked_for(void 
     t->runs = 7;
     t->runs_until = mono_add_ms(t->now.mono, 60000);
     advance_ms(t, TERM_MS);
-    answer(t, NEWS_LED, "B", 7, 2000);
+    answer(t, MERGE_LED, "B", 7, 2000);
     expect(t, "elected A 5 after P; expired A 5; elected B 7 after A; ");
     heard(t, 0, ACTION_RESIGNED, "B", 7); /* and so is what somebody has put in doubt */
     advance_ms(t, 100);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "resigned B 7; ");
 }
 
@@ -246,11 +246,11 @@ static void elections_are_asked_for_together_and_once_more_when_they_end(void **
     advance_ms(t, 100);
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS - 100);
-    answer(t, NEWS_LED, "A", 5, 100); /* nobody has extended it */
+    answer(t, MERGE_LED, "A", 5, 100); /* nobody has extended it */
     advance_ms(t, 99);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
     assert_int_equal(t->questions, 2);
 }
@@ -262,7 +262,7 @@ static void an_expiry_comes_before_what_follows_it(void **state)
     advance_ms(t, TERM_MS);
     heard_by_two(t, ACTION_ELECTED, "B", 9);
     expect(t, "elected A 5 after P; expired A 5; elected B 9 after A; ");
-    answer(t, NEWS_LED, "B", 9, 1000);
+    answer(t, MERGE_LED, "B", 9, 1000);
     expect(t, "");
 }
 
@@ -280,7 +280,7 @@ static void lost_notices_are_made_up_for_at_the_expected_expiry(void **state)
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS);
-    answer(t, NEWS_LED, "B", 7, 2000); /* nothing of that was heard */
+    answer(t, MERGE_LED, "B", 7, 2000); /* nothing of that was heard */
     expect(t, "elected A 5 after P; expired A 5; elected B 7 after A; ");
     heard_by_two(t, ACTION_ELECTED, "B", 7); /* late */
     expect(t, "");
@@ -290,20 +290,20 @@ static void when_a_node_is_heard_again_every_election_is_asked_for(void **state)
 {
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
-    news_listening(&t->news, t->now);
+    merge_listening(&t->news, t->now);
     advance_ms(t, 5);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
 static void what_somebody_learnt_is_followed_and_is_no_news(void **state)
 {
     struct table *t = *state;
-    struct news_present present = {NEWS_LED, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
-    news_learnt(&t->news, t->now, STR("default"), STR("e"), &present);
+    struct merge_present present = {MERGE_LED, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
+    merge_learnt(&t->news, t->now, STR("default"), STR("e"), &present);
     expect(t, "");
     advance_ms(t, 300);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "expired A 5; ");
 }
 
@@ -312,16 +312,16 @@ static void a_quorum_that_cannot_say_is_asked_again(void **state)
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS);
-    answer(t, NEWS_UNDECIDED, "", 0, 0);
+    answer(t, MERGE_UNDECIDED, "", 0, 0);
     t->busy = true;
     advance_ms(t, 1000);
     assert_null(t->asked);
     t->busy = false;
     advance_ms(t, 10);
-    answer(t, NEWS_LED, "A", 0, 0); /* on too few nodes to tell its token */
+    answer(t, MERGE_LED, "A", 0, 0); /* on too few nodes to tell its token */
     expect(t, "elected A 5 after P; ");
     advance_ms(t, 1000);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "expired A 5; ");
 }
 
@@ -330,7 +330,7 @@ static void a_foreign_leader_ends_a_tenure_of_ours(void **state)
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS);
-    answer(t, NEWS_LED, "foreign", 0, 0);
+    answer(t, MERGE_LED, "foreign", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
@@ -354,14 +354,14 @@ static void hints_of_a_lying_node_are_bounded(void **state)
         heard(t, 0, ACTION_ELECTED, "X", i);
     }
     advance_ms(t, 100);
-    answer(t, NEWS_NOBODY, "", 0, 0);
+    answer(t, MERGE_NOBODY, "", 0, 0);
     expect(t, "");
 }
 
 static void only_whole_notices_are_read(void **state)
 {
-    struct news_notice notice;
-    assert_true(news_notice_read(STR("elected\t5\t17\tdefault\te f\tA\t\t5000"), &notice));
+    struct merge_notice notice;
+    assert_true(merge_notice_read(STR("elected\t5\t17\tdefault\te f\tA\t\t5000"), &notice));
     assert_int_equal(notice.action, ACTION_ELECTED);
     assert_int_equal(notice.token, 5);
     assert_int_equal(notice.at.us, 17);
@@ -383,7 +383,7 @@ static void only_whole_notices_are_read(void **state)
         "elected\t5\t17\tdefault\te\tA\t\t5000\tmore",
     };
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_false(news_notice_read(str_of(bad[i]), &notice));
+        assert_false(merge_notice_read(str_of(bad[i]), &notice));
     }
 }
 

@@ -15,53 +15,53 @@ static struct kept_strategy named(uint64_t since, int32_t lock_delay_ms)
     return (struct kept_strategy){since, {.lock_delay_ms = lock_delay_ms}};
 }
 
-static void hear(struct strategies *known, uint64_t hash, uint64_t since, int32_t lock_delay_ms,
+static void hear(struct options_cache *known, uint64_t hash, uint64_t since, int32_t lock_delay_ms,
                  struct mono now)
 {
     struct kept_strategy kept = named(since, lock_delay_ms);
-    strategies_hear(known, hash, &kept, now);
+    options_cache_hear(known, hash, &kept, now);
 }
 
 static void what_was_named_earlier_counts(void **state)
 {
-    struct strategies known = {0};
-    assert_int_equal(strategies_find(&known, 7, NOW).since, 0);
+    struct options_cache known = {0};
+    assert_int_equal(options_cache_find(&known, 7, NOW).since, 0);
     hear(&known, 7, 200, 2, NOW);
     hear(&known, 7, 300, 3, NOW);
-    assert_int_equal(strategies_find(&known, 7, NOW).options.lock_delay_ms, 2);
+    assert_int_equal(options_cache_find(&known, 7, NOW).options.lock_delay_ms, 2);
     hear(&known, 7, 100, 1, NOW);
-    assert_int_equal(strategies_find(&known, 7, NOW).options.lock_delay_ms, 1);
-    assert_int_equal(strategies_find(&known, 8, NOW).since, 0);
+    assert_int_equal(options_cache_find(&known, 7, NOW).options.lock_delay_ms, 1);
+    assert_int_equal(options_cache_find(&known, 8, NOW).since, 0);
 }
 
 static void what_nobody_speaks_of_is_forgotten(void **state)
 {
-    struct strategies known = {0};
+    struct options_cache known = {0};
     hear(&known, 7, 100, 1, NOW);
-    struct mono last = mono_add_us(NOW, STRATEGIES_KNOWN_MS * INT64_C(1000) - 1);
-    assert_int_equal(strategies_find(&known, 7, last).since, 100);
-    assert_int_equal(strategies_find(&known, 7, mono_add_us(last, 1)).since, 0);
+    struct mono last = mono_add_us(NOW, OPTIONS_CACHE_KNOWN_MS * INT64_C(1000) - 1);
+    assert_int_equal(options_cache_find(&known, 7, last).since, 100);
+    assert_int_equal(options_cache_find(&known, 7, mono_add_us(last, 1)).since, 0);
     hear(&known, 7, 500, 5, mono_add_us(last, 1)); /* and begins anew */
-    assert_int_equal(strategies_find(&known, 7, mono_add_us(last, 1)).options.lock_delay_ms, 5);
+    assert_int_equal(options_cache_find(&known, 7, mono_add_us(last, 1)).options.lock_delay_ms, 5);
 }
 
 static void nodes_are_told_now_and_then(void **state)
 {
-    struct strategies known = {0};
-    assert_true(strategies_tell(&known, 7, NOW));
-    assert_false(strategies_tell(&known, 7, NOW));
-    assert_true(strategies_tell(&known, 8, NOW));
+    struct options_cache known = {0};
+    assert_true(options_cache_tell(&known, 7, NOW));
+    assert_false(options_cache_tell(&known, 7, NOW));
+    assert_true(options_cache_tell(&known, 8, NOW));
     hear(&known, 7, 100, 1, mono_add_ms(NOW, 1000));
-    assert_false(strategies_tell(&known, 7, mono_add_ms(NOW, STRATEGIES_AGAIN_MS - 1)));
-    assert_true(strategies_tell(&known, 7, mono_add_ms(NOW, STRATEGIES_AGAIN_MS)));
-    assert_int_equal(strategies_find(&known, 7, mono_add_ms(NOW, STRATEGIES_AGAIN_MS)).since, 100);
+    assert_false(options_cache_tell(&known, 7, mono_add_ms(NOW, OPTIONS_CACHE_AGAIN_MS - 1)));
+    assert_true(options_cache_tell(&known, 7, mono_add_ms(NOW, OPTIONS_CACHE_AGAIN_MS)));
+    assert_int_equal(options_cache_find(&known, 7, mono_add_ms(NOW, OPTIONS_CACHE_AGAIN_MS)).since, 100);
 }
 
 static void what_is_written_is_read(void **state)
 {
     struct kept_strategy kept = {UINT64_C(1790000000000000), {3600000, 3600000, 3600000}};
     struct kept_strategy back;
-    char text[STRATEGIES_TEXT_BYTES];
+    char text[OPTIONS_CACHE_TEXT_BYTES];
     assert_true(kept_strategy_read((struct str){text, kept_strategy_write(&kept, text)}, &back));
     assert_int_equal(back.since, kept.since);
     assert_memory_equal(&back.options, &kept.options, sizeof back.options);

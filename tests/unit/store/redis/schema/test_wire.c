@@ -1,4 +1,4 @@
-/* store/redis/conn/resp.c, wire_*.c, failure.c: what goes to a server and what comes back. The scripts themselves are
+/* store/redis/conn/resp.c, wire_*.c, errors.c: what goes to a server and what comes back. The scripts themselves are
  * tested on a real server (tests/integration/test_redis_scripts.py). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -29,7 +29,7 @@ static void expect_bytes(struct buf *out, const char *expected)
 
 /* Takes one reply from bytes and reads it as the answer to a command. */
 static enum err read_as(const struct quorum_command *command, const char *bytes, struct quorum_reply *reply,
-                        const struct redis_failure **failure)
+                        const struct redis_error **failure)
 {
     static struct wire_first first;
     static struct resp_reader reader; /* the last reply's name points into it */
@@ -54,7 +54,7 @@ static void expect_answer(enum quorum_verb verb, const char *bytes, enum quorum_
 {
     struct quorum_command command = {.verb = verb, .names = &names, .exact = true};
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     assert_int_equal(read_as(&command, bytes, &reply, &failure), EA_OK);
     assert_string_equal(quorum_answer_word(reply.answer), quorum_answer_word(expected));
 }
@@ -63,7 +63,7 @@ static void expect_misfit(enum quorum_verb verb, const char *bytes)
 {
     struct quorum_command command = {.verb = verb, .names = &names};
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     assert_int_equal(read_as(&command, bytes, &reply, &failure), EA_PROTOCOL);
 }
 
@@ -267,7 +267,7 @@ static void a_look_brings_token_owner_fence_and_expiry(void **state)
 {
     struct quorum_command look = {.verb = QUORUM_LOOK, .names = &names, .owner = {11, 3}};
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     assert_int_equal(read_as(&look, "*1\r\n*2\r\n:77\r\n:4000\r\n", &reply, &failure), EA_OK);
     assert_int_equal(reply.answer, QUORUM_OK);
     assert_int_equal(reply.token, 77);
@@ -291,7 +291,7 @@ static void an_item_of_a_batch_is_read_by_its_place(void **state)
     static const struct wire_first first;
     struct resp_reader *reader = mem_zalloc(sizeof *reader);
     const struct resp_value *value = NULL;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     struct quorum_reply reply;
     resp_reader_init(reader);
     assert_int_equal(resp_reader_feed(reader, bytes, sizeof bytes - 1, NULL), EA_OK);
@@ -311,7 +311,7 @@ static void a_token_is_shown_only_if_the_tenure_names_the_holder(void **state)
 {
     struct quorum_command peek = {.verb = QUORUM_PEEK, .names = &names};
     struct quorum_reply reply;
-    const struct redis_failure *failure;
+    const struct redis_error *failure;
     assert_int_equal(read_as(&peek, ":5\r\n*3\r\n$1\r\nB\r\n$-1\r\n$7\r\n9 0.0 B\r\n", &reply, &failure),
                      EA_OK);
     assert_int_equal(reply.token, 9);
@@ -339,7 +339,7 @@ static void who_holds_it_comes_with_what_is_left(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct quorum_command command = {.verb = rows[i].verb, .names = &names};
         struct quorum_reply reply;
-        const struct redis_failure *failure;
+        const struct redis_error *failure;
         assert_int_equal(read_as(&command, rows[i].bytes, &reply, &failure), EA_OK);
         assert_int_equal(reply.left_ms, rows[i].left_ms);
         assert_true(str_eq(reply.name, STR("B")));
@@ -388,10 +388,10 @@ static void errors_of_servers_say_what_cures_them(void **state)
     struct quorum_command claim = {.verb = QUORUM_CLAIM, .names = &names};
     for (size_t i = 0; i < ARRAY_LENGTH(errors); i++) {
         struct quorum_reply reply;
-        const struct redis_failure *failure = NULL;
+        const struct redis_error *failure = NULL;
         assert_int_equal(read_as(&claim, errors[i].bytes, &reply, &failure), EA_OK);
         assert_int_equal(reply.answer, QUORUM_FAILED);
-        assert_true(redis_failure_is(failure, errors[i].word));
+        assert_true(redis_error_is(failure, errors[i].word));
         assert_true(strlen(failure->cure) > 0);
     }
 }
@@ -410,7 +410,7 @@ static void a_server_is_quoted_without_what_it_adds(void **state)
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         char words[REDIS_WORDS_BYTES];
-        redis_failure_words(str_of(rows[i][0]), words);
+        redis_error_words(str_of(rows[i][0]), words);
         assert_string_equal(words, rows[i][1]);
     }
 }
