@@ -76,6 +76,8 @@ endif
 subdir('src/base')
 subdir('src/core')
 subdir('src/net')
+store_interface_lib = static_library('store_interface', 'src/store/store.c', dependencies: [core_dep, base_dep])
+store_interface_dep = declare_dependency(link_with: store_interface_lib, dependencies: [core_dep, base_dep, threads_dep])
 subdir('src/store/redis')
 subdir('src/http')
 subdir('src/remote')

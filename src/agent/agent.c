@@ -100,7 +100,7 @@ static void elections(void *arg, void (*row)(void *row_arg, struct str kind, uin
 static void store_nodes(void *arg, void (*row)(void *row_arg, const char *node, int state), void *row_arg)
 {
     struct agent *agent = arg;
-    agent->store->ops->nodes(agent->store, row, row_arg);
+    store_metrics(agent->store, &(struct store_metrics){.node = row, .arg = row_arg});
 }
 
 static void gather(void *user, struct metrics_gauges *gauges)
@@ -109,16 +109,11 @@ static void gather(void *user, struct metrics_gauges *gauges)
     count_connections(agent, gauges->connections);
     gauges->numbers[METRICS_ID_refused] = refused(agent);
     gauges->numbers[METRICS_ID_tls_expiry] = agent_tls_expiry(agent);
-    if (agent->store->ops->numbers != NULL) {
-        agent->store->ops->numbers(agent->store, gauges->numbers);
-    }
+    store_metrics(agent->store, &(struct store_metrics){.numbers = gauges->numbers});
     gauges->elections = elections;
     gauges->arg = agent;
-    struct store_status status;
-    store_status(agent->store, &status);
-    gauges->store_nodes = agent->store->ops->nodes != NULL ? store_nodes : NULL;
-    gauges->store_node = agent->store->ops->name;
-    gauges->store_node_state = status.state == STORE_UP ? 0 : status.state == STORE_STARTING ? 1 : 2;
+    gauges->store_nodes = store_nodes;
+    gauges->store_is_redis = str_eq(str_of(store_name(agent->store)), STR("redis"));
 }
 
 /* --- assembling --- */
@@ -192,7 +187,7 @@ static enum err open_store(struct agent *agent, const struct agent_seams *seams,
     enum err err = check ? store_check(&options, error) : store_open(&agent->store, &options, error);
     arena_reset(&arena);
     if (err == EA_OK && !check && seams->watch) {
-        store_watch(agent->store);
+        store_subscribe(agent->store, STORE_EVENTS | STORE_MESSAGES);
     }
     return err;
 }
@@ -224,7 +219,7 @@ static struct api *make_api(struct agent *agent)
         .n_lanes = agent->n_workers,
         .min_term_ms = config->lease_min_term_us / 1000,
         .max_term_ms = config->lease_max_term_us / 1000,
-        .operation_timeout_ms = agent->store->operation_timeout_ms,
+        .operation_timeout_ms = store_operation_timeout_ms(agent->store),
         .rate = config->limits_rate,
         .auth = agent->auth,
         .bind = config->auth_bind_candidate,
@@ -418,8 +413,7 @@ static void trim_look(struct loop *loop, struct loop_timer *timer)
 static void sweep_store(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, sweep);
-    if (agent->store->ops->sweep != NULL) {
-        agent->store->ops->sweep(agent->store);
+    if (store_sweep(agent->store)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), SWEEP_MS));
     }
 }

@@ -167,7 +167,6 @@ struct api *api_new(const struct api_options *options)
     }
     api->observe = observe_new(api);
     api->stands = stands_new(api);
-    api->beats = beats_new(api);
     api->control = control_new(api);
     return api;
 }
@@ -195,7 +194,6 @@ void api_free(struct api *api)
     control_free(api->control);
     observe_free(api->observe);
     stands_free(api->stands);
-    beats_free(api->beats);
     for (unsigned i = 0; i < api->options.n_lanes; i++) {
         grpc_server_free(api->lanes[i].grpc);
         auth_release(api->lanes[i].auth);

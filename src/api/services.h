@@ -16,8 +16,6 @@ void election_get(struct call *call);
 /* beat.c */
 void beat_election(struct call *call);
 /* One a process; as observe_new(). */
-struct beats *beats_new(struct api *api);
-void beats_free(struct beats *beats);
 
 /* hold.c */
 void hold_election(struct call *call);

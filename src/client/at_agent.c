@@ -56,7 +56,7 @@ static void on_state(struct remote_watch *watch, struct str leader, uint64_t tok
                                              .token = token});
 }
 
-static void watch(struct store *store)
+static void subscribe(struct store *store, unsigned mask)
 {
     struct at_agent *at = at_agent_of(store);
     at->watch.state = on_state;
@@ -125,10 +125,10 @@ static void close_store(struct store *store)
 
 const struct store_ops at_agent_ops = {
     .name = "agent",
+    .sharing = STORE_SHARED,
     .open = open_store,
     .submit = submit,
     .status = status,
     .close = close_store,
-    .beat = beat,
-    .watch = watch,
+    .peers = {.subscribe = subscribe, .beat = beat},
 };

@@ -3,7 +3,7 @@
 #define EA_CLIENT_AT_AGENT_H
 
 #include "net/tls.h"
-#include "store/store.h"
+#include "store/driver.h"
 
 /* store_options.own; needed during open only. */
 struct at_agent_options {

@@ -442,18 +442,18 @@ static enum err open_store(struct election *e, struct error *error)
     };
     if (e->settings.by_agent) {
         options.own = &e->settings.agent;
-        if (at_agent_ops.open(&e->store, &options, error) != EA_OK) {
+        if (store_open_driver(&e->store, &at_agent_ops, &options, error) != EA_OK) {
             return error_wrap(error, "agent");
         }
-        store_watch(e->store);
+        store_subscribe(e->store, STORE_EVENTS | STORE_MESSAGES);
         return EA_OK;
     }
-    enum err err = store_redis_ops.open(&e->store, &options, error);
+    enum err err = store_open_driver(&e->store, &store_redis_ops, &options, error);
     if (err != EA_OK) {
         words_translate(words, sizeof words, error->text);
         return error_set(error, err, "%s", words);
     }
-    store_watch(e->store);
+    store_subscribe(e->store, STORE_EVENTS | STORE_MESSAGES);
     return EA_OK;
 }
 

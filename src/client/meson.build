@@ -2,7 +2,7 @@
 # from outside. Of those two it has copies of its own because it gives them another allocator (engine_uv.h), which is the
 # whole process's where they are shared.
 own_deps = [cc.find_library('uv_a', has_headers: ['uv.h']), cc.find_library('jansson', has_headers: ['jansson.h'], static: true)]
-client_parts = [remote_lib, http_client_lib, store_redis_lib, net_lib, core_lib, base_lib]
+client_parts = [remote_lib, http_client_lib, store_redis_lib, store_interface_lib, net_lib, core_lib, base_lib]
 client_llhttp = []
 if is_variable('llhttp_lib')
   client_parts += [llhttp_lib]

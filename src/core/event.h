@@ -36,6 +36,7 @@ struct election_event {
         leader; /* elected, handed_over: the new one; resigned, expired, stepped_down: the one that was */
     struct str previous; /* handed_over: the old one; elected: the last one known, empty if none */
     uint64_t token;      /* of `leader`'s tenure */
+    struct str metadata; /* elected, handed_over: the new leader's; not kept in an election's history */
 };
 
 #endif

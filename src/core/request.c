@@ -8,9 +8,17 @@
 const char *election_op_name(enum election_op op)
 {
     static const char *const names[OP_COUNT] = {
-        [OP_CAMPAIGN] = "campaign", [OP_EXTEND] = "extend", [OP_RESIGN] = "resign",
-        [OP_HANDOVER] = "handover", [OP_GET] = "get",       [OP_INFO] = "info",
+        [OP_CAMPAIGN] = "campaign",
+        [OP_EXTEND] = "extend",
+        [OP_RESIGN] = "resign",
+        [OP_HANDOVER] = "handover",
+        [OP_GET] = "get",
+        [OP_INFO] = "info",
         [OP_LIST] = "list",
+        [OP_KINDS] = "kinds",
+        [OP_SET_OPTIONS] = "set_options",
+        [OP_SET_CHECKPOINT] = "set_checkpoint",
+        [OP_GET_CHECKPOINT] = "get_checkpoint",
     };
     assert((unsigned)op < OP_COUNT);
     return names[op];
@@ -31,12 +39,14 @@ void election_request_assert_checked(const struct election_request *request, uns
 {
     enum election_op op = request->op;
     assert((unsigned)op < OP_COUNT && request->done != NULL && request->lane < n_lanes);
-    assert(request->kind.n >= 1 && request->kind.n <= KIND_BYTES_MAX);
-    assert(op == OP_LIST || (request->election.n >= 1 && request->election.n <= NAME_BYTES_MAX));
+    assert(op == OP_KINDS || (request->kind.n >= 1 && request->kind.n <= KIND_BYTES_MAX));
+    assert(election_op_is_paged(op) || (request->election.n >= 1 && request->election.n <= NAME_BYTES_MAX));
     if (op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_RESIGN || op == OP_HANDOVER) {
         assert(request->candidate.n >= 1 && request->candidate.n <= NAME_BYTES_MAX);
         assert(op == OP_RESIGN || (request->term_ms > 0 && request->term_ms <= max_term_ms));
         assert(request->from.n <= NAME_BYTES_MAX);
     }
-    assert(op != OP_LIST || request->page_size > 0);
+    assert(request->metadata.n <= METADATA_BYTES_MAX && request->checkpoint.n <= CHECKPOINT_BYTES_MAX);
+    assert(op != OP_SET_CHECKPOINT || (request->checkpoint.n >= 1 && request->candidate.n >= 1));
+    assert(!election_op_is_paged(op) || request->page_size > 0);
 }

@@ -21,13 +21,26 @@ enum election_op {
     OP_EXTEND,
     OP_RESIGN,
     OP_HANDOVER,
-    OP_GET,  /* who leads: leader, token, expires */
-    OP_INFO, /* everything known about one election */
-    OP_LIST, /* the led elections of one kind, in byte order of their names */
+    OP_GET,   /* who leads: leader, token, expires */
+    OP_INFO,  /* everything known about one election */
+    OP_LIST,  /* the led elections of one kind, in byte order of their names */
+    OP_KINDS, /* like OP_LIST, with a kind in each row's `election`; may include kinds that have no leader */
+    OP_SET_OPTIONS, /* replaces the election's options with `options`, whether or not it has a leader */
+    OP_SET_CHECKPOINT, /* stores `checkpoint` durably; fails like OP_EXTEND unless `candidate` (and `token`) leads */
+    OP_GET_CHECKPOINT, /* returns the last checkpoint in info.checkpoint, or EA_NOT_FOUND */
     OP_COUNT
 };
 
 const char *election_op_name(enum election_op op); /* "campaign" */
+
+static inline bool election_op_is_paged(enum election_op op)
+{
+    return op == OP_LIST || op == OP_KINDS;
+}
+
+/* A checkpoint is a short text that a leader leaves for its successors. It outlives the lease. */
+#define CHECKPOINT_BYTES_MAX 1024
+#define CHECKPOINT_KEPT_MS   (INT64_C(35) * 24 * 3600 * 1000) /* at least this long after it was written */
 
 /*
  * A tenure as one answer promised it: its grant has one, and each campaign and extension of its leader since another. Said by the
@@ -53,6 +66,7 @@ struct election_tenure {
     struct wall elected_at;
     struct wall renewed_at;
     struct strategy options; /* of the election */
+    struct str metadata;     /* the leader's; returned by get, info and a lost campaign */
 };
 
 struct election_candidate {
@@ -69,6 +83,7 @@ struct election_info {
     struct election_event *events; /* oldest first, at most ELECTION_EVENTS_KEPT */
     size_t n_events;
     struct strategy options;
+    struct str checkpoint; /* OP_GET_CHECKPOINT only */
 };
 
 /* A sign of life: see store_beat() in store/store.h. */
@@ -89,6 +104,7 @@ struct election_leader {
     struct str election;
     struct str leader;
     uint64_t token;
+    struct str metadata;
 };
 
 /* OP_LIST's answer; everything in the request's arena. */
@@ -115,11 +131,14 @@ struct election_request {
     int32_t priority;        /* campaign */
     bool named;              /* campaign: by a handover, which no lock_delay holds back (E10) */
     struct strategy options; /* campaign: the election's from now on, if it has none; all 0: none */
-    struct str after;        /* OP_LIST: names greater than this one */
-    uint32_t page_size;      /* OP_LIST: at most so many; > 0 */
-    struct mono start;       /* when the request arrived: validity counts from here */
-    struct mono deadline;    /* the answer comes by then, EA_UNAVAILABLE if need be */
-    struct arena *arena;     /* for answers with arrays, and for `why` */
+    /* campaign, extend, handover: stored with the lease that `candidate` wins or renews. Empty: a renewal keeps what is stored. */
+    struct str metadata;
+    struct str checkpoint; /* OP_SET_CHECKPOINT: 1 to CHECKPOINT_BYTES_MAX bytes */
+    struct str after;      /* OP_LIST: names greater than this one */
+    uint32_t page_size;    /* OP_LIST: at most so many; > 0 */
+    struct mono start;     /* when the request arrived: validity counts from here */
+    struct mono deadline;  /* the answer comes by then, EA_UNAVAILABLE if need be */
+    struct arena *arena;   /* for answers with arrays, and for `why` */
     void (*done)(struct election_request *request);
     void *user;
 

@@ -104,9 +104,8 @@ struct metrics_gauges {
     /* Calls row() for each kind. */
     void (*elections)(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg);
     void *arg;
-    const char *store_node; /* the store's one node ("embedded"), and its state: 0 up, 1 recovering, 2 down */
-    int store_node_state;
-    /* Of a store with several nodes, instead of these two: calls row() for each, with the same states. */
+    bool store_is_redis;
+    /* Reports each node of the store and its state: 0 up, 1 recovering, 2 down. */
     void (*store_nodes)(void *arg, void (*row)(void *row_arg, const char *node, int state), void *row_arg);
 };
 

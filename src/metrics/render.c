@@ -385,8 +385,6 @@ static void samples_store_node_state(struct page *page)
     const struct metrics_gauges *gauges = page->gauges;
     if (gauges != NULL && gauges->store_nodes != NULL) {
         gauges->store_nodes(gauges->arg, store_node, page);
-    } else if (gauges != NULL && gauges->store_node != NULL) {
-        store_node(page, gauges->store_node, gauges->store_node_state);
     }
 }
 
@@ -396,7 +394,6 @@ static void count_down(void *arg, const char *node, int now)
     *down += now == NODE_DOWN;
 }
 
-/* The only store with nodes of its own is that on Redis. */
 static void samples_disconnected_redis_backends(struct page *page)
 {
     const struct metrics_gauges *gauges = page->gauges;
@@ -404,7 +401,7 @@ static void samples_disconnected_redis_backends(struct page *page)
     if (gauges == NULL) {
         return;
     }
-    if (gauges->store_nodes != NULL) {
+    if (gauges->store_is_redis) {
         gauges->store_nodes(gauges->arg, count_down, &down);
     }
     begin_sample(page, METRICS_ID_disconnected_redis_backends, "");

@@ -119,7 +119,7 @@ bool stand_rival(struct stand *stand, struct stand_rival *out)
 
 static bool is_shared(const struct stands *stands)
 {
-    return stands->api->options.store->ops->say != NULL;
+    return store_is_shared(stands->api->options.store);
 }
 
 bool stand_is_shared(const struct stand *stand)
@@ -131,7 +131,7 @@ static void say(const struct api_lane *lane, const struct plea *plea)
 {
     struct buf text = BUF_EMPTY;
     plea_write(plea, &text);
-    lane->store->ops->say(lane->store, lane->index, plea->kind, plea->election, buf_str(&text));
+    store_publish(lane->store, lane->index, plea->kind, plea->election, buf_str(&text));
     buf_fini(&text);
 }
 
@@ -262,7 +262,7 @@ void stands_tell_heir(const struct api_lane *lane, const struct election_request
         const struct stand_bid bid = stand_bid_of(request);
         struct plea plea = plea_of(&bid, PLEA_TAKE, request->tenure.token);
         plea.named = true;
-        store_hear(lane->store); /* who asks for it */
+        store_subscribe(lane->store, STORE_MESSAGES); /* who asks for it */
         uv_mutex_lock(&stands->lock);
         stands_note_given(stands, &plea, loop_now(lane->loop));
         uv_mutex_unlock(&stands->lock);
@@ -370,7 +370,7 @@ void stand_take_along(struct stand *stand, uint64_t token)
     struct plea plea = plea_of(&stand->bid, PLEA_HERE, token);
     stand->number = (int32_t)rng_range(loop_rng(stand->lane->loop), 1, INT32_MAX);
     plea.priority = stand->number;
-    store_watch(stand->lane->store);
+    store_subscribe(stand->lane->store, STORE_EVENTS | STORE_MESSAGES);
     uv_mutex_lock(&stands->lock);
     hear_here(stands, &plea);
     uv_mutex_unlock(&stands->lock);

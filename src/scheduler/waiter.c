@@ -58,7 +58,7 @@ static void submit(struct stand *stand, enum election_op op, void (*done)(struct
     request->why = STR("");
     request->done = done;
     request->user = stand;
-    store_submit_with_options(lane->store, lane->index, request);
+    store_submit(lane->store, lane->index, request);
 }
 
 /* A standby elects nobody: who waits there looks on. */
@@ -307,7 +307,7 @@ void stand_begin(struct stand *stand)
     if (lane_of(stand)->since.us == 0) {
         lane_of(stand)->since = stand->since;
     }
-    store_watch(stand->lane->store);
+    store_subscribe(stand->lane->store, STORE_EVENTS | STORE_MESSAGES);
     stands_line_up(stand);
     ask(stand);
 }

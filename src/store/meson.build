@@ -1,6 +1,6 @@
 # The interface and the table of stores. Each store is a library of its own, that only this one links (and libelection
 # that in redis/, which is built before).
-store_deps = [core_dep, base_dep]
+store_deps = [store_interface_dep]
 foreach row : import('fs').read('stores.def').split('\nSTORE(')
   name = row.split(')')[0]
   if not name.contains('/*') # before the first row
@@ -12,10 +12,7 @@ foreach row : import('fs').read('stores.def').split('\nSTORE(')
 endforeach
 store_lib = static_library(
   'store',
-  files(
-    'lock.c',
-    'store.c',
-  ),
+  'registry.c',
   include_directories: src_inc,
   dependencies: [core_dep, base_dep],
 )

@@ -1,79 +1,178 @@
-/* The table of stores: see store.h. */
+/* Dispatches store.h to a driver, and supplies the defaults for its optional hooks. */
 #include "store/store.h"
 
 #include <assert.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/random.h"
+#include "core/alive.h"
 #include "core/names.h"
-#include "store/lock.h"
+#include "store/driver.h"
 
-#define STORE(name) extern const struct store_ops store_##name##_ops;
-#include "store/stores.def"
-#undef STORE
-
-static const struct {
-    const char *name;
-    const struct store_ops *ops;
-} stores[] = {
-#define STORE(name) {#name, &store_##name##_ops},
-#include "store/stores.def"
-#undef STORE
+struct local_beats {
+    pthread_mutex_t lock;
+    struct alive alive;
 };
 
-/* NULL, and EA_CONFIG with the names there are. */
-static const struct store_ops *find(const char *driver, struct error *error)
+void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock)
 {
-    for (size_t i = 0; i < ARRAY_LENGTH(stores); i++) {
-        if (str_eq(str_of(stores[i].name), str_of(driver))) {
-            return stores[i].ops;
-        }
+    assert(ops->sharing == STORE_EXCLUSIVE || ops->sharing == STORE_SHARED);
+    store->ops = ops;
+    store->clock = clock;
+    if (ops->peers.beat == NULL) {
+        struct rng rng;
+        rng_seed_system(&rng);
+        store->local_beats = mem_alloc(sizeof *store->local_beats);
+        *store->local_beats = (struct local_beats){.lock = PTHREAD_MUTEX_INITIALIZER};
+        alive_init(&store->local_beats->alive, rng_next(&rng));
     }
-    char shown[64];
-    struct buf names = BUF_EMPTY;
-    for (size_t i = 0; i < ARRAY_LENGTH(stores); i++) {
-        buf_format(&names, "%s%s", i > 0 ? ", " : "", stores[i].name);
-    }
-    (void)str_escape(str_of(driver), shown, sizeof shown);
-    (void)error_set(error, EA_CONFIG, "there is no store named \"%s\"; there are: %.*s", shown,
-                    STR_ARG(buf_str(&names)));
-    buf_fini(&names);
-    return NULL;
 }
 
-void *store_settings(const char *driver, const struct config *config, struct arena *arena)
+void store_fini(struct store *store)
 {
-    const struct store_ops *ops = find(driver, NULL);
-    return ops != NULL && ops->settings != NULL ? ops->settings(config, arena) : NULL;
+    if (store->local_beats != NULL) {
+        alive_fini(&store->local_beats->alive);
+        mem_free(store->local_beats);
+        store->local_beats = NULL;
+    }
 }
 
-enum err store_open(struct store **out, const struct store_options *options, struct error *error)
+enum err store_open_driver(struct store **out, const struct store_ops *ops,
+                           const struct store_options *options, struct error *error)
 {
-    const struct store_ops *ops = find(options->driver, error);
-    enum err err = ops != NULL ? ops->open(out, options, error) : EA_CONFIG;
+    enum err err = ops->open(out, options, error);
     if (err == EA_OK) {
-        (*out)->clock = options->clock;
+        store_init(*out, ops, options->clock);
     }
     return err;
 }
 
-enum err store_check(const struct store_options *options, struct error *error)
+void store_close(struct store *store)
 {
-    const struct store_ops *ops = find(options->driver, error);
-    if (ops == NULL) {
-        return EA_CONFIG;
-    }
-    return ops->check != NULL ? ops->check(options, error) : EA_OK;
+    store_fini(store);
+    store->ops->close(store);
 }
 
-void store_submit_with_options(struct store *store, unsigned lane, struct election_request *request)
+const char *store_name(const struct store *store)
 {
-    if (request->op == OP_CAMPAIGN && !request->named && store->ops->options_of != NULL) {
-        lock_campaign(store, lane, request);
+    return store->ops->name;
+}
+
+bool store_is_shared(const struct store *store)
+{
+    return store->ops->sharing != STORE_EXCLUSIVE;
+}
+
+int64_t store_operation_timeout_ms(const struct store *store)
+{
+    return store->operation_timeout_ms;
+}
+
+static void add_kind(void *arg, struct str kind, uint64_t elections)
+{
+    struct election_request *request = arg;
+    struct election_list *list = &request->list;
+    if (str_cmp(kind, request->after) <= 0) {
+        return;
+    }
+    list->more = list->n == request->page_size;
+    if (!list->more) {
+        list->leaders[list->n++] = (struct election_leader){.election = arena_str(request->arena, kind)};
+    }
+}
+
+void store_submit(struct store *store, unsigned lane, struct election_request *request)
+{
+    request->lane = lane;
+    if (request->op != OP_KINDS || store->ops->partial_count) {
+        store->ops->submit(store, lane, request);
+        return;
+    }
+    struct store_status status;
+    store_status(store, &status);
+    if (store_is_shared(store) && status.state != STORE_UP) { /* the counts may be stale */
+        election_request_clear(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(status.why)));
     } else {
-        store_submit(store, lane, request);
+        election_request_clear(request, EA_OK, STR(""));
+        request->list.leaders =
+            arena_alloc(request->arena, request->page_size * sizeof *request->list.leaders);
+        store_count(store, add_kind, request);
+    }
+    request->done(request);
+}
+
+void store_status(struct store *store, struct store_status *out)
+{
+    store->ops->status(store, out);
+}
+
+void store_metrics(struct store *store, const struct store_metrics *out)
+{
+    if (store->ops->metrics != NULL) {
+        store->ops->metrics(store, out);
+    } else if (out->node != NULL) {
+        struct store_status status;
+        store_status(store, &status);
+        out->node(out->arg, store->ops->name,
+                  status.state == STORE_UP         ? 0
+                  : status.state == STORE_STARTING ? 1
+                                                   : 2);
+    }
+}
+
+void store_memo(struct store *store, struct store_memo *memo)
+{
+    if (store->ops->memo != NULL) {
+        store->ops->memo(store, memo);
+    } else {
+        memo->done(memo);
+    }
+}
+
+bool store_sweep(struct store *store)
+{
+    if (store->ops->sweep != NULL) {
+        store->ops->sweep(store);
+    }
+    return store->ops->sweep != NULL;
+}
+
+void store_reload(struct store *store)
+{
+    if (store->ops->reload != NULL) {
+        store->ops->reload(store);
+    }
+}
+
+void store_subscribe(struct store *store, unsigned mask)
+{
+    if (store->ops->peers.subscribe != NULL) {
+        store->ops->peers.subscribe(store, mask);
+    }
+}
+
+void store_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+{
+    if (store->ops->peers.publish != NULL) {
+        store->ops->peers.publish(store, lane, kind, election, text);
+    }
+}
+
+void store_beat(struct store *store, unsigned lane, const struct election_beat *beat)
+{
+    if (store->ops->peers.beat != NULL) {
+        store->ops->peers.beat(store, lane, beat);
+        return;
+    }
+    (void)pthread_mutex_lock(&store->local_beats->lock);
+    alive_beat(&store->local_beats->alive, beat, clock_mono(store->clock));
+    (void)pthread_mutex_unlock(&store->local_beats->lock);
+    if (beat->done != NULL) {
+        beat->done(beat->user);
     }
 }
 

@@ -1,5 +1,5 @@
 /*
- * The interface of every store: where elections are kept and decided.
+ * The interface for callers of a store, where elections are kept and decided. Stores implement driver.h.
  *
  * A request is the caller's memory, from store_submit() until its `done` is called, exactly once; it may be
  * called before submit returns. Slices in the result are the store's and valid only during `done`. A request
@@ -29,6 +29,7 @@ struct arena;
 struct config;
 struct loop;
 struct store;
+struct store_ops;
 
 enum store_state { STORE_STARTING, STORE_UP, STORE_DOWN, STORE_CLOSING };
 
@@ -48,12 +49,11 @@ struct store_options {
     uint64_t seed;       /* 0: from the kernel */
     int64_t max_term_ms; /* lease.max_term */
     /* Every change of leader, in order per election, called on the lane of its owner; of a store that others
-     * share: what was decided here, until store_watch(). `kind` etc. valid during the call. NULL: not wanted.
+     * share: what was decided here, until STORE_EVENTS is subscribed. `kind` etc. valid during the call. NULL: not wanted.
      */
     void (*on_event)(void *user, unsigned lane, const struct election_event *event);
-    /* What another agent said, or this one: see store_ops.say; anybody else's words, too. On lane 0, after store_watch() or
-     * store_hear().
-     * NULL: not wanted. */
+    /* A message from store_publish(), also this process's own, or any other text on the channel. Called on lane 0 after
+     * store_subscribe(). NULL: not wanted. */
     void (*on_say)(void *user, struct str text);
     /* The status changed; called on lane 0. NULL: not wanted. */
     void (*on_status)(void *user);
@@ -82,58 +82,6 @@ struct store_memo {
     void *user;
 };
 
-struct store_ops {
-    const char *name;
-    /* See store_settings(). NULL: it has none. */
-    void *(*settings)(const struct config *config, struct arena *arena);
-    /* Before the loops run, on the main thread. The answer to a request may be EA_UNAVAILABLE until the store
-     * is up. */
-    enum err (*open)(struct store **out, const struct store_options *options, struct error *error);
-    /* What open() would refuse as EA_CONFIG, without connecting or writing; with one lane. NULL: nothing. */
-    enum err (*check)(const struct store_options *options, struct error *error);
-    void (*submit)(struct store *store, unsigned lane, struct election_request *request);
-    void (*status)(struct store *store, struct store_status *out); /* any thread */
-    /* Every store keeps the options that candidates name (election_request.options) with the election. One that does not heed
-     * its lock_delay by itself says here what it has heard lately of them, all 0: nothing; see lock.h. NULL: it does. */
-    struct strategy (*options_of)(struct store *store, unsigned lane, struct str kind, struct str election);
-    /* See store_count(). Any number of rows for a kind, from each lane one, perhaps under its lock. */
-    void (*count)(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections),
-                  void *arg);
-    /* On the main thread after the loops stopped. Requests still open are answered EA_UNAVAILABLE before. */
-    void (*close)(struct store *store);
-    /* The nodes it keeps elections on, for the metric: state is 0 up, 1 recovering, 2 down. Any thread. NULL:
-     * one, called as the store and in its state. */
-    void (*nodes)(struct store *store, void (*row)(void *arg, const char *node, int state), void *arg);
-    /* Writes the metrics that this store alone keeps into an array by enum metrics_id (metrics/id.h). Any thread. NULL:
-     * it has none. */
-    void (*numbers)(struct store *store, uint64_t *numbers);
-    /* See store_beat(). NULL: candidates that live are not kept (core/alive.h has a place for them). */
-    void (*beat)(struct store *store, unsigned lane, const struct election_beat *beat);
-    /* Tells all agents on this store, itself among them, something about an election: a line of text. It may be lost, come
-     * late or twice; nothing may depend on it. NULL: there are no others. */
-    void (*say)(struct store *store, unsigned lane, struct str kind, struct str election, struct str text);
-    /* See store_watch(). Any thread. NULL: everything is told anyway. */
-    void (*watch)(struct store *store);
-    /* See store_hear(). Any thread. NULL: everything is told anyway. */
-    void (*hear)(struct store *store);
-    /* Answers like submit() an OP_LIST without kind: a row for each kind that elections have, its name in the place of an
-     * election's. Kinds without a leader may be among them. NULL: count() knows them all. */
-    void (*kinds)(struct store *store, unsigned lane, struct election_request *request);
-    /* See struct store_memo. NULL: nothing outlives the process. */
-    void (*memo)(struct store *store, struct store_memo *memo);
-    /* A store without loops: ends what is over by time, and tells. Called every few milliseconds, on lane 0. NULL: the
-     * store does it by itself. */
-    void (*sweep)(struct store *store);
-    /* See store_reload(). NULL: there are no files. */
-    void (*reload)(struct store *store);
-};
-
-struct store {
-    const struct store_ops *ops;
-    const struct clock *clock;    /* as it was opened with */
-    int64_t operation_timeout_ms; /* a request may take so long, as its settings say; 0: they say nothing */
-};
-
 /* What the agent's settings say to this driver alone, as store_options.own wants it. Lives in the arena; its texts are
  * the configuration's. NULL if the driver has nothing of its own, or does not exist. */
 void *store_settings(const char *driver, const struct config *config, struct arena *arena);
@@ -145,66 +93,65 @@ enum err store_open(struct store **out, const struct store_options *options,
 /* Whether store_open() would take these options, as far as can be said without touching the store. EA_CONFIG. */
 enum err store_check(const struct store_options *options, struct error *error) EA_MUST_CHECK;
 
-static inline void store_submit(struct store *store, unsigned lane, struct election_request *request)
-{
-    request->lane = lane;
-    store->ops->submit(store, lane, request);
-}
+/* Like store_open(), for a program that links only some drivers. options->driver is ignored. */
+enum err store_open_driver(struct store **out, const struct store_ops *ops,
+                           const struct store_options *options, struct error *error) EA_MUST_CHECK;
 
-/* The same for candidates that may name options: their lock_delay is heeded on every store. */
-void store_submit_with_options(struct store *store, unsigned lane, struct election_request *request);
+/* On the main thread, after the loops have stopped. Pending requests complete with EA_UNAVAILABLE first. */
+void store_close(struct store *store);
 
-static inline void store_status(struct store *store, struct store_status *out)
-{
-    store->ops->status(store, out);
-}
+const char *store_name(const struct store *store);
 
-/* Elections led now, per kind, as this agent knows. Any thread. */
+/* True if other processes can grant and renew the same leases, so this one may not know every lease deadline. */
+bool store_is_shared(const struct store *store);
+
+/* The request timeout in the store's own settings; 0 if it has none. */
+int64_t store_operation_timeout_ms(const struct store *store);
+
+void store_submit(struct store *store, unsigned lane, struct election_request *request);
+
+/* Any thread. */
+void store_status(struct store *store, struct store_status *out);
+
+/* Reports, in byte order of the kinds, how many elections have a leader as far as this process knows. Any thread. */
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
-/* Somebody observes: from now on on_event is told every change, whoever made it, and expiries; some moments later,
- * on lane 0. Costs messages and questions to the nodes, and stays. What is led at present is asked for by OP_INFO or OP_LIST;
- * how that ends is told too. Any thread. */
-static inline void store_watch(struct store *store)
-{
-    if (store->ops->watch != NULL) {
-        store->ops->watch(store);
-    }
-}
+/* Where store_metrics() reports. Members that are NULL are skipped. */
+struct store_metrics {
+    void (*node)(void *arg, const char *name, int state); /* state: 0 up, 1 recovering, 2 down */
+    void *arg;
+    uint64_t *numbers; /* indexed by enum metrics_id */
+};
 
-/* From some moments later on on_say is told what agents say, and no more than that: it costs a connection to each node. Any
- * thread. */
-static inline void store_hear(struct store *store)
-{
-    if (store->ops->hear != NULL) {
-        store->ops->hear(store);
-    }
-}
+/* Reports the state of each node and the store's own counters. Any thread. */
+void store_metrics(struct store *store, const struct store_metrics *out);
+
+/* Reads or writes a memo; see struct store_memo. */
+void store_memo(struct store *store, struct store_memo *memo);
+
+/* Expires leases in a store that has no timers. Call it on lane 0 every few milliseconds while it returns true. */
+bool store_sweep(struct store *store);
+
+/* Rereads the store's certificate files and logs the result. Any thread. */
+void store_reload(struct store *store);
+
+enum store_subscription {
+    STORE_MESSAGES = 1, /* on_say receives what any process publishes */
+    STORE_EVENTS = 2,   /* on_event receives every leader change and expiry, whichever process caused it */
+};
+
+/* Takes effect shortly after the call and cannot be undone. A store may deliver more than `mask` requests. Any thread. */
+void store_subscribe(struct store *store, unsigned mask);
+
+/* Sends one line of text to all processes on a shared store, including this one. It can be lost, delayed or duplicated, so
+ * safety must not depend on it. */
+void store_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text);
 
 /*
- * A candidate says that it is alive, and hears who else is; nothing is decided by it. The struct is copied, its texts
- * are needed during the call only. Every server that keeps candidates answers for itself, or not at all: `seen` is
- * called for each candidate of each answer, on the lane's thread, until `done` is, at the latest while the store is closed.
+ * Records a candidate's heartbeat and reports the live candidates. The struct is copied, and its strings are needed only during
+ * the call. `seen` is called on the lane's thread for each candidate in each server's response. `done` follows, at the latest
+ * in store_close(). If the store keeps no heartbeats, only those sent through this process are reported.
  */
-static inline void store_beat(struct store *store, unsigned lane, const struct election_beat *beat)
-{
-    if (store->ops->beat != NULL) {
-        store->ops->beat(store, lane, beat);
-    }
-}
-
-/* Files that the store was told of (certificates) may have been renewed: it reads them now, and says in the log how that went.
- * Any thread. */
-static inline void store_reload(struct store *store)
-{
-    if (store->ops->reload != NULL) {
-        store->ops->reload(store);
-    }
-}
-
-static inline void store_close(struct store *store)
-{
-    store->ops->close(store);
-}
+void store_beat(struct store *store, unsigned lane, const struct election_beat *beat);
 
 #endif

@@ -59,8 +59,8 @@ static void move_time(struct bench *bench, int64_t us)
     if (bench->servers != NULL) {
         servers_advance_us(bench->servers, us);
     }
-    if (bench->row->ops->sweep != NULL) {
-        bench->row->ops->sweep(bench->store);
+    if (bench->store != NULL) {
+        (void)store_sweep(bench->store);
     }
 }
 
@@ -112,6 +112,7 @@ static void keep_event(void *user, unsigned lane, const struct election_event *e
     kept->kind = arena_str(&bench->arena, event->kind);
     kept->election = arena_str(&bench->arena, event->election);
     kept->leader = arena_str(&bench->arena, event->leader);
+    kept->metadata = arena_str(&bench->arena, event->metadata);
     kept->previous = arena_str(&bench->arena, event->previous);
 }
 
@@ -132,9 +133,7 @@ static void note_node(void *arg, const char *node, int state)
 static bool is_whole(struct bench *bench, const void *arg)
 {
     bool whole = is_up(bench, arg);
-    if (whole && bench->row->ops->nodes != NULL) {
-        bench->row->ops->nodes(bench->store, note_node, &whole);
-    }
+    store_metrics(bench->store, &(struct store_metrics){.node = note_node, .arg = &whole});
     return whole;
 }
 
@@ -157,7 +156,7 @@ static void open_store(struct bench *bench)
         fail_msg("%s", error.text);
     }
     wait_until(bench, is_whole, NULL);
-    store_watch(bench->store);
+    store_subscribe(bench->store, STORE_EVENTS | STORE_MESSAGES);
     for (int ms = 0; bench->servers != NULL && ms < WATCH_MS; ms++) { /* until it listens to them */
         (void)settle(bench);
         move_time(bench, WAIT_US);
@@ -313,6 +312,7 @@ static void copy_list(struct bench *bench, struct election_list *list)
     for (size_t i = 0; i < list->n; i++) {
         leaders[i] = list->leaders[i];
         leaders[i].election = arena_str(&bench->arena, leaders[i].election);
+        leaders[i].metadata = arena_str(&bench->arena, leaders[i].metadata);
         leaders[i].leader = arena_str(&bench->arena, leaders[i].leader);
     }
     list->leaders = leaders;
@@ -337,6 +337,8 @@ static void take_answer(struct election_request *request)
         .on_its_lane = bench->stepping < 0 || bench->stepping == (int)request->lane,
     };
     answer->tenure.leader = arena_str(&bench->arena, request->tenure.leader);
+    answer->tenure.metadata = arena_str(&bench->arena, request->tenure.metadata);
+    answer->info.checkpoint = arena_str(&bench->arena, request->info.checkpoint);
     copy_info(bench, &answer->info);
     copy_list(bench, &answer->list);
 }
@@ -385,13 +387,7 @@ static struct asked *submit_all(struct bench *bench, const struct election_reque
         asked[i].request.arena = &bench->arena;
         asked[i].request.done = take_answer;
         asked[i].request.user = &asked[i];
-        unsigned lane = bench->turn++ % bench->lanes;
-        asked[i].request.lane = lane;
-        if (asked[i].request.kind.n == 0) {
-            bench->store->ops->kinds(bench->store, lane, &asked[i].request);
-        } else {
-            store_submit_with_options(bench->store, lane, &asked[i].request);
-        }
+        store_submit(bench->store, bench->turn++ % bench->lanes, &asked[i].request);
     }
     return asked;
 }

@@ -22,7 +22,7 @@
 #include "core/names.h"
 #include "core/request.h"
 #include "servers.h"
-#include "store/store.h"
+#include "store/driver.h"
 
 #define BENCH_LANES_MAX   4
 #define BENCH_MAX_TERM_MS 3600000

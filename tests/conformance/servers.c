@@ -290,7 +290,7 @@ static void give_slots(const struct server *server, unsigned first, unsigned end
     static const char *words[SLOTS + 2] = {"CLUSTER", "ADDSLOTS"};
     int n = 2;
     for (unsigned slot = first; slot < end; slot++) {
-        (void)snprintf(digits[slot], sizeof digits[slot], "%u", slot);
+        (void)snprintf(digits[slot], sizeof digits[slot], "%u", (uint16_t)slot);
         words[n++] = digits[slot];
     }
     freeReplyObject(checked(server, "CLUSTER ADDSLOTS", redisCommandArgv(server->client, n, words, NULL)));

@@ -294,21 +294,17 @@ static void led_elections_are_counted_by_kind(void **state)
     assert_int_equal(counted.other, 1);
 }
 
-static void a_store_that_others_share_finds_the_kinds_of_their_elections(void **state)
+static void kinds_are_listed_page_by_page(void **state)
 {
     struct bench *b = *state;
-    if (b->row->ops->kinds == NULL) {
-        return; /* it counts them all */
-    }
-    static const char *const kinds[] = {"c.1", "a", "b_2", "a"};
+    static const char *const kinds[] = {"c.1", "a", "b_2", "a", "default"};
     for (size_t i = 0; i < ARRAY_LENGTH(kinds); i++) {
         struct election_request question = bench_question(b, OP_CAMPAIGN, i == 3 ? "f" : "e", "A");
         question.kind = str_of(kinds[i]);
         question.term_ms = 60000;
         assert_int_equal(bench_ask(b, question).err, EA_OK);
     }
-    struct election_request question = bench_question(b, OP_LIST, "", "");
-    question.kind = STR("");
+    struct election_request question = bench_question(b, OP_KINDS, "", "");
     question.page_size = 2;
     struct answer page = bench_ask(b, question);
     assert_int_equal(page.err, EA_OK);
@@ -318,9 +314,10 @@ static void a_store_that_others_share_finds_the_kinds_of_their_elections(void **
     expect_str(page.list.leaders[1].election, "b_2");
     question.after = STR("b_2");
     page = bench_ask(b, question);
-    assert_int_equal(page.list.n, 1);
+    assert_int_equal(page.list.n, 2);
     assert_false(page.list.more);
     expect_str(page.list.leaders[0].election, "c.1");
+    expect_str(page.list.leaders[1].election, "default");
 }
 
 struct suite suite_reads(void)
@@ -340,7 +337,7 @@ struct suite suite_reads(void)
         BENCH_TEST(a_list_is_in_byte_order_over_its_pages),
         BENCH_TEST(a_list_shows_what_is_led_now_with_leader_and_token),
         BENCH_TEST(led_elections_are_counted_by_kind),
-        BENCH_TEST(a_store_that_others_share_finds_the_kinds_of_their_elections),
+        BENCH_TEST(kinds_are_listed_page_by_page),
     };
     return (struct suite){tests, ARRAY_LENGTH(tests)};
 }

@@ -10,7 +10,6 @@
 #include "base/list.h"
 #include "http/grpc.h"
 
-struct beats;
 struct control;
 struct observe;
 struct pods_call;
@@ -55,7 +54,6 @@ struct api {
     struct rest *admin;         /* the admin handler's; immutable */
     struct observe *observe;
     struct stands *stands;
-    struct beats *beats;
     struct control *control;
     atomic_bool draining;
     atomic_uint_fast64_t rate; /* calls a second for each lane; 0: no limit */

@@ -264,7 +264,6 @@ struct reading {
     struct loop_task next;
     struct observe_lane *lane;
     struct topic *topic;
-    bool naming;      /* the kinds are being asked for */
     struct buf kinds; /* a line each, */
     size_t kinds_at;  /* those before this were read */
     char kind[KIND_BYTES_MAX];
@@ -307,11 +306,7 @@ static void submit(struct reading *reading)
     request->start = loop_now(lane->loop);
     request->deadline = mono_add_ms(request->start, lane->api->options.operation_timeout_ms);
     request->why = STR("");
-    if (reading->naming) {
-        lane->store->ops->kinds(lane->store, lane->index, request);
-    } else {
-        store_submit(lane->store, lane->index, request);
-    }
+    store_submit(lane->store, lane->index, request);
 }
 
 static void submit_next(struct loop *loop, struct loop_task *task)
@@ -345,11 +340,11 @@ static bool next_kind(struct reading *reading)
 static bool next_page(struct reading *reading)
 {
     struct election_request *request = &reading->request;
-    if (request->op != OP_LIST) {
+    if (!election_op_is_paged(request->op)) {
         return false;
     }
     if (!request->list.more || request->list.n == 0) {
-        reading->naming = false;
+        request->op = OP_LIST;
         return next_kind(reading);
     }
     struct str last = request->list.leaders[request->list.n - 1].election;
@@ -358,17 +353,11 @@ static bool next_page(struct reading *reading)
     return true;
 }
 
-static void add_kind(void *arg, struct str kind, uint64_t elections)
-{
-    buf_add_str(arg, kind);
-    buf_add(arg, "\n", 1);
-}
-
 /* Behind the lock. */
 static void take_row(struct reading *reading, const struct election_leader *row, struct wall since)
 {
-    if (reading->naming) {
-        add_kind(&reading->kinds, row->election, 1);
+    if (reading->request.op == OP_KINDS) {
+        buf_format(&reading->kinds, "%.*s\n", STR_ARG(row->election));
     } else if (row->leader.n > 0) {
         (void)standings_row(&reading->topic->standings, reading->request.kind, row->election, row->leader,
                             row->token, since);
@@ -385,7 +374,7 @@ static void read_done(struct election_request *request)
         return;
     }
     lock(observe);
-    if (request->op == OP_LIST) {
+    if (election_op_is_paged(request->op)) {
         for (size_t i = 0; i < request->list.n; i++) {
             take_row(reading, &request->list.leaders[i], now);
         }
@@ -421,21 +410,9 @@ static void read_begin(struct observe_lane *lane, struct topic *topic)
         .done = read_done,
         .user = reading,
     };
-    store_watch(store); /* what changes from here on is told */
+    store_subscribe(store, STORE_EVENTS | STORE_MESSAGES); /* what changes from here on is told */
     if (str_eq(topic->kind, STR(KIND_ANY))) {
-        reading->naming = store->ops->kinds != NULL;
-        reading->request.kind = STR("");
-        if (reading->naming) {
-            add_kind(&reading->kinds, STR(KIND_DEFAULT), 1);
-        } else {
-            store_count(store, add_kind, &reading->kinds);
-        }
-        if (!reading->naming && !next_kind(reading)) {
-            lock(lane->observe);
-            topic->state = TOPIC_READY;
-            read_over(reading);
-            return;
-        }
+        reading->request.op = OP_KINDS;
     }
     submit(reading);
 }

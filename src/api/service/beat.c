@@ -3,8 +3,7 @@
  * servers themselves are told of, too; for a store that does not, this agent does.
  */
 #include <assert.h>
-#include <stdlib.h>
-#include <uv.h>
+#include <string.h>
 
 #include "api/codec/pb.h"
 #include "api/services.h"
@@ -18,11 +17,6 @@
 
 /* A server that does not answer keeps nobody waiting for longer. */
 #define PATIENCE_MS 250
-
-struct beats {
-    uv_mutex_t lock;
-    struct alive alive;
-};
 
 struct live {
     char name[NAME_BYTES_MAX + 1];
@@ -126,36 +120,11 @@ void beat_election(struct call *call)
         return;
     }
     struct api_lane *lane = call->lane;
-    struct beats *beats = lane->api->beats;
     struct beat *beat = mem_zalloc(sizeof *beat);
     struct mono now = loop_now(lane->loop);
     beat->call = call;
     beat->timer.fire = on_timer;
     sign.user = beat;
     loop_timer_start(lane->loop, &beat->timer, mono_add_ms(now, PATIENCE_MS));
-    if (lane->store->ops->beat != NULL) {
-        store_beat(lane->store, lane->index, &sign);
-        return;
-    }
-    uv_mutex_lock(&beats->lock);
-    alive_beat(&beats->alive, &sign, now);
-    uv_mutex_unlock(&beats->lock);
-    done(beat);
-}
-
-struct beats *beats_new(struct api *api)
-{
-    struct beats *beats = mem_zalloc(sizeof *beats);
-    if (uv_mutex_init(&beats->lock) != 0) {
-        abort(); /* out of memory */
-    }
-    alive_init(&beats->alive, rng_next(loop_rng(api->lanes[0].loop)));
-    return beats;
-}
-
-void beats_free(struct beats *beats)
-{
-    alive_fini(&beats->alive);
-    uv_mutex_destroy(&beats->lock);
-    mem_free(beats);
+    store_beat(lane->store, lane->index, &sign);
 }

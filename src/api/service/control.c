@@ -112,11 +112,7 @@ static void ask(struct control *control, const struct order *order)
         (void)snprintf(control->memo.text, sizeof control->memo.text, "%s", words[order->state]);
     }
     control->asking = true;
-    if (store->ops->memo != NULL) {
-        store->ops->memo(store, &control->memo);
-    } else { /* it forgets its elections with the process, too */
-        on_memo(&control->memo);
-    }
+    store_memo(store, &control->memo);
 }
 
 static void go_on(struct control *control)

@@ -189,7 +189,7 @@ static void answer(struct election_call *state)
     case OP_LIST:
         election_view_list(state);
         break;
-    case OP_COUNT:
+    default:
         assert(false);
     }
 }
@@ -202,7 +202,7 @@ static void submit(struct election_call *state, struct mono start)
     state->request.start = start;
     state->request.deadline =
         mono_min(state->call->deadline, mono_add_ms(start, lane->api->options.operation_timeout_ms));
-    store_submit_with_options(lane->store, lane->index, &state->request);
+    store_submit(lane->store, lane->index, &state->request);
 }
 
 static void retry_fire(struct loop *loop, struct loop_timer *timer)
@@ -269,7 +269,7 @@ static void decided(struct election_request *request)
         }
         if (request->op == OP_EXTEND ||
             request->renewed) { /* a leader without a stream: it may have to stop */
-            store_hear(state->call->lane->store);
+            store_subscribe(state->call->lane->store, STORE_MESSAGES);
         }
         if (!is_grant(request) || !election_twin_look(state, answer)) {
             answer(state);

@@ -59,7 +59,7 @@ static void ask_last(struct election_call *state, enum election_op op,
     state->request.done = done;
     state->request.start = loop_now(lane->loop);
     state->request.deadline = mono_add_ms(state->request.start, lane->api->options.operation_timeout_ms);
-    store_submit_with_options(lane->store, lane->index, &state->request);
+    store_submit(lane->store, lane->index, &state->request);
 }
 
 /* Its time was over before its turn had come. */

@@ -349,6 +349,7 @@ static enum err check_options(const struct store_options *options, struct error 
 
 const struct store_ops store_embedded_ops = {
     .name = "embedded",
+    .sharing = STORE_EXCLUSIVE,
     .settings = embedded_settings,
     .open = open_store,
     .check = check_options,

@@ -9,7 +9,7 @@
 #define EA_STORE_EMBEDDED_EMBEDDED_H
 
 #include "base/error.h"
-#include "store/store.h"
+#include "store/driver.h"
 
 extern const struct store_ops store_embedded_ops;
 

@@ -20,12 +20,12 @@
 #include "base/map.h"
 #include "core/book.h"
 #include "net/loop.h"
+#include "store/driver.h"
 #include "store/embedded/embedded.h"
 #include "store/embedded/options.h"
 #include "store/embedded/startup.h"
 #include "store/embedded/tally.h"
 #include "store/embedded/writer.h"
-#include "store/store.h"
 
 /* Vacant elections a store remembers (their history), over all lanes. */
 #define EMBEDDED_VACANT_KEPT  10000

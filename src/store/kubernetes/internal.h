@@ -23,9 +23,9 @@
 
 #include "base/map.h"
 #include "net/loop.h"
+#include "store/driver.h"
 #include "store/kubernetes/decide.h"
 #include "store/kubernetes/words.h"
-#include "store/store.h"
 
 /* Leases are never deleted, and clients choose their names: beyond so many there are no new ones. */
 #define LEASES_MAX 20000

@@ -228,13 +228,14 @@ static void close_store(struct store *store)
 
 const struct store_ops store_kubernetes_ops = {
     .name = "kubernetes",
+    .sharing = STORE_SHARED,
     .settings = kubernetes_settings,
     .open = open_store,
     .check = check_options,
     .submit = submit,
     .status = status,
     .count = count,
-    .say = say,
+    .peers = {.publish = say},
     .memo = memo,
     .close = close_store,
 };

@@ -1,4 +1,4 @@
-store_kubernetes_deps = [kube_dep, core_dep, net_dep, base_dep, ssl_dep]
+store_kubernetes_deps = [kube_dep, store_interface_dep, net_dep, base_dep, ssl_dep]
 store_kubernetes_lib = static_library(
   'store_kubernetes',
   files(

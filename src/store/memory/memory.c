@@ -128,6 +128,7 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 
 const struct store_ops store_memory_ops = {
     .name = "memory",
+    .sharing = STORE_EXCLUSIVE,
     .open = open_store,
     .submit = submit,
     .status = status,

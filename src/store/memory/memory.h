@@ -9,7 +9,7 @@
 #ifndef EA_STORE_MEMORY_MEMORY_H
 #define EA_STORE_MEMORY_MEMORY_H
 
-#include "store/store.h"
+#include "store/driver.h"
 
 /* Elections without a leader whose history is remembered. */
 #define MEMORY_VACANT_KEPT 1000

@@ -5,10 +5,10 @@ store_memory_lib = static_library(
     'memory.c',
   ),
   include_directories: src_inc,
-  dependencies: [core_dep, base_dep],
+  dependencies: [store_interface_dep, base_dep],
 )
 store_memory_dep = declare_dependency(
   link_with: store_memory_lib,
   include_directories: src_inc,
-  dependencies: [core_dep, base_dep],
+  dependencies: [store_interface_dep, base_dep],
 )

@@ -16,6 +16,7 @@
 #include "base/slab.h"
 #include "core/quorum/quorum.h"
 #include "net/loop.h"
+#include "store/driver.h"
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/catalog/counts.h"
 #include "store/redis/conn/conn.h"
@@ -25,7 +26,6 @@
 #include "store/redis/redis.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/topology/run_ids.h"
-#include "store/store.h"
 
 struct redis_lane;
 struct redis_group;
@@ -208,7 +208,7 @@ struct redis_store {
     unsigned lanes_up;
     unsigned lanes_started;
 
-    atomic_uint_least64_t claims_low; /* over all lanes: see store_ops.numbers */
+    atomic_uint_least64_t claims_low; /* over all lanes: see store_metrics() */
     atomic_uint_least64_t undos;
     atomic_uint_least64_t thin;
 
@@ -435,9 +435,14 @@ void redis_candidates_beat(struct redis_group *group, const struct election_beat
 void pubsub_publish(struct redis_group *group, struct str text);
 
 void redis_info_submit(struct redis_group *group, struct election_request *request);
-/* kinds: store_ops.kinds instead of an OP_LIST. */
+/* kinds: OP_KINDS instead of OP_LIST. */
 void redis_list_submit(struct redis_lane *lane, struct election_request *request, bool kinds);
 /* Answers those that wait. */
 void redis_lists_close(struct redis_lane *lane);
+
+/* Submits a request without applying lock_delay. */
+void redis_submit(struct redis_lane *lane, struct election_request *request);
+/* Submits a campaign, which does not win while the election's lock_delay is running. */
+void redis_lock_delay_campaign(struct redis_lane *lane, struct election_request *request);
 
 #endif

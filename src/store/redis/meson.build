@@ -49,6 +49,7 @@ store_redis_lib = static_library(
     'metadata/candidates.c',
     'metadata/history.c',
     'metadata/info.c',
+    'metadata/lock_delay.c',
     'metadata/memo.c',
     'metadata/options.c',
     'metadata/options_cache.c',
@@ -70,10 +71,10 @@ store_redis_lib = static_library(
   ),
   redis_scripts,
   include_directories: src_inc,
-  dependencies: [core_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
+  dependencies: [store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
 )
 store_redis_dep = declare_dependency(
   link_with: store_redis_lib,
   include_directories: src_inc,
-  dependencies: [core_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
+  dependencies: [store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
 )

@@ -51,25 +51,9 @@ void redis_refuse(struct election_request *request, enum err err, struct str why
     request->done(request);
 }
 
-static void kinds(struct store *store, unsigned index, struct election_request *request)
+void redis_submit(struct redis_lane *lane, struct election_request *request)
 {
-    struct redis_store *self = redis_of(store);
-    request->lane = index;
-    if (self->closing) {
-        redis_refuse(request, EA_UNAVAILABLE, STR("the agent ends"));
-        return;
-    }
-    if (!self->lanes[index].open) {
-        redis_refuse(request, EA_UNAVAILABLE, STR(why_not_open));
-        return;
-    }
-    redis_list_submit(&self->lanes[index], request, true);
-}
-
-static void submit(struct store *store, unsigned index, struct election_request *request)
-{
-    struct redis_store *self = redis_of(store);
-    struct redis_lane *lane = &self->lanes[index];
+    struct redis_store *self = lane->store;
     struct error error;
     election_request_assert_checked(request, self->n_lanes, self->options.max_term_ms);
     assert(request->arena != NULL);
@@ -81,8 +65,8 @@ static void submit(struct store *store, unsigned index, struct election_request 
         redis_refuse(request, EA_UNAVAILABLE, STR(why_not_open));
         return;
     }
-    if (request->op == OP_LIST) {
-        redis_list_submit(lane, request, false);
+    if (election_op_is_paged(request->op)) {
+        redis_list_submit(lane, request, request->op == OP_KINDS);
         return;
     }
     if (redis_keys_check_name(&self->keys, request->kind, request->election, &error) != EA_OK) {
@@ -97,6 +81,16 @@ static void submit(struct store *store, unsigned index, struct election_request 
     }
 }
 
+static void submit(struct store *store, unsigned index, struct election_request *request)
+{
+    struct redis_lane *lane = &redis_of(store)->lanes[index];
+    if (request->op == OP_CAMPAIGN && !request->named) {
+        redis_lock_delay_campaign(lane, request);
+    } else {
+        redis_submit(lane, request);
+    }
+}
+
 static void beat(struct store *store, unsigned lane, const struct election_beat *beat)
 {
     struct redis_store *self = redis_of(store);
@@ -105,11 +99,6 @@ static void beat(struct store *store, unsigned lane, const struct election_beat 
     } else if (beat->done != NULL) {
         beat->done(beat->user);
     }
-}
-
-static struct strategy options_of(struct store *store, unsigned lane, struct str kind, struct str election)
-{
-    return redis_options_of(&redis_of(store)->lanes[lane], kind, election);
 }
 
 static void say(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
@@ -161,6 +150,16 @@ static void nodes(struct store *store, void (*row)(void *arg, const char *node, 
     }
 }
 
+static void metrics(struct store *store, const struct store_metrics *out)
+{
+    if (out->node != NULL) {
+        nodes(store, out->node, out->arg);
+    }
+    if (out->numbers != NULL) {
+        numbers(store, out->numbers);
+    }
+}
+
 static void reload(struct store *store)
 {
     struct redis_store *self = redis_of(store);
@@ -179,22 +178,16 @@ static void watch_message(struct loop *loop, struct loop_message *message)
     atomic_store_explicit(&self->watch_posted, false, memory_order_release);
 }
 
-static void hear(struct store *store)
+static void subscribe(struct store *store, unsigned mask)
 {
     struct redis_store *self = redis_of(store);
+    if ((mask & STORE_EVENTS) != 0 && self->options.on_event != NULL) {
+        atomic_store_explicit(&self->watched, true, memory_order_release);
+    }
     if (!atomic_load_explicit(&self->hears, memory_order_relaxed) &&
         !atomic_exchange_explicit(&self->hears, true, memory_order_acq_rel)) {
         atomic_store_explicit(&self->watch_posted, true, memory_order_relaxed);
         loop_post(self->lanes[0].loop, &self->watch_message);
-    }
-}
-
-static void watch(struct store *store)
-{
-    struct redis_store *self = redis_of(store);
-    if (self->options.on_event != NULL) {
-        atomic_store_explicit(&self->watched, true, memory_order_release);
-        hear(store);
     }
 }
 
@@ -577,21 +570,17 @@ static void close_store(struct store *store)
 
 const struct store_ops store_redis_ops = {
     .name = "redis",
+    .sharing = STORE_SHARED,
+    .partial_count = true,
     .settings = redis_settings,
     .open = open_store,
     .check = check_options,
     .submit = submit,
-    .options_of = options_of,
-    .beat = beat,
-    .say = say,
     .status = status,
     .count = count,
     .close = close_store,
-    .nodes = nodes,
-    .numbers = numbers,
-    .watch = watch,
-    .hear = hear,
     .memo = redis_memo,
-    .kinds = kinds,
+    .metrics = metrics,
     .reload = reload,
+    .peers = {.publish = say, .subscribe = subscribe, .beat = beat},
 };

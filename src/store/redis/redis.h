@@ -5,7 +5,7 @@
 #ifndef EA_STORE_REDIS_REDIS_H
 #define EA_STORE_REDIS_REDIS_H
 
-#include "store/store.h"
+#include "store/driver.h"
 
 extern const struct store_ops store_redis_ops;
 

@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "http/server.h"
+#include "store/driver.h"
 
 #define SSIM_AGENTS    3
 #define SSIM_LANES     2

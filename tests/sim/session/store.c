@@ -274,9 +274,9 @@ static void say(struct store *store, unsigned lane, struct str kind, struct str 
     }
 }
 
-static void watch(struct store *store)
+static void subscribe(struct store *store, unsigned mask)
 {
-    CONTAINER_OF(store, struct agent, store)->watches = true;
+    CONTAINER_OF(store, struct agent, store)->watches |= (mask & STORE_EVENTS) != 0;
 }
 
 static void status(struct store *store, struct store_status *out)
@@ -291,11 +291,23 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 /* --- life --- */
 
 static const struct store_ops ops = {
-    .name = "sim", .submit = submit, .status = status, .count = count, .say = say, .watch = watch};
+    .name = "sim",
+    .submit = submit,
+    .status = status,
+    .count = count,
+    .sharing = STORE_SHARED,
+    .peers = {.publish = say, .subscribe = subscribe},
+};
 
 /* Of an agent that has its store to itself, which tells nobody anything. */
 static const struct store_ops own_ops = {
-    .name = "sim", .submit = submit, .status = status, .count = count, .watch = watch};
+    .name = "sim",
+    .submit = submit,
+    .status = status,
+    .count = count,
+    .sharing = STORE_EXCLUSIVE,
+    .peers = {.subscribe = subscribe},
+};
 
 void store_connect(struct agent *agent)
 {
@@ -315,7 +327,7 @@ void store_disconnect(struct agent *agent)
 
 static void sweep(struct world *world, void *what, uint64_t number)
 {
-    world->store->ops->sweep(world->store);
+    (void)store_sweep(world->store);
     world_at(world, world->now + SWEEP_EVERY, sweep, NULL, 0);
 }
 

@@ -35,8 +35,11 @@ static void fake_count(struct store *store, void (*row)(void *arg, struct str ki
     row(arg, STR("two"), 1);
 }
 
-static const struct store_ops fake_store_ops = {
-    .name = "fake", .submit = fake_submit, .status = fake_status, .count = fake_count};
+static const struct store_ops fake_store_ops = {.name = "fake",
+                                                .sharing = STORE_EXCLUSIVE,
+                                                .submit = fake_submit,
+                                                .status = fake_status,
+                                                .count = fake_count};
 
 struct election_request *fixture_take(struct fixture *fx)
 {
@@ -386,7 +389,7 @@ int fixture_setup(void **state)
     clock_fake_init(&fx->clock);
     assert_int_equal(loop_new(&fx->loop, &(struct loop_options){.clock = &fx->clock.clock, .seed = 1}, NULL),
                      EA_OK);
-    fx->store.base.ops = &fake_store_ops;
+    store_init(&fx->store.base, &fake_store_ops, &fx->clock.clock);
     fx->store.status.state = STORE_UP;
     fx->metrics = metrics_make();
     struct api_options options = options_of(fx);
@@ -421,6 +424,7 @@ int fixture_teardown(void **state)
     }
     http_server_free(fx->server);
     api_free(fx->api);
+    store_fini(&fx->store.base);
     metrics_free(fx->metrics);
     loop_free(fx->loop);
     mem_free(fx);

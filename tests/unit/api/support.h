@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "http/grpc.h"
 #include "http/server.h"
+#include "store/driver.h"
 
 #define PENDING_MAX 16
 

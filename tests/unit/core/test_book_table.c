@@ -133,7 +133,7 @@ static void a_seeded_walk_keeps_every_structure_whole(void **state)
             snprintf(election, sizeof election, "e%d", (int)rng_below(&rng, 30));
             snprintf(candidate, sizeof candidate, "%.*s%d", (int)rng_below(&rng, 30),
                      "abcdefghijklmnopqrstuvwxyzabcdefghijkl", (int)rng_below(&rng, 4));
-            struct election_request request = {.op = (enum election_op)rng_below(&rng, OP_COUNT),
+            struct election_request request = {.op = (enum election_op)rng_below(&rng, OP_LIST + 1),
                                                .kind = str_of(kind),
                                                .election = str_of(election),
                                                .candidate = str_of(candidate),

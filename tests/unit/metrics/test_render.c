@@ -17,11 +17,15 @@ static void two_kinds(void *arg, void (*row)(void *row_arg, struct str kind, uin
     row(row_arg, STR("default"), 5);
 }
 
+static void one_node(void *arg, void (*row)(void *row_arg, const char *node, int state), void *row_arg)
+{
+    row(row_arg, "embedded", 1);
+}
+
 static const struct metrics_gauges gauges = {
     .connections = {{1, 2}, {3, 4}},
     .elections = two_kinds,
-    .store_node = "embedded",
-    .store_node_state = 1,
+    .store_nodes = one_node,
 };
 
 /* Something in every family. */
@@ -61,7 +65,7 @@ static void gauges_are_read_at_the_scrape(void **state)
     assert_sample(&page, "process_start_time_seconds{agent=\"a\"}", "1000.5");
     buf_fini(&page);
     /* A kind without elections stays, at zero. */
-    const struct metrics_gauges none = {.store_node = NULL};
+    const struct metrics_gauges none = {.store_nodes = NULL};
     page = render(m, &none, false);
     assert_null(value_of(&page, "election_agent_elections{agent=\"a\",kind=\"default\"}"));
     buf_fini(&page);
@@ -82,6 +86,7 @@ static void a_store_of_several_nodes_shows_each_and_counts_those_that_are_down(v
     assert_sample(&page, "election_agent_disconnected_redis_backends{agent=\"a\"}", "0");
     buf_fini(&page);
     const struct metrics_gauges nodes = {
+        .store_is_redis = true,
         .store_nodes = three_nodes,
         .numbers = {[METRICS_ID_claim_retries] = 7, [METRICS_ID_undo_pending] = 2, [METRICS_ID_refused] = 3}};
     page = render(m, &nodes, false);

@@ -11,7 +11,7 @@
 
 #include "base/str.h"
 #include "holders.h"
-#include "store/store.h"
+#include "store/driver.h"
 
 static struct fake_exchange *hold_with(struct fixture *fx, const char *candidate, int32_t priority)
 {
@@ -27,7 +27,7 @@ static void pass_ms(struct fixture *fx, struct store *store, int64_t ms)
 {
     for (; ms > 0; ms -= 10) {
         fixture_advance_ms(fx, 10);
-        store->ops->sweep(store);
+        (void)store_sweep(store);
         fixture_advance_ms(fx, 0);
     }
 }
@@ -405,7 +405,8 @@ static struct store *use_shared(struct fixture *fx)
     static struct store_ops ops;
     struct store *store = use_memory(fx);
     ops = *store->ops;
-    ops.say = keep_words;
+    ops.sharing = STORE_SHARED;
+    ops.peers.publish = keep_words;
     store->ops = &ops;
     return store;
 }

@@ -112,7 +112,7 @@ static void ask(struct asker *asker)
     snprintf(asker->election, sizeof asker->election, "e%d", (int)rng_below(&thread->rng, ELECTIONS));
     snprintf(asker->candidate, sizeof asker->candidate, "c%d", (int)rng_below(&thread->rng, 5));
     thread->asked++;
-    enum election_op op = (enum election_op)rng_below(&thread->rng, OP_COUNT);
+    enum election_op op = (enum election_op)rng_below(&thread->rng, OP_LIST + 1);
     asker->request = (struct election_request){
         .op = op,
         .kind = STR("default"),

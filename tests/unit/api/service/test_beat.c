@@ -62,7 +62,7 @@ static void take_beat(struct store *store, unsigned lane, const struct election_
 static void keep(struct fixture *fx)
 {
     keeping = *fx->store.base.ops;
-    keeping.beat = take_beat;
+    keeping.peers.beat = take_beat;
     fx->store.base.ops = &keeping;
 }
 

@@ -537,7 +537,7 @@ static void no_weather_makes_two_leaders(void **state)
                 hand_over(w);
             }
             fixture_advance_ms(w->fx, rng_range(&w->rng, 1, 400));
-            store->ops->sweep(store);
+            (void)store_sweep(store);
             fixture_advance_ms(w->fx, 0);
             read_all(w);
         }
@@ -548,7 +548,7 @@ static void no_weather_makes_two_leaders(void **state)
         }
         for (int i = 0; i < 100; i++) { /* handovers, too, come to their end */
             fixture_advance_ms(w->fx, 200);
-            store->ops->sweep(store);
+            (void)store_sweep(store);
         }
         elected += w->elected;
         drained += w->drained;

@@ -1,21 +1,18 @@
 /*
- * lock_delay for stores whose servers decide by leases alone. What the election remembers says whether somebody's tenure
- * expired lately. That is looked at first, if a delay is known, or named by the candidate; and again after the grant, which
- * tells what the election has, and since a tenure may have expired in between: what came too early is given back before its
- * candidate hears of it.
+ * Applies lock_delay, which the Redis scripts do not know about. The election's history shows whether a lease expired recently.
+ * It is checked before the campaign if a delay is known or requested. It is checked again after a grant, which reports the stored
+ * options, because a lease may have expired in between. A premature grant is resigned before the candidate learns of it.
  *
  *     LOOK ──free──► CAMPAIGN ──elected──► LOOK again ──too early──► RESIGN ──► not elected
  *       └──locked──► not elected  └──no delay──► elected
  *
  * Elections without a delay begin at CAMPAIGN, and end there.
  */
-#include "store/lock.h"
-
 #include "base/mem.h"
+#include "store/redis/internal.h"
 
 struct lock {
-    struct store *store;
-    unsigned lane;
+    struct redis_lane *lane;
     struct election_request *request; /* the caller's campaign */
     void (*done)(struct election_request *request);
     void *user;
@@ -29,7 +26,7 @@ static bool is_locked(struct lock *lock)
 {
     const struct election_request *request = lock->request;
     int64_t delay_us = lock->options.lock_delay_ms * INT64_C(1000);
-    int64_t now_us = clock_wall(lock->store->clock).us;
+    int64_t now_us = clock_wall(lock->lane->store->options.clock).us;
     int64_t left_us = 0;
     for (size_t i = 0; i < lock->ask.info.n_events; i++) {
         const struct election_event *event = &lock->ask.info.events[i];
@@ -39,7 +36,7 @@ static bool is_locked(struct lock *lock)
         /* A clock that is ahead of ours makes nobody wait for longer. */
         left_us = counts ? delay_us - (age_us > 0 ? age_us : 0) : left_us;
     }
-    lock->until = mono_add_us(clock_mono(lock->store->clock), left_us);
+    lock->until = mono_add_us(clock_mono(lock->lane->store->options.clock), left_us);
     return left_us > 0;
 }
 
@@ -82,8 +79,9 @@ static void ask(struct lock *lock, enum election_op op, void (*done)(struct elec
         .arena = request->arena,
         .done = done,
         .user = lock,
+        .lane = request->lane,
     };
-    store_submit(lock->store, lock->lane, &lock->ask);
+    redis_submit(lock->lane, &lock->ask);
 }
 
 static void on_resigned(struct election_request *resigned)
@@ -122,7 +120,7 @@ static void campaign(struct lock *lock)
     struct election_request *request = lock->request;
     request->done = on_campaigned;
     request->user = lock;
-    store_submit(lock->store, lock->lane, request);
+    redis_submit(lock->lane, request);
 }
 
 static void on_looked(struct election_request *info)
@@ -138,17 +136,16 @@ static void on_looked(struct election_request *info)
     }
 }
 
-void lock_campaign(struct store *store, unsigned lane, struct election_request *request)
+void redis_lock_delay_campaign(struct redis_lane *lane, struct election_request *request)
 {
     struct lock *lock = mem_alloc(sizeof *lock); /* not zeroed: most ask nothing besides */
-    lock->store = store;
     lock->lane = lane;
     lock->request = request;
     lock->done = request->done;
     lock->user = request->user;
     lock->options = request->options;
     lock->until = (struct mono){0};
-    struct strategy known = store->ops->options_of(store, lane, request->kind, request->election);
+    struct strategy known = redis_options_of(lane, request->kind, request->election);
     learn(lock, &known);
     if (lock->options.lock_delay_ms > 0) {
         ask(lock, OP_INFO, on_looked);

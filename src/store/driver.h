@@ -1,0 +1,65 @@
+/* The interface that a store implements. Each hook backs the store_*() function of the same name in store.h. */
+#ifndef EA_STORE_DRIVER_H
+#define EA_STORE_DRIVER_H
+
+#include "store/store.h"
+
+/* Selects the safety rules of Hold and handover. There is no default: a driver that declares neither fails an assertion. */
+enum store_sharing { STORE_EXCLUSIVE = 1, STORE_SHARED };
+
+/* Communication between the processes on a shared store. */
+struct store_peer_ops {
+    /* Required for a shared store that the agent uses. */
+    void (*publish)(struct store *store, unsigned lane, struct str kind, struct str election,
+                    struct str text);
+    /* NULL: messages and events are always delivered. */
+    void (*subscribe)(struct store *store, unsigned mask);
+    /* NULL: each process keeps the heartbeats that it receives. */
+    void (*beat)(struct store *store, unsigned lane, const struct election_beat *beat);
+};
+
+struct store_ops {
+    const char *name;
+    enum store_sharing sharing;
+    /* count() covers only part of the elections, so submit() handles OP_KINDS. Otherwise store.c derives it from count(). */
+    bool partial_count;
+
+    /* Required. */
+
+    /* On the main thread, before the loops run. Requests may fail with EA_UNAVAILABLE until the store is up. */
+    enum err (*open)(struct store **out, const struct store_options *options, struct error *error);
+    void (*close)(struct store *store);
+    void (*submit)(struct store *store, unsigned lane, struct election_request *request);
+    void (*status)(struct store *store, struct store_status *out);
+    /* May report a kind several times, in any order, and while holding a lock. */
+    void (*count)(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections),
+                  void *arg);
+
+    /* Optional. */
+
+    void *(*settings)(const struct config *config, struct arena *arena);
+    /* Validates the options for one lane, without connecting or writing. */
+    enum err (*check)(const struct store_options *options, struct error *error);
+    /* NULL: the store is reported as one node. */
+    void (*metrics)(struct store *store, const struct store_metrics *out);
+    /* NULL: the memo completes unchanged and is not stored. */
+    void (*memo)(struct store *store, struct store_memo *memo);
+    void (*sweep)(struct store *store);
+    void (*reload)(struct store *store);
+
+    struct store_peer_ops peers;
+};
+
+/* A driver embeds this in its own struct. */
+struct store {
+    const struct store_ops *ops;
+    int64_t operation_timeout_ms; /* set by the driver if it has such a setting */
+    const struct clock *clock;
+    struct local_beats *local_beats; /* private to store.c */
+};
+
+/* Set up and release the common part. store_open() and store_close() call them. */
+void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock);
+void store_fini(struct store *store);
+
+#endif
