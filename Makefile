@@ -61,6 +61,7 @@ format:
 docs: build
 	@./$(BUILD)/gen_docs docs
 	@./$(BUILD)/gen_docs_electctl docs
+	@tools/gen_docs_api.py
 
 bench: build
 	@tools/deps.sh test all

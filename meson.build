@@ -198,7 +198,6 @@ gen_docs = executable(
   'gen_docs',
   [
     'tools/gen_docs.c',
-    'tools/gen_docs_api.c',
     'tools/gen_docs_file.c',
     'tools/gen_docs_man.c',
     'tools/gen_docs_wrap.c',
@@ -213,6 +212,7 @@ gen_docs_electctl = executable(
   include_directories: src_inc,
 )
 test('docs-stale', gen_docs, args: ['--check', meson.current_source_dir() / 'docs'], suite: 'lint')
+test('docs-stale-api', find_program('tools/gen_docs_api.py'), args: ['--check'], suite: 'lint')
 test('docs-stale-electctl', gen_docs_electctl, args: ['--check', meson.current_source_dir() / 'docs'], suite: 'lint')
 # A directory without them must not pass.
 test('docs-stale-bites', gen_docs, args: ['--check', meson.current_source_dir() / 'src'], suite: 'lint', should_fail: true)

@@ -1,1036 +1,1335 @@
 openapi: 3.0.3
+# Generated from api/ and src/api/methods.def by `make docs`.
 info:
   title: Election Agent
   description: |
-    Leader election as a service over HTTP and JSON. The same elections are served over gRPC (election_agent.proto).
+    Leader election as a service.
 
-    An election is named by kind and name. Where a path leaves the kind out, it is `default`. Both are compared byte by
-    byte: `Job`, `job` and `job ` are three elections, and so are the two ways in which Unicode writes `é`. Path segments
-    are percent-encoded. Whoever has slashes in names (`%2F`) names the kind, too: some proxies decode them on the way, and
-    `/election/team%2Fjob` would arrive as election `job` of kind `team`. Where both are asked for, one is refused (409).
+    **Names.** A kind has 1 to 63 characters from `A-Z a-z 0-9 . _ -`. Election and candidate names have
+    1 to 253 bytes of UTF-8 without control characters. Names are compared byte by byte, without case
+    folding, trimming or Unicode normalization.
 
-    Durations are milliseconds. Tokens are strings of digits, since a number of 64 bits does not survive JavaScript; in
-    requests a whole number below 2^53 will do. The fields of a request come from its JSON body or from the query, and
-    what is said twice must agree. They may be written as in protobuf's JSON, too (`pageSize` for `page_size`). Keys that
-    nothing here resembles are ignored; one that differs from a field in case or underscores only is an error, and so are
-    a duplicate key, a wrong type and data behind the body.
+    **Paths.** Percent-encode each path segment. A path without a kind uses kind `default`. If a name
+    contains a slash, always include the kind: some proxies decode `%2F`, which would turn
+    `/election/team%2Fjob` into election `job` of kind `team`.
 
-    Every answer about a leader has `expires_in`: nobody is shown as leader past the end of the term. A leader counts it
-    from the moment before it sent the request, never from the answer, which may have been on its way for long.
+    **Requests.** Send fields in a JSON body of at most 64 KiB, or in the query. A field given in both
+    must have the same value. Protobuf's JSON names, such as `pageSize`, are accepted. Unknown keys are
+    ignored, unless they differ from a field name only in case or underscores. Duplicate keys, invalid
+    types and trailing data are rejected.
 
-    A candidate whose connection ends before the answer may have been elected all the same. It asks again under the same
-    name and keeps the tenure, or leaves it to the end of its term. Terms do not shorten: an extension by a shorter term
-    leaves the end where it is.
+    **Values.** Durations are integer milliseconds. Fencing tokens are decimal strings in JSON; requests
+    also accept an integer below 2^53. Timestamps are RFC 3339 in UTC, come from the agent's clock and
+    are for display only.
 
-    There is no CORS: pages of other origins cannot ask.
-  version: "1"
-  license:
-    name: Apache-2.0
-    url: https://www.apache.org/licenses/LICENSE-2.0
+    **Election options.** The first campaign that specifies `fail_back_delay`, `min_tenure` or
+    `lock_delay` sets all three. A later campaign with different values succeeds without changing them,
+    and its response reports the options in force.
+
+    **Authentication.** If `auth.tokens_file` is set, send `Authorization: Bearer TOKEN` (over gRPC, as
+    metadata) or a client certificate. The role `admin` includes `candidate`, which includes `observer`.
+    The agent does not support CORS, and rejects changes requested by web pages of another origin.
+
+    **Errors.** An HTTP error has a body such as `{"code":"NOT_FOUND","message":"..."}`. Branch on
+    `code`, because messages can change. After `UNAVAILABLE` or a timeout, the outcome is unknown.
+
+    **Streams.** Over HTTP, a stream consists of server-sent events, each named after its `action`. If a
+    stream fails after it has started, its last event has the action `error`, a `code` and a `message`.
+  version: '1'
+  license: {name: Apache-2.0, url: 'https://www.apache.org/licenses/LICENSE-2.0'}
 servers:
-  - url: http://127.0.0.1:8080
-    description: An agent on this machine, as `make run` starts it
-security: []
+- {url: 'http://127.0.0.1:8080', description: 'A local agent, as started by `make run`'}
+security:
+- bearer: []
+- {}
 tags:
-  - name: elections
-    description: Who leads
-  - name: kubernetes
-    description: Pods of deployments
-  - name: agent
-    description: The agent itself
-
+- {name: elections}
+- {name: kubernetes}
+- {name: agent}
 paths:
   /election/{kind}/{election}:
     post:
       operationId: campaign
       tags: [elections]
-      summary: Campaign for an election
-      description: |
-        Takes the election if nobody holds it. A candidate that holds it already keeps its tenure and token, and the
-        term starts anew. A candidate that loses learns who leads.
+      summary: Try to become the leader
+      description: |-
+        The candidate is elected if the election has no leader. If it already leads, it keeps its fencing
+        token and its lease is renewed. Losing is not an error: the response has `elected` set to false and
+        identifies the leader.
+
+        A campaign that times out or loses its connection may still have won. Repeat it under the same name
+        to keep the lease; otherwise the lease expires after one term.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       requestBody:
-        $ref: "#/components/requestBodies/campaign"
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CampaignRequest'}
+            example: {candidate: node-1, term: 60000}
       responses:
-        "200":
-          $ref: "#/components/responses/campaign"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "501":
-          $ref: "#/components/responses/notEnabled"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CampaignResult'}
+              example: {elected: true, leader: node-1, kind: default, token: '1790000000000001', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '409':
+          description: '`HELD`: the name contains a slash and conflicts with an election of another kind.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     patch:
       operationId: extendElectedTerm
       tags: [elections]
-      summary: Extend the elected term
-      description: The holder's term starts anew.
+      summary: Renew the lease
+      description: |-
+        The term starts again. Renewing with a shorter term never moves the lease deadline earlier.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       requestBody:
-        $ref: "#/components/requestBodies/extend"
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ExtendElectedTermRequest'}
+            example: {leader: node-1, term: 60000, token: '1790000000000001'}
       responses:
-        "200":
-          $ref: "#/components/responses/tenure"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/over"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-    put:
-      operationId: handover
-      tags: [elections]
-      summary: Hand the election over to another candidate
-      description: |
-        A new tenure with a new token, and no third party in between. Asked by the leader itself, which has stopped
-        leading before it asks, it leaves no overlap. Asked by someone else it is an override: the old leader may
-        believe in itself until its validity ends, and only tokens protect.
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
-      requestBody:
-        $ref: "#/components/requestBodies/handover"
-      responses:
-        "200":
-          $ref: "#/components/responses/tenure"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "501":
-          $ref: "#/components/responses/notEnabled"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenure'}
+              example: {token: '1790000000000001', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the lease has expired or was resigned. Stop leading and campaign
+            again.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: '`HELD`: another candidate leads, or a handover is in progress. Stop leading.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     delete:
       operationId: resign
       tags: [elections]
-      summary: Resign
-      description: |
-        Ends the tenure at once. The fields may be in the query, since some proxies drop the body of a DELETE.
+      summary: Give up leadership immediately
+      description: |-
+        Stop all work before resigning. With `token`, the request is safe to retry. Over HTTP, the fields
+        can also be sent in the query, because some proxies drop the body of a DELETE request.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
-        - $ref: "#/components/parameters/leader"
-        - $ref: "#/components/parameters/token"
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      - name: leader
+        in: query
+        required: false
+        description: Name of the current leader.
+        schema: {type: string}
+      - name: token
+        in: query
+        required: false
+        description: Resign only the lease with this fencing token, so that a delayed or repeated request
+          cannot end a newer one. 0 matches any lease held by `leader`.
+        schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
-        $ref: "#/components/requestBodies/resign"
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResignRequest'}
+            example: {leader: node-1, token: '1790000000000001'}
       responses:
-        "200":
-          $ref: "#/components/responses/resigned"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/notHolder"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "418":
-          $ref: "#/components/responses/standby"
-        "429":
-          $ref: "#/components/responses/exhausted"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {type: object}
+              example: {}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the candidate is not the leader, or the fencing token does not match.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '418':
+          description: '`STANDBY`: the agent is in standby.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+    put:
+      operationId: handover
+      tags: [elections]
+      summary: Transfer leadership to another candidate
+      description: |-
+        The new leader gets a new fencing token, and no other candidate is elected in between. A leader
+        should stop its work before it hands over. Any other caller should set `drain`: without it, the old
+        leader may keep acting as leader until its lease deadline.
+
+        Required role: `candidate`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/HandoverRequest'}
+            example: {leader: node-2, term: 60000, from: node-1}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenure'}
+              example: {token: '1790000000000002', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '409':
+          description: '`HELD`: `from` or `token` does not match the current lease.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     get:
       operationId: getLeader
       tags: [elections]
-      summary: Who leads
+      summary: Get the current leader
+      description: 'Required role: `observer`.'
       parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       responses:
-        "200":
-          $ref: "#/components/responses/leader"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/nobody"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CurrentLeader'}
+              example: {leader: node-1, token: '1790000000000001', expires_in: 57210}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the election has no leader. The HTTP error body includes `"leader":""`.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /election/{election}:
     post:
       operationId: campaignDefault
       tags: [elections]
-      summary: Campaign for an election, kind `default`
+      summary: Try to become the leader
+      description: |-
+        The candidate is elected if the election has no leader. If it already leads, it keeps its fencing
+        token and its lease is renewed. Losing is not an error: the response has `elected` set to false and
+        identifies the leader.
+
+        A campaign that times out or loses its connection may still have won. Repeat it under the same name
+        to keep the lease; otherwise the lease expires after one term.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/election"
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       requestBody:
-        $ref: "#/components/requestBodies/campaign"
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/CampaignRequest'}
+            example: {candidate: node-1, term: 60000}
       responses:
-        "200":
-          $ref: "#/components/responses/campaign"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "501":
-          $ref: "#/components/responses/notEnabled"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CampaignResult'}
+              example: {elected: true, leader: node-1, kind: default, token: '1790000000000001', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '409':
+          description: '`HELD`: the name contains a slash and conflicts with an election of another kind.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     patch:
       operationId: extendElectedTermDefault
       tags: [elections]
-      summary: Extend the elected term, kind `default`
+      summary: Renew the lease
+      description: |-
+        The term starts again. Renewing with a shorter term never moves the lease deadline earlier.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/election"
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       requestBody:
-        $ref: "#/components/requestBodies/extend"
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ExtendElectedTermRequest'}
+            example: {leader: node-1, term: 60000, token: '1790000000000001'}
       responses:
-        "200":
-          $ref: "#/components/responses/tenure"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/over"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-    put:
-      operationId: handoverDefault
-      tags: [elections]
-      summary: Hand the election over to another candidate, kind `default`
-      parameters:
-        - $ref: "#/components/parameters/election"
-      requestBody:
-        $ref: "#/components/requestBodies/handover"
-      responses:
-        "200":
-          $ref: "#/components/responses/tenure"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "409":
-          $ref: "#/components/responses/held"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "501":
-          $ref: "#/components/responses/notEnabled"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenure'}
+              example: {token: '1790000000000001', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the lease has expired or was resigned. Stop leading and campaign
+            again.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: '`HELD`: another candidate leads, or a handover is in progress. Stop leading.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     delete:
       operationId: resignDefault
       tags: [elections]
-      summary: Resign, kind `default`
+      summary: Give up leadership immediately
+      description: |-
+        Stop all work before resigning. With `token`, the request is safe to retry. Over HTTP, the fields
+        can also be sent in the query, because some proxies drop the body of a DELETE request.
+
+        Required role: `candidate`.
       parameters:
-        - $ref: "#/components/parameters/election"
-        - $ref: "#/components/parameters/leader"
-        - $ref: "#/components/parameters/token"
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      - name: leader
+        in: query
+        required: false
+        description: Name of the current leader.
+        schema: {type: string}
+      - name: token
+        in: query
+        required: false
+        description: Resign only the lease with this fencing token, so that a delayed or repeated request
+          cannot end a newer one. 0 matches any lease held by `leader`.
+        schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
-        $ref: "#/components/requestBodies/resign"
+        required: false
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResignRequest'}
+            example: {leader: node-1, token: '1790000000000001'}
       responses:
-        "200":
-          $ref: "#/components/responses/resigned"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/notHolder"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "418":
-          $ref: "#/components/responses/standby"
-        "429":
-          $ref: "#/components/responses/exhausted"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {type: object}
+              example: {}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the candidate is not the leader, or the fencing token does not match.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '418':
+          description: '`STANDBY`: the agent is in standby.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+    put:
+      operationId: handoverDefault
+      tags: [elections]
+      summary: Transfer leadership to another candidate
+      description: |-
+        The new leader gets a new fencing token, and no other candidate is elected in between. A leader
+        should stop its work before it hands over. Any other caller should set `drain`: without it, the old
+        leader may keep acting as leader until its lease deadline.
+
+        Required role: `candidate`.
+      parameters:
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/HandoverRequest'}
+            example: {leader: node-2, term: 60000, from: node-1}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Tenure'}
+              example: {token: '1790000000000002', expires_in: 59398}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '409':
+          description: '`HELD`: `from` or `token` does not match the current lease.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     get:
       operationId: getLeaderDefault
       tags: [elections]
-      summary: Who leads, kind `default`
+      summary: Get the current leader
+      description: 'Required role: `observer`.'
       parameters:
-        - $ref: "#/components/parameters/election"
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
       responses:
-        "200":
-          $ref: "#/components/responses/leader"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/nobody"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CurrentLeader'}
+              example: {leader: node-1, token: '1790000000000001', expires_in: 57210}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the election has no leader. The HTTP error body includes `"leader":""`.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /elections/{kind}:
     get:
       operationId: listLeaders
       tags: [elections]
-      summary: The led elections of a kind, in byte order of their names
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/pageSize"
-        - $ref: "#/components/parameters/pageToken"
-      responses:
-        "200":
-          $ref: "#/components/responses/leaders"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
+      summary: List the elections of one kind that have a leader
+      description: |-
+        Results are paginated and sorted by election name, in byte order.
 
+        Required role: `observer`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace to list.
+        schema: {type: string}
+      - name: page_size
+        in: query
+        required: false
+        description: Maximum number of results; 0 selects the default.
+        schema: {type: integer, minimum: 0, maximum: 1000, default: 100}
+      - name: page_token
+        in: query
+        required: false
+        description: The `next_page_token` of the previous page; empty for the first page.
+        schema: {type: string}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaders'}
+              example:
+                leaders:
+                - {election: job, name: node-1, token: '1790000000000001'}
+                next_page_token: ''
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /elections:
     get:
       operationId: listLeadersDefault
       tags: [elections]
-      summary: The led elections of kind `default`, in byte order of their names
-      parameters:
-        - $ref: "#/components/parameters/pageSize"
-        - $ref: "#/components/parameters/pageToken"
-      responses:
-        "200":
-          $ref: "#/components/responses/leaders"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
+      summary: List the elections of one kind that have a leader
+      description: |-
+        Results are paginated and sorted by election name, in byte order.
 
-  /elections/{kind}/{election}:
-    get:
-      operationId: getElection
-      tags: [elections]
-      summary: Everything known about one election
-      description: Who leads since when, who stood lately, and the last changes.
+        Required role: `observer`.
       parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
+      - name: page_size
+        in: query
+        required: false
+        description: Maximum number of results; 0 selects the default.
+        schema: {type: integer, minimum: 0, maximum: 1000, default: 100}
+      - name: page_token
+        in: query
+        required: false
+        description: The `next_page_token` of the previous page; empty for the first page.
+        schema: {type: string}
       responses:
-        "200":
-          $ref: "#/components/responses/election"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/unknown"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-
-  /elections/{kind}/{election}/candidates:
-    post:
-      operationId: beat
-      tags: [elections]
-      summary: Say that a candidate lives, and hear who else does
-      description: |
-        Nothing is decided by it: it is for candidates that campaign and extend by themselves, and whose leader hands over
-        to a better one, as libelection's do.
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
-      requestBody:
-        $ref: "#/components/requestBodies/beat"
-      responses:
-        "200":
-          $ref: "#/components/responses/candidates"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-
-  /election/{kind}/{election}/events:
-    get:
-      operationId: observeElection
-      tags: [elections]
-      summary: Who leads an election, and every change, as server-sent events
-      description: |
-        The present state first (`leads` or `vacant`), then every change in order. For kind `default` also
-        `GET /election/{election}/events` with `Accept: text/event-stream`, as browsers' `EventSource` sends it.
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
-        - $ref: "#/components/parameters/prefix"
-        - $ref: "#/components/parameters/lastEventId"
-      responses:
-        "200":
-          $ref: "#/components/responses/events"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "503":
-          $ref: "#/components/responses/leaving"
-
-  /election/{kind}/{election}/hold:
-    post:
-      operationId: holdElection
-      tags: [elections]
-      summary: Lead as long as the connection is open
-      description: |
-        The agent campaigns and renews for the client, and tells what happens as server-sent events: `standing`, `elected`,
-        `renewed`, `drain`, `lost`. Who closes the connection has resigned. For kind `default` also
-        `POST /election/{election}/hold`, unless `Accept` asks for JSON: then it is a campaign for an election called `hold`.
-        Programs use the gRPC stream, whose heartbeats tell exactly until when they lead.
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/election"
-      requestBody:
-        $ref: "#/components/requestBodies/hold"
-      responses:
-        "200":
-          $ref: "#/components/responses/holding"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "503":
-          $ref: "#/components/responses/leaving"
-
-  /elections/{kind}/events:
-    get:
-      operationId: observeElections
-      tags: [elections]
-      summary: Who leads the elections of a kind, and every change, as server-sent events
-      description: |
-        The present state first (`leads` for each that has a leader, then `complete`), then every change in order. The kind
-        `*` means all kinds.
-      parameters:
-        - $ref: "#/components/parameters/kind"
-        - $ref: "#/components/parameters/prefix"
-        - $ref: "#/components/parameters/lastEventId"
-      responses:
-        "200":
-          $ref: "#/components/responses/events"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "503":
-          $ref: "#/components/responses/leaving"
-
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaders'}
+              example:
+                leaders:
+                - {election: job, name: node-1, token: '1790000000000001'}
+                next_page_token: ''
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /kube/{namespace}/{deployment}/pods:
     get:
       operationId: getPods
       tags: [kubernetes]
-      summary: The pods of a deployment
+      summary: List the pods of a Kubernetes Deployment
+      description: 'Required role: `observer`.'
       parameters:
-        - $ref: "#/components/parameters/namespace"
-        - $ref: "#/components/parameters/deployment"
-        - $ref: "#/components/parameters/podName"
+      - name: namespace
+        in: path
+        required: true
+        description: Kubernetes namespace.
+        schema: {type: string}
+      - name: deployment
+        in: path
+        required: true
+        description: Name of the Deployment. Either this or `pod_name` must be set.
+        schema: {type: string}
+      - name: pod_name
+        in: query
+        required: false
+        description: Name of a pod of the Deployment. Overrides `deployment`.
+        schema: {type: string}
       responses:
-        "200":
-          $ref: "#/components/responses/pods"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "404":
-          $ref: "#/components/responses/noDeployment"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "414":
-          $ref: "#/components/responses/longPath"
-        "429":
-          $ref: "#/components/responses/exhausted"
-        "501":
-          $ref: "#/components/responses/notEnabled"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Pods'}
+              example:
+                items:
+                - name: web-7d4b9-x2x9z
+                  deployment: web
+                  ip: 10.1.0.7
+                  status: {phase: Running, reason: '', terminating: false, podScheduled: true, podInitialized: true,
+                    podReady: true, containersReady: true}
+                  replicaSet: {name: web-7d4b9, revision: 1, availableReplicas: 1, fullyLabeledReplicas: 1,
+                    readyReplicas: 1, replicas: 1, desiredReplicas: 1, maxReplicas: 2}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the Deployment or pod does not exist.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '501':
+          description: '`NOT_ENABLED`: Kubernetes support is disabled in this agent.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /elections/{kind}/{election}:
+    get:
+      operationId: getElection
+      tags: [elections]
+      summary: Get the leader, candidates, history and options of an election
+      description: 'Required role: `observer`.'
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ElectionInfo'}
+              example:
+                kind: default
+                election: job
+                leader: node-1
+                token: '1790000000000001'
+                expires_in: 57210
+                term: 60000
+                elected_at: '2026-09-21T14:13:20.000Z'
+                renewed_at: '2026-09-21T14:13:20.000Z'
+                candidates:
+                - {name: node-1, priority: 1, last_seen: '2026-09-21T14:13:20.000Z', leading: true}
+                events:
+                - {at: '2026-09-21T14:13:20.000Z', action: elected, kind: default, election: job, leader: node-1,
+                  previous: '', token: '1790000000000001', id: ''}
+                fail_back_delay: 0
+                min_tenure: 0
+                lock_delay: 0
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the store has no record of the election.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /election/{kind}/{election}/events:
+    get:
+      operationId: observeElection
+      tags: [elections]
+      summary: Watch leader changes
+      description: |-
+        The stream starts with a snapshot of the current state, followed by every change in order. If
+        changes are skipped, for example because the client reads too slowly, the agent sends `lagged` and a
+        new snapshot. When the stream ends, reconnect to another agent.
 
+        For kind `default`, `GET /election/{election}/events` also works if the request has the header
+        `Accept: text/event-stream`.
+
+        Required role: `observer`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace to watch, or `*` for every election that the caller may observe.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Watch only this election. If empty, watch all elections of the kind.
+        schema: {type: string}
+      - name: prefix
+        in: query
+        required: false
+        description: Watch only elections whose names start with this text. Not allowed together with
+          `election`.
+        schema: {type: string}
+      - name: last_event_id
+        in: query
+        required: false
+        description: Resume after the event with this `id`. If the agent still has the missed changes,
+          it sends them instead of a snapshot. The HTTP header `Last-Event-ID` is equivalent.
+        schema: {type: string}
+      responses:
+        '200':
+          description: Server-sent events. The schema describes the data of one event.
+          content:
+            text/event-stream:
+              schema: {$ref: '#/components/schemas/ElectionEvent'}
+              example: {at: '2026-09-21T14:13:20.000Z', action: leads, kind: default, election: job, leader: node-1,
+                previous: '', token: '1790000000000001', id: 1790000000000001-5}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /elections/{kind}/events:
+    get:
+      operationId: observeElections
+      tags: [elections]
+      summary: Watch leader changes
+      description: |-
+        The stream starts with a snapshot of the current state, followed by every change in order. If
+        changes are skipped, for example because the client reads too slowly, the agent sends `lagged` and a
+        new snapshot. When the stream ends, reconnect to another agent.
+
+        For kind `default`, `GET /election/{election}/events` also works if the request has the header
+        `Accept: text/event-stream`.
+
+        Required role: `observer`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace to watch, or `*` for every election that the caller may observe.
+        schema: {type: string}
+      - name: prefix
+        in: query
+        required: false
+        description: Watch only elections whose names start with this text. Not allowed together with
+          `election`.
+        schema: {type: string}
+      - name: last_event_id
+        in: query
+        required: false
+        description: Resume after the event with this `id`. If the agent still has the missed changes,
+          it sends them instead of a snapshot. The HTTP header `Last-Event-ID` is equivalent.
+        schema: {type: string}
+      responses:
+        '200':
+          description: Server-sent events. The schema describes the data of one event.
+          content:
+            text/event-stream:
+              schema: {$ref: '#/components/schemas/ElectionEvent'}
+              example: {at: '2026-09-21T14:13:20.000Z', action: leads, kind: default, election: job, leader: node-1,
+                previous: '', token: '1790000000000001', id: 1790000000000001-5}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /election/{kind}/{election}/hold:
+    post:
+      operationId: holdElection
+      tags: [elections]
+      summary: Campaign and renew automatically for as long as a stream is open
+      description: |-
+        Over gRPC, the first message identifies the election and the candidate. Every later message is a
+        heartbeat; send one every third of the term. Send `leaving` to resign. If the stream ends without
+        it, the lease stays valid until its deadline and can be resumed at any agent (`token`).
+
+        Over HTTP, closing the connection resigns, unless the client has renewed the lease itself or moved
+        it to another stream. Without such renewals, an HTTP Hold is unsafe behind a proxy. For kind
+        `default`, `POST /election/{election}/hold` also works, unless the `Accept` header asks for JSON,
+        which makes it a campaign for an election named `hold`.
+
+        Required role: `candidate`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/HoldRequest'}
+            example: {candidate: node-1, term: 60000}
+      responses:
+        '200':
+          description: Server-sent events. The schema describes the data of one event.
+          content:
+            text/event-stream:
+              schema: {$ref: '#/components/schemas/HoldResponse'}
+              example: {action: elected, leader: node-1, token: '1790000000000001', expires_in: 59398,
+                heartbeat: '0', reason: ''}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /elections/{kind}/{election}/candidates:
+    post:
+      operationId: beat
+      tags: [elections]
+      summary: Record a candidate's heartbeat and list the live candidates
+      description: |-
+        This call does not change the leader. A leader can use the list to choose a successor.
+
+        Required role: `candidate`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BeatRequest'}
+            example: {candidate: node-1, live: 1500}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LiveCandidates'}
+              example:
+                candidates:
+                - {name: node-1, priority: 1, age: 0}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /status:
     get:
       operationId: getStatus
       tags: [agent]
-      summary: What the agent does
+      summary: Get the state of the agent
+      description: 'Required role: `observer`.'
+      parameters: []
       responses:
-        "200":
-          $ref: "#/components/responses/status"
-        "429":
-          $ref: "#/components/responses/exhausted"
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AgentStatus'}
+              example: {state: active, mode: normal, active_zone: '', zc_connected: false, peer_connected: false}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
     put:
       operationId: setStatus
       tags: [agent]
-      summary: Serve, or stand by
-      description: |
-        Said to one agent, it holds for all of its name (`EA_NAME`): they follow within a second, and remember it when they are
-        restarted. A standby elects and extends nobody: a campaign is lost without a leader, an extension or a handover is 400, a
-        resignation 418.
-      requestBody:
-        $ref: "#/components/requestBodies/state"
-      responses:
-        "200":
-          $ref: "#/components/responses/told"
-        "400":
-          $ref: "#/components/responses/invalid"
-        "408":
-          $ref: "#/components/responses/late"
-        "412":
-          $ref: "#/components/responses/unavailable"
-        "413":
-          $ref: "#/components/responses/largeBody"
-        "415":
-          $ref: "#/components/responses/encoded"
-        "429":
-          $ref: "#/components/responses/exhausted"
+      summary: Switch between active and standby
+      description: |-
+        The state applies within a second to all agents that share this agent's store and `name`, and
+        persists across restarts. The caller must be an admin of all kinds and elections (`admin *`).
 
+        A standby agent does not elect or renew. Campaign returns `elected` false with no leader. Over gRPC,
+        ExtendElectedTerm, Handover and Resign return `value` false. Over HTTP they fail with the code
+        `STANDBY`, and with status 418 for Resign or 400 for the other two.
+
+        Required role: `admin`.
+      parameters: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SetStatusRequest'}
+            example: {state: standby}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {type: object}
+              example: {}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /livez:
     get:
       operationId: livez
       tags: [agent]
-      summary: Whether the agent lives
+      summary: Liveness probe
+      parameters: []
       responses:
-        "200":
-          $ref: "#/components/responses/ok"
-
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Ok'}
+        default: {$ref: '#/components/responses/Other'}
+      security: []
   /readyz:
     get:
       operationId: readyz
       tags: [agent]
-      summary: Whether the agent takes elections
+      summary: Readiness probe; 503 during startup, shutdown or a store outage
+      parameters: []
       responses:
-        "200":
-          $ref: "#/components/responses/ok"
-        "503":
-          $ref: "#/components/responses/notReady"
-
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Ok'}
+        default: {$ref: '#/components/responses/Other'}
+      security: []
   /metrics:
     get:
       operationId: metrics
       tags: [agent]
-      summary: Metrics for Prometheus
-      description: |
-        In the OpenMetrics format if `Accept` asks for it. Not here if metrics are disabled or have a port of their own.
+      summary: Prometheus metrics, if enabled on this port; OpenMetrics if `Accept` asks for it
+      parameters: []
       responses:
-        "200":
-          description: The metrics.
+        '200':
+          description: Success.
           content:
             text/plain:
-              schema:
-                type: string
-            application/openmetrics-text:
-              schema:
-                type: string
-        "404":
-          $ref: "#/components/responses/noPath"
-
-  /:
-    get:
-      operationId: statusPage
-      tags: [agent]
-      summary: The status page, for people
-      responses:
-        "200":
-          description: It asks the routes above, and stays live.
-          content:
-            text/html:
-              schema:
-                type: string
-
-  /web/{file}:
-    get:
-      operationId: statusPageFile
-      tags: [agent]
-      summary: What the status page consists of
-      parameters:
-        - name: file
-          in: path
-          required: true
-          schema:
-            type: string
-      responses:
-        "200":
-          description: A script, a style, or a picture.
-        "404":
-          $ref: "#/components/responses/noPath"
-
+              schema: {type: string}
+        default: {$ref: '#/components/responses/Other'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
   /openapi.yaml:
     get:
       operationId: openapi
       tags: [agent]
-      summary: This description
+      summary: OpenAPI description
+      parameters: []
       responses:
-        "200":
-          description: OpenAPI 3.0 in YAML.
+        '200':
+          description: Success.
           content:
             application/yaml:
-              schema:
-                type: string
-
+              schema: {type: string}
+        default: {$ref: '#/components/responses/Other'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+  /:
+    get:
+      operationId: statusPage
+      tags: [agent]
+      summary: Status page
+      parameters: []
+      responses:
+        '200':
+          description: Success.
+          content:
+            text/html:
+              schema: {type: string}
+        default: {$ref: '#/components/responses/Other'}
+      security: []
+  /web/{file}:
+    get:
+      operationId: statusPageFile
+      tags: [agent]
+      summary: Scripts, styles and images of the status page
+      parameters:
+      - name: file
+        in: path
+        required: true
+        schema: {type: string}
+      responses:
+        '200':
+          description: Success.
+          content:
+            '*/*':
+              schema: {type: string}
+        default: {$ref: '#/components/responses/Other'}
+      security: []
 components:
-  parameters:
-    kind:
-      name: kind
-      in: path
-      required: true
-      schema:
-        $ref: "#/components/schemas/Kind"
-    election:
-      name: election
-      in: path
-      required: true
-      schema:
-        $ref: "#/components/schemas/Name"
-    leader:
-      name: leader
-      in: query
-      description: As in the body.
-      schema:
-        $ref: "#/components/schemas/Name"
-    token:
-      name: token
-      in: query
-      description: As in the body.
-      schema:
-        $ref: "#/components/schemas/Token"
-    pageSize:
-      name: page_size
-      in: query
-      description: At most so many leaders; 0 means 100.
-      schema:
-        type: integer
-        minimum: 0
-        maximum: 1000
-        default: 100
-    pageToken:
-      name: page_token
-      in: query
-      description: The `next_page_token` of the page before.
-      schema:
-        type: string
-    prefix:
-      name: prefix
-      in: query
-      description: Only elections whose names begin so. Not where the path names one.
-      schema:
-        type: string
-    lastEventId:
-      name: last_event_id
-      in: query
-      description: |
-        The `id` of the last event that was received before; the header `Last-Event-ID` means the same. What was missed
-        since then is told instead of the present state, if this agent still knows it.
-      schema:
-        type: string
-    namespace:
-      name: namespace
-      in: path
-      required: true
-      schema:
-        type: string
-    deployment:
-      name: deployment
-      in: path
-      required: true
-      schema:
-        type: string
-    podName:
-      name: pod_name
-      in: query
-      description: This pod alone.
-      schema:
-        type: string
-
-  requestBodies:
-    hold:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/HoldRequest"
-          example: { candidate: node-1, term: 5000 }
-    beat:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/BeatRequest"
-          example: { candidate: node-1, priority: 2, live: 1500 }
-    state:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/SetStatusRequest"
-          example: { state: standby }
-    campaign:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/CampaignRequest"
-          example: { candidate: node-1, term: 10000 }
-    extend:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/ExtendElectedTermRequest"
-          example: { leader: node-1, term: 10000 }
-    handover:
-      required: true
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/HandoverRequest"
-          example: { leader: node-2, term: 10000, from: node-1 }
-    resign:
-      required: false
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/ResignRequest"
-          example: { leader: node-1, token: "1790000000000001" }
-
+  securitySchemes:
+    bearer: {type: http, scheme: bearer, description: 'A token from `election-agent --new-token`. Required
+        if `auth.tokens_file` is set, unless the client certificate matches a rule.'}
   responses:
-    campaign:
-      description: Elected, or lost.
+    INVALID:
+      description: '`INVALID`: invalid argument.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/CampaignResult"
-          example: { elected: true, leader: node-1, kind: default, token: "1790000000000001", expires_in: 9898 }
-    tenure:
-      description: The tenure runs.
+          schema: {$ref: '#/components/schemas/Error'}
+    UNAUTHENTICATED:
+      description: '`UNAUTHENTICATED`: not authenticated.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/Tenure"
-    resigned:
-      description: The tenure is over.
+          schema: {$ref: '#/components/schemas/Error'}
+    DENIED:
+      description: '`DENIED`: permission denied.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/Resigned"
-    leader:
-      description: The leader.
+          schema: {$ref: '#/components/schemas/Error'}
+    UNAVAILABLE:
+      description: '`UNAVAILABLE`: the store cannot decide.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/CurrentLeader"
-    leaders:
-      description: A page of leaders.
+          schema: {$ref: '#/components/schemas/Error'}
+    EXHAUSTED:
+      description: '`EXHAUSTED`: too many requests.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/Leaders"
-    election:
-      description: What is known.
+          schema: {$ref: '#/components/schemas/Error'}
+    LEAVING:
+      description: '`LEAVING`: the agent shuts down.'
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/ElectionInfo"
-    candidates:
-      description: Who lives, the candidate that asks among them.
+          schema: {$ref: '#/components/schemas/Error'}
+    Other:
+      description: Another error, such as a request that is too slow (408), too large (413, 414, 431)
+        or compressed (415).
       content:
         application/json:
-          schema:
-            $ref: "#/components/schemas/LiveCandidates"
-          example: { candidates: [{ name: node-1, priority: 2, age: 0 }, { name: node-2, priority: 1, age: 312 }] }
-    events:
-      description: |
-        A stream for as long as the client stays. The name of each event is its `action`. An observer that reads too slowly
-        is told `lagged`, and then the present state again.
-      content:
-        text/event-stream:
-          schema:
-            $ref: "#/components/schemas/ElectionEvent"
-          example: |
-            id: 1790000000000001-5
-            event: elected
-            data: {"at":"2026-12-18T01:18:29.298Z","action":"elected","kind":"default","election":"job","leader":"node-1","previous":"","token":"1790000000000001","id":"1790000000000001-5"}
-    holding:
-      description: A stream for as long as the client stays. The name of each event is its `action`.
-      content:
-        text/event-stream:
-          schema:
-            $ref: "#/components/schemas/HoldResponse"
-          example: |
-            event: elected
-            data: {"action":"elected","leader":"a","token":"1790000000000001","expires_in":4948,"heartbeat":"0","reason":""}
-    leaving:
-      description: The agent shuts down. Ask another one.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    pods:
-      description: The pods.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Pods"
-    status:
-      description: The agent.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/AgentStatus"
-    told:
-      description: It is written; the agents follow.
-      content:
-        application/json:
-          schema:
-            type: object
-          example: {}
-    standby:
-      description: This agent stands by.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    ok:
-      description: Yes.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Ok"
-    nobody:
-      description: Nobody leads.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Nobody"
-    unknown:
-      description: Nothing is known about the election.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    over:
-      description: Nobody holds the election (any more). Campaign again, and get a new token.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    notHolder:
-      description: Not the holder, or another tenure.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    held:
-      description: Another candidate holds the election, or a condition of the request does not hold.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    noDeployment:
-      description: No such deployment or pod.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    invalid:
-      description: Something in the request is not as it must be; the message names it and the rule.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    late:
-      description: The request did not come in time.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    unavailable:
-      description: The store could not decide; nothing is known about the outcome. Try again.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    largeBody:
-      description: The body is larger than 64 KiB.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    longPath:
-      description: The request line is longer than 8 KiB.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    encoded:
-      description: The body is compressed (`Content-Encoding`).
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    exhausted:
-      description: Too many requests, or the store is at its limit.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    notEnabled:
-      description: The request asks for something that this agent does not serve; the message names it.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    notReady:
-      description: The store cannot decide, or the agent is starting or shutting down.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-    noPath:
-      description: No such path.
-      content:
-        application/json:
-          schema:
-            $ref: "#/components/schemas/Error"
-
+          schema: {$ref: '#/components/schemas/Error'}
   schemas:
-    Kind:
-      type: string
-      pattern: "^[A-Za-z0-9._-]{1,63}$"
-    Name:
-      type: string
-      minLength: 1
-      maxLength: 253
-      description: 1 to 253 bytes of UTF-8 without control characters, compared byte by byte.
-    Term:
-      type: integer
-      description: How long leadership lasts without an extension. The agent's settings bound it; these are the defaults.
-      minimum: 1000
-      maximum: 3600000
-    Token:
-      type: string
-      pattern: "^[0-9]+$"
-      description: |
-        The fencing token of a tenure, greater than that of every earlier tenure of the election. In a request: only that
-        tenure (`past`: the highest that the candidate has given up).
-    ExpiresIn:
-      type: integer
-      description: |
-        For a leader that was just granted its term: for how long to believe in it, counted from the moment before the
-        request was sent. Else what is left of the leader's term.
-    Time:
-      type: string
-      description: RFC 3339 in UTC, by the agent's clock, for people to read; empty where there is nothing to tell.
+    AgentStatus:
+      type: object
+      required: [state, mode, active_zone, zc_connected, peer_connected]
+      properties:
+        state: {type: string, description: '`active` or `standby`. GetStatus returns `unavailable` while
+            the store is unavailable.'}
+        mode: {type: string, description: Always `normal`. Kept for compatibility.}
+        active_zone: {type: string, description: Always empty. Kept for compatibility.}
+        zc_connected: {type: boolean, description: Always false. Kept for compatibility.}
+        peer_connected: {type: boolean, description: Always false. Kept for compatibility.}
+    BeatRequest:
+      type: object
+      required: [candidate, live]
+      properties:
+        candidate: {type: string, description: Name of the candidate.}
+        priority: {type: integer, description: A lower number is preferred., minimum: 0, maximum: 1000000,
+          default: 1}
+        absent: {type: boolean, description: The caller is not currently a candidate and only requests
+            the list.}
+        live: {type: integer, description: 'Omit candidates whose last heartbeat is older than this. Unit:
+            ms.', minimum: 1, maximum: 60000}
+    CampaignRequest:
+      type: object
+      required: [candidate, term]
+      properties:
+        candidate: {type: string, description: 'Name of the candidate, such as a pod name or UUID. Must
+            be unique to the process.'}
+        term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
+            Unit: ms.'}
+        priority: {type: integer, description: A lower number is preferred., minimum: 0, maximum: 1000000,
+          default: 1}
+        metadata: {type: string, description: 'Text stored with the lease, such as the candidate''s address.
+            At most 1024 bytes.'}
+        wait: {type: integer, description: 'Delay the response until the candidate is elected, for at
+            most this long. Waiting candidates are elected by priority, then in order of arrival. Unit:
+            ms.', minimum: 0, maximum: 3600000}
+        past: {type: string, pattern: '^[0-9]+$', description: Highest fencing token that this candidate
+            has resigned or handed over. It is never granted again., default: '0'}
+        fail_back_delay: {type: integer, description: 'Election option: how long a preferred candidate
+            must wait before it preempts the leader. Unit: ms.', minimum: 0, maximum: 3600000}
+        min_tenure: {type: integer, description: 'Election option: how long a new leader is protected
+            from preemption. Unit: ms.', minimum: 0, maximum: 3600000}
+        lock_delay: {type: integer, description: 'Election option: how long no other candidate is elected
+            after a lease expires. Unit: ms.', minimum: 0, maximum: 3600000}
+        waited: {type: integer, description: 'How long the candidate has already campaigned without interruption.
+            Counts toward `fail_back_delay`. Unit: ms.'}
+        exclusive: {type: boolean, description: 'Treat a lease that already exists under this candidate
+            name as another process''s, and wait for it to end. Requires `wait`.'}
+    CampaignResult:
+      type: object
+      required: [elected, leader, kind, token, expires_in]
+      properties:
+        elected: {type: boolean, description: Whether the candidate is the leader.}
+        leader: {type: string, description: Name of the current leader; empty if there is none.}
+        kind: {type: string, description: Namespace of the election.}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the leader's lease.}
+        expires_in: {type: integer, description: 'If elected, how long the candidate may act, counted
+            from the moment before the request was sent. With `wait` it counts from the response, which
+            may have been delayed, so renew before starting work. If not elected, the time until the leader''s
+            lease expires. Unit: ms.'}
+        metadata: {type: string, description: The leader's metadata.}
+        fail_back_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+        min_tenure: {type: integer, description: 'Election option in force. Unit: ms.'}
+        lock_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+    Candidate:
+      type: object
+      required: [name, priority, last_seen, leading]
+      properties:
+        name: {type: string, description: Name of the candidate.}
+        priority: {type: integer, description: Priority of the candidate; a lower number is preferred.}
+        last_seen: {type: string, description: Timestamp of the candidate's latest activity.}
+        leading: {type: boolean, description: Whether the candidate is the leader.}
+    CurrentLeader:
+      type: object
+      required: [leader, token, expires_in]
+      properties:
+        leader: {type: string, description: Name of the leader. In JSON this field is named `leader`.}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease.}
+        expires_in: {type: integer, description: 'Time until the lease expires. Unit: ms.'}
+        metadata: {type: string, description: The leader's metadata.}
+    ElectionEvent:
+      type: object
+      description: |-
+        For a leader change, `action` is `elected`, `handed_over`, `resigned`, `expired` or `stepped_down`.
+        Observe also sends:
+
+        - `leads`: part of a snapshot; `leader` is the current leader.
+        - `vacant`: part of a snapshot; the election has no leader.
+        - `complete`: the end of a snapshot of several elections.
+        - `lagged`: changes were skipped. Discard all state; a new snapshot follows.
+      required: [at, action, kind, election, leader, previous, token, id]
+      properties:
+        at: {type: string, description: Timestamp of the event.}
+        action: {type: string, description: Event type.}
+        kind: {type: string, description: Namespace of the election.}
+        election: {type: string, description: Election name.}
+        leader: {type: string, description: 'Name of the leader. For `resigned`, `expired` and `stepped_down`,
+            the former leader.'}
+        previous: {type: string, description: 'For `handed_over` and `elected`, the previous leader, if
+            known.'}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease of `leader`.}
+        id: {type: string, description: Value for `last_event_id`; empty if Observe cannot resume from
+            this event.}
+        metadata: {type: string, description: The leader's metadata.}
+    ElectionInfo:
+      type: object
+      required: [kind, election, leader, token, expires_in, term, elected_at, renewed_at, candidates,
+        events, fail_back_delay, min_tenure, lock_delay]
+      properties:
+        kind: {type: string, description: Namespace of the election.}
+        election: {type: string, description: Election name.}
+        leader: {type: string, description: 'Name of the leader. If there is none, this and the other
+            lease fields are empty or zero.'}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease.}
+        expires_in: {type: integer, description: 'Time until the lease expires. Unit: ms.'}
+        term: {type: integer, description: 'Term of the latest campaign or renewal. Unit: ms.'}
+        elected_at: {type: string, description: Timestamp of the leader's election.}
+        renewed_at: {type: string, description: Timestamp of the latest renewal.}
+        candidates:
+          type: array
+          items: {$ref: '#/components/schemas/Candidate'}
+          description: Recent candidates, most recently seen first.
+        events:
+          type: array
+          items: {$ref: '#/components/schemas/ElectionEvent'}
+          description: Up to 100 recent changes, oldest first.
+        fail_back_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+        min_tenure: {type: integer, description: 'Election option in force. Unit: ms.'}
+        lock_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+        metadata: {type: string, description: The leader's metadata.}
     Error:
       type: object
-      required: [message]
+      required: [code, message]
       properties:
-        message:
-          type: string
+        code: {type: string, description: 'Stable name of the error, such as `NOT_FOUND`.'}
+        message: {type: string, description: Human-readable cause.}
+    ExtendElectedTermRequest:
+      type: object
+      required: [leader, term]
+      properties:
+        leader: {type: string, description: Name of the current leader.}
+        term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
+            Unit: ms.'}
+        retries: {type: integer, description: Additional attempts by the agent while the store is unavailable.,
+          minimum: 0, maximum: 10}
+        retry_interval: {type: integer, description: 'Time between those attempts. Unit: ms.', minimum: 0,
+          maximum: 1000}
+        token: {type: string, pattern: '^[0-9]+$', description: Renew only the lease with this fencing
+            token. 0 matches any lease held by `leader`., default: '0'}
+        priority: {type: integer, description: Priority of the leader. Set it to receive `successor` in
+            the response., minimum: 0, maximum: 1000000}
+        metadata: {type: string, description: Replaces the metadata stored with the lease; empty keeps
+            it. At most 1024 bytes.}
+    HandoverRequest:
+      type: object
+      required: [leader, term]
+      properties:
+        leader: {type: string, description: Name of the new leader.}
+        term: {type: integer, description: 'Duration of the new lease, from `lease.min_term` to `lease.max_term`.
+            Unit: ms.'}
+        from: {type: string, description: 'If set, hand over only if this candidate is the current leader.'}
+        drain: {type: integer, description: 'Time allowed for the current leader to stop, at most `lease.max_term`.
+            The leader receives `drain` on its Hold stream, or its next renewal is rejected. The call
+            returns when the leader has stopped, or when both this time and its lease deadline have passed.
+            0 hands over immediately. Unit: ms.'}
+        token: {type: string, pattern: '^[0-9]+$', description: 'If set, hand over only if the current
+            lease has this fencing token.', default: '0'}
+        metadata: {type: string, description: Metadata of the new leader. At most 1024 bytes.}
+    HoldRequest:
+      type: object
+      required: [candidate, term]
+      properties:
+        candidate: {type: string, description: Name of the candidate. Must be unique to the process.}
+        term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
+            Unit: ms.'}
+        priority: {type: integer, description: A lower number is preferred. The leader receives `drain`
+            when a candidate with a strictly lower number is waiting., minimum: 0, maximum: 1000000, default: 1}
+        metadata: {type: string, description: 'Text stored with the lease, such as the candidate''s address.
+            At most 1024 bytes.'}
+        fast_release: {type: boolean, description: Release the lease as soon as the connection breaks.
+            Safe only if the client stops at that moment.}
+        token: {type: string, pattern: '^[0-9]+$', description: 'Fencing token of a lease to resume from
+            another stream or agent; `renewed` confirms it. If the lease has ended or `fast_release` is
+            set, the client campaigns and never gets this token again.', default: '0'}
+        heartbeat: {type: string, pattern: '^[0-9]+$', description: Sequence number chosen by the client
+            and echoed in responses. gRPC only., default: '0'}
+        drained: {type: boolean, description: 'The client has stopped leading but remains a candidate.
+            Other candidates go first, and it does not preempt its successor. gRPC only.'}
+        drained_token: {type: string, pattern: '^[0-9]+$', description: 'Fencing token that `drained`
+            applies to, so that a delayed message cannot end a newer lease. 0 means the current lease.
+            gRPC only.', default: '0'}
+        leaving: {type: boolean, description: 'The client has stopped leading: resign immediately and
+            end the stream. gRPC only.'}
+        fail_back_delay: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
+        min_tenure: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
+        lock_delay: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
+    HoldResponse:
+      type: object
+      description: |-
+        The `action` is one of:
+
+        - `standing`: the client is waiting to be elected.
+        - `elected`: the client is now the leader.
+        - `renewed`: the client is still the leader. Over gRPC, this is the reply to each heartbeat.
+        - `drain`: stop within `expires_in`, then send `drained` (gRPC) or resign (HTTP).
+        - `lost`: stop immediately. The client remains a candidate.
+
+        For `drain`, the `code` is `PREEMPTED`, `HANDOVER` or `SHUTDOWN`. After `SHUTDOWN`, the client can
+        keep leading by reconnecting to another agent with its fencing token.
+
+        For `lost`, the `code` is `RESIGNED`, `REPLACED` (another candidate leads), `LEASE_ENDED`,
+        `RENEWAL_FAILED`, `HEARTBEAT_TIMEOUT`, `DRAIN_TIMEOUT`, `MOVED` (the lease continues on a newer
+        stream) or `SHUTDOWN`.
+      required: [action, leader, token, expires_in, heartbeat, reason]
+      properties:
+        action: {type: string, description: Event type.}
+        leader: {type: string, description: Name of the leader; empty if none is known.}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease.}
+        expires_in: {type: integer, description: 'For `elected` and `renewed`, how long the client may
+            act, counted from when it sent `heartbeat` (over HTTP, from the event). For `standing`, the
+            time until the leader''s lease expires. Unit: ms.'}
+        heartbeat: {type: string, pattern: '^[0-9]+$', description: Latest heartbeat that the agent has
+            received.}
+        reason: {type: string, description: Human-readable cause of `drain` or `lost`.}
+        code: {type: string, description: Machine-readable cause of `drain` or `lost`.}
+        metadata: {type: string, description: The leader's metadata.}
+        fail_back_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+        min_tenure: {type: integer, description: 'Election option in force. Unit: ms.'}
+        lock_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
+    Leader:
+      type: object
+      required: [election, name, token]
+      properties:
+        election: {type: string, description: Election name.}
+        name: {type: string, description: Name of the leader.}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease.}
+        metadata: {type: string, description: The leader's metadata.}
+    Leaders:
+      type: object
+      required: [leaders, next_page_token]
+      properties:
+        leaders:
+          type: array
+          items: {$ref: '#/components/schemas/Leader'}
+          description: One entry per election.
+        next_page_token: {type: string, description: Pass as `page_token` to get the next page; empty
+            on the last page.}
+    LiveCandidate:
+      type: object
+      required: [name, priority, age]
+      properties:
+        name: {type: string, description: Name of the candidate.}
+        priority: {type: integer, description: Priority of the candidate; a lower number is preferred.}
+        age: {type: integer, description: 'Time since its last heartbeat. Unit: ms.'}
+    LiveCandidates:
+      type: object
+      required: [candidates]
+      properties:
+        candidates:
+          type: array
+          items: {$ref: '#/components/schemas/LiveCandidate'}
+          description: Live candidates. The 100 most recently seen are kept per election.
     Ok:
       type: object
       required: [status]
@@ -1038,449 +1337,74 @@ components:
         status:
           type: string
           enum: [ok]
-    FailBackDelay:
-      type: integer
-      minimum: 0
-      maximum: 3600000
-      default: 0
-      description: |
-        An option of the election, in ms, set by the first candidate that names any. A preferred candidate must have stood for
-        so long before a leader makes place for it.
-    MinTenure:
-      type: integer
-      minimum: 0
-      maximum: 3600000
-      default: 0
-      description: |
-        An option of the election, in ms, set by the first candidate that names any. A leader makes place for a preferred
-        candidate only after it has led for so long.
-    LockDelay:
-      type: integer
-      minimum: 0
-      maximum: 3600000
-      default: 0
-      description: |
-        An option of the election, in ms, set by the first candidate that names any. After a leader was lost nobody else is
-        elected for so long.
-    CampaignRequest:
+    Pod:
       type: object
-      required: [candidate, term]
+      required: [name, deployment, ip, status, replicaSet]
       properties:
-        candidate:
-          $ref: "#/components/schemas/Name"
-        term:
-          $ref: "#/components/schemas/Term"
-        priority:
-          type: integer
-          minimum: 0
-          maximum: 1000000
-          default: 1
-          description: Lower goes first.
-        metadata:
-          type: string
-          maxLength: 1024
-          description: Text about the candidate, at most 1024 bytes.
-        wait:
-          type: integer
-          minimum: 0
-          maximum: 3600000
-          default: 0
-          description: |
-            For how long to wait on the server: the answer comes when the candidate is elected, or when the time is over. Those
-            who wait on one agent are elected by priority, then in the order in which they came.
-        past:
-          $ref: "#/components/schemas/Token"
-        fail_back_delay:
-          $ref: "#/components/schemas/FailBackDelay"
-        min_tenure:
-          $ref: "#/components/schemas/MinTenure"
-        lock_delay:
-          $ref: "#/components/schemas/LockDelay"
-    HoldRequest:
+        name: {type: string, description: Name of the pod.}
+        deployment: {type: string, description: Name of its Deployment.}
+        ip: {type: string, description: IP address; empty if none is assigned.}
+        status: {$ref: '#/components/schemas/PodStatus'}
+        replicaSet: {$ref: '#/components/schemas/ReplicaSet'}
+    PodStatus:
       type: object
-      required: [candidate, term]
+      required: [phase, reason, terminating, podScheduled, podInitialized, podReady, containersReady]
       properties:
-        candidate:
-          $ref: "#/components/schemas/Name"
-        term:
-          $ref: "#/components/schemas/Term"
-        priority:
-          type: integer
-          minimum: 0
-          maximum: 1000000
-          default: 1
-          description: Lower goes first.
-        metadata:
-          type: string
-          maxLength: 1024
-          description: Text about the candidate, at most 1024 bytes.
-        fast_release:
-          type: boolean
-          default: false
-          description: The client promises to stop at the moment its connection breaks. Then it is replaced at once.
-        token:
-          type: string
-          description: |
-            Of a tenure that the client has from another connection, perhaps to another agent, and goes on with here: `renewed`
-            says that it does. With `fast_release`, or when it is over, it stands like everybody, and never leads with that token
-            again.
-        heartbeat:
-          type: string
-          description: Of the stream over gRPC.
-        drained:
-          type: boolean
-          description: Of the stream over gRPC.
-        drained_token:
-          type: string
-          description: Of the stream over gRPC.
-        leaving:
-          type: boolean
-          description: Of the stream over gRPC.
-        fail_back_delay:
-          $ref: "#/components/schemas/FailBackDelay"
-        min_tenure:
-          $ref: "#/components/schemas/MinTenure"
-        lock_delay:
-          $ref: "#/components/schemas/LockDelay"
-    BeatRequest:
-      type: object
-      required: [candidate, live]
-      properties:
-        candidate:
-          $ref: "#/components/schemas/Name"
-        priority:
-          type: integer
-          minimum: 0
-          maximum: 1000000
-          default: 1
-          description: Lower goes first.
-        absent:
-          type: boolean
-          default: false
-          description: It does not stand now, and only asks.
-        live:
-          type: integer
-          minimum: 1
-          maximum: 60000
-          description: Who was silent for longer, in ms, is not told of.
-    LiveCandidates:
-      type: object
-      required: [candidates]
-      properties:
-        candidates:
-          type: array
-          items:
-            $ref: "#/components/schemas/LiveCandidate"
-    LiveCandidate:
-      type: object
-      required: [name, priority, age]
-      properties:
-        name:
-          type: string
-        priority:
-          type: integer
-        age:
-          type: integer
-          description: Since it said so, in ms.
-    HoldResponse:
-      type: object
-      required: [action, leader, token, expires_in, heartbeat, reason]
-      properties:
-        action:
-          type: string
-          description: |
-            standing (`leader` leads), elected (the client leads from now on), renewed (it still does), drain (finish within
-            `expires_in`) or lost (it does not lead any more, see `reason`; it stands again).
-        leader:
-          type: string
-        token:
-          $ref: "#/components/schemas/Token"
-        expires_in:
-          $ref: "#/components/schemas/ExpiresIn"
-        heartbeat:
-          type: string
-          description: Of the stream over gRPC.
-        reason:
-          type: string
-    ExtendElectedTermRequest:
-      type: object
-      required: [leader, term]
-      properties:
-        leader:
-          $ref: "#/components/schemas/Name"
-        term:
-          $ref: "#/components/schemas/Term"
-        retries:
-          type: integer
-          minimum: 0
-          maximum: 10
-          default: 0
-          description: More attempts while the store cannot decide.
-        retry_interval:
-          type: integer
-          minimum: 0
-          maximum: 1000
-          default: 0
-          description: The time between attempts.
-        token:
-          $ref: "#/components/schemas/Token"
-    HandoverRequest:
-      type: object
-      required: [leader, term]
-      properties:
-        leader:
-          $ref: "#/components/schemas/Name"
-        term:
-          $ref: "#/components/schemas/Term"
-        from:
-          type: string
-          description: Must be the present leader, else 409.
-        token:
-          $ref: "#/components/schemas/Token"
-        drain:
-          type: integer
-          minimum: 0
-          default: 0
-          description: |
-            How long the present leader may take to stop, in ms. The answer comes when the election has moved. 0: at once; the
-            present leader may believe in itself until its validity is over.
-    ResignRequest:
-      type: object
-      required: [leader]
-      properties:
-        leader:
-          $ref: "#/components/schemas/Name"
-        token:
-          $ref: "#/components/schemas/Token"
-    CampaignResult:
-      type: object
-      required: [elected, leader, kind, token, expires_in]
-      properties:
-        elected:
-          type: boolean
-        leader:
-          type: string
-          description: Who leads now.
-        kind:
-          $ref: "#/components/schemas/Kind"
-        token:
-          $ref: "#/components/schemas/Token"
-        expires_in:
-          $ref: "#/components/schemas/ExpiresIn"
-    Tenure:
-      type: object
-      required: [token, expires_in]
-      properties:
-        token:
-          $ref: "#/components/schemas/Token"
-        expires_in:
-          $ref: "#/components/schemas/ExpiresIn"
-    Resigned:
-      type: object
-    CurrentLeader:
-      type: object
-      required: [leader, token, expires_in]
-      properties:
-        leader:
-          type: string
-        token:
-          $ref: "#/components/schemas/Token"
-        expires_in:
-          $ref: "#/components/schemas/ExpiresIn"
-    Nobody:
-      type: object
-      required: [leader, message]
-      properties:
-        leader:
-          type: string
-          enum: [""]
-        message:
-          type: string
-    Leaders:
-      type: object
-      required: [leaders, next_page_token]
-      properties:
-        leaders:
-          type: array
-          items:
-            $ref: "#/components/schemas/Leader"
-        next_page_token:
-          type: string
-          description: Empty on the last page.
-    Leader:
-      type: object
-      required: [election, name, token]
-      properties:
-        election:
-          type: string
-        name:
-          type: string
-          description: Who leads.
-        token:
-          $ref: "#/components/schemas/Token"
-    ElectionInfo:
-      type: object
-      required: [kind, election, leader, token, expires_in, term, elected_at, renewed_at, candidates, events, fail_back_delay, min_tenure, lock_delay]
-      properties:
-        kind:
-          $ref: "#/components/schemas/Kind"
-        election:
-          type: string
-        leader:
-          type: string
-          description: Empty if nobody leads now; then the fields up to `renewed_at` hold nothing.
-        token:
-          $ref: "#/components/schemas/Token"
-        expires_in:
-          $ref: "#/components/schemas/ExpiresIn"
-        term:
-          type: integer
-          description: Of the last campaign or extension.
-        elected_at:
-          $ref: "#/components/schemas/Time"
-        renewed_at:
-          $ref: "#/components/schemas/Time"
-        candidates:
-          type: array
-          items:
-            $ref: "#/components/schemas/Candidate"
-        events:
-          type: array
-          items:
-            $ref: "#/components/schemas/ElectionEvent"
-        fail_back_delay:
-          $ref: "#/components/schemas/FailBackDelay"
-        min_tenure:
-          $ref: "#/components/schemas/MinTenure"
-        lock_delay:
-          $ref: "#/components/schemas/LockDelay"
-    Candidate:
-      type: object
-      required: [name, priority, last_seen, leading]
-      properties:
-        name:
-          type: string
-        priority:
-          type: integer
-        last_seen:
-          $ref: "#/components/schemas/Time"
-        leading:
-          type: boolean
-    ElectionEvent:
-      type: object
-      required: [at, action, kind, election, leader, previous, token, id]
-      properties:
-        at:
-          $ref: "#/components/schemas/Time"
-        action:
-          type: string
-          description: |
-            elected, resigned, handed_over, expired or stepped_down. Of a stream also leads, vacant, complete (the present
-            state of several elections was told, changes follow) and lagged (forget what was told, the present state follows).
-        kind:
-          type: string
-        election:
-          type: string
-        leader:
-          type: string
-          description: The new leader, or the one that was.
-        previous:
-          type: string
-          description: The leader before.
-        token:
-          $ref: "#/components/schemas/Token"
-        id:
-          type: string
-          description: Of a stream, for `last_event_id`. Empty where there is nothing to go on from.
-    SetStatusRequest:
-      type: object
-      required: [state]
-      properties:
-        state:
-          type: string
-          enum: [active, standby]
-        mode:
-          type: string
-          description: normal, or left out.
-        active_zone:
-          type: string
-          description: Left out, like what follows.
-        zc_connected:
-          type: boolean
-        peer_connected:
-          type: boolean
-    AgentStatus:
-      type: object
-      required: [state, mode, active_zone, zc_connected, peer_connected]
-      properties:
-        state:
-          type: string
-          description: active, standby or unavailable.
-        mode:
-          type: string
-        active_zone:
-          type: string
-        zc_connected:
-          type: boolean
-        peer_connected:
-          type: boolean
+        phase: {type: string, description: 'Pod phase, such as `Pending` or `Running`.'}
+        reason: {type: string, description: 'Reason for the pod''s state, such as `Evicted`.'}
+        terminating: {type: boolean, description: Whether the pod is being deleted.}
+        podScheduled: {type: boolean, description: The `PodScheduled` condition.}
+        podInitialized: {type: boolean, description: The `Initialized` condition.}
+        podReady: {type: boolean, description: The `Ready` condition.}
+        containersReady: {type: boolean, description: The `ContainersReady` condition.}
     Pods:
       type: object
       required: [items]
       properties:
         items:
           type: array
-          items:
-            $ref: "#/components/schemas/Pod"
-    Pod:
-      type: object
-      required: [name, deployment, ip, status, replicaSet]
-      properties:
-        name:
-          type: string
-        deployment:
-          type: string
-        ip:
-          type: string
-        status:
-          $ref: "#/components/schemas/PodStatus"
-        replicaSet:
-          $ref: "#/components/schemas/ReplicaSet"
-    PodStatus:
-      type: object
-      required: [phase, reason, terminating, podScheduled, podInitialized, podReady, containersReady]
-      properties:
-        phase:
-          type: string
-        reason:
-          type: string
-        terminating:
-          type: boolean
-        podScheduled:
-          type: boolean
-        podInitialized:
-          type: boolean
-        podReady:
-          type: boolean
-        containersReady:
-          type: boolean
+          items: {$ref: '#/components/schemas/Pod'}
+          description: One entry per pod.
     ReplicaSet:
       type: object
-      required: [name, revision, availableReplicas, fullyLabeledReplicas, readyReplicas, replicas, desiredReplicas, maxReplicas]
+      required: [name, revision, availableReplicas, fullyLabeledReplicas, readyReplicas, replicas, desiredReplicas,
+        maxReplicas]
       properties:
-        name:
-          type: string
-        revision:
-          type: integer
-        availableReplicas:
-          type: integer
-        fullyLabeledReplicas:
-          type: integer
-        readyReplicas:
-          type: integer
-        replicas:
-          type: integer
-        desiredReplicas:
-          type: integer
-        maxReplicas:
-          type: integer
+        name: {type: string, description: Name of the ReplicaSet.}
+        revision: {type: integer, description: Revision of the Deployment.}
+        availableReplicas: {type: integer, description: Number of available pods.}
+        fullyLabeledReplicas: {type: integer, description: Number of pods that have all labels of the
+            pod template.}
+        readyReplicas: {type: integer, description: Number of ready pods.}
+        replicas: {type: integer, description: Number of existing pods.}
+        desiredReplicas: {type: integer, description: Number of pods that the Deployment requests.}
+        maxReplicas: {type: integer, description: Maximum number of pods during a rolling update.}
+    ResignRequest:
+      type: object
+      required: [leader]
+      properties:
+        leader: {type: string, description: Name of the current leader.}
+        token: {type: string, pattern: '^[0-9]+$', description: 'Resign only the lease with this fencing
+            token, so that a delayed or repeated request cannot end a newer one. 0 matches any lease held
+            by `leader`.', default: '0'}
+    SetStatusRequest:
+      type: object
+      required: [state]
+      properties:
+        state: {type: string, description: '`active` or `standby`. GetStatus returns `unavailable` while
+            the store is unavailable.'}
+        mode: {type: string, description: Always `normal`. Kept for compatibility., default: normal}
+        active_zone: {type: string, description: Always empty. Kept for compatibility.}
+        zc_connected: {type: boolean, description: Always false. Kept for compatibility.}
+        peer_connected: {type: boolean, description: Always false. Kept for compatibility.}
+    Tenure:
+      type: object
+      required: [token, expires_in]
+      properties:
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease; 0 after a
+            resignation.}
+        expires_in: {type: integer, description: 'How long the leader may act, counted from the moment
+            before the request was sent. Unit: ms.'}
+        successor: {type: string, description: 'After a renewal with `priority`: the best waiting candidate
+            that outranks the leader, once `fail_back_delay` and `min_tenure` have elapsed. The leader
+            should stop its work and resign.'}

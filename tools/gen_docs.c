@@ -294,7 +294,6 @@ static const struct gen_document documents[] = {
     {"reference/configuration.md", write_configuration},
     {"reference/metrics.md", write_metrics},
     {"reference/errors.md", write_errors},
-    {"reference/api.md", gen_docs_api},
     {NULL, NULL},
 };
 

@@ -10,7 +10,7 @@
 #define STREAM(...)
 #define PAGE(...)
 #define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, answer_, handle_, \
-               action_, retry_)                                                                        \
+               role_, action_, retry_)                                                                 \
     [METHOD_##id_] = {                                                                                 \
         .id = METHOD_##id_,                                                                            \
         .service = STR_INIT(service_),                                                                 \
@@ -22,6 +22,7 @@
         .short_path = (short_path_),                                                                   \
         .answer = ANSWER_##answer_,                                                                    \
         .handle = (handle_),                                                                           \
+        .role = AUTH_##role_,                                                                          \
         .action = METRICS_##action_,                                                                   \
         .retry = (retry_),                                                                             \
     },
@@ -32,7 +33,8 @@ const struct api_method api_methods[METHOD_COUNT] = {
 #undef PAGE
 
 #define METHOD(...)
-#define PAGE(path_, admin_, handle_) {.path = (path_), .admin = (admin_), .handle = (handle_)},
+#define PAGE(path_, admin_, handle_, role_) \
+    {.path = (path_), .admin = (admin_), .handle = (handle_), .role = AUTH_##role_},
 const struct api_page api_pages[API_PAGES] = {
 #include "api/methods.def"
 };

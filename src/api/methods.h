@@ -4,6 +4,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
+#include "auth/auth.h"
 #include "http/exchange.h"
 #include "http/grpc.h"
 #include "metrics/metrics.h"
@@ -55,6 +56,7 @@ struct api_method {
     void (*handle)(struct call *call);
     enum method_id id;
     enum http_method verb; /* HTTP_OTHER: no REST */
+    enum auth_role role;
     enum metrics_action action;
     enum api_answer answer;
     bool retry;
@@ -63,6 +65,7 @@ struct api_method {
 struct api_page {
     const char *path;
     bool admin;
+    enum auth_role role;
     void (*handle)(struct exchange *ex, struct api_lane *lane);
 };
 

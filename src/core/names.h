@@ -13,6 +13,8 @@
 #define KIND_BYTES_MAX     63
 #define NAME_BYTES_MAX     253
 #define METADATA_BYTES_MAX 1024
+#define PRIORITY_MAX       1000000
+#define PRIORITY_DEFAULT   1
 #define KIND_DEFAULT       "default"
 
 /* Kind: 1 to 63 characters of A-Z a-z 0-9 . _ -. An empty kind must have been replaced by KIND_DEFAULT

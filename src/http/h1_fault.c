@@ -49,6 +49,14 @@ int h1_fault_status(enum h1_fault fault)
     return faults[fault].status;
 }
 
+const char *h1_fault_code(int status)
+{
+    if (status == 413 || status == 414 || status == 431) {
+        return err_name(EA_TOO_LARGE);
+    }
+    return err_name(status == 408 ? EA_DEADLINE : EA_INVALID);
+}
+
 static uint64_t broken_limit(enum h1_fault fault, const struct http_limits *limits)
 {
     switch (fault) {
@@ -88,5 +96,6 @@ struct str h1_fault_body(enum h1_fault fault, const struct http_limits *limits, 
 {
     char text[H1_FAULT_TEXT_BYTES];
     size_t n = h1_fault_text(fault, limits, text);
-    return arena_format(arena, "{\"message\":\"%.*s\"}\n", (int)n, text);
+    return arena_format(arena, "{\"code\":\"%s\",\"message\":\"%.*s\"}\n",
+                        h1_fault_code(h1_fault_status(fault)), (int)n, text);
 }

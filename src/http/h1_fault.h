@@ -43,6 +43,8 @@ enum h1_fault {
 
 /* The status that answers it. */
 int h1_fault_status(enum h1_fault fault);
+/* The `code` in the error body of a fault with this status. */
+const char *h1_fault_code(int status);
 
 /* ASCII without quotes, backslashes and control characters; names the limit that was broken. Returns the
  * length. */

@@ -33,7 +33,7 @@ bool http_refuses_tls(struct stream *stream, const uint8_t *bytes, size_t n)
 
 size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap)
 {
-    static const char body[] = "{\"message\":\"this port speaks TLS: use https://\"}\n";
+    static const char body[] = "{\"code\":\"INVALID\",\"message\":\"this port speaks TLS: use https://\"}\n";
     if (bytes[0] < 'A' || bytes[0] > 'Z') {
         return 0; /* neither a method nor the preface of HTTP/2 */
     }

@@ -55,7 +55,7 @@ def test_programs_get_the_answers_of_the_api(ctl):
     assert ctl.json("elect", "leaders") == (YES, {"kind": "default", "leaders": []})
     code, info = ctl.json("elect", "info", "job", "-k", "batch")
     assert code == YES and info["leader"] == "alice" and {c["name"] for c in info["candidates"]} == {"alice", "bob"}
-    assert ctl.json("elect", "leader", "job") == (NO, {"leader": "", "message": "nobody holds the election"})
+    assert ctl.json("elect", "leader", "job") == (NO, {"leader": "", "code": "NOT_FOUND", "message": "nobody holds the election"})
     assert ctl.json("control", "status") == (YES, {"state": "active", "mode": "normal", "active_zone": "", "zc_connected": False, "peer_connected": False})
 
 

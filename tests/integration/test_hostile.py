@@ -77,7 +77,7 @@ def bystander(agent):
 def test_a_malformed_request_gets_its_4xx_and_a_closed_connection(agent, data, status):
     answer = talk(agent, data)
     assert answer.startswith(b"HTTP/1.1 " + status), answer[:300]
-    assert b'{"message":"' in answer and b"onnection: close" in answer
+    assert b'{"code":"' in answer and b"onnection: close" in answer
 
 
 def test_a_client_that_sends_only_empty_lines_is_closed_like_an_idle_one(agents):

@@ -176,7 +176,7 @@ def test_the_servers_words_come_through(kube_servers, agents):
     api.put(pod("orphan-a", "orphan"))
     agent = agents(api, token="t")
     pb, services = proto.load()
-    assert agent.json("GET", "/kube/default/none/pods") == (404, {"message": 'get deployments: deployments.apps "none" not found'})
+    assert agent.json("GET", "/kube/default/none/pods") == (404, {"code": "NOT_FOUND", "message": 'get deployments: deployments.apps "none" not found'})
     assert agent.json("GET", "/kube/nowhere/web/pods")[0] == 404
     assert agent.json("GET", "/kube/Not_a_name/web/pods")[0] == 400
     with grpc.insecure_channel(agent.grpc_target) as channel:

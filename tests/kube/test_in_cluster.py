@@ -60,7 +60,7 @@ def test_the_agent_reads_a_rotated_token_again(account, tmp_path):
         assert len(names(agent.json("GET", "/kube/default/web/pods")[1])) == 3
         account.api.tokens.clear()
         account.api.tokens["second"] = USER
-        assert agent.json("GET", "/kube/default/web/pods") == (403, {"message": "get deployments: Unauthorized"})
+        assert agent.json("GET", "/kube/default/web/pods") == (403, {"code": "DENIED", "message": "get deployments: Unauthorized"})
         account.rotate("second")
         assert len(names(agent.json("GET", "/kube/default/web/pods")[1])) == 3
     finally:

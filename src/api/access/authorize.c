@@ -2,8 +2,6 @@
 
 #include "api/access/connection_limit.h"
 #include "api/codec/protobuf.h"
-#include "api/transport/rest.h"
-#include "api/transport/sse.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "base/mem.h"
@@ -38,7 +36,8 @@ static void refuse(struct exchange *ex)
         ex->no_date = true;
         exchange_finish(ex, trailers, ARRAY_LENGTH(trailers));
     } else {
-        exchange_answer(ex, 401, fields, ARRAY_LENGTH(fields), STR("{\"message\":\"" UNKNOWN "\"}\n"));
+        exchange_answer(ex, 401, fields, ARRAY_LENGTH(fields),
+                        STR("{\"code\":\"UNAUTHENTICATED\",\"message\":\"" UNKNOWN "\"}\n"));
     }
 }
 
@@ -94,32 +93,6 @@ uint64_t guard_hash(const struct exchange *ex)
 
 /* --- what it asks for --- */
 
-static enum auth_role role_for(enum method_id method)
-{
-    switch (method) {
-    case METHOD_HEALTH_CHECK:
-        return AUTH_NOBODY;
-    case METHOD_GET_LEADER:
-    case METHOD_GET_ELECTION:
-    case METHOD_LIST_LEADERS:
-    case METHOD_OBSERVE:
-    case METHOD_GET_PODS:
-    case METHOD_GET_STATUS:
-        return AUTH_OBSERVER;
-    case METHOD_CAMPAIGN:
-    case METHOD_EXTEND:
-    case METHOD_RESIGN:
-    case METHOD_HANDOVER:
-    case METHOD_HOLD:
-    case METHOD_BEAT:
-        return AUTH_CANDIDATE;
-    case METHOD_SET_STATUS:
-    case METHOD_COUNT:
-        break;
-    }
-    return AUTH_ADMIN;
-}
-
 /* The field that says under which name a candidate acts. */
 static struct str candidate_field(enum method_id method)
 {
@@ -142,10 +115,10 @@ static struct auth_wish wish_of(const struct call *call)
     const ProtobufCMessage *request = call->request;
     const struct stand_bid *bid = call->bid;
     if (bid != NULL) {
-        return (struct auth_wish){role_for(call->method->id), bid->kind, bid->election, bid->candidate};
+        return (struct auth_wish){call->method->role, bid->kind, bid->election, bid->candidate};
     }
     struct auth_wish wish = {
-        .role = role_for(call->method->id),
+        .role = call->method->role,
         .kind = guard_text(request, STR("kind")),
         .election = guard_text(request, STR("election")),
     };
@@ -177,7 +150,7 @@ static struct str words_for(const struct call *call, enum auth_verdict verdict)
         return arena_format(call->arena, "%.*s: must be the caller's own name (auth.bind_candidate)",
                             STR_ARG(field));
     }
-    return arena_format(call->arena, "the caller is no %s here", auth_role_word(role_for(call->method->id)));
+    return arena_format(call->arena, "the caller is no %s here", auth_role_word(call->method->role));
 }
 
 bool guard_allows(struct call *call)
@@ -192,7 +165,7 @@ bool guard_allows(struct call *call)
         call_fail(call, EA_DENIED, words_for(call, verdict));
         return false;
     }
-    call->noted = role == AUTH_ADMIN && role_for(call->method->id) > AUTH_OBSERVER;
+    call->noted = role == AUTH_ADMIN && call->method->role > AUTH_OBSERVER;
     return true;
 }
 
@@ -212,14 +185,7 @@ void guard_note(const struct call *call, enum err err)
 /* It goes on for long, and its caller may not have it any more. What it leads runs out with its term. */
 static void end_call(struct call *call)
 {
-    struct str why = STR("the caller's rights were taken away");
-    if (grpc_is(call->ex)) {
-        grpc_finish(call->carrier, GRPC_UNAUTHENTICATED, why);
-    } else if (call->streams) {
-        rest_events_end(call);
-    } else {
-        rest_fail(call->ex, 401, why);
-    }
+    call->protocol->abort(call, EA_UNAUTHENTICATED, STR("access revoked"));
     call_lost(call);
 }
 

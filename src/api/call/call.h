@@ -29,6 +29,8 @@ struct call_protocol {
     void (*send_written)(struct call *call, struct str written);
     /* Streams: one message, see call_tell(). */
     size_t (*tell)(struct call *call, struct str packed, struct str event);
+    /* Ends the response with an error while a service still owns the call. Later output is dropped. */
+    void (*abort)(struct call *call, enum err err, struct str message);
 };
 
 /* A message by itself, which may be let go before its call ends. */

@@ -149,10 +149,11 @@ static enum err set_text(const struct setter *set, const ProtobufCFieldDescripto
 
 static enum err set_int(const struct setter *set, const ProtobufCFieldDescriptor *field, int64_t v)
 {
-    int32_t before = *(int32_t *)(void *)((char *)set->message + field->offset);
+    const void *at = (char *)set->message + field->offset;
+    int64_t before = field->type == PROTOBUF_C_TYPE_INT64 ? *(const int64_t *)at : *(const int32_t *)at;
     if ((*set->said & bit_of(set, field)) != 0 && v != before) {
         return error_set(set->error, EA_INVALID,
-                         "%s: must be %" PRId32 ", as the path or the query says, got %" PRId64, field->name,
+                         "%s: must be %" PRId64 ", as the path or the query says, got %" PRId64, field->name,
                          before, v);
     }
     *set->said |= bit_of(set, field);
@@ -215,6 +216,7 @@ static enum err read_value(const struct setter *set, const ProtobufCFieldDescrip
         }
         return set_text(set, field, str_from(json_string_value(value), json_string_length(value)));
     case PROTOBUF_C_TYPE_INT32:
+    case PROTOBUF_C_TYPE_INT64:
         if (!whole_of_json(value, &number)) {
             return error_set(set->error, EA_INVALID, "%s: must be %s, got %s", field->name,
                              whole_number(field), show(value, room));

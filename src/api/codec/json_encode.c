@@ -2,6 +2,9 @@
 
 #include <assert.h>
 
+/* Fields from this number up are omitted when empty, so adding one does not change existing responses. */
+#define FIRST_SPARSE_FIELD 200
+
 static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value);
 
@@ -65,14 +68,27 @@ static void write_list(struct jwriter *json, const char *key, const ProtobufCFie
     jwriter_end(json);
 }
 
-static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
+{
+    if (field->id < FIRST_SPARSE_FIELD) {
+        return false;
+    }
+    if (message == NULL) {
+        return true;
+    }
+    const void *at = (const char *)message + field->offset;
+    assert(field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_INT32);
+    return field->type == PROTOBUF_C_TYPE_STRING ? **(const char *const *)at == '\0'
+                                                 : *(const int32_t *)at == 0;
+}
+
+static void write_members(struct jwriter *json, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value)
 {
-    jwriter_object(json, key);
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         const char *name = strcmp(field->name, "value") == 0 ? value : field->name;
-        if (name == NULL) {
+        if (name == NULL || is_omitted(field, message)) {
             continue;
         }
         if (field->label == PROTOBUF_C_LABEL_REPEATED) {
@@ -81,7 +97,19 @@ static void write_message(struct jwriter *json, const char *key, const ProtobufC
             write_value(json, name, field, message != NULL ? (const char *)message + field->offset : NULL);
         }
     }
+}
+
+static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+                          const ProtobufCMessage *message, const char *value)
+{
+    jwriter_object(json, key);
+    write_members(json, type, message, value);
     jwriter_end(json);
+}
+
+void json_encode_members(struct jwriter *json, const ProtobufCMessage *message)
+{
+    write_members(json, message->descriptor, message, "value");
 }
 
 void message_json(struct jwriter *json, const char *key, const ProtobufCMessage *message)

@@ -19,4 +19,7 @@ void message_json(struct jwriter *json, const char *key, const ProtobufCMessage 
  * NULL leaves it out. */
 void message_json_value(struct jwriter *json, const ProtobufCMessage *message, const char *value);
 
+/* Adds the fields to an object that is already open. */
+void json_encode_members(struct jwriter *json, const ProtobufCMessage *message);
+
 #endif

@@ -110,6 +110,10 @@ enum err message_set_text(ProtobufCMessage *message, const ProtobufCFieldDescrip
 enum err message_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
                          struct error *error)
 {
+    if (field->type == PROTOBUF_C_TYPE_INT64) {
+        memcpy((char *)message + field->offset, &value, sizeof value);
+        return EA_OK;
+    }
     assert(field->type == PROTOBUF_C_TYPE_INT32 && field->label != PROTOBUF_C_LABEL_REPEATED);
     if (value < INT32_MIN || value > INT32_MAX) {
         return error_set(error, EA_INVALID, "%s: must be a number of 32 bits, got %" PRId64, field->name,

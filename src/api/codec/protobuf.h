@@ -40,7 +40,7 @@ enum err message_field_said(const ProtobufCMessageDescriptor *type, struct str n
 enum err message_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
                           struct arena *arena, struct error *error) EA_MUST_CHECK;
 
-/* Sets an int32 field. EA_INVALID: it does not fit. */
+/* Sets an int32 or int64 field. EA_INVALID: it does not fit. */
 enum err message_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
                          struct error *error) EA_MUST_CHECK;
 

@@ -201,11 +201,10 @@ bool control_refuses(struct call *call)
         const PB(CampaignRequest) *request = (const PB(CampaignRequest) *)(const void *)call->request;
         lost.kind = request->kind[0] != '\0' ? request->kind : (char *)KIND_DEFAULT;
         call_answer(call, &lost.base);
-    } else if (grpc_is(call->ex)) {
+    } else if (!call->by_path) {
         call_answer(call, &no.base);
     } else {
-        call_fail(call, call->method->action == METRICS_RESIGN ? EA_STANDBY : EA_INVALID,
-                  STR("this agent stands by, and decides nothing"));
+        call_fail(call, EA_STANDBY, STR("this agent stands by, and decides nothing"));
     }
     return true;
 }

@@ -28,7 +28,7 @@ void page_readyz(struct exchange *ex, struct api_lane *lane)
     if (api_ready(lane->api, why)) {
         page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
     } else {
-        rest_fail(ex, 503, str_of(why));
+        rest_fail(ex, 503, atomic_load(&lane->api->draining) ? EA_LEAVING : EA_UNAVAILABLE, str_of(why));
     }
 }
 

@@ -30,7 +30,7 @@ void page_status(struct exchange *ex, struct api_lane *lane)
 {
     const struct embedded_web *file = find(ex->path);
     if (file == NULL) {
-        rest_fail(ex, 404, STR("no such path"));
+        rest_fail(ex, 404, EA_UNKNOWN_METHOD, STR("no such path"));
         return;
     }
     const struct http_field fields[] = {

@@ -45,6 +45,11 @@ static size_t tell(struct call *call, struct str packed, struct str event)
     return packed.n > 0 ? grpc_send(call->carrier, packed) : 0;
 }
 
+static void abort_call(struct call *call, enum err err, struct str message)
+{
+    send_answer(call, err, NULL, message);
+}
+
 static void lost(struct grpc_call *grpc)
 {
     call_lost(grpc->user);
@@ -55,6 +60,7 @@ static const struct call_protocol protocol = {
     .write = write_aside,
     .send_written = send_written,
     .tell = tell,
+    .abort = abort_call,
 };
 
 static struct call *begin(struct grpc_call *grpc)

@@ -140,12 +140,13 @@ static void answer_json(struct exchange *ex, int status, struct jwriter *json)
     answer_text(ex, status, jwriter_str(json));
 }
 
-void rest_fail(struct exchange *ex, int status, struct str message)
+void rest_fail(struct exchange *ex, int status, enum err err, struct str message)
 {
     char room[ANSWER_BYTES];
     struct jwriter json;
     jwriter_init(&json, &ex->arena, room, sizeof room);
     jwriter_object(&json, NULL);
+    jwriter_text(&json, "code", str_of(err_name(err)));
     jwriter_text(&json, "message", message);
     jwriter_end(&json);
     answer_json(ex, status, &json);
@@ -154,8 +155,8 @@ void rest_fail(struct exchange *ex, int status, struct str message)
 /* Which methods a path has: to OPTIONS, and to a method that it has not. */
 static void answer_allow(struct exchange *ex, int status, struct str allow)
 {
-    static const char body[] =
-        "{\"message\":\"method not allowed; the Allow header lists those that are\"}\n";
+    static const char body[] = "{\"code\":\"BAD_METHOD\",\"message\":\"method not allowed; the Allow header "
+                               "lists those that are\"}\n";
     const struct http_field fields[] = {{STR("allow"), allow}, {STR("content-type"), REST_JSON_TYPE}};
     if (status == 204) {
         exchange_answer(ex, status, fields, 1, STR(""));
@@ -205,7 +206,7 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
     char room[ANSWER_BYTES];
     struct jwriter json;
     if (call->streams) {
-        rest_events_end(call);
+        rest_events_end(call, err, message);
         return;
     }
     jwriter_init(&json, call->arena, room, sizeof room);
@@ -216,10 +217,18 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
         if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
             jwriter_text(&json, "leader", STR("")); /* clients look at it without looking at the status */
         }
+        jwriter_text(&json, "code", str_of(err_name(err)));
         jwriter_text(&json, "message", message);
         jwriter_end(&json);
     }
-    answer_json(call->ex, err_http(err), &json);
+    /* Existing clients expect 400 from a standby agent, except when they resign. */
+    bool is_400 = err == EA_STANDBY && call->method->id != METHOD_RESIGN;
+    answer_json(call->ex, is_400 ? 400 : err_http(err), &json);
+}
+
+static void abort_call(struct call *call, enum err err, struct str message)
+{
+    send_answer(call, err, NULL, message);
 }
 
 static void lost(struct exchange *ex)
@@ -274,6 +283,7 @@ static const struct call_protocol protocol = {
     .write = write_aside,
     .send_written = send_written,
     .tell = rest_events_tell,
+    .abort = abort_call,
 };
 
 static void run_method(const struct rest_route *route, const struct route_match *match, struct exchange *ex,
@@ -281,7 +291,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
 {
     struct str coding = ex->header[HTTP_CONTENT_ENCODING];
     if (coding.n > 0 && ex->body.n > 0 && !str_eq_nocase(coding, STR("identity"))) {
-        rest_fail(ex, 415, STR("the body must not be compressed (content-encoding)"));
+        rest_fail(ex, 415, EA_INVALID, STR("the body must not be compressed (content-encoding)"));
         return;
     }
     if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_HEAD) {
@@ -348,10 +358,10 @@ static void run_route(const struct rest_route *route, const struct route_match *
 static void fail_unknown(const struct rest *rest, struct exchange *ex, const struct api_lane *lane)
 {
     if (rest == lane->api->rest && ex->method == HTTP_POST && grpc_server_has(lane->grpc, ex->path)) {
-        rest_fail(ex, 415,
+        rest_fail(ex, 415, EA_INVALID,
                   STR("a gRPC method: it takes content-type application/grpc; for JSON see /openapi.yaml"));
     } else {
-        rest_fail(ex, 404, STR("no such path"));
+        rest_fail(ex, 404, EA_UNKNOWN_METHOD, STR("no such path"));
     }
 }
 
@@ -371,7 +381,7 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane 
     } else if (err == EA_UNKNOWN_METHOD) {
         fail_unknown(rest, ex, lane);
     } else if (err != EA_OK) {
-        rest_fail(ex, err_http(err), str_of(error.text));
+        rest_fail(ex, err_http(err), err, str_of(error.text));
     } else {
         run_route(meant(rest, &match, ex), &match, ex, lane);
     }

@@ -22,7 +22,7 @@ void rest_free(struct rest *rest);
 /* Answers a request that has come in whole, now or later. */
 void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane);
 
-/* {"message": ...} */
-void rest_fail(struct exchange *ex, int status, struct str message);
+/* Responds with {"code": ..., "message": ...}. */
+void rest_fail(struct exchange *ex, int status, enum err err, struct str message);
 
 #endif

@@ -1,5 +1,6 @@
 #include "api/transport/sse.h"
 
+#include "api/codec/json_encode.h"
 #include "api/codec/protobuf.h"
 #include "base/mem.h"
 #include "http/sse.h"
@@ -86,12 +87,33 @@ size_t rest_events_tell(struct call *call, struct str packed, struct str event)
     return events->early.n;
 }
 
-void rest_events_end(struct call *call)
+/* The event has all fields of the stream's other events, so that existing clients can parse it. */
+static void send_error(struct call *call, enum err err, struct str message)
+{
+    ProtobufCMessage *event = message_new(call->method->response, call->arena);
+    if (message_set_text(event, message_field(event->descriptor, STR("action")), STR("error"), call->arena,
+                         NULL) != EA_OK) {
+        return;
+    }
+    struct jwriter json;
+    jwriter_init(&json, call->arena, NULL, 0);
+    jwriter_object(&json, NULL);
+    json_encode_members(&json, event);
+    jwriter_text(&json, "code", str_of(err_name(err)));
+    jwriter_text(&json, "message", message);
+    jwriter_end(&json);
+    (void)sse_send(call->ex, &(struct sse_event){.name = STR("error"), .data = jwriter_str(&json)});
+}
+
+void rest_events_end(struct call *call, enum err err, struct str message)
 {
     struct rest_events *events = call->carrier;
     loop_timer_stop(call->ex->loop, &events->awake);
     if (!events->begun) {
         begin(events);
+    }
+    if (err != EA_OK && err != EA_CANCELLED) {
+        send_error(call, err, message);
     }
     exchange_finish(call->ex, NULL, 0);
 }

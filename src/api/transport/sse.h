@@ -19,7 +19,7 @@ enum err rest_events_read(ProtobufCMessage *request, const struct exchange *ex, 
 /* call_protocol.tell of a REST call. The first begins the answer; from then on the connection is kept awake. */
 size_t rest_events_tell(struct call *call, struct str packed, struct str event);
 
-/* The end of an answer that rest_events_tell() has begun. */
-void rest_events_end(struct call *call);
+/* The end of an answer that rest_events_tell() has begun. A failure is sent as a last event. */
+void rest_events_end(struct call *call, enum err err, struct str message);
 
 #endif

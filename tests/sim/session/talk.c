@@ -172,6 +172,9 @@ static void take_event(struct talk *stream, const char *data)
         (void)fprintf(stderr, "ssim: an agent's event: %s\n", data);
         abort();
     }
+    if (strcmp(action, "error") == 0) {
+        return; /* the end of the stream follows */
+    }
     if (reason != NULL) {
         (void)sscanf(reason, "\"reason\":\"%47[^\"]", news.reason);
     }

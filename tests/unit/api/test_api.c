@@ -195,7 +195,7 @@ static void two_candidates_compete_over_http(void **state)
 
     advance_ms(agent, 2001); /* b does not extend */
     assert_int_equal(ask(&a, agent, "GET", "/election/k/e", NULL), 404);
-    assert_non_null(strstr(a.got.p, "{\"leader\":\"\",\"message\":"));
+    assert_non_null(strstr(a.got.p, "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":"));
     assert_int_equal(ask(&b, agent, "POST", "/election/k/e", "{\"candidate\":\"b\",\"term\":2000}"), 200);
     assert_true(token_in(&b) > second);
     assert_int_equal(ask(&b, agent, "DELETE", "/election/k/e", "{\"leader\":\"b\"}"), 200);

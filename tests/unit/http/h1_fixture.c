@@ -1,4 +1,5 @@
 #include "h1_fixture.h"
+#include "http/h1_fault.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -297,8 +298,11 @@ const char *refusal(int status, const char *reason, const char *message)
     static char text[1024];
     snprintf(text, sizeof text,
              "HTTP/1.1 %d %s\r\ndate: " TEST_DATE "\r\ncontent-type: application/json; charset=utf-8\r\n"
-             "content-length: %zu\r\nconnection: close\r\n\r\n{\"message\":\"%s\"}\n",
-             status, reason, strlen(message) + sizeof "{\"message\":\"\"}\n" - 1, message);
+             "content-length: %zu\r\nconnection: close\r\n\r\n{\"code\":\"%s\",\"message\":\"%s\"}\n",
+             status, reason,
+             strlen(message) + strlen(h1_fault_code(status)) + sizeof "{\"code\":\"\",\"message\":\"\"}\n" -
+                 1,
+             h1_fault_code(status), message);
     return text;
 }
 

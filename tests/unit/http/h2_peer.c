@@ -90,7 +90,7 @@ static uint32_t get_u32(const uint8_t *p)
 
 static void log_bytes(struct peer *peer, const uint8_t *p, size_t n)
 {
-    if (n > 64) {
+    if (n > 84) {
         buf_format(&peer->log, "(%zu bytes)", n);
         return;
     }

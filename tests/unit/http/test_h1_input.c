@@ -1,5 +1,6 @@
 /* Requests over HTTP/1.1: every request, its answer, and the limits. */
 #include "h1_fixture.h"
+#include "http/h1_fault.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -199,7 +200,12 @@ static void check_row(const struct row *row, size_t fragment)
     }
     char wanted[512];
     bool refused = row->status >= 400 && row->closes;
-    snprintf(wanted, sizeof wanted, refused ? "{\"message\":\"%s\"}\n" : "%s", row->body);
+    if (refused) {
+        snprintf(wanted, sizeof wanted, "{\"code\":\"%s\",\"message\":\"%s\"}\n", h1_fault_code(row->status),
+                 row->body);
+    } else {
+        snprintf(wanted, sizeof wanted, "%s", row->body);
+    }
     bool right = f.refused == refused && strncmp(answer, status, strlen(status)) == 0 &&
                  strcmp(body_of(answer), wanted) == 0 && closed == row->closes;
     if (!right) {

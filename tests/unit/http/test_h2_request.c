@@ -59,7 +59,7 @@ static void get_with(struct peer *peer, int32_t id, const struct peer_field *ext
 #define ANSWER_431(id, length, text)                                            \
     "HEADERS " #id " :status=431 date=Thu, 01 Jan 2026 00:00:00 GMT "           \
     "content-type=application/json; charset=utf-8 content-length=" #length "\n" \
-    "DATA " #id " \"{\"message\":\"" text "\"}\\0a\" END\n"
+    "DATA " #id " \"{\"code\":\"TOO_LARGE\",\"message\":\"" text "\"}\\0a\" END\n"
 
 static void too_many_header_fields_are_answered_431(void **state)
 {
@@ -73,7 +73,7 @@ static void too_many_header_fields_are_answered_431(void **state)
     assert_string_equal(peer_log(peer), "HEADERS 1 :status=200 content-length=0 END\n");
     get_with(peer, 3, many, 97);
     peer_run(peer);
-    assert_string_equal(peer_log(peer), ANSWER_431(3, 52, "there are more than 100 header fields"));
+    assert_string_equal(peer_log(peer), ANSWER_431(3, 71, "there are more than 100 header fields"));
 }
 
 static void too_large_header_fields_are_answered_431(void **state)
@@ -85,7 +85,7 @@ static void too_large_header_fields_are_answered_431(void **state)
     const struct peer_field big = {"x-big", value};
     get_with(peer, 1, &big, 1);
     peer_run(peer);
-    assert_string_equal(peer_log(peer), ANSWER_431(1, 60, "the header fields are larger than 16384 bytes"));
+    assert_string_equal(peer_log(peer), ANSWER_431(1, 79, "the header fields are larger than 16384 bytes"));
     /* The connection lives, and both ends agree about the header tables. */
     get_with(peer, 3, NULL, 0);
     peer_run(peer);
@@ -194,13 +194,14 @@ static void a_body_that_is_too_large_is_answered_413(void **state)
     peer_run(peer);
     assert_non_null(strstr(peer_log(peer),
                            "HEADERS 3 :status=413 content-type=application/json; charset=utf-8 "
-                           "content-length=50\n"));
+                           "content-length=69\n"));
     /* What is sent all the same is thrown away. */
     peer_data(peer, 3, body, 1000, true);
     peer_window(peer, 0, 1000000);
     peer_run(peer);
-    assert_non_null(
-        strstr(peer_log(peer), "DATA 3 \"{\"message\":\"the body is larger than 65536 bytes\"}\\0a\" END\n"));
+    assert_non_null(strstr(
+        peer_log(peer),
+        "DATA 3 \"{\"code\":\"TOO_LARGE\",\"message\":\"the body is larger than 65536 bytes\"}\\0a\" END\n"));
     mem_free(body);
 }
 

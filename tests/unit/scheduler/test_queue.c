@@ -244,7 +244,9 @@ static void a_leader_without_a_stream_learns_it_at_its_next_extension(void **sta
     struct fake_exchange *answer = hand_over(fx, "c", ",\"from\":\"x\",\"drain\":1000");
     struct fake_exchange *extension =
         rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}");
-    assert_answer(extension, 409, "{\"message\":\"the election moves to another candidate: stop leading\"}");
+    assert_answer(
+        extension, 409,
+        "{\"code\":\"HELD\",\"message\":\"the election moves to another candidate: stop leading\"}");
     struct fake_exchange *campaign =
         rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     assert_int_equal(campaign->status, 200);

@@ -97,7 +97,7 @@ static void calls_over_the_limit_are_refused_in_both_protocols(void **state)
     }
     /* Before the body is read: it would be refused. */
     assert_answer(rest_call(fx, HTTP_POST, "/election/e", "{"), 429,
-                  "{\"message\":\"too many requests: limits.rate is reached\"}");
+                  "{\"code\":\"EXHAUSTED\",\"message\":\"too many requests: limits.rate is reached\"}");
     PB(GetLeaderRequest) in = GRPC__ELECTION_AGENT__V1__GET_LEADER_REQUEST__INIT;
     in.election = (char *)"e";
     assert_grpc(grpc_unary(fx, "/grpc.election_agent.v1.Election/GetLeader", &in.base, NULL),
@@ -182,7 +182,9 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
     assert_false(refused->finished); /* who comes again and again costs little */
     fixture_advance_ms(fx, 150);
-    assert_answer(refused, 503, "{\"message\":\"too many connections: limits.connections is reached\"}");
+    assert_answer(
+        refused, 503,
+        "{\"code\":\"LEAVING\",\"message\":\"too many connections: limits.connections is reached\"}");
     for (int i = 0; i < 4; i++) {
         api_leave(fx->lane, &guests[i]);
     }
@@ -202,9 +204,9 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
     assert_null(guests[2].over);
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 150);
-    assert_answer(
-        refused, 429,
-        "{\"message\":\"too many connections of one caller: limits.caller_connections is reached\"}");
+    assert_answer(refused, 429,
+                  "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections of one caller: "
+                  "limits.caller_connections is reached\"}");
     for (int i = 0; i < 3; i++) {
         api_leave(fx->lane, &guests[i]);
     }
@@ -212,7 +214,7 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
 
 /* --- elections --- */
 
-#define FULL "{\"message\":\"too many elections: limits.elections is reached\"}"
+#define FULL "{\"code\":\"EXHAUSTED\",\"message\":\"too many elections: limits.elections is reached\"}"
 
 /* The store of these tests counts two. */
 static void at_the_limit_of_elections_those_that_exist_go_on(void **state)

@@ -239,7 +239,7 @@ static void a_store_that_cannot_tell_is_no_empty_present(void **state)
     fixture_decide(request, EA_UNAVAILABLE);
     fixture_advance_ms(fx, 1);
     assert_grpc(one, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
-    assert_answer(two, 412, "{\"message\":\"the store cannot decide: no quorum\"}");
+    assert_answer(two, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
     struct fake_exchange *again = observe(fx, (struct wish){.election = "e"});
     answer(fx, "a", 1);
     assert_string_equal(told(again), "leads e a 1");

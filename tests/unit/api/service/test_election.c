@@ -223,7 +223,8 @@ static void an_extension_that_cannot_be_decided_is_retried_as_often_as_asked(voi
     assert_true(mono_sub(request->deadline, request->start) == 3000 * 1000);
     request->why = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
-    assert_answer(answer, 412, "{\"message\":\"the store cannot decide: no quorum\"}");
+    assert_answer(answer, 412,
+                  "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
 }
 
 static void a_retry_that_succeeds_is_a_success(void **state)
@@ -248,10 +249,11 @@ static void what_another_try_cannot_cure_is_not_retried(void **state)
     struct election_request *request = fixture_take(fx);
     lead(fx, request, "b", 5000);
     fixture_decide(request, EA_HELD);
-    assert_answer(answer, 409, "{\"message\":\"held by \\\"b\\\"\"}");
+    assert_answer(answer, 409, "{\"code\":\"HELD\",\"message\":\"held by \\\"b\\\"\"}");
     answer = rest_call(fx, HTTP_PATCH, "/election/e", body);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    assert_answer(answer, 404, "{\"message\":\"nobody holds the election: campaign again\"}");
+    assert_answer(answer, 404,
+                  "{\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election: campaign again\"}");
     fixture_advance_ms(fx, 1000);
     assert_int_equal(fx->store.n, 0);
 }
@@ -302,7 +304,8 @@ static void a_resignation_ends_the_tenure_it_names(void **state)
     answer = rest_call(fx, HTTP_DELETE, "/election/e", "{\"leader\":\"b\"}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
-                  "{\"message\":\"this candidate does not hold the election, or not with this token\"}");
+                  "{\"code\":\"NOT_FOUND\",\"message\":\"this candidate does not hold the election, or not "
+                  "with this token\"}");
 }
 
 static void a_handover_gives_the_new_leader_its_token(void **state)
@@ -323,12 +326,14 @@ static void a_handover_gives_the_new_leader_its_token(void **state)
     request = fixture_take(fx);
     lead(fx, request, "c", 5000);
     fixture_decide(request, EA_HELD);
-    assert_answer(answer, 409, "{\"message\":\"held by \\\"c\\\" with token 1790000000000001\"}");
+    assert_answer(answer, 409,
+                  "{\"code\":\"HELD\",\"message\":\"held by \\\"c\\\" with token 1790000000000001\"}");
 
     answer = rest_call(fx, HTTP_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"x\"}");
     fixture_decide(fixture_take(fx), EA_HELD);
-    assert_answer(answer, 409,
-                  "{\"message\":\"nobody holds the election, and the request names its holder\"}");
+    assert_answer(
+        answer, 409,
+        "{\"code\":\"HELD\",\"message\":\"nobody holds the election, and the request names its holder\"}");
 }
 
 /* --- looking --- */
@@ -361,7 +366,8 @@ static void without_a_leader_the_body_still_has_an_empty_one(void **state)
     struct fixture *fx = *state;
     struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/k/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    assert_answer(answer, 404, "{\"leader\":\"\",\"message\":\"nobody holds the election\"}");
+    assert_answer(answer, 404,
+                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election\"}");
     PB(GetLeaderRequest) in = GRPC__ELECTION_AGENT__V1__GET_LEADER_REQUEST__INIT;
     in.election = (char *)"e";
     answer = grpc_unary(fx, GET, &in.base, NULL);
@@ -377,7 +383,8 @@ static void nobody_is_shown_as_leader_past_the_end_of_the_term(void **state)
     lead(fx, request, "a", 50);
     fixture_advance_ms(fx, 50);
     fixture_decide(request, EA_OK);
-    assert_answer(answer, 404, "{\"leader\":\"\",\"message\":\"nobody holds the election\"}");
+    assert_answer(answer, 404,
+                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election\"}");
 }
 
 static void leaders_come_page_by_page(void **state)
@@ -520,8 +527,9 @@ static void every_failure_has_the_contracts_status_in_both_protocols(void **stat
             continue;
         }
         assert_grpc(grpc, failures[i].grpc, failures[i].message);
-        char body[100];
-        snprintf(body, sizeof body, "{\"message\":\"%s\"}", failures[i].message);
+        char body[200];
+        snprintf(body, sizeof body, "{\"code\":\"%s\",\"message\":\"%s\"}",
+                 err_name(failures[i].err == EA_FULL ? EA_EXHAUSTED : failures[i].err), failures[i].message);
         assert_answer(rest, failures[i].http, body);
     }
 }
@@ -534,9 +542,9 @@ static void an_old_token_of_the_same_leader_is_told_apart(void **state)
     struct election_request *request = fixture_take(fx);
     lead(fx, request, "a", 5000);
     fixture_decide(request, EA_HELD);
-    assert_answer(
-        answer, 409,
-        "{\"message\":\"the tenure with token 5 is over: \\\"a\\\" leads with token 1790000000000001\"}");
+    assert_answer(answer, 409,
+                  "{\"code\":\"HELD\",\"message\":\"the tenure with token 5 is over: \\\"a\\\" leads with "
+                  "token 1790000000000001\"}");
 }
 
 static void the_clients_deadline_is_the_stores_too(void **state)

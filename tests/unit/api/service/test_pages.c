@@ -29,13 +29,15 @@ static void the_agent_is_ready_while_its_store_decides(void **state)
     struct fixture *fx = *state;
     assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 200, "{\"status\":\"ok\"}");
     fx->store.status.state = STORE_STARTING;
-    assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503, "{\"message\":\"the store is starting\"}");
+    assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503,
+                  "{\"code\":\"UNAVAILABLE\",\"message\":\"the store is starting\"}");
     fx->store.status = (struct store_status){STORE_DOWN, "no quorum"};
     assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503,
-                  "{\"message\":\"the store cannot decide: no quorum\"}");
+                  "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
     fx->store.status = (struct store_status){STORE_UP, ""};
     api_set_draining(fx->api);
-    assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503, "{\"message\":\"the agent shuts down\"}");
+    assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503,
+                  "{\"code\":\"LEAVING\",\"message\":\"the agent shuts down\"}");
     fixture_advance_ms(fx, 1); /* delivers the news */
 }
 
@@ -69,7 +71,8 @@ static void the_admin_port_has_probes_and_metrics_and_changes_no_elections(void 
     struct fixture *fx = *state;
     fixture_restart(fx, no_metrics_but_gather);
     const struct http_handler *admin = &api_admin_handler;
-    assert_answer(rest_call(fx, HTTP_GET, "/metrics", NULL), 404, "{\"message\":\"no such path\"}");
+    assert_answer(rest_call(fx, HTTP_GET, "/metrics", NULL), 404,
+                  "{\"code\":\"UNKNOWN_METHOD\",\"message\":\"no such path\"}");
     struct fake_exchange *answer = rest_call_on(fx, admin, HTTP_GET, "/metrics", NULL);
     assert_int_equal(answer->status, 200);
     assert_true(body_has(answer, " 4711"));
@@ -77,7 +80,7 @@ static void the_admin_port_has_probes_and_metrics_and_changes_no_elections(void 
     assert_answer(rest_call_on(fx, admin, HTTP_GET, "/readyz", NULL), 200, "{\"status\":\"ok\"}");
     assert_int_equal(rest_call_on(fx, admin, HTTP_POST, "/election/e", NULL)->status, 405);
     assert_answer(rest_call_on(fx, admin, HTTP_GET, "/openapi.yaml", NULL), 404,
-                  "{\"message\":\"no such path\"}");
+                  "{\"code\":\"UNKNOWN_METHOD\",\"message\":\"no such path\"}");
 }
 
 static void the_description_is_served(void **state)

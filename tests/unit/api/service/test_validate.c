@@ -95,7 +95,7 @@ static void what_is_not_allowed_is_refused_with_field_and_rule(void **state)
     for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
         const struct refusal *row = &refusals[i];
         char body[400];
-        snprintf(body, sizeof body, "{\"message\":\"%s\"}", row->message);
+        snprintf(body, sizeof body, "{\"code\":\"INVALID\",\"message\":\"%s\"}", row->message);
         struct fake_exchange *answer = rest_call(fx, row->method, row->target, row->body);
         assert_answer(answer, row->status, body);
         assert_int_equal(fx->store.n, 0);
@@ -110,7 +110,9 @@ static void metadata_may_have_1024_bytes_and_no_more(void **state)
         snprintf(body, sizeof body, "{" VALID_CAMPAIGN ",\"metadata\":\"%0*d\"}", n, 0);
         struct fake_exchange *answer = rest_call(fx, HTTP_POST, "/election/e", body);
         if (n == 1025) {
-            assert_answer(answer, 400, "{\"message\":\"metadata: must be at most 1024 bytes, is 1025\"}");
+            assert_answer(
+                answer, 400,
+                "{\"code\":\"INVALID\",\"message\":\"metadata: must be at most 1024 bytes, is 1025\"}");
         } else {
             fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
         }
@@ -150,7 +152,7 @@ static void the_bounds_of_terms_are_the_settings(void **state)
     struct fixture *fx = *state;
     fixture_restart(fx, wider_terms);
     assert_answer(rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":99}"), 400,
-                  "{\"message\":\"term: must be 100 to 200, is 99\"}");
+                  "{\"code\":\"INVALID\",\"message\":\"term: must be 100 to 200, is 99\"}");
     rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":100}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
 }

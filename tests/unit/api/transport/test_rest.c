@@ -17,7 +17,8 @@ static void an_unknown_path_is_404(void **state)
                                         "/election/a/b/c", "/elections/a/b/c", "/nope",
                                         "/kube/n/d",       "/metrics/",        "/livez/x"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        assert_answer(rest_call(fx, HTTP_GET, paths[i], NULL), 404, "{\"message\":\"no such path\"}");
+        assert_answer(rest_call(fx, HTTP_GET, paths[i], NULL), 404,
+                      "{\"code\":\"UNKNOWN_METHOD\",\"message\":\"no such path\"}");
     }
 }
 
@@ -38,7 +39,8 @@ static void a_wrong_method_is_405_and_says_which_are_right(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct fake_exchange *answer = rest_call(fx, rows[i].method, rows[i].path, NULL);
         assert_answer(answer, 405,
-                      "{\"message\":\"method not allowed; the Allow header lists those that are\"}");
+                      "{\"code\":\"BAD_METHOD\",\"message\":\"method not allowed; the Allow header lists "
+                      "those that are\"}");
         for (size_t j = 0; j < 6 && rows[i].allow[j] != NULL; j++) {
             assert_non_null(strstr(field_of(answer, "allow"), rows[i].allow[j]));
         }
@@ -55,7 +57,8 @@ static void options_tells_the_methods_without_a_body(void **state)
     answer = rest_call(fx, HTTP_OPTIONS, "*", NULL);
     assert_answer(answer, 204, "");
     assert_non_null(strstr(field_of(answer, "allow"), "DELETE"));
-    assert_answer(rest_call(fx, HTTP_OPTIONS, "/nope", NULL), 404, "{\"message\":\"no such path\"}");
+    assert_answer(rest_call(fx, HTTP_OPTIONS, "/nope", NULL), 404,
+                  "{\"code\":\"UNKNOWN_METHOD\",\"message\":\"no such path\"}");
 }
 
 static void head_is_answered_as_get_is(void **state)
@@ -143,13 +146,15 @@ static void what_is_asked_in_another_coding_or_protocol_is_415(void **state)
 static void a_bad_body_is_400_and_reaches_no_store(void **state)
 {
     struct fixture *fx = *state;
-    assert_answer(rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":1.5}"), 400,
-                  "{\"message\":\"body: term: must be a whole number of milliseconds, got 1.5\"}");
+    assert_answer(
+        rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":1.5}"), 400,
+        "{\"code\":\"INVALID\",\"message\":\"body: term: must be a whole number of milliseconds, got 1.5\"}");
     assert_answer(rest_call(fx, HTTP_DELETE, "/election/e", NULL), 400,
-                  "{\"message\":\"body: must be a JSON object, got nothing\"}");
-    assert_answer(rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"\\u0001\x01\"}"), 400,
-                  "{\"message\":\"body: bad JSON: line 1, column 17: control character 0x1 near "
-                  "'\\\\\\\"\\\\\\\\u0001'\"}");
+                  "{\"code\":\"INVALID\",\"message\":\"body: must be a JSON object, got nothing\"}");
+    assert_answer(
+        rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"\\u0001\x01\"}"), 400,
+        "{\"code\":\"INVALID\",\"message\":\"body: bad JSON: line 1, column 17: control character 0x1 near "
+        "'\\\\\\\"\\\\\\\\u0001'\"}");
     assert_int_equal(fx->store.n, 0);
 }
 
@@ -157,7 +162,7 @@ static void pods_are_not_enabled(void **state)
 {
     struct fixture *fx = *state;
     assert_answer(rest_call(fx, HTTP_GET, "/kube/n/d/pods", NULL), 501,
-                  "{\"message\":\"Kubernetes is not enabled in this agent\"}");
+                  "{\"code\":\"NOT_ENABLED\",\"message\":\"Kubernetes is not enabled in this agent\"}");
 }
 
 static void an_answer_too_long_for_the_stack_is_whole(void **state)

@@ -1,0 +1,264 @@
+#!/usr/bin/python3 -B
+"""Generates docs/reference/api.md and api/openapi.yaml. With --check, fails if either is out of date."""
+import argparse
+import dataclasses
+import json
+import re
+import sys
+import textwrap
+from typing import Any
+
+import yaml  # type: ignore
+
+from api_model import ROOT, Api, Field, Method, Page, load
+
+Node = dict[str, Any]
+
+NOTICE = "Generated from api/ and src/api/methods.def by `make docs`."
+JSON = "application/json"
+
+# path: operation ID, media type, description
+PAGES = {
+    "/livez": ("livez", JSON, "Liveness probe"),
+    "/readyz": ("readyz", JSON, "Readiness probe; 503 during startup, shutdown or a store outage"),
+    "/metrics": ("metrics", "text/plain", "Prometheus metrics, if enabled on this port; OpenMetrics if `Accept` asks for it"),
+    "/openapi.yaml": ("openapi", "application/yaml", "OpenAPI description"),
+    "/": ("statusPage", "text/html", "Status page"),
+    "/web/{file}": ("statusPageFile", "*/*", "Scripts, styles and images of the status page"),
+}
+
+# Generated clients depend on these names, which do not follow from the proto file.
+OPERATION_IDS = {"observe": "observeElection", "observeDefault": "observeElections", "hold": "holdElection"}
+RESPONSE_SCHEMAS = {"LEADER": "CurrentLeader", "TENURE": "Tenure"}
+
+COMMON_ERRORS = ["INVALID", "UNAUTHENTICATED", "DENIED", "UNAVAILABLE", "EXHAUSTED", "LEAVING"]
+SCALARS: dict[str, Node] = {
+    "string": {"type": "string"},
+    "bool": {"type": "boolean"},
+    "int32": {"type": "integer"},
+    "int64": {"type": "integer"},
+    "uint64": {"type": "string", "pattern": "^[0-9]+$"},
+}
+
+
+# --- Markdown ---
+
+def fill(text: str) -> str:
+    return textwrap.fill(text, 100, subsequent_indent="  " if text.startswith("- ") else "", break_on_hyphens=False)
+
+
+def link(name: str) -> str:
+    return name if name in SCALARS else f"[{name}](#{name.lower()})"
+
+
+def table(head: list[str], body: list[list[str]]) -> str:
+    return "\n".join("| " + " | ".join(row) + " |" for row in [head, ["---"] * len(head), *body])
+
+
+def field_row(field: Field, in_request: bool) -> list[str]:
+    row = [f"`{field.name}`", "list of " * field.repeated + link(field.type), field.unit]
+    if not in_request:
+        return [*row, field.text + " Omitted from JSON if empty or zero." * field.sparse]
+    default = "required" if field.required else "unset" if field.default is None else f"`{json.dumps(field.default)}`"
+    return [*row, default, field.text + (" Range: {} to {}.".format(*field.range) if field.range else "")]
+
+
+def message_blocks(api: Api, name: str, in_request: bool) -> list[str]:
+    message = api.messages[name]
+    blocks = [p if p.startswith("- ") else fill(p) for p in message.text.split("\n\n") if p]
+    head = ["Field", "Type", "Unit", *["Default"] * in_request, "Description"]
+    return [*blocks, table(head, [field_row(f, in_request) for f in message.fields])] if message.fields else []
+
+
+def example_block(method: Method) -> str:
+    example = method.example
+    options = "-N " * method.server_streams + f"-X {method.verb} " * (method.verb != "GET")
+    body = f" \\\n    -d '{example.body}'" if example.body else ""
+    prefix = f"event: {json.loads(example.response)['action']}\ndata: " if method.server_streams else ""
+    return f"```console\n$ curl {options}'http://127.0.0.1:8080{example.target}'{body}\n{prefix}{example.response}\n```"
+
+
+def method_blocks(api: Api, method: Method) -> list[str]:
+    facts = [
+        "HTTP: " + ", ".join(f"`{method.verb} {path}`" for path in method.paths),
+        f"gRPC: `{method.service}/{method.name}`, with {'a stream of ' * method.client_streams}`{method.request}`",
+        "Response: " + "a stream of " * method.server_streams + link(method.response) + "; `{}` over HTTP" * (method.answer == "NOTHING"),
+        f"Required role: `{method.role}`",
+        f"Idempotent: {'yes' if method.retry else 'no'}",
+        *(f"Error `{name}` ({api.errors[name][0]}): {text}" for name, text in method.errors.items()),
+    ]
+    return [f"### {method.name}", method.paragraphs[0], example_block(method), *map(fill, method.paragraphs[1:]),
+            "\n".join(fill("- " + fact) for fact in facts), *message_blocks(api, method.request, True)]
+
+
+def nested_messages(api: Api) -> set[str]:
+    return {f.type for message in api.messages.values() for f in message.fields if f.type not in SCALARS}
+
+
+def markdown(api: Api) -> str:
+    blocks = [
+        "# API reference", f"<!-- {NOTICE} -->",
+        fill("Every method is available over HTTP and gRPC. To generate a client, use [openapi.yaml](../../api/openapi.yaml) or "
+             "[election_agent.proto](../../api/election_agent.proto). [Errors](errors.md) lists all error codes. Long responses "
+             "in the examples are wrapped."),
+        table(["Method", "Purpose"], [[link(m.name), m.paragraphs[0]] for m in api.methods]),
+        "## Conventions", api.conventions.strip(), "## Methods",
+    ]
+    for method in api.methods:
+        blocks += method_blocks(api, method)
+    blocks += [
+        "## Other endpoints",
+        table(["Endpoint", "Description", "Credentials", "On `admin.port`"],
+              [[f"`GET {p.path}`", PAGES[p.path][2], "none" if p.public else "any role", "yes" if p.on_admin_port else "no"]
+               for p in api.pages]),
+        fill("The agent also implements gRPC health checking (`grpc.health.v1.Health`, no credentials) and server reflection "
+             "(`v1` and `v1alpha`, any role)."),
+        "## Response types",
+    ]
+    for name in sorted(nested_messages(api) | {m.response for m in api.methods}):
+        blocks += [f"### {name}", *(message_blocks(api, name, False) or ["No fields."])]
+    return "\n\n".join(blocks) + "\n"
+
+
+# --- OpenAPI ---
+
+def ref(name: str, section: str = "schemas") -> Node:
+    return {"$ref": f"#/components/{section}/{name}"}
+
+
+def field_schema(field: Field, in_request: bool) -> Node:
+    schema = dict(SCALARS.get(field.type) or ref(field.type))
+    if field.repeated:
+        schema = {"type": "array", "items": schema}
+    if "$ref" not in schema:
+        schema["description"] = field.text + f" Unit: {field.unit}." * bool(field.unit)
+    if field.range:
+        schema["minimum"], schema["maximum"] = field.range
+    if in_request and field.default:
+        schema["default"] = field.default
+    return schema
+
+
+def object_schema(text: str, fields: list[Field], in_request: bool) -> Node:
+    schema = {"type": "object", "description": text,
+              "required": [f.name for f in fields if (f.required if in_request else not f.sparse)],
+              "properties": {f.name: field_schema(f, in_request) for f in fields}}
+    return {key: value for key, value in schema.items() if value}
+
+
+def error_response(text: str) -> Node:
+    return {"description": text, "content": {JSON: {"schema": ref("Error")}}}
+
+
+def parameter(field: Field, in_path: bool) -> Node:
+    schema = field_schema(field, not in_path)
+    return {"name": field.name, "in": "path" if in_path else "query", "required": in_path,
+            "description": schema.pop("description"), "schema": schema}
+
+
+def success_response(api: Api, method: Method, schemas: Node) -> Node:
+    message = api.messages[method.response]
+    value = {"LEADER": "leader", "TENURE": ""}.get(method.answer, "value")
+    fields = [dataclasses.replace(f, name=value) if f.name == "value" else f for f in message.fields]
+    schema: Node = {"type": "object"}
+    if method.answer != "NOTHING":
+        name = RESPONSE_SCHEMAS.get(method.answer, method.response)
+        schemas[name] = object_schema(message.text, [f for f in fields if f.name], False)
+        schema = ref(name)
+    content = {"schema": schema, "example": json.loads(method.example.response)}
+    if method.server_streams:
+        return {"description": "Server-sent events. The schema describes the data of one event.", "content": {"text/event-stream": content}}
+    return {"description": "Success.", "content": {JSON: content}}
+
+
+def method_operation(api: Api, method: Method, path: str, schemas: Node) -> Node:
+    name = method.name[0].lower() + method.name[1:] + "Default" * (path != method.paths[0])
+    fields = api.messages[method.request].fields
+    others = [f for f in fields if f"{{{f.name}}}" not in method.paths[0]]
+    by_name = {f.name: f for f in fields}
+    operation: Node = {
+        "operationId": OPERATION_IDS.get(name, name),
+        "tags": [{"status": "agent", "kube": "kubernetes"}.get(path.split("/")[1], "elections")],
+        "summary": method.paragraphs[0].rstrip("."),
+        "description": "\n\n".join(map(fill, [*method.paragraphs[1:], f"Required role: `{method.role}`."])),
+        "parameters": [parameter(by_name[p], True) for p in re.findall(r"{(\w+)}", path)]
+        + [parameter(f, False) for f in others if method.verb in ("GET", "DELETE")],
+    }
+    if method.verb != "GET":
+        schemas[f"{method.name}Request"] = object_schema("", others, True)
+        content = {"schema": ref(f"{method.name}Request"), "example": json.loads(method.example.body)}
+        operation["requestBody"] = {"required": method.verb != "DELETE", "content": {JSON: content}}
+    responses = {"200": success_response(api, method, schemas), "default": ref("Other", "responses")}
+    responses |= {str(api.errors[e][0]): ref(e, "responses") for e in COMMON_ERRORS}
+    responses |= {str(api.errors[e][0]): error_response(f"`{e}`: {text}") for e, text in method.errors.items()}
+    return operation | {"responses": dict(sorted(responses.items()))}
+
+
+def page_operation(page: Page) -> Node:
+    name, media_type, text = PAGES[page.path]
+    content = {media_type: {"schema": ref("Ok") if media_type == JSON else {"type": "string"}}}
+    operation: Node = {
+        "operationId": name, "tags": ["agent"], "summary": text,
+        "parameters": [{"name": p, "in": "path", "required": True, "schema": {"type": "string"}} for p in re.findall(r"{(\w+)}", page.path)],
+        "responses": {"200": {"description": "Success.", "content": content}, "default": ref("Other", "responses")},
+    }
+    if page.public:
+        operation["security"] = []
+    else:
+        operation["responses"]["401"] = ref("UNAUTHENTICATED", "responses")
+    return operation
+
+
+def openapi(api: Api) -> Node:
+    schemas: Node = {name: object_schema(api.messages[name].text, api.messages[name].fields, False) for name in nested_messages(api)}
+    schemas["Ok"] = {"type": "object", "required": ["status"], "properties": {"status": {"type": "string", "enum": ["ok"]}}}
+    schemas["Error"] = {"type": "object", "required": ["code", "message"], "properties": {
+        "code": {"type": "string", "description": "Stable name of the error, such as `NOT_FOUND`."},
+        "message": {"type": "string", "description": "Human-readable cause."}}}
+    paths: Node = {}
+    for method in api.methods:
+        for path in method.paths:
+            paths.setdefault(path, {})[method.verb.lower()] = method_operation(api, method, path, schemas)
+    return {
+        "openapi": "3.0.3",
+        "info": {"title": "Election Agent", "description": "Leader election as a service.\n\n" + api.conventions, "version": "1",
+                 "license": {"name": "Apache-2.0", "url": "https://www.apache.org/licenses/LICENSE-2.0"}},
+        "servers": [{"url": "http://127.0.0.1:8080", "description": "A local agent, as started by `make run`"}],
+        "security": [{"bearer": []}, {}],
+        "tags": [{"name": name} for name in ("elections", "kubernetes", "agent")],
+        "paths": paths | {page.path: {"get": page_operation(page)} for page in api.pages},
+        "components": {
+            "securitySchemes": {"bearer": {"type": "http", "scheme": "bearer", "description":
+                                "A token from `election-agent --new-token`. Required if `auth.tokens_file` is set, unless the "
+                                "client certificate matches a rule."}},
+            "responses": {e: error_response(f"`{e}`: {api.errors[e][1]}.") for e in COMMON_ERRORS}
+            | {"Other": error_response("Another error, such as a request that is too slow (408), too large (413, 414, 431) "
+                                       "or compressed (415).")},
+            "schemas": dict(sorted(schemas.items())),
+        },
+    }
+
+
+def to_yaml(document: Node) -> str:
+    def text(dumper: Any, value: str) -> Any:
+        return dumper.represent_scalar("tag:yaml.org,2002:str", value, style="|" if "\n" in value else None)
+    yaml.SafeDumper.add_representer(str, text)
+    version, rest = yaml.safe_dump(document, sort_keys=False, default_flow_style=None, width=100).split("\n", 1)
+    return f"{version}\n# {NOTICE}\n{rest}"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true")
+    check = parser.parse_args().check
+    api = load()
+    for name, text in {"docs/reference/api.md": markdown(api), "api/openapi.yaml": to_yaml(openapi(api))}.items():
+        path = ROOT / name
+        if not path.exists() or path.read_text() != text:
+            if check:
+                sys.exit(f"{name} is out of date; run `make docs`")
+            path.write_text(text)
+
+
+if __name__ == "__main__":
+    main()
