@@ -155,6 +155,7 @@ static void all_kinds_are_those_that_the_store_counts(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *all = observe(fx, (struct wish){.kind = "*"});
+    fixture_advance_ms(fx, 0);
     struct election_leader row[] = {{STR("e"), STR("x"), 1}};
     assert_true(str_eq(fx->store.pending[0]->kind, STR("one")));
     answer_page(fx, row, 1, false);
