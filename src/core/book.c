@@ -332,6 +332,7 @@ static bool renew(struct decision *d)
     if (term_ms > lease->recorded_ms && !may_change(d)) {
         return false;
     }
+    struct tenure_version replaced = version_of(lease);
     lease->term_ms = term_ms;
     lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires); /* L3 */
     lease->renewals = (lease->renewals + 1) & 0x3f;
@@ -343,6 +344,7 @@ static bool renew(struct decision *d)
         tell_keep(d->book, lease);
     }
     d->request->tenure = tenure_of(lease);
+    d->request->tenure.replaced = replaced;
     return true;
 }
 

@@ -61,8 +61,9 @@ struct election_tenure {
     struct str leader;
     uint64_t token;
     struct tenure_version version;
-    struct mono expires; /* by our clock; 0: the store does not know */
-    int32_t term_ms;     /* of the last campaign or extension */
+    struct tenure_version replaced; /* extend: the version that this renewal overwrote */
+    struct mono expires;            /* by our clock; 0: the store does not know */
+    int32_t term_ms;                /* of the last campaign or extension */
     struct wall elected_at;
     struct wall renewed_at;
     struct strategy options; /* of the election */

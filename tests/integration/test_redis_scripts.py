@@ -91,7 +91,7 @@ class Node:
             return [answer]
         if not answer[0].isdigit():
             return answer
-        token, expires, fence, owner_now = [*answer, answer[0], by][:4]
+        token, expires, _, fence, owner_now = [*answer, answer[0], by][:5]
         return ["ok", token, owner_now, fence, expires]
 
     def look(self, who, by, px=5000):

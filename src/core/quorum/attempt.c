@@ -489,8 +489,10 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
         .leader = request->candidate,
         .token = token,
         .version = {.at = a->claim.owner.clock, .by = a->claim.owner.agent},
+        .replaced = {.at = a->replaced.clock, .by = a->replaced.agent},
         .expires = mono_add_ms(a->began, a->term_ms),
         .term_ms = a->term_ms,
+        .elected_at = {(int64_t)token}, /* an estimate: tokens come from the hybrid clock */
         .renewed_at = q->now.wall,
     };
     running_put(q, &a->names, a->claim, a->valid_until);

@@ -298,6 +298,7 @@ struct quorum_reply {
     uint64_t fence;
     uint64_t fence_alone;
     struct quorum_owner owner;
+    struct quorum_owner replaced; /* look: the owner before it */
     int64_t expires_ms; /* absolute, by the node's own clock (PEXPIRETIME): meaningful to that node alone */
     int64_t left_ms;
     struct quorum_marker marker;

@@ -191,12 +191,14 @@ struct attempt {
     bool small;        /* which slab */
     bool won;          /* answered with success: what lacks it may be repaired until valid_until */
     bool looked_again; /* looks and reads: once */
-    bool hinted;       /* began with look */
-    bool led;          /* campaign: its candidate may have, when a token was claimed */
-    bool confirmed;    /* resign: a node had the tenure `known` */
-    bool again;        /* handover: with a higher token */
-    bool queued;       /* behind a head, or on the list of heads that start: not freed */
-    bool dead;         /* on quorum->dead */
+
+    struct quorum_owner replaced; /* the greatest owner that its looks found */
+    bool hinted;                  /* began with look */
+    bool led;                     /* campaign: its candidate may have, when a token was claimed */
+    bool confirmed;               /* resign: a node had the tenure `known` */
+    bool again;                   /* handover: with a higher token */
+    bool queued;                  /* behind a head, or on the list of heads that start: not freed */
+    bool dead;                    /* on quorum->dead */
     bool undo_counted;
     unsigned round;
     unsigned n_tried;

@@ -17,6 +17,9 @@ static void note_tenure(struct quorum *q, struct attempt *a, struct slot *s, con
     s->committed = true;
     s->seen = (struct quorum_claim){reply->token, reply->owner};
     s->expect = s->seen;
+    if (quorum_owner_cmp(reply->replaced, a->replaced) > 0) {
+        a->replaced = reply->replaced;
+    }
     if (attempt_tried(a, reply->token)) {
         return;
     }

@@ -431,8 +431,11 @@ static enum err extend(struct question *q)
     if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->tenure.token)) {
         return show_tenure(q, EA_HELD);
     }
+    struct tenure_version replaced = version_of(&q->election->tenure);
     renew(q);
-    return show_tenure(q, EA_OK);
+    enum err err = show_tenure(q, EA_OK);
+    q->request->tenure.replaced = replaced;
+    return err;
 }
 
 static enum err resign(struct question *q)

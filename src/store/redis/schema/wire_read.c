@@ -118,7 +118,7 @@ static enum err take_name(const struct resp_value *value, struct quorum_reply *r
  * and owner. It has no word: there are many of them. */
 static bool is_extended(const struct resp_value *value)
 {
-    return value->type == RESP_ARRAY && (value->n == 2 || value->n == 4) &&
+    return value->type == RESP_ARRAY && (value->n == 3 || value->n == 5) &&
            value->items[0].type == RESP_INTEGER;
 }
 
@@ -127,15 +127,16 @@ static enum err take_extended(const struct resp_value *value, struct quorum_owne
 {
     reply->answer = QUORUM_OK;
     if (!resp_to_u64(&value->items[0], &reply->token) || reply->token == 0 || reply->token >= HLC_LIMIT ||
-        !resp_to_i64(&value->items[1], &reply->expires_ms)) {
+        !resp_to_i64(&value->items[1], &reply->expires_ms) || value->items[2].type != RESP_STRING ||
+        !wire_owner_read(value->items[2].str, &reply->replaced)) {
         return EA_PROTOCOL;
     }
     reply->fence = reply->token;
     reply->owner = asked;
-    if (value->n == 4) {
-        reply->fence = number_of(&value->items[2]);
+    if (value->n == 5) {
+        reply->fence = number_of(&value->items[3]);
         bool owned =
-            value->items[3].type == RESP_STRING && wire_owner_read(value->items[3].str, &reply->owner);
+            value->items[4].type == RESP_STRING && wire_owner_read(value->items[4].str, &reply->owner);
         return owned ? EA_OK : EA_PROTOCOL;
     }
     return EA_OK;

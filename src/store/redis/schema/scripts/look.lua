@@ -1,6 +1,6 @@
 -- Many leases. KEYS: node, then lease, tenure, fence of each. ARGV: marker, then candidate, owner, px of each.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
--- gets a new expiry only. Of one that was extended: its token and when it expired before; fence and owner only where
+-- gets a new expiry only. Of one that was extended: its token, previous expiry and owner; fence and owner only where
 -- they are not the token's and the asked.
 local node = load_node()
 local now = now_ms()
@@ -41,9 +41,9 @@ local function look(at, known)
   call('SET', KEYS[at + 1], digits .. ' ' .. owner .. ' ' .. candidate, 'PXAT', ends)
   call('PEXPIREAT', KEYS[at + 2], fence_ends)
   if fence ~= token or owner == held_by then
-    return {token, expires, fence, owner}
+    return {token, expires, held_by, fence, owner}
   end
-  return {token, expires}
+  return {token, expires, held_by}
 end
 
 for at = 2, #KEYS, 3 do

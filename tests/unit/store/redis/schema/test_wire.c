@@ -268,13 +268,18 @@ static void a_look_brings_token_owner_fence_and_expiry(void **state)
     struct quorum_command look = {.verb = QUORUM_LOOK, .names = &names, .owner = {11, 3}};
     struct quorum_reply reply;
     const struct redis_error *failure;
-    assert_int_equal(read_as(&look, "*1\r\n*2\r\n:77\r\n:4000\r\n", &reply, &failure), EA_OK);
+    assert_int_equal(read_as(&look,
+                             "*1\r\n*3\r\n:77\r\n:4000\r\n$33\r\n0000000000000009.0000000000000002\r\n",
+                             &reply, &failure),
+                     EA_OK);
     assert_int_equal(reply.answer, QUORUM_OK);
     assert_int_equal(reply.token, 77);
     assert_int_equal(reply.fence, 77);
     assert_true(quorum_owner_is(reply.owner, look.owner));
     assert_int_equal(reply.expires_ms, 4000);
-    const char *bytes = "*1\r\n*4\r\n:77\r\n:5000\r\n:78\r\n$33\r\n0000000000000012.00000000000000ff\r\n";
+    assert_true(quorum_owner_is(reply.replaced, (struct quorum_owner){9, 2}));
+    const char *bytes = "*1\r\n*5\r\n:77\r\n:5000\r\n$33\r\n0000000000000009.0000000000000002\r\n"
+                        ":78\r\n$33\r\n0000000000000012.00000000000000ff\r\n";
     assert_int_equal(read_as(&look, bytes, &reply, &failure), EA_OK);
     assert_int_equal(reply.answer, QUORUM_OK);
     assert_int_equal(reply.token, 77);
