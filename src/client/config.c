@@ -256,7 +256,8 @@ static enum err take_agent(struct election_settings *out, const struct election_
     return EA_OK;
 }
 
-enum err config_take(struct election_settings *out, const struct election_config *config, struct error *error)
+enum err settings_load(struct election_settings *out, const struct election_config *config,
+                       struct error *error)
 {
     memset(out, 0, sizeof *out);
     if (config->size < SIZE_MIN || config->size > sizeof *config) {

@@ -490,7 +490,7 @@ enum err engine_open(struct election *e, struct error *error)
     engine_own_libuv();
     if (setjmp(e->out_of_memory) == 0) {
         struct election_config program = e->settings.program;
-        err = config_take(&e->settings, &program, error);
+        err = settings_load(&e->settings, &program, error);
         if (err == EA_OK) {
             err = loop_new(&e->loop, &(struct loop_options){.index = 0}, error);
         }

@@ -146,8 +146,8 @@ struct election {
 
 /* --- config.c --- */
 
-enum err config_take(struct election_settings *out, const struct election_config *config,
-                     struct error *error) EA_MUST_CHECK;
+enum err settings_load(struct election_settings *out, const struct election_config *config,
+                       struct error *error) EA_MUST_CHECK;
 
 /* --- engine.c --- */
 

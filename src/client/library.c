@@ -130,7 +130,7 @@ static struct election *new_election(const struct election_config *config)
     if (e == NULL) {
         return NULL;
     }
-    /* A program that was built with a shorter struct has nothing behind it; config_take() judges the size. */
+    /* A program that was built with a shorter struct has nothing behind it; settings_load() judges the size. */
     memcpy(&e->settings.program, config, config->size < sizeof *config ? config->size : sizeof *config);
     e->settings.program.size = config->size;
     e->references = 1;

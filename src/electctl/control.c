@@ -5,26 +5,26 @@
 #include "electctl/elect.h"
 #include "electctl/output.h"
 
-static void print_status(const struct answer *answer)
+static void print_status(const struct response *answer)
 {
-    struct sheet sheet = {.columns = 2};
-    const char *state = answer_text(answer, "state");
-    const char *zone = answer_text(answer, "active_zone");
-    sheet_add(&sheet, SHADE_FAINT, "state");
-    sheet_add(&sheet, strcmp(state, "active") == 0 ? SHADE_GOOD : SHADE_BAD, state);
-    sheet_add(&sheet, SHADE_FAINT, "mode");
-    sheet_add(&sheet, SHADE_PLAIN, answer_text(answer, "mode"));
+    struct output_table table = {.columns = 2};
+    const char *state = response_text(answer, "state");
+    const char *zone = response_text(answer, "active_zone");
+    output_table_add(&table, SHADE_FAINT, "state");
+    output_table_add(&table, strcmp(state, "active") == 0 ? SHADE_GOOD : SHADE_BAD, state);
+    output_table_add(&table, SHADE_FAINT, "mode");
+    output_table_add(&table, SHADE_PLAIN, response_text(answer, "mode"));
     if (zone[0] != '\0') {
-        sheet_add(&sheet, SHADE_FAINT, "active zone");
-        sheet_add(&sheet, SHADE_PLAIN, zone);
+        output_table_add(&table, SHADE_FAINT, "active zone");
+        output_table_add(&table, SHADE_PLAIN, zone);
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 static int finish(struct inquiry *inquiry, enum outcome outcome)
 {
     if (outcome == OUTCOME_YES && inquiry->call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry->answer.json);
+        output_json(inquiry->answer.json);
     } else if (outcome == OUTCOME_YES) {
         print_status(&inquiry->answer);
     }
@@ -54,7 +54,7 @@ int command_set_status(const struct call *call)
 /* --- active-zone --- */
 
 /* The coordinator says it as text, or as the first of a list. Empty: it says none. */
-static struct str zone_of(const struct answer *answer, json_t **list)
+static struct str zone_of(const struct response *answer, json_t **list)
 {
     struct str text = str_trim(buf_str(&answer->text));
     *list = json_loadb(text.n > 0 ? text.p : "", text.n, JSON_DECODE_ANY, NULL);
@@ -96,19 +96,19 @@ int command_active_zone(const struct call *call)
     struct inquiry inquiry;
     inquiry_begin(&inquiry, &mine, 0);
     if (inquiry.answer.err == EA_OK) {
-        ask(&inquiry.asker, "GET", str_of(path.p), NULL, &inquiry.answer);
+        request_send(&inquiry.agent, "GET", str_of(path.p), NULL, &inquiry.answer);
     }
     json_t *list = NULL;
     struct str zone = zone_of(&inquiry.answer, &list);
     enum outcome outcome = OUTCOME_YES;
     if (inquiry.answer.err != EA_OK) {
-        outcome = tell_failure(&inquiry.answer, call->shared->output);
+        outcome = output_failure(&inquiry.answer, call->shared->output);
     } else if (inquiry.answer.status != 200 || zone.n == 0) {
         (void)error_set(&error, EA_TIMEOUT, "the answer names no zone (status %d)", inquiry.answer.status);
         outcome = (enum outcome)command_fail(&error);
     } else if (call->shared->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:s%}", "active_zone", zone.p, zone.n);
-        tell_json(value);
+        output_json(value);
         json_decref(value);
     } else {
         char shown[256];

@@ -22,26 +22,26 @@ void inquiry_begin(struct inquiry *inquiry, const struct call *call, int64_t mor
 {
     struct error error = ERROR_NONE;
     *inquiry = (struct inquiry){.call = call, .kind = call->shared->kind};
-    if (asker_open(&inquiry->asker, call->shared, str_of(call->shared->host), PATIENCE_MS + more_ms,
-                   &error) != EA_OK) {
-        inquiry->answer = (struct answer){.err = error.code, .error = error};
+    if (request_open(&inquiry->agent, call->shared, str_of(call->shared->host), PATIENCE_MS + more_ms,
+                     &error) != EA_OK) {
+        inquiry->answer = (struct response){.err = error.code, .error = error};
     }
 }
 
 int inquiry_end(struct inquiry *inquiry, enum outcome outcome)
 {
-    answer_fini(&inquiry->answer);
-    asker_close(&inquiry->asker);
+    response_fini(&inquiry->answer);
+    request_close(&inquiry->agent);
     return (int)outcome;
 }
 
 enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, json_t *body)
 {
-    if (inquiry->asker.loop != NULL) {
-        ask(&inquiry->asker, method, str_of(path), body, &inquiry->answer);
+    if (inquiry->agent.loop != NULL) {
+        request_send(&inquiry->agent, method, str_of(path), body, &inquiry->answer);
     }
     json_decref(body);
-    return tell_failure(&inquiry->answer, inquiry->call->shared->output);
+    return output_failure(&inquiry->answer, inquiry->call->shared->output);
 }
 
 /* About the election that the first word names. */
@@ -111,13 +111,13 @@ static bool set_count(json_t *body, const char *name, const char *text)
 static void say_tenure(const struct inquiry *inquiry, const char *name, const char *says)
 {
     struct buf line = BUF_EMPTY;
-    char span[SHOW_SPAN_BYTES];
-    show_add(&line, name);
+    char span[OUTPUT_DURATION_BYTES];
+    output_escape(&line, name);
     buf_format(&line, " %s, token ", says);
-    show_add(&line, answer_text(&inquiry->answer, "token"));
-    int64_t left_ms = answer_number(&inquiry->answer, "expires_in");
+    output_escape(&line, response_text(&inquiry->answer, "token"));
+    int64_t left_ms = response_number(&inquiry->answer, "expires_in");
     if (left_ms > 0) {
-        buf_format(&line, ", for %s", show_span_ms(left_ms, span));
+        buf_format(&line, ", for %s", output_duration_ms(left_ms, span));
     }
     buf_add(&line, "\n", 1);
     (void)fwrite(line.p, 1, line.n, stdout);
@@ -127,7 +127,7 @@ static void say_tenure(const struct inquiry *inquiry, const char *name, const ch
 static void say_answer(const struct inquiry *inquiry, const char *name, const char *says)
 {
     if (inquiry->call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry->answer.json);
+        output_json(inquiry->answer.json);
     } else {
         say_tenure(inquiry, name, says);
     }
@@ -169,8 +169,8 @@ int command_campaign(const struct call *call)
     inquiry_begin(&inquiry, call, own->wait_us / 1000);
     enum outcome outcome = ask_election(&inquiry, "POST", body);
     if (outcome == OUTCOME_YES) {
-        bool elected = answer_is(&inquiry.answer, "elected");
-        const char *leader = answer_text(&inquiry.answer, "leader");
+        bool elected = response_is(&inquiry.answer, "elected");
+        const char *leader = response_text(&inquiry.answer, "leader");
         outcome = elected ? OUTCOME_YES : OUTCOME_NO;
         if (!elected && leader[0] == '\0' && call->shared->output != OUTPUT_JSON) {
             (void)puts(
@@ -234,10 +234,10 @@ int command_resign(const struct call *call)
     inquiry_begin(&inquiry, call, 0);
     enum outcome outcome = ask_election(&inquiry, "DELETE", body);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry.answer.json);
+        output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) {
         struct buf line = BUF_EMPTY;
-        show_add(&line, call->words[1]);
+        output_escape(&line, call->words[1]);
         buf_format(&line, " has resigned\n");
         outcome = (enum outcome)command_print(&line, OUTCOME_YES);
     }
@@ -273,10 +273,10 @@ int command_leader(const struct call *call)
     inquiry_begin(&inquiry, call, 0);
     enum outcome outcome = ask_election(&inquiry, "GET", NULL);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry.answer.json);
+        output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) { /* the name alone, as scripts want it */
         struct buf line = BUF_EMPTY;
-        show_add(&line, answer_text(&inquiry.answer, "leader"));
+        output_escape(&line, response_text(&inquiry.answer, "leader"));
         buf_add(&line, "\n", 1);
         outcome = (enum outcome)command_print(&line, OUTCOME_YES);
     }
@@ -288,7 +288,7 @@ int command_leader(const struct call *call)
 static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *path)
 {
     struct buf next = BUF_EMPTY;
-    const char *token = answer_text(&inquiry->answer, "next_page_token");
+    const char *token = response_text(&inquiry->answer, "next_page_token");
     buf_format(&next, "/elections/");
     http_escape(&next, str_of(inquiry->kind));
     buf_format(&next, "?page_size=%d", PAGE_SIZE);
@@ -308,17 +308,17 @@ static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *pa
 
 static void print_leaders(const json_t *all)
 {
-    struct sheet sheet = {.columns = 3};
+    struct output_table table = {.columns = 3};
     size_t i;
     json_t *one;
-    sheet_heads(&sheet, (const char *const[]){"ELECTION", "LEADER", "TOKEN"});
+    output_table_heads(&table, (const char *const[]){"ELECTION", "LEADER", "TOKEN"});
     json_array_foreach(all, i, one)
     {
-        sheet_add(&sheet, SHADE_PLAIN, json_string_value(json_object_get(one, "election")));
-        sheet_add(&sheet, SHADE_PLAIN, json_string_value(json_object_get(one, "name")));
-        sheet_add(&sheet, SHADE_PLAIN, json_string_value(json_object_get(one, "token")));
+        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "election")));
+        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "name")));
+        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "token")));
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 int command_leaders(const struct call *call)
@@ -337,7 +337,7 @@ int command_leaders(const struct call *call)
     } while (outcome == OUTCOME_YES && take_page(&inquiry, all, &path));
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:s,s:O}", "kind", inquiry.kind, "leaders", all);
-        tell_json(value);
+        output_json(value);
         json_decref(value);
     } else if (outcome == OUTCOME_YES) {
         print_leaders(all);

@@ -2,13 +2,13 @@
 #ifndef EA_ELECTCTL_ELECT_H
 #define EA_ELECTCTL_ELECT_H
 
-#include "electctl/tell.h"
+#include "electctl/output.h"
 
 struct inquiry {
     const struct call *call;
     const char *kind;
-    struct asker asker;
-    struct answer answer;
+    struct request_client agent;
+    struct response answer;
 };
 
 /* `more_ms`: for which the agent may take its time, besides what a question takes. That the address is none, is told by the first

@@ -9,7 +9,7 @@
 /* --- info --- */
 
 #define EVENTS_SHOWN 20
-#define MOMENT_BYTES (SHOW_SPAN_BYTES + 8)
+#define MOMENT_BYTES (OUTPUT_DURATION_BYTES + 8)
 
 static const char *text_of(const json_t *object, const char *name)
 {
@@ -21,106 +21,108 @@ static const char *text_of(const json_t *object, const char *name)
 static const char *ago(const char *at, char out[MOMENT_BYTES])
 {
     struct tm parts = {0};
-    char span[SHOW_SPAN_BYTES];
+    char span[OUTPUT_DURATION_BYTES];
     const char *rest = strptime(at, "%Y-%m-%dT%H:%M:%S", &parts);
     if (rest == NULL) {
         return at;
     }
     int64_t past = (int64_t)time(NULL) - (int64_t)timegm(&parts);
     (void)snprintf(out, MOMENT_BYTES, past > 0 ? "%s ago" : "just now",
-                   show_span((past > 0 ? past : 0) * 1000000, span));
+                   output_duration((past > 0 ? past : 0) * 1000000, span));
     return out;
 }
 
-static void add_moment(struct sheet *sheet, const char *label, const char *at)
+static void add_moment(struct output_table *table, const char *label, const char *at)
 {
     char shown[MOMENT_BYTES];
     if (at[0] != '\0') {
-        sheet_add(sheet, SHADE_FAINT, label);
-        sheet_format(sheet, SHADE_PLAIN, "%s (%s)", at, ago(at, shown));
+        output_table_add(table, SHADE_FAINT, label);
+        output_table_format(table, SHADE_PLAIN, "%s (%s)", at, ago(at, shown));
     }
 }
 
 /* Those of the election that are set. */
-static void add_options(struct sheet *sheet, const struct answer *answer)
+static void add_options(struct output_table *table, const struct response *answer)
 {
     static const char *const names[] = {"fail_back_delay", "min_tenure", "lock_delay"};
-    char span[SHOW_SPAN_BYTES];
+    char span[OUTPUT_DURATION_BYTES];
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        int64_t ms = answer_number(answer, names[i]);
+        int64_t ms = response_number(answer, names[i]);
         if (ms > 0) {
-            sheet_add(sheet, SHADE_FAINT, names[i]);
-            sheet_add(sheet, SHADE_PLAIN, show_span_ms(ms, span));
+            output_table_add(table, SHADE_FAINT, names[i]);
+            output_table_add(table, SHADE_PLAIN, output_duration_ms(ms, span));
         }
     }
 }
 
-static void print_tenure(const struct answer *answer)
+static void print_tenure(const struct response *answer)
 {
-    struct sheet sheet = {.columns = 2};
-    char span[SHOW_SPAN_BYTES];
-    const char *leader = answer_text(answer, "leader");
-    sheet_add(&sheet, SHADE_FAINT, "election");
-    sheet_add(&sheet, SHADE_HEAD, answer_text(answer, "election"));
-    sheet_add(&sheet, SHADE_FAINT, "kind");
-    sheet_add(&sheet, SHADE_PLAIN, answer_text(answer, "kind"));
-    sheet_add(&sheet, SHADE_FAINT, "leader");
+    struct output_table table = {.columns = 2};
+    char span[OUTPUT_DURATION_BYTES];
+    const char *leader = response_text(answer, "leader");
+    output_table_add(&table, SHADE_FAINT, "election");
+    output_table_add(&table, SHADE_HEAD, response_text(answer, "election"));
+    output_table_add(&table, SHADE_FAINT, "kind");
+    output_table_add(&table, SHADE_PLAIN, response_text(answer, "kind"));
+    output_table_add(&table, SHADE_FAINT, "leader");
     if (leader[0] == '\0') {
-        sheet_add(&sheet, SHADE_BAD, "nobody");
+        output_table_add(&table, SHADE_BAD, "nobody");
     } else {
-        sheet_add(&sheet, SHADE_GOOD, leader);
-        sheet_add(&sheet, SHADE_FAINT, "token");
-        sheet_add(&sheet, SHADE_PLAIN, answer_text(answer, "token"));
-        sheet_add(&sheet, SHADE_FAINT, "ends in");
-        sheet_add(&sheet, SHADE_PLAIN, show_span_ms(answer_number(answer, "expires_in"), span));
-        sheet_add(&sheet, SHADE_FAINT, "term");
-        sheet_add(&sheet, SHADE_PLAIN, show_span_ms(answer_number(answer, "term"), span));
-        add_moment(&sheet, "elected", answer_text(answer, "elected_at"));
-        add_moment(&sheet, "extended", answer_text(answer, "renewed_at"));
+        output_table_add(&table, SHADE_GOOD, leader);
+        output_table_add(&table, SHADE_FAINT, "token");
+        output_table_add(&table, SHADE_PLAIN, response_text(answer, "token"));
+        output_table_add(&table, SHADE_FAINT, "ends in");
+        output_table_add(&table, SHADE_PLAIN,
+                         output_duration_ms(response_number(answer, "expires_in"), span));
+        output_table_add(&table, SHADE_FAINT, "term");
+        output_table_add(&table, SHADE_PLAIN, output_duration_ms(response_number(answer, "term"), span));
+        add_moment(&table, "elected", response_text(answer, "elected_at"));
+        add_moment(&table, "extended", response_text(answer, "renewed_at"));
     }
-    add_options(&sheet, answer);
-    sheet_print(&sheet, stdout);
+    add_options(&table, answer);
+    output_table_print(&table, stdout);
 }
 
 static void print_candidates(const json_t *candidates)
 {
-    struct sheet sheet = {.columns = 4};
+    struct output_table table = {.columns = 4};
     size_t i;
     json_t *one;
     char shown[MOMENT_BYTES];
     if (json_array_size(candidates) == 0) {
         return;
     }
-    sheet_heads(&sheet, (const char *const[]){"CANDIDATE", "PRIORITY", "SEEN", ""});
+    output_table_heads(&table, (const char *const[]){"CANDIDATE", "PRIORITY", "SEEN", ""});
     json_array_foreach(candidates, i, one)
     {
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "name"));
-        sheet_format(&sheet, SHADE_PLAIN, "%d", (int)json_integer_value(json_object_get(one, "priority")));
-        sheet_add(&sheet, SHADE_PLAIN, ago(text_of(one, "last_seen"), shown));
-        sheet_add(&sheet, SHADE_GOOD, json_is_true(json_object_get(one, "leading")) ? "leads" : "");
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "name"));
+        output_table_format(&table, SHADE_PLAIN, "%d",
+                            (int)json_integer_value(json_object_get(one, "priority")));
+        output_table_add(&table, SHADE_PLAIN, ago(text_of(one, "last_seen"), shown));
+        output_table_add(&table, SHADE_GOOD, json_is_true(json_object_get(one, "leading")) ? "leads" : "");
     }
     (void)putchar('\n');
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 /* The last ones. */
 static void print_events(const json_t *events)
 {
-    struct sheet sheet = {.columns = 4};
+    struct output_table table = {.columns = 4};
     size_t n = json_array_size(events);
     if (n == 0) {
         return;
     }
-    sheet_heads(&sheet, (const char *const[]){"WHEN", "WHAT", "WHO", "TOKEN"});
+    output_table_heads(&table, (const char *const[]){"WHEN", "WHAT", "WHO", "TOKEN"});
     for (size_t i = n > EVENTS_SHOWN ? n - EVENTS_SHOWN : 0; i < n; i++) {
         const json_t *one = json_array_get(events, i);
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "at"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "action"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "leader"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "token"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "at"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "action"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "leader"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "token"));
     }
     (void)putchar('\n');
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 int command_info(const struct call *call)
@@ -133,7 +135,7 @@ int command_info(const struct call *call)
     enum outcome outcome = inquiry_ask(&inquiry, "GET", path.p, NULL);
     buf_fini(&path);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry.answer.json);
+        output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) {
         print_tenure(&inquiry.answer);
         print_candidates(json_object_get(inquiry.answer.json, "candidates"));
@@ -154,23 +156,25 @@ static const char *state_of(const json_t *status)
 
 static void print_pods(const json_t *items)
 {
-    struct sheet sheet = {.columns = 6};
+    struct output_table table = {.columns = 6};
     size_t i;
     json_t *one;
-    sheet_heads(&sheet, (const char *const[]){"POD", "DEPLOYMENT", "IP", "PHASE", "STATE", "REVISION"});
+    output_table_heads(&table,
+                       (const char *const[]){"POD", "DEPLOYMENT", "IP", "PHASE", "STATE", "REVISION"});
     json_array_foreach(items, i, one)
     {
         const json_t *status = json_object_get(one, "status");
         const json_t *set = json_object_get(one, "replicaSet");
         const char *state = state_of(status);
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "name"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "deployment"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(one, "ip"));
-        sheet_add(&sheet, SHADE_PLAIN, text_of(status, "phase"));
-        sheet_add(&sheet, strcmp(state, "ready") == 0 ? SHADE_GOOD : SHADE_BAD, state);
-        sheet_format(&sheet, SHADE_PLAIN, "%d", (int)json_integer_value(json_object_get(set, "revision")));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "name"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "deployment"));
+        output_table_add(&table, SHADE_PLAIN, text_of(one, "ip"));
+        output_table_add(&table, SHADE_PLAIN, text_of(status, "phase"));
+        output_table_add(&table, strcmp(state, "ready") == 0 ? SHADE_GOOD : SHADE_BAD, state);
+        output_table_format(&table, SHADE_PLAIN, "%d",
+                            (int)json_integer_value(json_object_get(set, "revision")));
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 int command_pods(const struct call *call)
@@ -194,7 +198,7 @@ int command_pods(const struct call *call)
     enum outcome outcome = inquiry_ask(&inquiry, "GET", path.p, NULL);
     buf_fini(&path);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        tell_json(inquiry.answer.json);
+        output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) {
         print_pods(json_object_get(inquiry.answer.json, "items"));
     }

@@ -30,7 +30,6 @@ electctl_lib = static_library(
     'run/run.c',
     'run/spawn.c',
     'run/supervisor.c',
-    'tell.c',
     'watch.c',
   ),
   include_directories: [src_inc, include_directories('../../include')],

@@ -4,6 +4,7 @@
 #include <locale.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <wchar.h>
 
@@ -14,7 +15,7 @@ static const char *const shades[] = {
     [SHADE_BAD] = "\033[31m", [SHADE_FAINT] = "\033[2m",
 };
 
-bool show_has_colours(FILE *file)
+bool output_has_color(FILE *file)
 {
     const char *refused = getenv("NO_COLOR"); /* https://no-color.org */
     const char *terminal = getenv("TERM");
@@ -22,7 +23,7 @@ bool show_has_colours(FILE *file)
            strcmp(terminal, "dumb") != 0;
 }
 
-void show_add(struct buf *out, const char *text)
+void output_escape(struct buf *out, const char *text)
 {
     char piece[STR_ESCAPED_BYTES_MAX];
     size_t written;
@@ -50,100 +51,194 @@ static size_t width_of(struct str text)
     return width;
 }
 
-static void end_cell(struct sheet *sheet, enum shade shade, size_t at)
+static void end_cell(struct output_table *table, enum shade shade, size_t at)
 {
-    if (sheet->n == sheet->room) {
-        sheet->room = sheet->room > 0 ? 2 * sheet->room : 64;
-        sheet->cells = mem_realloc(sheet->cells, sheet->room * sizeof *sheet->cells);
+    if (table->n == table->room) {
+        table->room = table->room > 0 ? 2 * table->room : 64;
+        table->cells = mem_realloc(table->cells, table->room * sizeof *table->cells);
     }
-    struct str text = sheet->text.n > at ? str_from(sheet->text.p + at, sheet->text.n - at) : STR("");
-    sheet->cells[sheet->n++] = (struct cell){.at = at, .n = text.n, .width = width_of(text), .shade = shade};
+    struct str text = table->text.n > at ? str_from(table->text.p + at, table->text.n - at) : STR("");
+    table->cells[table->n++] = (struct cell){.at = at, .n = text.n, .width = width_of(text), .shade = shade};
 }
 
-void sheet_add(struct sheet *sheet, enum shade shade, const char *text)
+void output_table_add(struct output_table *table, enum shade shade, const char *text)
 {
-    if (sheet->n == 0) {
+    if (table->n == 0) {
         (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() asks it */
     }
-    size_t at = sheet->text.n;
-    show_add(&sheet->text, text);
-    end_cell(sheet, shade, at);
+    size_t at = table->text.n;
+    output_escape(&table->text, text);
+    end_cell(table, shade, at);
 }
 
-void sheet_format(struct sheet *sheet, enum shade shade, const char *format, ...)
+void output_table_format(struct output_table *table, enum shade shade, const char *format, ...)
 {
     char text[256];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    sheet_add(sheet, shade, text);
+    output_table_add(table, shade, text);
 }
 
-void sheet_heads(struct sheet *sheet, const char *const *heads)
+void output_table_heads(struct output_table *table, const char *const *heads)
 {
-    for (unsigned i = 0; i < sheet->columns; i++) {
-        sheet_add(sheet, SHADE_HEAD, heads[i]);
+    for (unsigned i = 0; i < table->columns; i++) {
+        output_table_add(table, SHADE_HEAD, heads[i]);
     }
 }
 
-static void print_cell(const struct sheet *sheet, const struct cell *cell, size_t width, bool colours,
+static void print_cell(const struct output_table *table, const struct cell *cell, size_t width, bool colours,
                        FILE *file)
 {
     bool shaded = colours && cell->shade != SHADE_PLAIN;
     (void)fprintf(file, "%s%.*s%s", shaded ? shades[cell->shade] : "", (int)cell->n,
-                  cell->n > 0 ? sheet->text.p + cell->at : "", shaded ? "\033[0m" : "");
+                  cell->n > 0 ? table->text.p + cell->at : "", shaded ? "\033[0m" : "");
     (void)fprintf(file, "%*s", (int)(width - cell->width), "");
 }
 
-void sheet_print(struct sheet *sheet, FILE *file)
+void output_table_print(struct output_table *table, FILE *file)
 {
-    bool colours = show_has_colours(file);
-    size_t widths[SHOW_COLUMNS_MAX] = {0};
-    for (size_t i = 0; i < sheet->n; i++) {
-        size_t *width = &widths[i % sheet->columns];
-        *width = sheet->cells[i].width > *width ? sheet->cells[i].width : *width;
+    bool colours = output_has_color(file);
+    size_t widths[OUTPUT_COLUMNS_MAX] = {0};
+    for (size_t i = 0; i < table->n; i++) {
+        size_t *width = &widths[i % table->columns];
+        *width = table->cells[i].width > *width ? table->cells[i].width : *width;
     }
-    for (size_t row = 0; row < sheet->n; row += sheet->columns) {
-        size_t last = row + sheet->columns;
-        while (last > row + 1 && sheet->cells[last - 1].n == 0) {
+    for (size_t row = 0; row < table->n; row += table->columns) {
+        size_t last = row + table->columns;
+        while (last > row + 1 && table->cells[last - 1].n == 0) {
             last--;
         }
         for (size_t i = row; i < last; i++) {
             bool ends = i + 1 == last;
-            print_cell(sheet, &sheet->cells[i], ends ? sheet->cells[i].width : widths[i - row] + 2, colours,
+            print_cell(table, &table->cells[i], ends ? table->cells[i].width : widths[i - row] + 2, colours,
                        file);
         }
         (void)fputc('\n', file);
     }
-    mem_free(sheet->cells);
-    buf_fini(&sheet->text);
-    *sheet = (struct sheet){.columns = sheet->columns};
+    mem_free(table->cells);
+    buf_fini(&table->text);
+    *table = (struct output_table){.columns = table->columns};
 }
 
-const char *show_span(int64_t us, char out[SHOW_SPAN_BYTES])
+const char *output_duration(int64_t us, char out[OUTPUT_DURATION_BYTES])
 {
     int64_t ms = us / 1000;
     int64_t seconds = ms / 1000;
     if (us < 1000) {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%" PRId64 " us", us);
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%" PRId64 " us", us);
     } else if (us < 10000) {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%.2f ms", (double)us / 1e3);
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%.2f ms", (double)us / 1e3);
     } else if (ms < 1000) {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%" PRId64 " ms", ms);
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%" PRId64 " ms", ms);
     } else if (seconds < 60) {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%.1f s", (double)ms / 1e3);
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%.1f s", (double)ms / 1e3);
     } else if (seconds < 3600) {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%" PRId64 " min %" PRId64 " s", seconds / 60, seconds % 60);
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%" PRId64 " min %" PRId64 " s", seconds / 60,
+                       seconds % 60);
     } else {
-        (void)snprintf(out, SHOW_SPAN_BYTES, "%" PRId64 " h %" PRId64 " min", seconds / 3600,
+        (void)snprintf(out, OUTPUT_DURATION_BYTES, "%" PRId64 " h %" PRId64 " min", seconds / 3600,
                        seconds / 60 % 60);
     }
     return out;
 }
 
-const char *show_span_ms(int64_t ms, char out[SHOW_SPAN_BYTES])
+const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES])
 {
     int64_t most = INT64_MAX / 1000;
-    return show_span((ms > most ? most : ms < 0 ? 0 : ms) * 1000, out);
+    return output_duration((ms > most ? most : ms < 0 ? 0 : ms) * 1000, out);
+}
+
+/* --- responses --- */
+
+enum outcome output_outcome(const struct response *answer)
+{
+    if (answer->err != EA_OK) {
+        return answer->err == EA_CONFIG ? OUTCOME_WRONG_USE : OUTCOME_UNREACHABLE;
+    }
+    switch (answer->status) {
+    case 200:
+    case 404: /* an agent's has a body; another server's page says nothing about elections */
+        return answer->json == NULL ? OUTCOME_UNREACHABLE : answer->status == 200 ? OUTCOME_YES : OUTCOME_NO;
+    case 409:
+        return OUTCOME_NO;
+    case 412: /* the store cannot decide */
+    case 418: /* the agent stands by */
+    case 429:
+        return OUTCOME_UNREACHABLE;
+    case 400: /* so does the one that is asked to extend: to old clients that is no more than "no" */
+        return strstr(response_text(answer, "message"), "stands by") != NULL ? OUTCOME_UNREACHABLE
+                                                                             : OUTCOME_WRONG_USE;
+    default:
+        return answer->status >= 500 && answer->status != 501 ? OUTCOME_UNREACHABLE : OUTCOME_WRONG_USE;
+    }
+}
+
+static const char *hint(const struct response *answer)
+{
+    if (answer->err != EA_OK && (strstr(answer->error.text, "protocol version") != NULL ||
+                                 strstr(answer->error.text, "wrong version number") != NULL)) {
+        return " (does it speak TLS? Without https:// it is asked in plain text)";
+    }
+    if (answer->err == EA_PROTOCOL) {
+        return " (is it an election agent? --host takes its address, HTTP or gRPC)";
+    }
+    if (answer->err != EA_OK && answer->err != EA_CONFIG) {
+        return " (--host or ELECTCTL_HOST say where an election agent is)";
+    }
+    return "";
+}
+
+static void add_words(const struct response *answer, struct buf *out)
+{
+    const char *message = response_text(answer, "message");
+    if (answer->err != EA_OK) {
+        buf_format(out, "%s%s", answer->error.text, hint(answer));
+    } else if (message[0] != '\0') {
+        output_escape(out, message);
+    } else if (answer->status == 401 || answer->status == 403) {
+        buf_format(
+            out,
+            "somebody on the way does not let you in (status %d): --tls-cert and --bearer say who you are",
+            answer->status);
+    } else {
+        buf_format(out, "the answer is no election agent's (status %d)", answer->status);
+    }
+}
+
+enum outcome output_failure(const struct response *answer, enum output output)
+{
+    enum outcome outcome = output_outcome(answer);
+    if (outcome == OUTCOME_YES) {
+        return outcome;
+    }
+    struct buf words = BUF_EMPTY;
+    add_words(answer, &words);
+    if (output != OUTPUT_JSON) {
+        (void)fprintf(stderr, "electctl: %.*s\n", STR_ARG(buf_str(&words)));
+    } else if (answer->json != NULL) {
+        output_json(answer->json);
+    } else {
+        json_t *value = json_pack("{s:o}", "message", output_json_string(buf_str(&words)));
+        output_json(value);
+        json_decref(value);
+    }
+    buf_fini(&words);
+    return outcome;
+}
+
+json_t *output_json_string(struct str text)
+{
+    struct buf json = BUF_EMPTY;
+    buf_add_json(&json, text);
+    json_t *value = json_loadb(json.p, json.n, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+    buf_fini(&json);
+    return value;
+}
+
+void output_json(const json_t *value)
+{
+    (void)json_dumpf(value, stdout, JSON_COMPACT);
+    (void)fputc('\n', stdout);
 }

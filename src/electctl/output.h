@@ -1,22 +1,23 @@
-/* What people see: tables whose columns stand in line, colour where that is wanted, and foreign text escaped. */
-#ifndef EA_ELECTCTL_SHOW_H
-#define EA_ELECTCTL_SHOW_H
+/* Output for terminals and scripts: aligned tables, escaping of untrusted text, JSON and error reports. */
+#ifndef EA_ELECTCTL_OUTPUT_H
+#define EA_ELECTCTL_OUTPUT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
 #include "base/buf.h"
+#include "electctl/request.h"
 
 enum shade { SHADE_PLAIN, SHADE_HEAD, SHADE_GOOD, SHADE_BAD, SHADE_FAINT };
 
 /* The file is a terminal that has colours, and nobody has said NO_COLOR. */
-bool show_has_colours(FILE *file);
+bool output_has_color(FILE *file);
 
-#define SHOW_COLUMNS_MAX 8
+#define OUTPUT_COLUMNS_MAX 8
 
 /* Zeroed, with a number of columns, it is empty. */
-struct sheet {
+struct output_table {
     unsigned columns;
     struct cell {
         size_t at; /* in text */
@@ -30,20 +31,37 @@ struct sheet {
 };
 
 /* The next cell, from left to right and from the top down; escaped. */
-void sheet_add(struct sheet *sheet, enum shade shade, const char *text);
-void sheet_format(struct sheet *sheet, enum shade shade, const char *format, ...)
+void output_table_add(struct output_table *table, enum shade shade, const char *text);
+void output_table_format(struct output_table *table, enum shade shade, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-void sheet_heads(struct sheet *sheet, const char *const *heads); /* as many as there are columns */
+void output_table_heads(struct output_table *table,
+                        const char *const *heads); /* as many as there are columns */
 
 /* Writes it, and empties it. */
-void sheet_print(struct sheet *sheet, FILE *file);
+void output_table_print(struct output_table *table, FILE *file);
 
 /* Foreign text in a line. */
-void show_add(struct buf *out, const char *text);
+void output_escape(struct buf *out, const char *text);
 
 /* "4.2 s", "350 ms", "2 h 5 min": as exact as a person wants it. */
-#define SHOW_SPAN_BYTES 32
-const char *show_span(int64_t us, char out[SHOW_SPAN_BYTES]);
-const char *show_span_ms(int64_t ms, char out[SHOW_SPAN_BYTES]); /* however many somebody says */
+#define OUTPUT_DURATION_BYTES 32
+const char *output_duration(int64_t us, char out[OUTPUT_DURATION_BYTES]);
+const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]); /* however many somebody says */
+
+/* --- responses --- */
+
+enum outcome output_outcome(const struct response *answer);
+
+/*
+ * Of an answer that does not mean yes: says why. For programs that is the agent's own answer, or {"message":...} where there is
+ * none, on standard output; for people a line on standard error.
+ */
+enum outcome output_failure(const struct response *answer, enum output output);
+
+/* A JSON string of text that came from elsewhere: broken UTF-8, of which JSON can have none, becomes U+FFFD. */
+json_t *output_json_string(struct str text);
+
+/* A line of standard output. */
+void output_json(const json_t *value);
 
 #endif

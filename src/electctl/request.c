@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "remote/remote.h"
 
-struct http_client_options ask_options(struct loop *loop, const struct shared *shared, struct str servers,
-                                       struct tls_options *tls)
+struct http_client_options request_options(struct loop *loop, const struct shared *shared, struct str servers,
+                                           struct tls_options *tls)
 {
     *tls = (struct tls_options){
         .ca_file = shared->tls_ca, .cert_file = shared->tls_cert, .key_file = shared->tls_key};
@@ -18,20 +18,20 @@ struct http_client_options ask_options(struct loop *loop, const struct shared *s
                                         .token = str_of(shared->bearer)};
 }
 
-enum err asker_open(struct asker *asker, const struct shared *shared, struct str servers, int64_t timeout_ms,
-                    struct error *error)
+enum err request_open(struct request_client *agent, const struct shared *shared, struct str servers,
+                      int64_t timeout_ms, struct error *error)
 {
-    *asker = (struct asker){.timeout_ms = timeout_ms};
-    enum err err = loop_new(&asker->loop, &(struct loop_options){0}, error);
+    *agent = (struct request_client){.timeout_ms = timeout_ms};
+    enum err err = loop_new(&agent->loop, &(struct loop_options){0}, error);
     if (err != EA_OK) {
         return err;
     }
     struct tls_options tls;
-    struct http_client_options options = ask_options(asker->loop, shared, servers, &tls);
-    err = http_client_open(&asker->client, &options, error);
+    struct http_client_options options = request_options(agent->loop, shared, servers, &tls);
+    err = http_client_open(&agent->client, &options, error);
     if (err != EA_OK) {
-        loop_free(asker->loop);
-        *asker = (struct asker){0};
+        loop_free(agent->loop);
+        *agent = (struct request_client){0};
     }
     return err;
 }
@@ -41,56 +41,57 @@ static void stop(struct loop *loop, struct loop_timer *timer)
     loop_stop(loop);
 }
 
-void asker_close(struct asker *asker)
+void request_close(struct request_client *agent)
 {
-    if (asker->loop == NULL) {
+    if (agent->loop == NULL) {
         return;
     }
-    http_client_close(asker->client);
+    http_client_close(agent->client);
     /* What was closed last is freed in a turn of its own. */
     struct loop_timer timer = {.fire = stop};
-    loop_timer_start(asker->loop, &timer, loop_now(asker->loop));
-    loop_run(asker->loop);
-    loop_free(asker->loop);
-    *asker = (struct asker){0};
+    loop_timer_start(agent->loop, &timer, loop_now(agent->loop));
+    loop_run(agent->loop);
+    loop_free(agent->loop);
+    *agent = (struct request_client){0};
 }
 
 /* --- a question --- */
 
 struct question {
     struct http_request request;
-    struct asker *asker;
-    struct answer *answer;
+    struct request_client *agent;
+    struct response *answer;
 };
 
 static void done(struct http_request *request)
 {
     const struct question *question = request->user;
-    struct answer *answer = question->answer;
+    struct response *answer = question->answer;
     answer->err = request->err;
     answer->error = request->error;
     answer->status = request->status;
     buf_add_str(&answer->text, request->body);
-    loop_stop(question->asker->loop);
+    loop_stop(question->agent->loop);
 }
 
-void ask(struct asker *asker, const char *method, struct str path, const json_t *body, struct answer *answer)
+void request_send(struct request_client *agent, const char *method, struct str path, const json_t *body,
+                  struct response *answer)
 {
     char *json = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
-    struct mono began = loop_refresh(asker->loop);
-    struct question question = {.asker = asker, .answer = answer};
-    answer_fini(answer);
+    struct mono began = loop_refresh(agent->loop);
+    struct question question = {.agent = agent, .answer = answer};
+    response_fini(answer);
     question.request = (struct http_request){
         .method = method,
         .path = path,
         .json = str_of(json),
-        .deadline = mono_add_ms(began, asker->timeout_ms),
+        .deadline = mono_add_ms(began, agent->timeout_ms),
         .done = done,
         .user = &question,
     };
-    http_send(asker->client, &question.request);
-    loop_run(asker->loop);
-    answer->took_us = mono_sub(loop_refresh(asker->loop), began);
+    http_send(agent->client, &question.request);
+    loop_run(agent->loop);
+    answer->took_us = mono_sub(loop_refresh(agent->loop), began);
     free(json); /* jansson's */
     if (answer->text.n > 0) {
         answer->json = json_loadb(answer->text.p, answer->text.n, 0, NULL);
@@ -101,25 +102,25 @@ void ask(struct asker *asker, const char *method, struct str path, const json_t 
     }
 }
 
-void answer_fini(struct answer *answer)
+void response_fini(struct response *answer)
 {
     buf_fini(&answer->text);
     json_decref(answer->json);
-    *answer = (struct answer){0};
+    *answer = (struct response){0};
 }
 
-const char *answer_text(const struct answer *answer, const char *name)
+const char *response_text(const struct response *answer, const char *name)
 {
     const char *text = json_string_value(json_object_get(answer->json, name));
     return text != NULL ? text : "";
 }
 
-int64_t answer_number(const struct answer *answer, const char *name)
+int64_t response_number(const struct response *answer, const char *name)
 {
     return json_integer_value(json_object_get(answer->json, name));
 }
 
-bool answer_is(const struct answer *answer, const char *name)
+bool response_is(const struct response *answer, const char *name)
 {
     return json_is_true(json_object_get(answer->json, name));
 }

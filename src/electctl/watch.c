@@ -16,7 +16,7 @@
 
 struct watch {
     const struct call *call;
-    struct asker asker;
+    struct request_client agent;
     struct http_request request;
     struct loop_timer retry;
     int64_t retry_ms;
@@ -70,7 +70,7 @@ static void print_event(const struct watch *watch, const json_t *event)
     if (word == NULL) { /* `complete`, and what later agents tell besides */
         return;
     }
-    struct sheet sheet = {.columns = 3};
+    struct output_table table = {.columns = 3};
     struct buf says = BUF_EMPTY;
     struct buf name = BUF_EMPTY;
     if (strcmp(watch->call->shared->kind, "*") == 0 && kind != NULL) {
@@ -84,10 +84,10 @@ static void print_event(const struct watch *watch, const json_t *event)
         buf_format(&says, "%s", word->says);
     }
     buf_add(&says, "", 1);
-    sheet_add(&sheet, SHADE_FAINT, at != NULL ? at : "");
-    sheet_add(&sheet, SHADE_HEAD, name.p);
-    sheet_add(&sheet, word->shade, says.p);
-    sheet_print(&sheet, stdout);
+    output_table_add(&table, SHADE_FAINT, at != NULL ? at : "");
+    output_table_add(&table, SHADE_HEAD, name.p);
+    output_table_add(&table, word->shade, says.p);
+    output_table_print(&table, stdout);
     buf_fini(&says);
     buf_fini(&name);
 }
@@ -107,14 +107,14 @@ static void on_event(struct http_request *request, const struct sse_event *event
     buf_add_str(&watch->last_id, event->id);
     json_t *value = json_loadb(event->data.n > 0 ? event->data.p : "", event->data.n, 0, NULL);
     if (watch->call->shared->output == OUTPUT_JSON && value != NULL) {
-        tell_json(value);
+        output_json(value);
     } else if (json_is_object(value)) {
         print_event(watch, value);
     }
     json_decref(value);
     if (fflush(stdout) != 0) { /* nobody reads any more */
         watch->outcome = OUTCOME_YES;
-        loop_stop(watch->asker.loop);
+        loop_stop(watch->agent.loop);
     }
 }
 
@@ -128,27 +128,27 @@ static void retry(struct loop *loop, struct loop_timer *timer)
 static void on_done(struct http_request *request)
 {
     struct watch *watch = request->user;
-    struct answer answer = {.err = request->err, .error = request->error, .status = request->status};
+    struct response answer = {.err = request->err, .error = request->error, .status = request->status};
     if (request->err == EA_OK) { /* the stream was refused */
         buf_add_str(&answer.text, request->body);
         answer.json = json_loadb(answer.text.n > 0 ? answer.text.p : "", answer.text.n, 0, NULL);
     }
-    enum outcome outcome = tell_outcome(&answer);
+    enum outcome outcome = output_outcome(&answer);
     if (!watch->began || outcome == OUTCOME_WRONG_USE) {
-        watch->outcome = tell_failure(&answer, watch->call->shared->output);
-        loop_stop(watch->asker.loop);
+        watch->outcome = output_failure(&answer, watch->call->shared->output);
+        loop_stop(watch->agent.loop);
     } else {
         if (!watch->broken) {
             (void)fprintf(stderr, "electctl: %s; trying again\n",
                           request->err != EA_OK ? request->error.text : "the agent cannot tell now");
         }
         watch->broken = true;
-        http_client_avoid(watch->asker.client, request);
-        loop_timer_start(watch->asker.loop, &watch->retry,
-                         mono_add_ms(loop_now(watch->asker.loop), watch->retry_ms));
+        http_client_avoid(watch->agent.client, request);
+        loop_timer_start(watch->agent.loop, &watch->retry,
+                         mono_add_ms(loop_now(watch->agent.loop), watch->retry_ms));
         watch->retry_ms = watch->retry_ms * 2 < RETRY_MS_MAX ? watch->retry_ms * 2 : RETRY_MS_MAX;
     }
-    answer_fini(&answer);
+    response_fini(&answer);
 }
 
 static void open_stream(struct watch *watch)
@@ -161,20 +161,20 @@ static void open_stream(struct watch *watch)
     watch->request = (struct http_request){
         .method = "GET",
         .path = buf_str(&watch->path),
-        .deadline = mono_add_ms(loop_refresh(watch->asker.loop), ANSWER_MS),
+        .deadline = mono_add_ms(loop_refresh(watch->agent.loop), ANSWER_MS),
         .event = on_event,
         .silence_ms = SILENCE_MS,
         .done = on_done,
         .user = watch,
     };
-    http_send(watch->asker.client, &watch->request);
+    http_send(watch->agent.client, &watch->request);
 }
 
 int command_watch(const struct call *call)
 {
     struct error error = ERROR_NONE;
     struct watch watch = {.call = call, .retry = {.fire = retry}, .retry_ms = RETRY_MS};
-    if (asker_open(&watch.asker, call->shared, str_of(call->shared->host), ANSWER_MS, &error) != EA_OK) {
+    if (request_open(&watch.agent, call->shared, str_of(call->shared->host), ANSWER_MS, &error) != EA_OK) {
         return command_fail(&error);
     }
     add_path(&watch.path, call->n_words > 0 ? "election" : "elections", call->shared->kind,
@@ -182,10 +182,10 @@ int command_watch(const struct call *call)
     buf_format(&watch.path, "/events");
     watch.path_n = watch.path.n;
     open_stream(&watch);
-    loop_run(watch.asker.loop);
+    loop_run(watch.agent.loop);
     http_cancel(&watch.request);
-    loop_timer_stop(watch.asker.loop, &watch.retry);
-    asker_close(&watch.asker);
+    loop_timer_stop(watch.agent.loop, &watch.retry);
+    request_close(&watch.agent);
     buf_fini(&watch.path);
     buf_fini(&watch.last_id);
     return (int)watch.outcome;

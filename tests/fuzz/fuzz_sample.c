@@ -14,12 +14,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct str rest = text;
     struct sample sample;
     char label[SAMPLE_LABEL_BYTES];
-    while (sample_next(&rest, "up", &sample)) {
+    while (metrics_parser_next(&rest, "up", &sample)) {
         assert(!isnan(sample.value));
         assert(sample.labels.n == 0 ||
                (sample.labels.p >= text.p && sample.labels.p + sample.labels.n < text.p + text.n));
         for (unsigned i = 0; i < 4; i++) {
-            assert(strlen(sample_label(&sample, labels[i], label)) < sizeof label);
+            assert(strlen(metrics_parser_label(&sample, labels[i], label)) < sizeof label);
         }
     }
     return 0;

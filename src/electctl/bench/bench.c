@@ -1,8 +1,6 @@
 /*
- * electctl bench: load on an agent. Each client has an election of its own, which it wins, then extends, and campaigns for under
- * another name, in turn; at the end it resigns. So a request is what elections are made of most of the time.
- *
- * electctl test latency is the same by one client that takes its time, and shows how the delays spread.
+ * electctl bench and electctl test latency. Each client wins an election of its own, alternates renewals with
+ * losing campaigns, and resigns. The latency test uses one client at a fixed rate and prints a histogram.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +11,6 @@
 #include "electctl/bench/histogram.h"
 #include "electctl/bench/load.h"
 #include "electctl/output.h"
-#include "electctl/tell.h"
 #include "remote/remote.h"
 
 #define SECOND_NS   INT64_C(1000000000)
@@ -167,13 +164,13 @@ static void answered(void *user, unsigned index, const struct load_answer *answe
 
 static void print_progress(struct bench *bench, int64_t began_ns, int64_t took_ns)
 {
-    char p50[SHOW_SPAN_BYTES];
-    char p99[SHOW_SPAN_BYTES];
+    char p50[OUTPUT_DURATION_BYTES];
+    char p99[OUTPUT_DURATION_BYTES];
     double seconds = (double)took_ns / 1e9;
     (void)fprintf(stderr, "%4.0f s  %8.0f requests/s  p50 %s  p99 %s  %" PRIu64 " failed\n",
                   (double)(load_now() - began_ns) / 1e9, (double)bench->lately.n / seconds,
-                  show_span(histogram_at(&bench->lately, 500000), p50),
-                  show_span(histogram_at(&bench->lately, 990000), p99), bench->failed);
+                  output_duration(histogram_at(&bench->lately, 500000), p50),
+                  output_duration(histogram_at(&bench->lately, 990000), p99), bench->failed);
 }
 
 static const struct {
@@ -193,39 +190,39 @@ static void print_json(const struct bench *bench, double seconds)
                                   json_integer(histogram_at(&bench->all, marks[i].ppm)));
     }
     (void)json_object_set_new(value, "delay_us", delays);
-    tell_json(value);
+    output_json(value);
     json_decref(value);
 }
 
 static void print_result(const struct bench *bench, double seconds)
 {
-    struct sheet sheet = {.columns = 2};
-    char span[SHOW_SPAN_BYTES];
-    sheet_add(&sheet, SHADE_FAINT, "requests");
-    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64 " in %.1f s", bench->all.n, seconds);
-    sheet_add(&sheet, SHADE_FAINT, "per second");
-    sheet_format(&sheet, SHADE_HEAD, "%.0f", (double)bench->all.n / seconds);
+    struct output_table table = {.columns = 2};
+    char span[OUTPUT_DURATION_BYTES];
+    output_table_add(&table, SHADE_FAINT, "requests");
+    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 " in %.1f s", bench->all.n, seconds);
+    output_table_add(&table, SHADE_FAINT, "per second");
+    output_table_format(&table, SHADE_HEAD, "%.0f", (double)bench->all.n / seconds);
     for (size_t i = 0; i < ARRAY_LENGTH(marks); i++) {
-        sheet_add(&sheet, SHADE_FAINT, marks[i].name);
-        sheet_add(&sheet, SHADE_PLAIN, show_span(histogram_at(&bench->all, marks[i].ppm), span));
+        output_table_add(&table, SHADE_FAINT, marks[i].name);
+        output_table_add(&table, SHADE_PLAIN, output_duration(histogram_at(&bench->all, marks[i].ppm), span));
     }
     if (bench->failed > 0) {
-        sheet_add(&sheet, SHADE_FAINT, "failed");
-        sheet_format(&sheet, SHADE_BAD, "%" PRIu64, bench->failed);
+        output_table_add(&table, SHADE_FAINT, "failed");
+        output_table_format(&table, SHADE_BAD, "%" PRIu64, bench->failed);
     }
     if (bench->lost > 0 || bench->stolen > 0) {
-        sheet_add(&sheet, SHADE_FAINT, "unexpected");
-        sheet_format(&sheet, SHADE_BAD,
-                     "%" PRIu64 " lost what nobody else held, %" PRIu64 " won what was held", bench->lost,
-                     bench->stolen);
+        output_table_add(&table, SHADE_FAINT, "unexpected");
+        output_table_format(&table, SHADE_BAD,
+                            "%" PRIu64 " lost what nobody else held, %" PRIu64 " won what was held",
+                            bench->lost, bench->stolen);
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 /* How the delays spread: a bar for each doubling. */
 static void print_bars(const struct histogram *all)
 {
-    struct sheet sheet = {.columns = 3};
+    struct output_table table = {.columns = 3};
     static const char bar[] = "##################################################";
     uint64_t most = 1;
     uint64_t counts[64] = {0};
@@ -238,15 +235,15 @@ static void print_bars(const struct histogram *all)
         most = counts[doubling] > most ? counts[doubling] : most;
     }
     for (unsigned i = 0; i < ARRAY_LENGTH(counts); i++) {
-        char span[SHOW_SPAN_BYTES];
+        char span[OUTPUT_DURATION_BYTES];
         if (counts[i] > 0) {
-            sheet_format(&sheet, SHADE_FAINT, "< %s", show_span(INT64_C(1) << i, span));
-            sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64, counts[i]);
-            sheet_format(&sheet, SHADE_GOOD, "%.*s", (int)((counts[i] * (sizeof bar - 1) + most - 1) / most),
-                         bar);
+            output_table_format(&table, SHADE_FAINT, "< %s", output_duration(INT64_C(1) << i, span));
+            output_table_format(&table, SHADE_PLAIN, "%" PRIu64, counts[i]);
+            output_table_format(&table, SHADE_GOOD, "%.*s",
+                                (int)((counts[i] * (sizeof bar - 1) + most - 1) / most), bar);
         }
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
     (void)putchar('\n');
 }
 

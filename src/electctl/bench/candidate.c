@@ -1,8 +1,8 @@
 /*
- * A candidate as programs have them: it campaigns, extends every third of its term, and believes in its leadership as long as the
- * agent said, counted from before it asked. Some wait at the agent, some ask again and again. Things happen to those that lead.
+ * A simulated candidate. It campaigns by polling or long polling and renews every third of its term. Faults
+ * are injected while it leads.
  *
- *     STANDING ──elected──► LEADING ──(extends)──► not extended, given up: STANDING
+ *     STANDING ──elected──► LEADING ──lease lost or released──► STANDING
  *         ▲                    └── crash, pause ──► AWAY
  *         └───────── later ─────────────────────────┘
  */
@@ -50,8 +50,8 @@ static void lead(struct candidate *candidate, const struct election_tenure *tenu
     struct election *election = candidate->election;
     struct buf wrong = BUF_EMPTY;
     int64_t gap_us;
-    judge_leads(&election->judge, candidate->name, tenure->token, candidate->known, tenure->expires,
-                now_of(candidate), &gap_us, &wrong);
+    safety_check_leads(&election->judge, candidate->name, tenure->token, candidate->known, tenure->expires,
+                       now_of(candidate), &gap_us, &wrong);
     if (gap_us >= 0) {
         histogram_add(&simulation->gaps, gap_us);
     }
@@ -66,7 +66,7 @@ static void stop_leading(struct candidate *candidate, bool gives_up)
 {
     struct election *election = candidate->election;
     if (gives_up) {
-        judge_gives_up(&election->judge, candidate->token, now_of(candidate));
+        safety_check_gives_up(&election->judge, candidate->token, now_of(candidate));
         candidate->past = candidate->token > candidate->past ? candidate->token : candidate->past;
     }
     election->leader = election->leader == candidate ? NULL : election->leader;
@@ -96,7 +96,7 @@ static void ask(struct candidate *candidate, enum election_op op, struct str who
     };
     candidate->call = (struct remote_call){
         .request = &candidate->request, .wait_ms = waits ? WAIT_MS : 0, .done = answered, .user = candidate};
-    candidate->known = judge_asks(&candidate->election->judge);
+    candidate->known = safety_check_asks(&candidate->election->judge);
     candidate->asking = true;
     simulation->asked++;
     remote_ask(candidate->remote, &candidate->call);

@@ -1,7 +1,4 @@
-/*
- * A histogram of times, from a microsecond to an hour, exact to 1 %: counting costs a few instructions, and its size does not
- * depend on how much is counted. Deciding code.
- */
+/* A fixed-size latency histogram from one microsecond to one hour, with 1% precision. */
 #ifndef EA_ELECTCTL_HISTOGRAM_H
 #define EA_ELECTCTL_HISTOGRAM_H
 

@@ -1,10 +1,8 @@
 /*
- * Load on a server over gRPC or HTTP/1.1: so many clients with one request in flight each, as fast as the server
- * answers or at a given rate. It knows just enough of the protocols to do so at a fraction of what a client library costs, since
- * it often shares the processors with what it measures.
+ * A load generator for gRPC and HTTP/1.1. Each client has one request in flight. It implements only the parts
+ * of the protocols that it needs, because it often shares CPUs with the server that it measures.
  *
- * At a given rate a delay counts from when the request was due, whether or not a client was free to send it: a slow server is not
- * spared by those who wait for it.
+ * At a fixed rate, latency counts from the time a request was due, which avoids coordinated omission.
  */
 #ifndef EA_ELECTCTL_LOAD_H
 #define EA_ELECTCTL_LOAD_H

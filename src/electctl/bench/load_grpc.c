@@ -1,4 +1,4 @@
-/* Requests and answers over HTTP/2, without a table to compress headers with: clients send literals, and skip what is answered. */
+/* gRPC framing for the load generator. It sends literal HPACK fields and skips response headers. */
 #include <arpa/inet.h>
 #include <string.h>
 

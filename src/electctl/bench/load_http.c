@@ -1,4 +1,4 @@
-/* Requests and answers over HTTP/1.1 with keep-alive. */
+/* HTTP/1.1 framing for the load generator, with keep-alive and pipelining. */
 #include <string.h>
 #include <strings.h>
 

@@ -1,4 +1,4 @@
-/* Between load.c, which has the connections, and what each protocol says on them. */
+/* Connection state shared by the load generator and its protocols. */
 #ifndef EA_ELECTCTL_LOAD_PRIVATE_H
 #define EA_ELECTCTL_LOAD_PRIVATE_H
 

@@ -4,16 +4,16 @@
 #include <stdio.h>
 #include <string.h>
 
-static void note_over(struct judge *judge, struct mono when)
+static void note_over(struct safety_check *judge, struct mono when)
 {
     judge->over = mono_max(judge->over, when);
 }
 
 /* This token's belief, or room for it. */
-static struct belief *belief_of(struct judge *judge, uint64_t token)
+static struct belief *belief_of(struct safety_check *judge, uint64_t token)
 {
     struct belief *room = &judge->beliefs[0];
-    for (size_t i = 0; i < JUDGE_BELIEFS; i++) {
+    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
         struct belief *belief = &judge->beliefs[i];
         if (belief->token == token) {
             return belief;
@@ -24,10 +24,10 @@ static struct belief *belief_of(struct judge *judge, uint64_t token)
     return room;
 }
 
-static void find_others(const struct judge *judge, const char *who, uint64_t token, struct mono now,
+static void find_others(const struct safety_check *judge, const char *who, uint64_t token, struct mono now,
                         struct buf *wrong)
 {
-    for (size_t i = 0; i < JUDGE_BELIEFS; i++) {
+    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
         const struct belief *other = &judge->beliefs[i];
         if (other->token != 0 && other->token != token && mono_before(now, other->until)) {
             buf_format(wrong,
@@ -38,8 +38,8 @@ static void find_others(const struct judge *judge, const char *who, uint64_t tok
     }
 }
 
-void judge_leads(struct judge *judge, const char *who, uint64_t token, uint64_t known, struct mono until,
-                 struct mono now, int64_t *gap_us, struct buf *wrong)
+void safety_check_leads(struct safety_check *judge, const char *who, uint64_t token, uint64_t known,
+                        struct mono until, struct mono now, int64_t *gap_us, struct buf *wrong)
 {
     struct belief *belief = belief_of(judge, token);
     bool fresh = belief->token == 0;
@@ -73,10 +73,10 @@ void judge_leads(struct judge *judge, const char *who, uint64_t token, uint64_t 
     note_over(judge, belief->until);
 }
 
-void judge_gives_up(struct judge *judge, uint64_t token, struct mono now)
+void safety_check_gives_up(struct safety_check *judge, uint64_t token, struct mono now)
 {
     judge->over = (struct mono){0};
-    for (size_t i = 0; i < JUDGE_BELIEFS; i++) {
+    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
         struct belief *belief = &judge->beliefs[i];
         if (belief->token == token && token != 0) {
             belief->until = mono_min(belief->until, now);

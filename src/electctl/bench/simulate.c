@@ -1,7 +1,4 @@
-/*
- * electctl simulate: many candidates for a few elections at real agents, to whom things happen; and a judge who hears what each of
- * them is told. For whoever wants to see that a deployment keeps its promises, also while its servers and agents are restarted.
- */
+/* electctl simulate: runs candidates against real agents, injects client failures and checks for split brain. */
 #include "electctl/bench/simulate.h"
 
 #include <inttypes.h>
@@ -13,7 +10,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "electctl/output.h"
-#include "electctl/tell.h"
 
 #define TICK_MS    INT64_C(1000)
 #define CLOSING_MS INT64_C(50)
@@ -84,8 +80,8 @@ static uint64_t tenures_of(const struct simulation *simulation)
 static void print_progress(struct show_run *run)
 {
     const struct simulation *simulation = &run->simulation;
-    char p50[SHOW_SPAN_BYTES];
-    char p99[SHOW_SPAN_BYTES];
+    char p50[OUTPUT_DURATION_BYTES];
+    char p99[OUTPUT_DURATION_BYTES];
     uint32_t led = 0;
     for (uint32_t i = 0; i < simulation->n_elections; i++) {
         led += simulation->elections[i].leader != NULL;
@@ -97,8 +93,8 @@ static void print_progress(struct show_run *run)
                   " unanswered  without a leader p50 %s p99 %s  %" PRIu64 " violations%s",
                   terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections,
                   tenures_of(simulation), simulation->unanswered,
-                  show_span(histogram_at(&simulation->gaps, 500000), p50),
-                  show_span(histogram_at(&simulation->gaps, 990000), p99), simulation->violations,
+                  output_duration(histogram_at(&simulation->gaps, 500000), p50),
+                  output_duration(histogram_at(&simulation->gaps, 990000), p99), simulation->violations,
                   terminal ? "\033[K" : "\n");
     run->told = terminal;
 }
@@ -116,7 +112,7 @@ static void print_json(const struct simulation *simulation)
         (json_int_t)simulation->unanswered, "injected", faults, "without_leader_us", "p50",
         histogram_at(&simulation->gaps, 500000), "p99", histogram_at(&simulation->gaps, 990000), "longest",
         histogram_at(&simulation->gaps, 1000000));
-    tell_json(value);
+    output_json(value);
     json_decref(value);
 }
 
@@ -130,31 +126,31 @@ static void add_faults(const struct simulation *simulation, struct buf *out)
 
 static void print_verdict(const struct simulation *simulation)
 {
-    struct sheet sheet = {.columns = 2};
+    struct output_table table = {.columns = 2};
     struct buf faults = BUF_EMPTY;
-    char p50[SHOW_SPAN_BYTES];
-    char p99[SHOW_SPAN_BYTES];
-    char longest[SHOW_SPAN_BYTES];
+    char p50[OUTPUT_DURATION_BYTES];
+    char p99[OUTPUT_DURATION_BYTES];
+    char longest[OUTPUT_DURATION_BYTES];
     add_faults(simulation, &faults);
-    sheet_add(&sheet, SHADE_FAINT, "requests");
-    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " without an answer that decides",
-                 simulation->asked, simulation->unanswered);
-    sheet_add(&sheet, SHADE_FAINT, "happened");
-    sheet_add(&sheet, SHADE_PLAIN, faults.p);
-    sheet_add(&sheet, SHADE_FAINT, "tenures");
-    sheet_format(&sheet, SHADE_PLAIN, "%" PRIu64, tenures_of(simulation));
-    sheet_add(&sheet, SHADE_FAINT, "without a leader");
-    sheet_format(&sheet, SHADE_PLAIN, "p50 %s, p99 %s, longest %s",
-                 show_span(histogram_at(&simulation->gaps, 500000), p50),
-                 show_span(histogram_at(&simulation->gaps, 990000), p99),
-                 show_span(histogram_at(&simulation->gaps, 1000000), longest));
-    sheet_add(&sheet, SHADE_FAINT, "verdict");
+    output_table_add(&table, SHADE_FAINT, "requests");
+    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " without an answer that decides",
+                        simulation->asked, simulation->unanswered);
+    output_table_add(&table, SHADE_FAINT, "happened");
+    output_table_add(&table, SHADE_PLAIN, faults.p);
+    output_table_add(&table, SHADE_FAINT, "tenures");
+    output_table_format(&table, SHADE_PLAIN, "%" PRIu64, tenures_of(simulation));
+    output_table_add(&table, SHADE_FAINT, "without a leader");
+    output_table_format(&table, SHADE_PLAIN, "p50 %s, p99 %s, longest %s",
+                        output_duration(histogram_at(&simulation->gaps, 500000), p50),
+                        output_duration(histogram_at(&simulation->gaps, 990000), p99),
+                        output_duration(histogram_at(&simulation->gaps, 1000000), longest));
+    output_table_add(&table, SHADE_FAINT, "verdict");
     if (simulation->violations == 0) {
-        sheet_add(&sheet, SHADE_GOOD, "never two leaders, and tokens only grew");
+        output_table_add(&table, SHADE_GOOD, "never two leaders, and tokens only grew");
     } else {
-        sheet_format(&sheet, SHADE_BAD, "%" PRIu64 " violations", simulation->violations);
+        output_table_format(&table, SHADE_BAD, "%" PRIu64 " violations", simulation->violations);
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
     buf_fini(&faults);
     if (simulation->wrong.n > 0) {
         (void)fwrite(simulation->wrong.p, 1, simulation->wrong.n, stdout);
@@ -236,7 +232,7 @@ static enum err open_remotes(struct show_run *run, struct error *error)
         rotate(run->call->shared->host, i, &hosts);
         struct tls_options tls;
         struct remote_options options = {
-            .http = ask_options(run->simulation.loop, run->call->shared, buf_str(&hosts), &tls)};
+            .http = request_options(run->simulation.loop, run->call->shared, buf_str(&hosts), &tls)};
         err = remote_open(&run->remotes[i], &options, error);
         run->n_remotes += err == EA_OK;
         buf_fini(&hosts);
@@ -252,7 +248,7 @@ static void people(struct show_run *run)
     simulation->n_elections = own->elections;
     simulation->elections = mem_zalloc(own->elections * sizeof *simulation->elections);
     for (uint32_t i = 0; i < own->elections; i++) {
-        (void)snprintf(simulation->elections[i].name, JUDGE_NAME_BYTES, "simulate-%08x-%u", number, i);
+        (void)snprintf(simulation->elections[i].name, SAFETY_CHECK_NAME_BYTES, "simulate-%08x-%u", number, i);
     }
     simulation->n_candidates = own->clients * own->candidates;
     simulation->candidates = mem_zalloc(simulation->n_candidates * sizeof *simulation->candidates);

@@ -1,4 +1,4 @@
-/* What the parts of electctl simulate share: simulate.c counts and shows, candidate.c stands for election. */
+/* State shared by the simulation driver (simulate.c) and its candidates (candidate.c). */
 #ifndef EA_ELECTCTL_SIMULATE_H
 #define EA_ELECTCTL_SIMULATE_H
 
@@ -42,8 +42,8 @@ struct simulation {
 };
 
 struct election {
-    char name[JUDGE_NAME_BYTES];
-    struct judge judge;
+    char name[SAFETY_CHECK_NAME_BYTES];
+    struct safety_check judge;
     struct candidate *leader; /* who believes so; NULL: nobody is known to */
 };
 
@@ -53,7 +53,7 @@ struct candidate {
     struct simulation *simulation;
     struct election *election;
     struct remote *remote;
-    char name[JUDGE_NAME_BYTES];
+    char name[SAFETY_CHECK_NAME_BYTES];
     uint32_t number;
     uint32_t life;
     bool waits; /* at the agent, instead of asking again and again */

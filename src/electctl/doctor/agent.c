@@ -1,11 +1,11 @@
-/* An agent's readiness, its metrics, and whether events come from it when they happen. */
+/* Checks an agent's readiness, metrics and event delivery. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "electctl/request.h"
 #include "electctl/doctor/doctor.h"
 #include "electctl/doctor/metrics_parser.h"
+#include "electctl/request.h"
 
 #define ANSWER_MS   INT64_C(5000)
 #define EVENT_MS    INT64_C(3000) /* an agent tells the present state at once */
@@ -18,8 +18,8 @@
 struct patient {
     struct doctor *doctor;
     char about[ABOUT_BYTES];
-    struct asker asker;
-    struct answer answer;
+    struct request_client agent;
+    struct response answer;
 };
 
 static void __attribute__((format(printf, 3, 4)))
@@ -41,12 +41,12 @@ tell(struct patient *patient, enum grade grade, const char *format, ...)
 
 /* --- metrics --- */
 
-static double sum_of(const struct answer *answer, const char *name)
+static double sum_of(const struct response *answer, const char *name)
 {
     struct str rest = buf_str(&answer->text);
     struct sample sample;
     double sum = 0;
-    while (sample_next(&rest, name, &sample)) {
+    while (metrics_parser_next(&rest, name, &sample)) {
         sum += sample.value;
     }
     return sum;
@@ -58,13 +58,13 @@ static void look_at_nodes(struct patient *patient)
     struct sample sample;
     char node[SAMPLE_LABEL_BYTES];
     char state[SAMPLE_LABEL_BYTES];
-    while (sample_next(&rest, "election_agent_store_node_state", &sample)) {
-        if (sample.value > 0 && strcmp(sample_label(&sample, "state", state), "up") != 0) {
+    while (metrics_parser_next(&rest, "election_agent_store_node_state", &sample)) {
+        if (sample.value > 0 && strcmp(metrics_parser_label(&sample, "state", state), "up") != 0) {
             patient->doctor->settled = false;
             tell(patient, strcmp(state, "down") == 0 ? GRADE_WRONG : GRADE_NOTE,
                  "its store's node %s is %s: the agent's log says why, and electctl doctor --redis looks at "
                  "it",
-                 sample_label(&sample, "node", node), state);
+                 metrics_parser_label(&sample, "node", node), state);
         }
     }
 }
@@ -75,7 +75,7 @@ static bool look_at_metrics(struct patient *patient, char version[SAMPLE_LABEL_B
     struct str rest;
     struct sample sample;
     version[0] = '\0';
-    ask(&patient->asker, "GET", STR("/metrics"), NULL, &patient->answer);
+    request_send(&patient->agent, "GET", STR("/metrics"), NULL, &patient->answer);
     if (patient->answer.err != EA_OK || patient->answer.status != 200) {
         patient->doctor->settled = false;
         tell(patient, GRADE_NOTE,
@@ -83,9 +83,9 @@ static bool look_at_metrics(struct patient *patient, char version[SAMPLE_LABEL_B
         return false;
     }
     rest = buf_str(&patient->answer.text);
-    if (sample_next(&rest, "election_agent_build_info", &sample)) {
-        (void)json_object_set_new(patient->doctor->versions, sample_label(&sample, "version", version),
-                                  json_true());
+    if (metrics_parser_next(&rest, "election_agent_build_info", &sample)) {
+        (void)json_object_set_new(patient->doctor->versions,
+                                  metrics_parser_label(&sample, "version", version), json_true());
     }
     look_at_nodes(patient);
     double files = sum_of(&patient->answer, "process_open_fds");
@@ -159,23 +159,23 @@ static bool elect_somebody(struct patient *patient)
 {
     char path[] = "/election/default/" TRIAL;
     json_t *body = json_pack("{s:s,s:i}", "candidate", TRIAL, "term", TRIAL_MS);
-    ask(&patient->asker, "POST", str_of(path), body, &patient->answer);
+    request_send(&patient->agent, "POST", str_of(path), body, &patient->answer);
     json_decref(body);
     if (patient->answer.err != EA_OK || patient->answer.status != 200) {
         tell(patient, GRADE_WRONG, "a trial election failed: %s",
              patient->answer.err != EA_OK ? patient->answer.error.text
-                                          : answer_text(&patient->answer, "message"));
+                                          : response_text(&patient->answer, "message"));
         return false;
     }
-    body = json_pack("{s:s,s:s}", "leader", TRIAL, "token", answer_text(&patient->answer, "token"));
-    ask(&patient->asker, "DELETE", str_of(path), body, &patient->answer);
+    body = json_pack("{s:s,s:s}", "leader", TRIAL, "token", response_text(&patient->answer, "token"));
+    request_send(&patient->agent, "DELETE", str_of(path), body, &patient->answer);
     json_decref(body);
     return true;
 }
 
 static void try_election(struct patient *patient)
 {
-    struct trial trial = {.loop = patient->asker.loop, .timer = {.fire = too_late}};
+    struct trial trial = {.loop = patient->agent.loop, .timer = {.fire = too_late}};
     trial.events = (struct http_request){
         .method = "GET",
         .path = STR("/election/default/" TRIAL "/events"),
@@ -185,7 +185,7 @@ static void try_election(struct patient *patient)
         .done = on_done,
         .user = &trial,
     };
-    http_send(patient->asker.client, &trial.events);
+    http_send(patient->agent.client, &trial.events);
     /* The present state may come at once all the same: proxies pass on what arrives with the answer's head. */
     bool heard = wait_for_events(&trial, 1) && elect_somebody(patient) && wait_for_events(&trial, 2);
     http_cancel(&trial.events);
@@ -204,7 +204,7 @@ static void try_election(struct patient *patient)
 static void examine(struct patient *patient, bool expected)
 {
     char version[SAMPLE_LABEL_BYTES];
-    ask(&patient->asker, "GET", STR("/readyz"), NULL, &patient->answer);
+    request_send(&patient->agent, "GET", STR("/readyz"), NULL, &patient->answer);
     int64_t took_us = patient->answer.took_us;
     int status = patient->answer.status;
     if (patient->answer.err != EA_OK) {
@@ -217,7 +217,7 @@ static void examine(struct patient *patient, bool expected)
         return;
     }
     if (status == 503) {
-        tell(patient, GRADE_WRONG, "it is not ready: %s", answer_text(&patient->answer, "message"));
+        tell(patient, GRADE_WRONG, "it is not ready: %s", response_text(&patient->answer, "message"));
     }
     bool standby = look_at_metrics(patient, version);
     if (status == 200) {
@@ -235,11 +235,11 @@ void doctor_agent(struct doctor *doctor, struct str host, bool expected)
     struct error error = ERROR_NONE;
     (void)snprintf(patient.about, sizeof patient.about, "%.*s",
                    (int)(host.n < ABOUT_BYTES ? host.n : ABOUT_BYTES - 1), host.p);
-    if (asker_open(&patient.asker, doctor->shared, host, ANSWER_MS, &error) != EA_OK) {
+    if (request_open(&patient.agent, doctor->shared, host, ANSWER_MS, &error) != EA_OK) {
         tell(&patient, GRADE_WRONG, "%s", error.text);
         return;
     }
     examine(&patient, expected);
-    answer_fini(&patient.answer);
-    asker_close(&patient.asker);
+    response_fini(&patient.answer);
+    request_close(&patient.agent);
 }

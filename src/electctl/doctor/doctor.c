@@ -1,7 +1,4 @@
-/*
- * electctl doctor: what is wrong with a deployment, and what cures it. doctor_agent.c looks at agents; what is known about Redis
- * servers is the store's (store/redis/doctor/examine.h).
- */
+/* electctl doctor: collects and prints findings about agents (agent.c) and about the store. */
 #include "electctl/doctor/doctor.h"
 
 #include <poll.h>
@@ -10,7 +7,6 @@
 
 #include "base/clock.h"
 #include "electctl/output.h"
-#include "electctl/tell.h"
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
 
@@ -52,14 +48,14 @@ static const char *const grades[] = {[GRADE_GOOD] = "ok", [GRADE_NOTE] = "note",
 void doctor_tell(struct doctor *doctor, enum grade grade, const char *about, const char *text)
 {
     doctor->healthy = doctor->healthy && grade != GRADE_WRONG;
-    (void)json_array_append_new(doctor->findings,
-                                json_pack("{s:s,s:o,s:o}", "grade", grades[grade], "about",
-                                          tell_text(str_of(about)), "text", tell_text(str_of(text))));
+    (void)json_array_append_new(doctor->findings, json_pack("{s:s,s:o,s:o}", "grade", grades[grade], "about",
+                                                            output_json_string(str_of(about)), "text",
+                                                            output_json_string(str_of(text))));
 }
 
 static void print(const struct doctor *doctor)
 {
-    struct sheet sheet = {.columns = 3};
+    struct output_table table = {.columns = 3};
     size_t i;
     json_t *one;
     json_array_foreach(doctor->findings, i, one)
@@ -68,11 +64,11 @@ static void print(const struct doctor *doctor)
         enum shade shade = strcmp(grade, grades[GRADE_GOOD]) == 0    ? SHADE_GOOD
                            : strcmp(grade, grades[GRADE_WRONG]) == 0 ? SHADE_BAD
                                                                      : SHADE_PLAIN;
-        sheet_add(&sheet, shade, grade);
-        sheet_add(&sheet, SHADE_HEAD, json_string_value(json_object_get(one, "about")));
-        sheet_add(&sheet, SHADE_PLAIN, json_string_value(json_object_get(one, "text")));
+        output_table_add(&table, shade, grade);
+        output_table_add(&table, SHADE_HEAD, json_string_value(json_object_get(one, "about")));
+        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "text")));
     }
-    sheet_print(&sheet, stdout);
+    output_table_print(&table, stdout);
 }
 
 /* --- Redis --- */
@@ -178,7 +174,7 @@ int command_doctor(const struct call *call)
     } else {
         if (call->shared->output == OUTPUT_JSON) {
             json_t *value = json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings);
-            tell_json(value);
+            output_json(value);
             json_decref(value);
         } else {
             print(&doctor);

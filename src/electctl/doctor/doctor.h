@@ -1,4 +1,4 @@
-/* What a doctor finds: printed as a table or as JSON when all is known. */
+/* The findings of electctl doctor. */
 #ifndef EA_ELECTCTL_DOCTOR_H
 #define EA_ELECTCTL_DOCTOR_H
 

@@ -34,7 +34,7 @@ static bool next_label(struct str *labels, struct str *name, struct str *value)
     return true;
 }
 
-const char *sample_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES])
+const char *metrics_parser_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES])
 {
     struct str rest = sample->labels;
     struct str found;
@@ -84,7 +84,7 @@ static bool read_sample(struct str text, struct sample *out)
     return end == number + value.n && !isnan(out->value);
 }
 
-bool sample_next(struct str *rest, const char *name, struct sample *out)
+bool metrics_parser_next(struct str *rest, const char *name, struct sample *out)
 {
     size_t n = strlen(name);
     for (struct str line; str_split(rest, '\n', &line);) {

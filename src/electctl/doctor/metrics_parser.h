@@ -1,4 +1,4 @@
-/* Lines of an agent's metrics, as Prometheus' text format has them. Deciding code. */
+/* Parses samples in the Prometheus text format. */
 #ifndef EA_ELECTCTL_SAMPLE_H
 #define EA_ELECTCTL_SAMPLE_H
 
@@ -14,9 +14,9 @@ struct sample {
 };
 
 /* The next sample of this metric from *rest on. What is none is passed over. */
-bool sample_next(struct str *rest, const char *name, struct sample *out);
+bool metrics_parser_next(struct str *rest, const char *name, struct sample *out);
 
 /* The value of a label; empty: it has none, or a longer one. Returns `out`. */
-const char *sample_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES]);
+const char *metrics_parser_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES]);
 
 #endif

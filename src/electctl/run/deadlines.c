@@ -19,7 +19,7 @@ static int64_t clamp(int64_t v, int64_t low, int64_t high)
     return v < low ? low : v > high ? high : v;
 }
 
-enum err run_times_plan(struct run_times *times, int64_t term_ms, int64_t kill_after_ms, struct error *error)
+enum err deadlines_plan(struct deadlines *times, int64_t term_ms, int64_t kill_after_ms, struct error *error)
 {
     int64_t margin_ms = clamp(term_ms / MARGIN_SHARE, MARGIN_MIN_MS, MARGIN_MAX_MS);
     int64_t usable_ms = term_ms - (lease_drift_us(term_ms) + 999) / 1000 - margin_ms;
@@ -39,7 +39,7 @@ enum err run_times_plan(struct run_times *times, int64_t term_ms, int64_t kill_a
             config_duration_text(longest_ms * 1000, most));
     }
     int64_t proof_ms = usable_ms - kill_after_ms;
-    *times = (struct run_times){.term_ms = term_ms,
+    *times = (struct deadlines){.term_ms = term_ms,
                                 .kill_after_ms = kill_after_ms,
                                 .margin_ms = margin_ms,
                                 .proof_ms = clamp(proof_ms, 0, term_ms * 9 / 10),
@@ -47,17 +47,17 @@ enum err run_times_plan(struct run_times *times, int64_t term_ms, int64_t kill_a
     return EA_OK;
 }
 
-struct mono run_times_end(const struct run_times *times, struct mono now, int64_t left_ms)
+struct mono deadlines_end(const struct deadlines *times, struct mono now, int64_t left_ms)
 {
     return mono_add_ms(now, left_ms - times->margin_ms);
 }
 
-struct mono run_times_ask(const struct run_times *times, struct mono end)
+struct mono deadlines_ask(const struct deadlines *times, struct mono end)
 {
     return (struct mono){end.us - times->kill_after_ms * 1000};
 }
 
-struct mono run_times_look(struct mono due, struct mono now)
+struct mono deadlines_look(struct mono due, struct mono now)
 {
     int64_t late_us = mono_sub(now, due);
     return late_us < 0 ? mono_min(due, mono_add_us(now, LOOK_US))

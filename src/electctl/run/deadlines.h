@@ -1,9 +1,9 @@
 /*
- * What `run` does when, worked out from the term: all of it before another can lead. Deciding code.
+ * Derives from the term when the command must be stopped. Pure logic.
  *
- *   renewed          the leadership is given up        the command is dead     another may lead
- *      |------------------------|---------------------------|--------|--------------|
- *      0     proof (renewals)   TERM      kill_after         KILL  margin  clocks   term
+ *   renewal              stop signal              SIGKILL                  lease expires
+ *      |---------------------|-----------------------|--------|-------------|
+ *             proof                 kill_after         margin   clock drift
  */
 #ifndef EA_ELECTCTL_RUN_TIMES_H
 #define EA_ELECTCTL_RUN_TIMES_H
@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-struct run_times {
+struct deadlines {
     int64_t term_ms;
     int64_t kill_after_ms; /* from TERM to KILL */
     int64_t margin_ms;     /* from KILL until the proof ends: so long processes may take to die */
@@ -22,17 +22,17 @@ struct run_times {
 };
 
 /* `kill_after_ms` 0: what fits. EA_CONFIG: it doesn't fit the term, and what would. */
-enum err run_times_plan(struct run_times *times, int64_t term_ms, int64_t kill_after_ms,
+enum err deadlines_plan(struct deadlines *times, int64_t term_ms, int64_t kill_after_ms,
                         struct error *error) EA_MUST_CHECK;
 
 /* When everything must be dead, if so much of a leadership is proven at `now`. */
-struct mono run_times_end(const struct run_times *times, struct mono now, int64_t left_ms);
+struct mono deadlines_end(const struct deadlines *times, struct mono now, int64_t left_ms);
 
 /* When the command is asked to end, if it is not renewed until then. */
-struct mono run_times_ask(const struct run_times *times, struct mono end);
+struct mono deadlines_ask(const struct deadlines *times, struct mono end);
 
 /* When to look again at processes that must be dead by `due`. Long after it seldom, since one that waits for a broken disk
  * may live for hours. */
-struct mono run_times_look(struct mono due, struct mono now);
+struct mono deadlines_look(struct mono due, struct mono now);
 
 #endif

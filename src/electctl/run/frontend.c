@@ -1,4 +1,4 @@
-/* The process that was started. While a command may run, nothing here waits but for everything at once. */
+/* The process that the user started: forwards signals, manages the terminal and backs up the supervisor. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -18,7 +18,7 @@
 
 #define KEEPER_DIED 70 /* exit code */
 
-struct front {
+struct frontend {
     struct run *run;
     pid_t keeper; /* 0: it has ended */
     int code;     /* then: its exit code */
@@ -34,18 +34,18 @@ struct front {
 
 /* --- the terminal --- */
 
-static bool in_foreground(const struct front *f)
+static bool in_foreground(const struct frontend *f)
 {
     return f->terminal >= 0 && tcgetpgrp(f->terminal) == getpgrp();
 }
 
-static void lend_terminal(struct front *f)
+static void lend_terminal(struct frontend *f)
 {
     pid_t group = atomic_load(&f->run->bond->group);
     f->lent = in_foreground(f) && group > 0 && tcsetpgrp(f->terminal, group) == 0;
 }
 
-static void take_terminal(struct front *f)
+static void take_terminal(struct frontend *f)
 {
     if (f->lent) {
         (void)tcsetpgrp(f->terminal, getpgrp()); /* SIGTTOU is blocked */
@@ -72,7 +72,7 @@ static bool stop_job(int signal)
  * The command was stopped: by Ctrl-Z, or because it wants the terminal, of which it is in the background. It gets the
  * foreground if that is ours to lend; else we stop as it did, so that the shell sees it and `fg` brings all back.
  */
-static void on_stopped(struct front *f, int signal)
+static void on_stopped(struct frontend *f, int signal)
 {
     bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
     bool had_terminal = f->lent;
@@ -96,7 +96,7 @@ static void on_stopped(struct front *f, int signal)
 
 /* --- children --- */
 
-static void on_child(struct front *f)
+static void on_child(struct frontend *f)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
@@ -117,7 +117,7 @@ static void on_child(struct front *f)
 
 /* --- what others say --- */
 
-static void on_signal(struct front *f, int signal)
+static void on_signal(struct frontend *f, int signal)
 {
     switch (signal) {
     case SIGCHLD:
@@ -140,7 +140,7 @@ static void on_signal(struct front *f, int signal)
     }
 }
 
-static void on_signals(struct front *f)
+static void on_signals(struct frontend *f)
 {
     struct signalfd_siginfo info;
     while (read(f->signals, &info, sizeof info) == sizeof info) {
@@ -148,7 +148,7 @@ static void on_signals(struct front *f)
     }
 }
 
-static void on_note(struct front *f, const struct run_note *note)
+static void on_note(struct frontend *f, const struct run_note *note)
 {
     char state[sizeof note->text + 16];
     switch (note->what) {
@@ -175,7 +175,7 @@ static void on_note(struct front *f, const struct run_note *note)
 /* --- the other guard of the command's time --- */
 
 /* The keeper has not done it: it hangs, or somebody stopped it. */
-static void on_timer(struct front *f)
+static void on_timer(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
     struct mono end = {atomic_load(&f->run->bond->end_us)};
@@ -185,15 +185,15 @@ static void on_timer(struct front *f)
     } else if (group == 0) {
         run_set_timer(f->timer, MONO_NEVER); /* armed again by the next RUN_ASK */
     } else if (group == SPAWN_BEGINS) {
-        run_set_timer(f->timer, run_times_look(end, now));
+        run_set_timer(f->timer, deadlines_look(end, now));
     } else {
-        (void)family_signal(group, f->keeper, SIGKILL);
-        run_set_timer(f->timer, run_times_look(end, now));
+        (void)process_tree_signal(group, f->keeper, SIGKILL);
+        run_set_timer(f->timer, deadlines_look(end, now));
     }
 }
 
 /* The keeper was killed while the command ran. True: all of it has ended. */
-static bool end_alone(struct front *f)
+static bool end_alone(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
     pid_t group = atomic_load(&f->run->bond->group);
@@ -204,15 +204,15 @@ static bool end_alone(struct front *f)
         f->asked = true;
         f->end = mono_min(mono_add_ms(now, f->run->times.kill_after_ms),
                           (struct mono){atomic_load(&f->run->bond->end_us)});
-        (void)family_signal(group, 0, SIGTERM);
-        (void)family_signal(group, 0, SIGCONT);
+        (void)process_tree_signal(group, 0, SIGTERM);
+        (void)process_tree_signal(group, 0, SIGCONT);
     }
     bool late = !mono_before(now, f->end);
-    if (family_signal(group, 0, late ? SIGKILL : 0) == 0) {
+    if (process_tree_signal(group, 0, late ? SIGKILL : 0) == 0) {
         atomic_store(&f->run->bond->group, 0);
         return true;
     }
-    run_set_timer(f->timer, run_times_look(f->end, now));
+    run_set_timer(f->timer, deadlines_look(f->end, now));
     return false;
 }
 
@@ -233,7 +233,7 @@ static int open_signals(void)
     return signalfd(-1, &heeded, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static void turn(struct front *f, int timeout_ms)
+static void turn(struct frontend *f, int timeout_ms)
 {
     struct pollfd fds[] = {{.fd = f->signals, .events = POLLIN},
                            {.fd = f->link, .events = POLLIN},
@@ -256,14 +256,14 @@ static void turn(struct front *f, int timeout_ms)
     }
 }
 
-int run_front(struct run *run, pid_t keeper, int link)
+int frontend_run(struct run *run, pid_t keeper, int link)
 {
-    struct front f = {.run = run,
-                      .keeper = keeper,
-                      .link = link,
-                      .signals = open_signals(),
-                      .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
-                      .terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)};
+    struct frontend f = {.run = run,
+                         .keeper = keeper,
+                         .link = link,
+                         .signals = open_signals(),
+                         .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+                         .terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)};
     int64_t watchdog_us = notify_watchdog_us();
     int timeout_ms = watchdog_us > 0 && watchdog_us / 2000 < INT32_MAX ? (int)(watchdog_us / 2000) + 1 : -1;
     while (f.keeper != 0 || !end_alone(&f)) {

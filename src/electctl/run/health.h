@@ -1,7 +1,4 @@
-/*
- * Whether the command is well, by another one that is run every now and then (--health-cmd): 0 says so, anything else, or no
- * answer until it is asked again, does not.
- */
+/* Runs --health-cmd periodically. A check fails if it exits nonzero or outlasts the interval. */
 #ifndef EA_ELECTCTL_HEALTH_H
 #define EA_ELECTCTL_HEALTH_H
 

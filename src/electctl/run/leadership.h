@@ -1,6 +1,4 @@
-/*
- * libelection for `electctl run`: its threads and callbacks become something that the keeper's one thread looks at.
- */
+/* Adapts libelection's threads and callbacks to the supervisor's single-threaded poll loop. */
 #ifndef EA_ELECTCTL_LEADERSHIP_H
 #define EA_ELECTCTL_LEADERSHIP_H
 

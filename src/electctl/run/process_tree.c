@@ -114,20 +114,20 @@ static bool stands_for_group(const struct processes *processes, size_t at)
     return true;
 }
 
-bool family_hurry(pid_t process)
+bool process_tree_boost(pid_t process)
 {
     const struct sched_param least = {.sched_priority = 1};
     return sched_getscheduler(process) == SCHED_OTHER &&
            sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &least) == 0;
 }
 
-void family_end_hurry(void)
+void process_tree_end_boost(void)
 {
     const struct sched_param none = {.sched_priority = 0};
     (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none); /* only root may drop the flag */
 }
 
-unsigned family_signal(pid_t group, pid_t spare, int signal)
+unsigned process_tree_signal(pid_t group, pid_t spare, int signal)
 {
     struct processes processes = {NULL, 0, 0};
     unsigned living = 0;
@@ -146,7 +146,7 @@ unsigned family_signal(pid_t group, pid_t spare, int signal)
         living++;
         if (signal == SIGKILL) {
             (void)kill(process->pid, signal);
-            (void)family_hurry(process->pid);
+            (void)process_tree_boost(process->pid);
         } else if (signal != 0 && process->group != group && stands_for_group(&processes, i)) {
             (void)kill(-process->group, signal);
         }

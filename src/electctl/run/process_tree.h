@@ -14,14 +14,14 @@
 /* Sends a signal to every process below this one, and to the group; 0 only counts. Not to `spare` (0: nobody), but to
  * those below it. SIGKILL to each process, others to each process group. Returns how many there are that are no
  * zombies. */
-unsigned family_signal(pid_t group, pid_t spare, int signal);
+unsigned process_tree_signal(pid_t group, pid_t spare, int signal);
 
 /* Lets a process (0: this thread) have the processor before others, where that is allowed: who has to end something in time, and
  * whoever was killed, which takes a processor, too. What it starts is as urgent as before. False: nothing has changed. */
-bool family_hurry(pid_t process);
+bool process_tree_boost(pid_t process);
 
 /* This thread takes its turn with others again. It must before exit(): a handler that spins for a helper of ordinary priority, as
  * LeakSanitizer's does, would keep the processor from that helper, and from everybody else. */
-void family_end_hurry(void);
+void process_tree_end_boost(void);
 
 #endif

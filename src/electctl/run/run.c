@@ -1,4 +1,4 @@
-/* The command line of `run`, and the two processes that it makes. */
+/* Parses the options of `electctl run` and starts its processes. */
 #include "electctl/run/run.h"
 
 #include <errno.h>
@@ -141,7 +141,7 @@ static enum err check(struct run *run, const struct call *call, struct error *er
         return error_set(error, EA_CONFIG, "--redis and --agent: one of them holds the election");
     }
     run->agent = options->redis != NULL ? NULL : options->agent != NULL ? options->agent : call->shared->host;
-    enum err err = run_times_plan(&run->times, options->term_us / 1000, options->kill_after_us / 1000, error);
+    enum err err = deadlines_plan(&run->times, options->term_us / 1000, options->kill_after_us / 1000, error);
     return err == EA_OK ? name_candidate(run, error) : err;
 }
 
@@ -209,7 +209,7 @@ static int become_keeper(struct run *run, int link)
     (void)setpgid(0, 0); /* the terminal's signals are the front's */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     rename_process("leader-keeper");
-    return run_keeper(run, link);
+    return supervisor_run(run, link);
 }
 
 static int run_all(struct run *run)
@@ -233,10 +233,10 @@ static int run_all(struct run *run)
         return err_exit(EA_IO);
     }
     (void)close(link[keeper == 0 ? 0 : 1]);
-    bool hurries = family_hurry(0);
-    int code = keeper > 0 ? run_front(run, keeper, link[0]) : become_keeper(run, link[1]);
+    bool hurries = process_tree_boost(0);
+    int code = keeper > 0 ? frontend_run(run, keeper, link[0]) : become_keeper(run, link[1]);
     if (hurries) {
-        family_end_hurry();
+        process_tree_end_boost();
     }
     return code;
 }

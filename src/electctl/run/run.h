@@ -1,14 +1,14 @@
 /*
- * `electctl run`: a command that runs only while this machine leads.
+ * `electctl run` runs a command only while this host is the leader.
  *
- *   the shell, systemd, cron, a container's runtime
- *      └── front      the process that was started: signals, terminal, systemd, exit code
- *            └── keeper     libelection, and the command's parent; a process group of its own
- *                  └── command    a process group of its own
+ *   shell, systemd, cron or container runtime
+ *      └── frontend    the original process: signals, terminal, systemd, exit status
+ *            └── supervisor    holds the lease; "leader-keeper" in ps
+ *                  └── command    in its own process group
  *
- * Each of front and keeper ends the command when the other one is killed or stopped, by its own clock, which counts
- * suspended time. They share a page (struct bond) that says until when, and a socket for notes. When both are killed, the
- * kernel kills the command, and a third process, the witness, which does nothing else, its process group.
+ * The frontend and the supervisor each enforce the lease deadline, so the command stops even if one of them
+ * is killed or suspended. They share the deadline in memory (struct bond) and exchange notes over a socket.
+ * If both are killed, the kernel kills the command, and a third process, the witness, kills its group.
  */
 #ifndef EA_ELECTCTL_RUN_H
 #define EA_ELECTCTL_RUN_H
@@ -59,7 +59,7 @@ struct run {
     const struct shared *shared;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
-    struct run_times times;
+    struct deadlines times;
     struct bond *bond;
     sigset_t mask; /* of signals, as this process was started with */
     int nice;      /* the same */
@@ -92,8 +92,8 @@ bool run_receive(int fd, struct run_note *out, bool *gone);
 
 /* --- the processes: their exit code is electctl's --- */
 
-int run_front(struct run *run, pid_t keeper, int link);
-int run_keeper(struct run *run, int link);
+int frontend_run(struct run *run, pid_t keeper, int link);
+int supervisor_run(struct run *run, int link);
 
 /* --- run.c --- */
 

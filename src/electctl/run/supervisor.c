@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "electctl/run/process_tree.h"
 #include "electctl/run/health.h"
 #include "electctl/run/leadership.h"
+#include "electctl/run/process_tree.h"
 #include "electctl/run/run.h"
 #include "electctl/run/spawn.h"
 
@@ -28,7 +28,7 @@
 
 enum stage { WAITING, ASKING, RUNNING, ENDING, RESTING };
 
-struct keeper {
+struct supervisor {
     struct run *run;
     struct leadership leadership;
     char leader[ELECTION_NAME_BYTES]; /* who was said to lead */
@@ -55,21 +55,21 @@ struct keeper {
 };
 
 /* Takes note of renewals. False: the leadership is over. */
-static bool prove(struct keeper *k, struct mono now)
+static bool prove(struct supervisor *k, struct mono now)
 {
     struct election_context *context = leadership_context(&k->leadership);
     int64_t left_ms = context != NULL ? election_context_left_ms(context) : 0;
     if (left_ms == 0) {
         return false;
     }
-    k->end = run_times_end(&k->run->times, now, left_ms);
+    k->end = deadlines_end(&k->run->times, now, left_ms);
     atomic_store(&k->run->bond->end_us, k->end.us);
-    return mono_before(now, run_times_ask(&k->run->times, k->end));
+    return mono_before(now, deadlines_ask(&k->run->times, k->end));
 }
 
 /* --- the command --- */
 
-static void tell(struct keeper *k, const char *format, const char *what)
+static void tell(struct supervisor *k, const char *format, const char *what)
 {
     char text[sizeof((struct run_note *)NULL)->text];
     (void)snprintf(text, sizeof text, format, what);
@@ -77,16 +77,16 @@ static void tell(struct keeper *k, const char *format, const char *what)
     run_say(k->run, RUN_ON_TERMINAL, "%s", text);
 }
 
-static void ask_to_end(struct keeper *k, struct mono now)
+static void ask_to_end(struct supervisor *k, struct mono now)
 {
     pid_t group = atomic_load(&k->run->bond->group);
     k->kill_at = mono_add_ms(now, k->run->times.kill_after_ms);
-    (void)family_signal(group, 0, SIGTERM);
-    (void)family_signal(group, 0, SIGCONT); /* what is stopped ends only when it goes on */
+    (void)process_tree_signal(group, 0, SIGTERM);
+    (void)process_tree_signal(group, 0, SIGCONT); /* what is stopped ends only when it goes on */
 }
 
 /* `why` unless the command has ended by itself: then what it left may still be writing its last lines. */
-static void begin_end(struct keeper *k, struct mono now, const char *why)
+static void begin_end(struct supervisor *k, struct mono now, const char *why)
 {
     k->stage = ENDING;
     k->why = why;
@@ -99,7 +99,7 @@ static void begin_end(struct keeper *k, struct mono now, const char *why)
     }
 }
 
-static void start_command(struct keeper *k, struct mono now, uint64_t token)
+static void start_command(struct supervisor *k, struct mono now, uint64_t token)
 {
     static const char *const ours[] = {"ELECTION_TOKEN",
                                        "ELECTION_NAME",
@@ -143,7 +143,7 @@ static void start_command(struct keeper *k, struct mono now, uint64_t token)
 
 /* --- what others say --- */
 
-static void on_signal(struct keeper *k, int signal)
+static void on_signal(struct supervisor *k, int signal)
 {
     bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
     pid_t group = atomic_load(&k->run->bond->group);
@@ -158,7 +158,7 @@ static void on_signal(struct keeper *k, int signal)
     }
 }
 
-static void on_notes(struct keeper *k)
+static void on_notes(struct supervisor *k)
 {
     struct run_note note;
     bool gone = false;
@@ -171,7 +171,7 @@ static void on_notes(struct keeper *k)
             on_signal(k, note.value);
             break;
         case RUN_CONTINUE:
-            (void)family_signal(atomic_load(&k->run->bond->group), 0, SIGCONT);
+            (void)process_tree_signal(atomic_load(&k->run->bond->group), 0, SIGCONT);
             break;
         case RUN_GIVE_UP:
             if (k->stage == RUNNING) {
@@ -189,7 +189,7 @@ static void on_notes(struct keeper *k)
     }
 }
 
-static void on_children(struct keeper *k)
+static void on_children(struct supervisor *k)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
@@ -214,7 +214,7 @@ static void on_children(struct keeper *k)
 /* --- the stages --- */
 
 /* True: another has done the work of --once, and nobody is to begin it again. */
-static bool hear_leader(struct keeper *k)
+static bool hear_leader(struct supervisor *k)
 {
     char leader[ELECTION_NAME_BYTES];
     leadership_leader(&k->leadership, leader);
@@ -230,7 +230,7 @@ static bool hear_leader(struct keeper *k)
 }
 
 /* Whoever waits for an election that can't be held is told so, once. */
-static void tell_trouble(struct keeper *k, struct mono now)
+static void tell_trouble(struct supervisor *k, struct mono now)
 {
     struct election_stats stats = {.size = sizeof stats};
     if (mono_before(now, k->look_at)) {
@@ -246,7 +246,7 @@ static void tell_trouble(struct keeper *k, struct mono now)
 }
 
 /* True: all is over, with this exit code. */
-static bool wait_to_lead(struct keeper *k, struct mono now, int *code)
+static bool wait_to_lead(struct supervisor *k, struct mono now, int *code)
 {
     *code = k->leaving != 0 ? 128 + k->leaving : 0;
     if (k->leaving != 0 || k->link < 0 || hear_leader(k)) {
@@ -265,7 +265,7 @@ static bool wait_to_lead(struct keeper *k, struct mono now, int *code)
     return false;
 }
 
-static void ask_front(struct keeper *k, struct mono now)
+static void ask_front(struct supervisor *k, struct mono now)
 {
     bool late = mono_sub(now, k->asked_at) >= ASK_MS * INT64_C(1000);
     if (!prove(k, now) || k->leaving != 0 || k->link < 0 || late) {
@@ -276,7 +276,7 @@ static void ask_front(struct keeper *k, struct mono now)
     }
 }
 
-static void look_after(struct keeper *k, struct mono now)
+static void look_after(struct supervisor *k, struct mono now)
 {
     if (k->command == 0) {
         begin_end(k, now, NULL);
@@ -290,7 +290,7 @@ static void look_after(struct keeper *k, struct mono now)
     }
 }
 
-static void end_all(struct keeper *k, struct mono now)
+static void end_all(struct supervisor *k, struct mono now)
 {
     pid_t group = atomic_load(&k->run->bond->group);
     bool leads = prove(k, now);
@@ -298,7 +298,7 @@ static void end_all(struct keeper *k, struct mono now)
     if (k->command != 0 && !late) {
         return;
     }
-    if (family_signal(group, 0, late ? SIGKILL : 0) == 0 && k->command == 0) {
+    if (process_tree_signal(group, 0, late ? SIGKILL : 0) == 0 && k->command == 0) {
         atomic_store(&k->run->bond->group, 0);
         run_send(k->link, RUN_ENDED, 0, NULL);
         k->stage = RESTING;
@@ -311,7 +311,7 @@ static void end_all(struct keeper *k, struct mono now)
 }
 
 /* True: all is over, with this exit code. */
-static bool rest(struct keeper *k, struct mono now, int *code)
+static bool rest(struct supervisor *k, struct mono now, int *code)
 {
     const struct run_options *options = k->run->options;
     /* Who was asked to end, and did so in order, has not done its work. */
@@ -334,7 +334,7 @@ static bool rest(struct keeper *k, struct mono now, int *code)
 }
 
 /* Until nothing changes any more. True: all is over, with this exit code. */
-static bool advance(struct keeper *k, int *code)
+static bool advance(struct supervisor *k, int *code)
 {
     enum stage before;
     do {
@@ -365,10 +365,10 @@ static bool advance(struct keeper *k, int *code)
     return false;
 }
 
-static struct mono next_look(const struct keeper *k, struct mono now)
+static struct mono next_look(const struct supervisor *k, struct mono now)
 {
     struct mono half = {now.us + (k->end.us - now.us) / 2}; /* until then it was renewed, mostly */
-    struct mono ask = run_times_ask(&k->run->times, k->end);
+    struct mono ask = deadlines_ask(&k->run->times, k->end);
     switch (k->stage) {
     case WAITING:
         return k->look_at;
@@ -377,14 +377,14 @@ static struct mono next_look(const struct keeper *k, struct mono now)
     case RUNNING:
         return mono_min(mono_min(half, ask), health_wake(&k->health));
     case ENDING:
-        return run_times_look(mono_min(k->kill_at, k->end), now);
+        return deadlines_look(mono_min(k->kill_at, k->end), now);
     case RESTING:
         return mono_min(ask, mono_add_ms(k->started_at, START_PACE_MS));
     }
     return now;
 }
 
-static void wait_for_news(struct keeper *k)
+static void wait_for_news(struct supervisor *k)
 {
     struct election_context *context = leadership_context(&k->leadership);
     bool looks = context != NULL && k->stage != WAITING && k->stage != ENDING;
@@ -409,17 +409,17 @@ static void wait_for_news(struct keeper *k)
 
 /* --- life --- */
 
-int run_keeper(struct run *run, int link)
+int supervisor_run(struct run *run, int link)
 {
     sigset_t children;
-    struct keeper k = {.run = run,
-                       .link = link,
-                       .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
-                       .health = {.command = run->options->health_cmd,
-                                  .interval_us = run->options->health_interval_us,
-                                  .failures_max = run->options->health_failures,
-                                  .mask = &run->mask,
-                                  .nice = run->nice}};
+    struct supervisor k = {.run = run,
+                           .link = link,
+                           .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+                           .health = {.command = run->options->health_cmd,
+                                      .interval_us = run->options->health_interval_us,
+                                      .failures_max = run->options->health_failures,
+                                      .mask = &run->mask,
+                                      .nice = run->nice}};
     (void)sigemptyset(&children);
     (void)sigaddset(&children, SIGCHLD);
     k.signals = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);

@@ -35,7 +35,7 @@ static void fini(void)
 static void refused(const struct election_config *config, const char *field, const char *cure)
 {
     struct error error = ERROR_NONE;
-    enum err err = config_take(&settings, config, &error);
+    enum err err = settings_load(&settings, config, &error);
     fini();
     assert_true(err == EA_CONFIG || err == EA_INVALID);
     if (strncmp(error.text, field, strlen(field)) != 0 || strstr(error.text, cure) == NULL) {
@@ -46,7 +46,7 @@ static void refused(const struct election_config *config, const char *field, con
 static void taken(const struct election_config *config)
 {
     struct error error = ERROR_NONE;
-    if (config_take(&settings, config, &error) != EA_OK) {
+    if (settings_load(&settings, config, &error) != EA_OK) {
         fail_msg("%s", error.text);
     }
 }

@@ -9,7 +9,7 @@
 
 #include "electctl/bench/safety_check.h"
 
-static struct judge judge;
+static struct safety_check judge;
 static struct buf wrong;
 
 static struct mono at(int64_t ms)
@@ -19,7 +19,7 @@ static struct mono at(int64_t ms)
 
 static int begin(void **state)
 {
-    judge = (struct judge){0};
+    judge = (struct safety_check){0};
     return 0;
 }
 
@@ -33,7 +33,7 @@ static int end(void **state)
 static int64_t leads(const char *who, uint64_t token, int64_t now, int64_t until)
 {
     int64_t gap_us;
-    judge_leads(&judge, who, token, judge_asks(&judge), at(until), at(now), &gap_us, &wrong);
+    safety_check_leads(&judge, who, token, safety_check_asks(&judge), at(until), at(now), &gap_us, &wrong);
     return gap_us < 0 ? -1 : gap_us / 1000;
 }
 
@@ -50,7 +50,7 @@ static void one_after_the_other_is_right(void **state)
     assert_int_equal(leads("a", 1, 50, 150), -1);
     assert_int_equal(leads("b", 2, 150, 250), 0);
     assert_int_equal(leads("a", 3, 300, 400), 50);
-    judge_gives_up(&judge, 3, at(310));
+    safety_check_gives_up(&judge, 3, at(310));
     assert_int_equal(leads("b", 4, 311, 400), 1);
     assert_int_equal(judge.tenures, 4);
     assert_int_equal(wrong.n, 0);
@@ -71,7 +71,7 @@ static void an_answer_that_comes_too_late_makes_no_leader(void **state)
     (void)leads("a", 1, 0, 100);
     (void)leads("b", 2, 50, 40);
     assert_int_equal(wrong.n, 0);
-    assert_int_equal(judge_asks(&judge), 2);
+    assert_int_equal(safety_check_asks(&judge), 2);
 }
 
 static void tokens_that_go_back_are_found(void **state)
@@ -88,17 +88,17 @@ static void tokens_that_go_back_are_found(void **state)
 static void a_token_of_a_question_asked_before_may_be_smaller(void **state)
 {
     int64_t gap_us;
-    uint64_t known = judge_asks(&judge);
+    uint64_t known = safety_check_asks(&judge);
     (void)leads("a", 5, 0, 100);
-    judge_gives_up(&judge, 5, at(10));
-    judge_leads(&judge, "b", 4, known, at(200), at(20), &gap_us, &wrong);
+    safety_check_gives_up(&judge, 5, at(10));
+    safety_check_leads(&judge, "b", 4, known, at(200), at(20), &gap_us, &wrong);
     assert_int_equal(wrong.n, 0);
 }
 
 static void what_was_given_up_is_never_led_again(void **state)
 {
     (void)leads("a", 1, 0, 100);
-    judge_gives_up(&judge, 1, at(10));
+    safety_check_gives_up(&judge, 1, at(10));
     (void)leads("a", 1, 20, 120);
     assert_true(says("a leads again with token 1, which had been given up"));
 }

@@ -16,13 +16,13 @@ static void only_samples_of_that_name_are_found(void **state)
         STR("# HELP up is it up\nupper 3\nup\nup one\nup{a=\"1\" 1\nup NaN\nup 2\nup{} 5 1790000000000\n"
             "up +Inf\r\n");
     struct sample sample;
-    assert_true(sample_next(&text, "up", &sample));
+    assert_true(metrics_parser_next(&text, "up", &sample));
     assert_true(sample.value == 2);
-    assert_true(sample_next(&text, "up", &sample));
+    assert_true(metrics_parser_next(&text, "up", &sample));
     assert_true(sample.value == 5);
-    assert_true(sample_next(&text, "up", &sample));
+    assert_true(metrics_parser_next(&text, "up", &sample));
     assert_true(sample.value > 1e300);
-    assert_false(sample_next(&text, "up", &sample));
+    assert_false(metrics_parser_next(&text, "up", &sample));
 }
 
 static void a_label_is_found_by_its_whole_name(void **state)
@@ -30,10 +30,10 @@ static void a_label_is_found_by_its_whole_name(void **state)
     struct str text = STR("up{substate=\"no\",node=\"state=\\\"no\\\", } 7\",state=\"yes\",} 1\n");
     char label[SAMPLE_LABEL_BYTES];
     struct sample sample;
-    assert_true(sample_next(&text, "up", &sample));
-    assert_string_equal(sample_label(&sample, "state", label), "yes");
-    assert_string_equal(sample_label(&sample, "node", label), "state=\"no\", } 7");
-    assert_string_equal(sample_label(&sample, "zone", label), "");
+    assert_true(metrics_parser_next(&text, "up", &sample));
+    assert_string_equal(metrics_parser_label(&sample, "state", label), "yes");
+    assert_string_equal(metrics_parser_label(&sample, "node", label), "state=\"no\", } 7");
+    assert_string_equal(metrics_parser_label(&sample, "zone", label), "");
 }
 
 /* Whatever a value is made of: written as metrics/render.c does, it is read again. */
@@ -56,10 +56,10 @@ static void every_value_is_read_as_it_was_written(void **state)
         buf_format(&text, "\",last=\"2\"} %d\n", i);
         struct str rest = buf_str(&text);
         struct sample sample;
-        assert_true(sample_next(&rest, "up", &sample));
+        assert_true(metrics_parser_next(&rest, "up", &sample));
         assert_true(sample.value == i);
-        assert_string_equal(sample_label(&sample, "it", label), value);
-        assert_string_equal(sample_label(&sample, "last", label), "2");
+        assert_string_equal(metrics_parser_label(&sample, "it", label), value);
+        assert_string_equal(metrics_parser_label(&sample, "last", label), "2");
         buf_fini(&text);
     }
 }

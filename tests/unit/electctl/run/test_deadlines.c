@@ -16,11 +16,11 @@ static void the_command_is_dead_before_the_proof_ends(void **state)
 {
     static const int64_t terms_ms[] = {300, 600, 1000, 3000, 15000, 60000, 3600000};
     for (size_t i = 0; i < sizeof terms_ms / sizeof terms_ms[0]; i++) {
-        struct run_times times;
+        struct deadlines times;
         struct mono valid = lease_valid_until(renewed, terms_ms[i]);
-        assert_int_equal(run_times_plan(&times, terms_ms[i], 0, NULL), 0);
-        struct mono end = run_times_end(&times, renewed, lease_left_ms(valid, renewed));
-        struct mono ask = run_times_ask(&times, end);
+        assert_int_equal(deadlines_plan(&times, terms_ms[i], 0, NULL), 0);
+        struct mono end = deadlines_end(&times, renewed, lease_left_ms(valid, renewed));
+        struct mono ask = deadlines_ask(&times, end);
         assert_true(mono_before(renewed, ask) && mono_before(ask, end) && mono_before(end, valid));
         /* Without a renewal libelection steps down no later than the command is asked to end. */
         assert_true(times.proof_ms <= (mono_sub(ask, renewed) + 1999) / 1000);
@@ -30,23 +30,23 @@ static void the_command_is_dead_before_the_proof_ends(void **state)
 
 static void what_does_not_fit_is_refused_with_what_would(void **state)
 {
-    struct run_times times;
+    struct deadlines times;
     struct error error;
-    assert_int_equal(run_times_plan(&times, 15000, 15000, &error), EA_CONFIG);
+    assert_int_equal(deadlines_plan(&times, 15000, 15000, &error), EA_CONFIG);
     assert_non_null(strstr(error.text, "--kill-after=15s does not fit --term=15s"));
     assert_non_null(strstr(error.text, "At most 9348ms"));
-    assert_int_equal(run_times_plan(&times, 15000, 9348, &error), EA_OK);
+    assert_int_equal(deadlines_plan(&times, 15000, 9348, &error), EA_OK);
     assert_int_equal(times.kill_after_ms, 9348);
 }
 
 static void who_must_be_dead_is_looked_at_in_time_and_then_less_and_less_often(void **state)
 {
     struct mono due = {10000000};
-    assert_int_equal(run_times_look(due, (struct mono){1000000}).us, 1100000);
-    assert_int_equal(run_times_look(due, (struct mono){9990000}).us, due.us);
-    assert_int_equal(run_times_look(due, due).us, due.us + 5000);
-    assert_int_equal(run_times_look(due, (struct mono){10040000}).us, 10080000);
-    assert_int_equal(run_times_look(due, (struct mono){900000000}).us, 901000000);
+    assert_int_equal(deadlines_look(due, (struct mono){1000000}).us, 1100000);
+    assert_int_equal(deadlines_look(due, (struct mono){9990000}).us, due.us);
+    assert_int_equal(deadlines_look(due, due).us, due.us + 5000);
+    assert_int_equal(deadlines_look(due, (struct mono){10040000}).us, 10080000);
+    assert_int_equal(deadlines_look(due, (struct mono){900000000}).us, 901000000);
 }
 
 int main(void)
