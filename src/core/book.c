@@ -29,6 +29,7 @@ struct book *book_new(const struct book_options *options)
     map_init(&book->leases);
     map_init(&book->kinds);
     wheel_init(&book->wheel, options->now);
+    checkpoints_init(&book->checkpoints, options->seed);
     book->seed = options->seed;
     book->vacant_kept = options->vacant_kept;
     book->vacant_bytes_max = options->vacant_bytes > 0 ? options->vacant_bytes : SIZE_MAX;
@@ -62,22 +63,11 @@ void book_free(struct book *book)
     }
     map_fini(&book->leases);
     map_fini(&book->kinds);
+    checkpoints_fini(&book->checkpoints);
     mem_free(book);
 }
 
 /* --- what hooks and answers say of a lease --- */
-
-static struct book_record record_of(const struct book_lease *lease)
-{
-    return (struct book_record){
-        .kind = lease_kind(lease),
-        .election = lease_election(lease),
-        .leader = lease_leader(lease),
-        .token = lease->token,
-        .term_ms = lease->recorded_ms,
-        .elected_at = lease->elected_at,
-    };
-}
 
 static struct strategy options_of(const struct book_lease *lease)
 {
@@ -93,6 +83,7 @@ static struct election_tenure tenure_of(const struct book_lease *lease)
 {
     return (struct election_tenure){
         .options = options_of(lease),
+        .metadata = lease_metadata(lease),
         .leader = lease_leader(lease),
         .token = lease->token,
         .version = version_of(lease),
@@ -106,7 +97,7 @@ static struct election_tenure tenure_of(const struct book_lease *lease)
 static void tell_keep(struct book *book, const struct book_lease *lease)
 {
     if (book->hooks.keep != NULL) {
-        struct book_record record = record_of(lease);
+        struct book_record record = lease_record(lease);
         book->hooks.keep(book->hooks.arg, &record);
     }
 }
@@ -147,6 +138,7 @@ static void tell_event(struct book *book, const struct book_lease *lease, enum e
         .leader = lease_leader(lease),
         .previous = previous,
         .token = lease->token,
+        .metadata = lease_metadata(lease),
     };
     book->hooks.event(book->hooks.arg, &event);
 }
@@ -183,6 +175,7 @@ static void tenure_end(struct book *book, struct book_lease *lease, struct mono 
         .at = at, .action = action, .leader = lease_leader(lease), .token = lease->token};
     events_push(lease, &event);
     lease->trail->locked = (struct mono){0};
+    attachments_set_metadata(book, lease, STR(""));
     remember_leader(book, lease, now);
     table_unlead(book, lease);
     tell_event(book, lease, action, at, (struct str){NULL, 0});
@@ -265,6 +258,7 @@ static struct book_lease *tenure_begin(struct decision *d, uint64_t token, struc
     d->lease = lease;
     d->outcome->changed = true;
     tell_keep(book, lease);
+    attachments_set_metadata(book, lease, request->metadata);
     return lease;
 }
 
@@ -343,6 +337,11 @@ static bool renew(struct decision *d)
         d->outcome->changed = true;
         tell_keep(d->book, lease);
     }
+    /* A store that cannot write still renews, so that new metadata never costs a leader its lease. */
+    struct str metadata = d->request->metadata;
+    if (metadata.n > 0 && d->book->frozen == NULL && !str_eq(metadata, lease_metadata(lease))) {
+        attachments_set_metadata(d->book, lease, metadata);
+    }
     d->request->tenure = tenure_of(lease);
     d->request->tenure.replaced = replaced;
     return true;
@@ -398,7 +397,8 @@ static void decide_campaign(struct decision *d)
     request->elected = true;
 }
 
-static void decide_extend(struct decision *d)
+/* Fails the request unless its candidate holds the lease. */
+static bool require_leader(struct decision *d)
 {
     struct election_request *request = d->request;
     if (!lease_led(d->lease)) {
@@ -407,7 +407,13 @@ static void decide_extend(struct decision *d)
                (request->token != 0 && request->token != d->lease->token)) {
         request->err = EA_HELD;
         request->tenure = tenure_of(d->lease);
-    } else {
+    }
+    return request->err == EA_OK;
+}
+
+static void decide_extend(struct decision *d)
+{
+    if (require_leader(d)) {
         (void)renew(d); /* E3 */
     }
 }
@@ -505,65 +511,73 @@ static void decide_info(struct decision *d)
     events_list(d->lease, d->request->arena, &d->request->info);
 }
 
-struct page {
-    struct election_list *list;
-    struct arena *arena;
-    size_t most;
-    struct mono now;
-};
-
-static bool page_add(struct book_lease *lease, void *arg)
+/* Adds an election that has no leader. The caller puts it on the vacant list. */
+static struct book_lease *add_leaderless(struct book *book, struct str kind, struct str election,
+                                         struct str last_leader)
 {
-    struct page *page = arg;
-    if (!mono_before(page->now, lease->expires)) {
-        return true; /* L5: over, though nobody has noticed yet */
-    }
-    if (page->list->n == page->most) {
-        page->list->more = true;
-        return false;
-    }
-    page->list->leaders[page->list->n++] = (struct election_leader){
-        .election = arena_str(page->arena, lease_election(lease)),
-        .leader = arena_str(page->arena, lease_leader(lease)),
-        .token = lease->token,
-    };
-    return true;
+    struct book_lease *lease = table_add(book, kind, election, last_leader);
+    book->hlc.last = book->hlc.last > 0 ? book->hlc.last : 1;
+    lease->token = book->hlc.last; /* no earlier token of this election was greater */
+    return lease;
 }
 
-static void decide_list(const struct book *book, struct mono now, struct election_request *request)
+static void decide_set_options(struct decision *d)
 {
-    const struct book_kind *kind = table_kind(book, request->kind);
-    if (kind == NULL) {
+    const struct election_request *request = d->request;
+    if (!may_change(d)) {
         return;
     }
-    size_t most = request->page_size < BOOK_PAGE_MAX ? request->page_size : BOOK_PAGE_MAX;
-    most = kind->led < most ? kind->led : most;
-    struct page page = {.list = &request->list, .arena = request->arena, .most = most, .now = now};
-    request->list.leaders = arena_alloc(request->arena, (most + 1) * sizeof *request->list.leaders);
-    table_walk(kind, request->after, page_add, &page);
+    if (d->lease == NULL) {
+        d->lease = add_leaderless(d->book, request->kind, request->election, STR(""));
+    } else if (!d->lease->led) {
+        table_occupy(d->book, d->lease);
+    }
+    struct book_trail *trail = trail_get(d->lease);
+    if (mono_before(d->now.mono, trail->locked)) {
+        trail->locked =
+            mono_add_ms(trail->locked, request->options.lock_delay_ms - trail->options.lock_delay_ms);
+    }
+    trail->options = request->options;
+    d->outcome->changed = true;
+    tell_remember(d->book, d->lease);
+    if (!d->lease->led) {
+        table_vacate(d->book, d->lease);
+    }
+    d->lease = NULL; /* renewals need not wait for this write */
 }
 
-static void clear_answer(struct election_request *request)
+static void decide_set_checkpoint(struct decision *d)
 {
-    request->err = EA_OK;
-    request->why = (struct str){NULL, 0};
-    request->elected = false;
-    request->tenure = (struct election_tenure){.token = 0};
-    request->info = (struct election_info){.n_events = 0};
-    request->list = (struct election_list){.n = 0};
+    if (require_leader(d) && may_change(d)) {
+        d->request->err = attachments_set_checkpoint(d->book, d->request, d->now.wall);
+        d->outcome->changed = d->request->err == EA_OK;
+    }
+    d->lease = NULL; /* renewals need not wait for this write */
+}
+
+static void decide_get_checkpoint(struct decision *d)
+{
+    d->request->err = checkpoints_get(&d->book->checkpoints, d->request);
 }
 
 void book_decide(struct book *book, struct mono now, struct wall wall, struct election_request *request,
                  struct book_outcome *outcome)
 {
     static void (*const operations[OP_COUNT])(struct decision * d) = {
-        [OP_CAMPAIGN] = decide_campaign, [OP_EXTEND] = decide_extend, [OP_RESIGN] = decide_resign,
-        [OP_HANDOVER] = decide_handover, [OP_GET] = decide_get,       [OP_INFO] = decide_info,
+        [OP_CAMPAIGN] = decide_campaign,
+        [OP_EXTEND] = decide_extend,
+        [OP_RESIGN] = decide_resign,
+        [OP_HANDOVER] = decide_handover,
+        [OP_GET] = decide_get,
+        [OP_INFO] = decide_info,
+        [OP_SET_OPTIONS] = decide_set_options,
+        [OP_SET_CHECKPOINT] = decide_set_checkpoint,
+        [OP_GET_CHECKPOINT] = decide_get_checkpoint,
     };
     *outcome = (struct book_outcome){.changed = false};
-    clear_answer(request);
+    election_request_clear(request, EA_OK, (struct str){NULL, 0});
     if (request->op == OP_LIST) {
-        decide_list(book, now, request);
+        book_list(book, now, request);
         return;
     }
     struct decision d = {
@@ -649,11 +663,9 @@ void book_recall(struct book *book, const struct book_memory *memory)
     assert(strategy_is_set(&memory->options));
     if (lease_led(lease)) {
         trail_get(lease)->options = memory->options;
-    } else if (lease == NULL && hlc_observe(&book->hlc, 1)) {
+    } else if (lease == NULL) {
         bool locked = memory->locked.us != 0; /* else others may have led since, and nobody wrote that down */
-        lease = table_add(book, memory->kind, memory->election, locked ? memory->leader : STR(""));
-        lease->token = book->hlc.last; /* its own was not kept: it was no greater */
-        lease->priority = BOOK_PRIORITY_DEFAULT;
+        lease = add_leaderless(book, memory->kind, memory->election, locked ? memory->leader : STR(""));
         trail_get(lease)->options = memory->options;
         lease->trail->locked = memory->locked;
         table_vacate(book, lease);
@@ -663,26 +675,4 @@ void book_recall(struct book *book, const struct book_memory *memory)
 uint64_t book_last_token(const struct book *book)
 {
     return book->hlc.last;
-}
-
-struct each {
-    void (*visit)(void *arg, const struct book_record *record);
-    void *arg;
-};
-
-static void each_lease(struct map_node *node, void *arg)
-{
-    const struct each *each = arg;
-    const struct book_lease *lease = CONTAINER_OF(node, struct book_lease, node);
-    if (lease->led) {
-        struct book_record record = record_of(lease);
-        each->visit(each->arg, &record);
-    }
-}
-
-void book_each(const struct book *book, void (*visit)(void *arg, const struct book_record *record), void *arg)
-{
-    struct each each = {visit, arg};
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->leases, cursor, each_lease, &each)) != 0;) {
-    }
 }

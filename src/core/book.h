@@ -40,6 +40,16 @@ struct book_memory {
     struct mono locked; /* until then only that leader is elected; 0: it is not */
 };
 
+/* A text that is stored beside an election and survives a restart. */
+struct book_attachment {
+    enum book_attachment_type { BOOK_METADATA = 1, BOOK_CHECKPOINT } type;
+    struct str kind;
+    struct str election;
+    uint64_t
+        stamp; /* metadata: the fencing token of its lease; checkpoint: when it was written, in microseconds */
+    struct str text; /* empty: deleted */
+};
+
 struct book_hooks {
     /* A tenure began, was replaced, or got a longer term than its record says: keep `record` (valid during
      * the call). */
@@ -49,6 +59,8 @@ struct book_hooks {
     /* That of this election is so from now on (valid during the call); it is forgotten. Nobody waits for either. */
     void (*remember)(void *arg, const struct book_memory *memory);
     void (*forget)(void *arg, struct str kind, struct str election);
+    /* An attachment changed. It is valid during the call. */
+    void (*attach)(void *arg, const struct book_attachment *attachment);
     void (*event)(void *arg, const struct election_event *event);
     /* The number of led elections of a kind changed. *slot is the caller's, one per kind, NULL at first; when
      * `led` is 0 the kind may be gone afterwards, so the caller clears it. */
@@ -81,7 +93,7 @@ void book_free(struct book *book);
 #define BOOK_PAGE_MAX 5000
 
 struct book_outcome {
-    bool changed;   /* hooks->keep, or hooks->drop with `answered`, was called: the answer must wait for it */
+    bool changed;   /* a hook reported a change that must be durable before the response is sent */
     uint64_t *mark; /* the lease's mark, for the caller: 0 at first; NULL if there is no lease. Stays valid
                        for the call only. */
 };
@@ -115,6 +127,9 @@ bool book_restore(struct book *book, struct mono now, const struct book_record *
 
 /* After all tenures: what hooks->remember told before the restart. */
 void book_recall(struct book *book, const struct book_memory *memory);
+
+/* Restores what hooks->attach reported. Call it after the leases are restored. */
+void book_restore_attachment(struct book *book, const struct book_attachment *attachment);
 
 /* The greatest token given out. */
 uint64_t book_last_token(const struct book *book);

@@ -37,6 +37,7 @@ void trail_free(struct book_trail *trail)
     }
     mem_free(trail->candidates);
     buf_fini(&trail->events);
+    buf_fini(&trail->metadata);
     mem_free(trail);
 }
 

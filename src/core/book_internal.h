@@ -5,6 +5,8 @@
  *   book_table.c       where leases are: by (kind, name), in order of their names, by the time they end
  *   book_events.c      the history of an election
  *   book_candidates.c  who stood for it lately
+ *   book_attachments.c leader metadata and checkpoints
+ *   book_list.c        enumerating elections
  *   book_check.c       the structural invariants
  *
  * One allocation per election, names inside. What most elections never have (a history, losing candidates) is
@@ -22,6 +24,7 @@
 #include "base/map.h"
 #include "base/wheel.h"
 #include "core/book.h"
+#include "core/checkpoints.h"
 
 #define BOOK_CANDIDATES_MAX   64
 #define BOOK_CANDIDATE_US     INT64_C(60000000)
@@ -62,7 +65,8 @@ struct book_trail {
     uint64_t order;
     struct book_candidate *candidates;
     struct strategy options;
-    struct mono locked; /* until then only the last leader is elected */
+    struct buf metadata; /* the current leader's */
+    struct mono locked;  /* until then only the last leader is elected */
 };
 
 struct book_lease {
@@ -110,6 +114,7 @@ struct book {
     struct book_lease *vacant_newest;
     struct book_lease *vacant_oldest;
     const char *frozen; /* NULL: not */
+    struct checkpoints checkpoints;
     struct book_hooks hooks;
 };
 
@@ -133,6 +138,34 @@ static inline struct str lease_kind(const struct book_lease *lease)
 {
     return (struct str){lease->kind->name, lease->kind->name_bytes};
 }
+
+static inline struct str lease_metadata(const struct book_lease *lease)
+{
+    return lease->trail != NULL ? buf_str(&lease->trail->metadata) : STR("");
+}
+
+static inline struct book_record lease_record(const struct book_lease *lease)
+{
+    return (struct book_record){
+        .kind = lease_kind(lease),
+        .election = lease_election(lease),
+        .leader = lease_leader(lease),
+        .token = lease->token,
+        .term_ms = lease->recorded_ms,
+        .elected_at = lease->elected_at,
+    };
+}
+
+/* --- book_list.c --- */
+
+void book_list(const struct book *book, struct mono now, struct election_request *request);
+
+/* --- book_attachments.c --- */
+
+/* Replaces the metadata of a lease that is not on the vacant list. Empty deletes it. */
+void attachments_set_metadata(struct book *book, struct book_lease *lease, struct str text);
+
+enum err attachments_set_checkpoint(struct book *book, struct election_request *request, struct wall now);
 
 /* --- book_table.c --- */
 

@@ -3,10 +3,13 @@ core_lib = static_library(
   files(
     'alive.c',
     'book.c',
+    'book_attachments.c',
     'book_candidates.c',
     'book_check.c',
     'book_events.c',
+    'book_list.c',
     'book_table.c',
+    'checkpoints.c',
     'event.c',
     'hold.c',
     'lease.c',

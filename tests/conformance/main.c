@@ -59,9 +59,10 @@ int main(int argc, char **argv)
         const char *what;
         struct suite (*suite)(void);
     } suites[] = {
-        {"campaign", suite_campaign}, {"extend", suite_extend}, {"resign", suite_resign},
-        {"handover", suite_handover}, {"reads", suite_reads},   {"events", suite_events},
-        {"limits", suite_limits},     {"lanes", suite_lanes},   {"options", suite_options},
+        {"campaign", suite_campaign},       {"extend", suite_extend}, {"resign", suite_resign},
+        {"handover", suite_handover},       {"reads", suite_reads},   {"events", suite_events},
+        {"limits", suite_limits},           {"lanes", suite_lanes},   {"options", suite_options},
+        {"attachments", suite_attachments},
     };
     const struct row *row = argc == 2 ? row_find(argv[1]) : NULL;
     if (row == NULL) {

@@ -14,6 +14,7 @@ conformance_exe = executable(
   'main.c',
   'rows.c',
   'servers.c',
+  'test_attachments.c',
   'test_campaign.c',
   'test_events.c',
   'test_extend.c',

@@ -14,9 +14,10 @@
 #include "store/embedded/internal.h"
 
 /* Where an answer's text is until it is delivered. */
-#define SCRATCH_LEADER 0
-#define SCRATCH_WHY    1
-#define IN_PLACE       UINT64_MAX /* the slice is the asker's own memory, or empty */
+#define SCRATCH_LEADER   0
+#define SCRATCH_WHY      1
+#define SCRATCH_METADATA 2
+#define IN_PLACE         UINT64_MAX /* the slice is the asker's own memory, or empty */
 
 struct hop {
     struct loop_message message;
@@ -127,6 +128,7 @@ void hop_answer(struct lane *from, struct election_request *request)
     bool own_name = request->tenure.leader.p == request->candidate.p;
     request->scratch[SCRATCH_LEADER] = own_name ? IN_PLACE : pack(&box->texts, &request->tenure.leader);
     request->scratch[SCRATCH_WHY] = pack(&box->texts, &request->why);
+    request->scratch[SCRATCH_METADATA] = pack(&box->texts, &request->tenure.metadata);
     if (request->op == OP_INFO) {
         own_info(request);
     }
@@ -144,6 +146,7 @@ static void deliver_answers(struct hop *hop)
         struct election_request *next = request->next;
         unpack(&hop->texts, request->scratch[SCRATCH_LEADER], &request->tenure.leader);
         unpack(&hop->texts, request->scratch[SCRATCH_WHY], &request->why);
+        unpack(&hop->texts, request->scratch[SCRATCH_METADATA], &request->tenure.metadata);
         embedded_answer(hop->to->store, request);
         request = next;
     }

@@ -62,13 +62,23 @@ static void on_remember(void *arg, const struct book_memory *memory)
                                            .election = memory->election,
                                            .options = memory->options,
                                            .locked = locked.us > 0 ? locked : (struct wall){0},
-                                           .leader = memory->leader});
+                                           .leader = memory->leader.n > 0 ? memory->leader : STR("-")});
     lane_queue_flush(lane);
 }
 
 static void on_forget(void *arg, struct str kind, struct str election)
 {
     add_memory(arg, &(struct memory_line){.kind = kind, .election = election, .leader = STR("-")});
+}
+
+static void on_attach(void *arg, const struct book_attachment *attachment)
+{
+    add_memory(arg, &(struct memory_line){.kind = attachment->kind,
+                                          .election = attachment->election,
+                                          .type = attachment->type,
+                                          .stamp = attachment->stamp,
+                                          .text = attachment->text});
+    lane_queue_flush(arg);
 }
 
 static void on_event(void *arg, const struct election_event *event)
@@ -154,6 +164,7 @@ static void lane_wait(struct lane *lane, struct election_request *request, uint6
     if (request->tenure.token != 0) {
         assert(str_eq(request->tenure.leader, request->candidate));
         request->tenure.leader = request->candidate;
+        request->tenure.metadata = request->metadata;
     }
     request->next = NULL;
     *batch->waiting_end = request;
@@ -403,6 +414,7 @@ enum err lane_init(struct lane *lane, struct embedded *store, unsigned index, st
                   .drop = on_drop,
                   .remember = on_remember,
                   .forget = on_forget,
+                  .attach = on_attach,
                   .event = on_event,
                   .kind = on_kind,
                   .arg = lane},
@@ -423,6 +435,11 @@ void lane_restore(struct lane *lane, struct mono now, const struct book_record *
 /* A clock that was set back makes nobody wait for longer than the delay. */
 void lane_recall(struct lane *lane, struct mono now, struct wall wall, const struct memory_line *line)
 {
+    if (line->type != MEMORY_OPTIONS) {
+        book_restore_attachment(lane->book, &(struct book_attachment){line->type, line->kind, line->election,
+                                                                      line->stamp, line->text});
+        return;
+    }
     struct book_memory memory = {
         .kind = line->kind, .election = line->election, .leader = line->leader, .options = line->options};
     int64_t delay_us = line->options.lock_delay_ms * INT64_C(1000);

@@ -60,6 +60,7 @@ static void merge(struct list_job *job)
             .election = arena_str(asked->arena, leader->election),
             .leader = arena_str(asked->arena, leader->leader),
             .token = leader->token,
+            .metadata = arena_str(asked->arena, leader->metadata),
         };
         part->at++;
     }

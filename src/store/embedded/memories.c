@@ -23,6 +23,9 @@
 /* More is not read: a file of ours is never as large. */
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
 
+#define ENCODED_BYTES_MAX (3 * METADATA_BYTES_MAX)
+_Static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share one limit");
+
 /* --- lines --- */
 
 static void check_of(struct str text, char out[CHECK_DIGITS + 1])
@@ -30,15 +33,46 @@ static void check_of(struct str text, char out[CHECK_DIGITS + 1])
     (void)snprintf(out, CHECK_DIGITS + 1, "%016" PRIx64, (uint64_t)XXH64(text.p, text.n, 0));
 }
 
+static void write_attachment(const struct memory_line *line, struct buf *out)
+{
+    buf_format(out, "%s\t%" PRIu64 " ", line->type == BOOK_METADATA ? "metadata" : "checkpoint", line->stamp);
+    for (size_t i = 0; i < line->text.n; i++) {
+        uint8_t byte = (uint8_t)line->text.p[i];
+        if (byte < ' ' || byte == '%') {
+            buf_format(out, "%%%02X", byte);
+        } else {
+            buf_add(out, &byte, 1);
+        }
+    }
+}
+
+static bool read_attachment(struct str stamp, struct str text, struct memory_line *line)
+{
+    char decoded[ENCODED_BYTES_MAX];
+    line->text = text;
+    return str_to_u64(stamp, &line->stamp) && text.n <= sizeof decoded &&
+           str_percent_decode(text, decoded) <= METADATA_BYTES_MAX;
+}
+
+static bool read_options(struct str options, struct str locked, struct str leader, struct memory_line *line)
+{
+    line->leader = leader;
+    return name_check("leader", leader, NULL) == EA_OK && str_to_i64(locked, &line->locked.us) &&
+           line->locked.us >= 0 && (options.n == 0 || strategy_read(options, &line->options));
+}
+
 void memory_line_write(const struct memory_line *line, struct buf *out)
 {
     char options[STRATEGY_TEXT_BYTES];
     char check[CHECK_DIGITS + 1];
     size_t at = out->n;
-    bool known = strategy_is_set(&line->options);
-    int n = known ? (int)strategy_write(&line->options, options) : 0;
-    buf_format(out, "%*s %.*s/%.*s\t%.*s\t%" PRId64 " %.*s", CHECK_DIGITS, "", STR_ARG(line->kind),
-               STR_ARG(line->election), n, options, line->locked.us, STR_ARG(line->leader));
+    buf_format(out, "%*s %.*s/%.*s\t", CHECK_DIGITS, "", STR_ARG(line->kind), STR_ARG(line->election));
+    if (line->type == MEMORY_OPTIONS) {
+        int n = strategy_is_set(&line->options) ? (int)strategy_write(&line->options, options) : 0;
+        buf_format(out, "%.*s\t%" PRId64 " %.*s", n, options, line->locked.us, STR_ARG(line->leader));
+    } else {
+        write_attachment(line, out);
+    }
     size_t from = at + CHECK_DIGITS + 1;
     check_of((struct str){out->p + from, out->n - from}, check);
     memcpy(out->p + at, check, CHECK_DIGITS);
@@ -61,10 +95,13 @@ bool memory_line_read(struct str text, struct memory_line *out)
         !str_split(&text, ' ', &locked) || text.p == NULL) {
         return false;
     }
-    line.leader = text;
-    if (name_check_kind(line.kind, NULL) != EA_OK || name_check("election", line.election, NULL) != EA_OK ||
-        name_check("leader", line.leader, NULL) != EA_OK || !str_to_i64(locked, &line.locked.us) ||
-        line.locked.us < 0 || (options.n > 0 && !strategy_read(options, &line.options))) {
+    line.type = str_eq(options, STR("metadata"))     ? BOOK_METADATA
+                : str_eq(options, STR("checkpoint")) ? BOOK_CHECKPOINT
+                                                     : MEMORY_OPTIONS;
+    bool valid = line.type == MEMORY_OPTIONS ? read_options(options, locked, text, &line)
+                                             : read_attachment(locked, text, &line);
+    if (!valid || name_check_kind(line.kind, NULL) != EA_OK ||
+        name_check("election", line.election, NULL) != EA_OK) {
         return false;
     }
     *out = line;
@@ -82,6 +119,7 @@ static int by_election(const void *a, const void *b)
     const struct place *y = b;
     int order = str_cmp(x->line.kind, y->line.kind);
     order = order == 0 ? str_cmp(x->line.election, y->line.election) : order;
+    order = order == 0 ? (int)x->line.type - (int)y->line.type : order;
     return order != 0 ? order : x->at < y->at ? -1 : 1;
 }
 
@@ -95,9 +133,10 @@ static size_t leave_last(struct place *places, size_t n)
     size_t left = 0;
     for (size_t i = 0; i < n; i++) {
         const struct memory_line *line = &places[i].line;
-        bool last = i + 1 == n || !str_eq(places[i + 1].line.kind, line->kind) ||
+        bool last = i + 1 == n || places[i + 1].line.type != line->type ||
+                    !str_eq(places[i + 1].line.kind, line->kind) ||
                     !str_eq(places[i + 1].line.election, line->election);
-        if (last && strategy_is_set(&line->options)) {
+        if (last && (strategy_is_set(&line->options) || line->text.n > 0)) {
             places[left++] = places[i];
         }
     }
@@ -122,23 +161,29 @@ void memory_lines_each(struct str text, void (*visit)(void *arg, const struct me
         qsort(places, n, sizeof *places, by_place);
     }
     for (size_t i = 0; i < n; i++) {
-        visit(arg, &places[i].line);
+        char decoded[ENCODED_BYTES_MAX];
+        struct memory_line line = places[i].line;
+        line.text = str_from(decoded, str_percent_decode(line.text, decoded));
+        visit(arg, &line);
     }
     buf_fini(&buf);
 }
 
 /* --- the file --- */
 
-static void fail(struct memories *memories, const char *doing)
+static int fail(struct memories *memories, const char *doing)
 {
     int errnum = errno;
     char words[128];
     if (!memories->failed) {
-        log_warning("store", "options of elections may be forgotten at the next restart",
+        log_warning("store",
+                    "cannot access the options file; election options, metadata and checkpoints may be lost "
+                    "at the next restart",
                     LOG_TEXT("file", memories->path), LOG_TEXT("doing", doing),
                     LOG_TEXT("why", strerror_r(errnum, words, sizeof words)));
     }
     memories->failed = true;
+    return errnum;
 }
 
 static bool write_all(int fd, struct str text)
@@ -197,7 +242,7 @@ static void compact(struct memories *memories, struct str text)
         memories->bytes = lines.n;
         memories->bytes_compact = lines.n;
     } else {
-        fail(memories, "writing it anew");
+        fail(memories, "compact");
         memories->bytes_compact = memories->bytes; /* not with each line */
         if (fd >= 0) {
             (void)close(fd);
@@ -214,7 +259,7 @@ void memories_open(struct memories *memories, const char *directory, bool sync,
     *memories = (struct memories){.fd = -1, .sync = sync};
     (void)snprintf(memories->path, sizeof memories->path, "%s/leases.options", directory);
     if (!read_file(memories, &text)) {
-        fail(memories, "reading it");
+        fail(memories, "read");
     } else if (text.n > 0) {
         memories->bytes = text.n;
         memory_lines_each(buf_str(&text), visit, arg);
@@ -234,16 +279,15 @@ static bool open_file(struct memories *memories)
     return memories->fd >= 0 && lseek(memories->fd, (off_t)memories->bytes, SEEK_SET) >= 0;
 }
 
-void memories_add(struct memories *memories, struct str lines)
+int memories_add(struct memories *memories, struct str lines)
 {
     if (!open_file(memories)) {
-        fail(memories, "opening it");
-        return;
+        return fail(memories, "open");
     }
     if (!write_all(memories->fd, lines) || (memories->sync && fdatasync(memories->fd) != 0)) {
-        fail(memories, "writing to it");
+        int errnum = fail(memories, "write");
         (void)!ftruncate(memories->fd, (off_t)memories->bytes); /* what is half a line would spoil the next */
-        return;
+        return errnum;
     }
     memories->failed = false;
     memories->bytes += lines.n;
@@ -254,6 +298,7 @@ void memories_add(struct memories *memories, struct str lines)
         }
         buf_fini(&text);
     }
+    return 0;
 }
 
 void memories_close(struct memories *memories)

@@ -21,7 +21,7 @@
 
 /* --- batches --- */
 
-enum change_kind { CHANGE_DROP, CHANGE_LONGER, CHANGE_BEGIN, CHANGE_MEMORY };
+enum change_kind { CHANGE_DROP, CHANGE_LONGER, CHANGE_BEGIN, CHANGE_MEMORY, CHANGE_CHECKPOINT };
 
 struct change_head {
     uint16_t key_bytes;
@@ -93,7 +93,8 @@ void batch_remember(struct batch *batch, const struct memory_line *line)
 {
     struct buf text = BUF_EMPTY;
     memory_line_write(line, &text);
-    batch_add(batch, CHANGE_MEMORY, (struct str){NULL, 0}, buf_str(&text));
+    batch_add(batch, line->type == BOOK_CHECKPOINT ? CHANGE_CHECKPOINT : CHANGE_MEMORY, (struct str){NULL, 0},
+              buf_str(&text));
     buf_fini(&text);
 }
 
@@ -175,7 +176,7 @@ static enum err fill(struct database_txn *txn, void *arg)
     for (const struct batch *batch = t->batches; batch != NULL; batch = batch->next) {
         for (size_t at = 0; at < batch->changes.n && err == EA_OK;) {
             struct change change = change_at(batch, &at);
-            if (change.kind != CHANGE_MEMORY) {
+            if (change.kind != CHANGE_MEMORY && change.kind != CHANGE_CHECKPOINT) {
                 err = change.kind == CHANGE_DROP ? database_delete(txn, change.key)
                                                  : database_put(txn, change.key, change.value);
             }
@@ -189,21 +190,25 @@ static enum err fill(struct database_txn *txn, void *arg)
     return err;
 }
 
-static void remember(struct writer *writer, const struct batch *batches)
+/* Only a checkpoint that cannot be written fails the batch. Candidates send options and metadata again. */
+static enum err remember(struct writer *writer, const struct batch *batches, struct error *error)
 {
+    bool required = false;
     struct buf lines = BUF_EMPTY;
     for (const struct batch *batch = batches; batch != NULL; batch = batch->next) {
         for (size_t at = 0; at < batch->changes.n;) {
             struct change change = change_at(batch, &at);
-            if (change.kind == CHANGE_MEMORY) {
+            if (change.kind == CHANGE_MEMORY || change.kind == CHANGE_CHECKPOINT) {
+                required = required || change.kind == CHANGE_CHECKPOINT;
                 buf_add_str(&lines, change.value);
             }
         }
     }
-    if (lines.n > 0) {
-        memories_add(&writer->startup->memories, buf_str(&lines));
-    }
+    struct memories *memories = &writer->startup->memories;
+    int errnum = lines.n > 0 ? memories_add(memories, buf_str(&lines)) : 0;
     buf_fini(&lines);
+    return required && errnum != 0 ? error_set_errno(error, EA_IO, errnum, "cannot write %s", memories->path)
+                                   : EA_OK;
 }
 
 /* Makes the file that the start found no room for. */
@@ -239,10 +244,12 @@ static enum err commit(struct writer *writer, const struct transaction *t, struc
     if (err == EA_OK) {
         err = database_write(writer->db, fill, (void *)t, error);
     }
+    if (err == EA_OK) {
+        err = remember(writer, t->batches, error);
+    }
     if (err != EA_OK) {
         return err;
     }
-    remember(writer, t->batches);
     writer->dirty = !writer->power;
     if (t->with_header && !writer->power) {
         err = database_sync(writer->db, error);

@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "base/hlc.h"
 #include "base/mem.h"
+#include "core/checkpoints.h"
 #include "core/lease.h"
 #include "core/names.h"
 
@@ -51,6 +53,7 @@ struct election {
     struct text name;
     bool led;
     struct tenure tenure; /* of the present leader, or of the last one */
+    struct buf metadata;  /* the current leader's */
     struct strategy options;
     struct mono locked;           /* not led: until then only the last leader is elected */
     uint64_t vacated;             /* not led: its place in the order in which elections became vacant */
@@ -66,6 +69,7 @@ struct ledger {
     struct election **elections;
     size_t n;
     uint64_t vacations;
+    struct checkpoints checkpoints;
 };
 
 /* --- words and lists --- */
@@ -95,6 +99,7 @@ struct ledger *ledger_new(const struct ledger_options *options)
     struct ledger *ledger = mem_zalloc(sizeof *ledger);
     ledger->options = *options;
     ledger->tokens.last = options->first_token;
+    checkpoints_init(&ledger->checkpoints, 0);
     return ledger;
 }
 
@@ -102,6 +107,7 @@ static void free_election(struct election *election)
 {
     mem_free(election->candidates);
     mem_free(election->events);
+    buf_fini(&election->metadata);
     mem_free(election);
 }
 
@@ -111,6 +117,7 @@ void ledger_free(struct ledger *ledger)
         free_election(ledger->elections[i]);
     }
     mem_free(ledger->elections);
+    checkpoints_fini(&ledger->checkpoints);
     mem_free(ledger);
 }
 
@@ -220,6 +227,7 @@ static void tell(struct ledger *ledger, struct election *election, enum election
         event.election = str_of_text(&election->name);
         event.leader = str_of_text(&happening->leader);
         event.previous = str_of_text(&happening->previous);
+        event.metadata = buf_str(&election->metadata);
         ledger->options.event(ledger->options.arg, &event);
     }
 }
@@ -230,6 +238,7 @@ static void unseat(struct election *election, struct mono now)
     const struct tenure *old = &election->tenure;
     assert(election->led);
     election->led = false;
+    buf_clear(&election->metadata);
     put_candidate(election, now, &(struct candidate){old->leader, old->priority, old->seen, old->renewed_at});
 }
 
@@ -354,6 +363,7 @@ static enum err show_tenure(const struct question *q, enum err err)
             .elected_at = tenure->elected_at,
             .renewed_at = tenure->renewed_at,
             .options = q->election->options,
+            .metadata = buf_str(&q->election->metadata),
         };
     }
     return err;
@@ -369,6 +379,14 @@ static uint64_t next_token(const struct question *q)
     return token;
 }
 
+static void take_metadata(const struct question *q)
+{
+    if (q->request->metadata.n > 0) {
+        buf_clear(&q->election->metadata);
+        buf_add_str(&q->election->metadata, q->request->metadata);
+    }
+}
+
 /* A leader is heard of again: its term starts anew, and nothing it was promised gets shorter. */
 static void renew(const struct question *q)
 {
@@ -381,6 +399,7 @@ static void renew(const struct question *q)
     tenure->renewed_at = q->wall;
     tenure->renewals++;
     tenure->seen = q->now;
+    take_metadata(q);
 }
 
 static enum err campaign(struct question *q)
@@ -414,6 +433,7 @@ static enum err campaign(struct question *q)
         } else if (q->election == NULL) {
             q->election = add(q->ledger, request->kind, request->election);
         }
+        take_metadata(q);
         grant(q->ledger, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
         set_options(q->election, &request->options);
     }
@@ -470,6 +490,7 @@ static enum err handover(struct question *q)
         if (q->election == NULL) {
             q->election = add(q->ledger, request->kind, request->election);
         }
+        take_metadata(q);
         grant(q->ledger, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
         return show_tenure(q, EA_OK);
     }
@@ -487,6 +508,7 @@ static enum err handover(struct question *q)
     if (to_itself) {
         q->election->tenure.priority = old_priority;
     }
+    take_metadata(q);
     tell(q->ledger, q->election, ACTION_HANDED_OVER, q->wall, &previous);
     return show_tenure(q, EA_OK);
 }
@@ -494,6 +516,38 @@ static enum err handover(struct question *q)
 static enum err get(struct question *q)
 {
     return show_tenure(q, is_led(q) ? EA_OK : EA_NOT_FOUND);
+}
+
+static enum err replace_options(struct question *q)
+{
+    const struct election_request *request = q->request;
+    struct election *election =
+        q->election != NULL ? q->election : add(q->ledger, request->kind, request->election);
+    if (mono_before(q->now, election->locked)) {
+        election->locked =
+            mono_add_ms(election->locked, request->options.lock_delay_ms - election->options.lock_delay_ms);
+    }
+    election->options = request->options;
+    if (!election->led) {
+        election->vacated = ++q->ledger->vacations;
+        forget_vacant(q->ledger);
+    }
+    return EA_OK;
+}
+
+static enum err set_checkpoint(struct question *q)
+{
+    uint64_t token = q->request->token;
+    if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->tenure.token)) {
+        return show_tenure(q, is_led(q) ? EA_HELD : EA_NOT_FOUND);
+    }
+    checkpoints_expire(&q->ledger->checkpoints, q->wall, NULL, NULL);
+    return checkpoints_set(&q->ledger->checkpoints, q->request, q->wall);
+}
+
+static enum err get_checkpoint(struct question *q)
+{
+    return checkpoints_get(&q->ledger->checkpoints, q->request);
 }
 
 /* --- the large answers, copied into the request's arena --- */
@@ -571,6 +625,7 @@ static enum err list(struct question *q)
                 .election = arena_str(request->arena, str_of_text(&election->name)),
                 .leader = arena_str(request->arena, str_of_text(&election->tenure.leader)),
                 .token = election->tenure.token,
+                .metadata = arena_str(request->arena, buf_str(&election->metadata)),
             };
         }
     }
@@ -585,8 +640,16 @@ static enum err list(struct question *q)
 void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall, struct election_request *request)
 {
     static enum err (*const operations[OP_COUNT])(struct question *) = {
-        [OP_CAMPAIGN] = campaign, [OP_EXTEND] = extend, [OP_RESIGN] = resign, [OP_HANDOVER] = handover,
-        [OP_GET] = get,           [OP_INFO] = info,     [OP_LIST] = list,
+        [OP_CAMPAIGN] = campaign,
+        [OP_EXTEND] = extend,
+        [OP_RESIGN] = resign,
+        [OP_HANDOVER] = handover,
+        [OP_GET] = get,
+        [OP_INFO] = info,
+        [OP_LIST] = list,
+        [OP_SET_OPTIONS] = replace_options,
+        [OP_SET_CHECKPOINT] = set_checkpoint,
+        [OP_GET_CHECKPOINT] = get_checkpoint,
     };
     struct question q = {.ledger = ledger, .now = now, .wall = wall, .request = request};
     request->why = (struct str){0};
@@ -667,6 +730,9 @@ static void check_election(const struct ledger *ledger, const struct election *e
 {
     const struct tenure *tenure = &election->tenure;
     assert(find(ledger, str_of_text(&election->kind), str_of_text(&election->name)) == election); /* N2, E1 */
+    if (!election->led && tenure->token == 0) {
+        return; /* it has options, and never had a leader */
+    }
     assert(tenure->token > 0 && tenure->token < HLC_LIMIT && tenure->token <= ledger->tokens.last); /* T5 */
     assert(tenure->term_ms > 0 && tenure->term_ms <= tenure->recorded_ms);
     assert(!election->led ||

@@ -75,6 +75,7 @@ static void submit(struct store *store, unsigned lane, struct election_request *
 {
     struct memory_store *self = memory_of(store);
     char leader[NAME_BYTES_MAX]; /* the answer's, which must outlive the lock */
+    char metadata[METADATA_BYTES_MAX];
 
     election_request_assert_checked(request, lane + 1, self->options.max_term_ms);
     assert((request->op != OP_INFO && request->op != OP_LIST) || request->arena != NULL);
@@ -86,6 +87,10 @@ static void submit(struct store *store, unsigned lane, struct election_request *
         if (request->tenure.leader.n > 0) {
             memcpy(leader, request->tenure.leader.p, request->tenure.leader.n);
             request->tenure.leader.p = leader;
+        }
+        if (request->tenure.metadata.n > 0) {
+            request->tenure.metadata.p =
+                memcpy(metadata, request->tenure.metadata.p, request->tenure.metadata.n);
         }
     } else { /* S5 */
         request->err = EA_UNAVAILABLE;

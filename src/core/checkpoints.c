@@ -1,0 +1,116 @@
+#include "core/checkpoints.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+
+/* More than a write adds, so the table shrinks, and few enough not to delay the write. */
+#define EXPIRE_MAX 8
+
+struct checkpoint {
+    struct map_node node;
+    struct list age;
+    struct wall written;
+    struct str kind;
+    struct str election;
+    struct str text;
+    char bytes[];
+};
+
+static uint64_t hash_of(const struct checkpoints *table, struct str kind, struct str election)
+{
+    return str_hash(election, str_hash(kind, table->seed));
+}
+
+static struct checkpoint *find(const struct checkpoints *table, struct str kind, struct str election)
+{
+    uint64_t hash = hash_of(table, kind, election);
+    for (struct map_node *n = map_first(&table->by_name, hash); n != NULL; n = map_next(n, hash)) {
+        struct checkpoint *entry = CONTAINER_OF(n, struct checkpoint, node);
+        if (str_eq(entry->election, election) && str_eq(entry->kind, kind)) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+static void drop(struct checkpoints *table, struct checkpoint *entry)
+{
+    map_remove(&table->by_name, &entry->node);
+    list_remove(&entry->age);
+    table->n--;
+    mem_free(entry);
+}
+
+void checkpoints_init(struct checkpoints *table, uint64_t seed)
+{
+    *table = (struct checkpoints){.seed = seed};
+    map_init(&table->by_name);
+    list_init(&table->by_age);
+}
+
+void checkpoints_fini(struct checkpoints *table)
+{
+    while (table->n > 0) {
+        drop(table, CONTAINER_OF(table->by_age.next, struct checkpoint, age));
+    }
+    map_fini(&table->by_name);
+}
+
+static struct str copy(char *to, struct str text)
+{
+    return str_from(memcpy(to, text.p, text.n), text.n);
+}
+
+void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
+                     struct wall now)
+{
+    struct checkpoint *entry = find(table, kind, election);
+    if (entry != NULL) {
+        drop(table, entry);
+    }
+    entry = mem_zalloc(sizeof *entry + kind.n + election.n + text.n);
+    entry->written = now;
+    entry->kind = copy(entry->bytes, kind);
+    entry->election = copy(entry->bytes + kind.n, election);
+    entry->text = copy(entry->bytes + kind.n + election.n, text);
+    map_add(&table->by_name, &entry->node, hash_of(table, kind, election));
+    list_insert(&table->by_age, &entry->age);
+    table->n++;
+}
+
+void checkpoints_expire(struct checkpoints *table, struct wall now,
+                        void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
+{
+    for (int i = 0; i < EXPIRE_MAX && table->n > 0; i++) {
+        struct checkpoint *oldest = CONTAINER_OF(table->by_age.next, struct checkpoint, age);
+        if (oldest->written.us >= now.us - CHECKPOINT_KEPT_MS * 1000) {
+            return;
+        }
+        if (dropped != NULL) {
+            dropped(arg, oldest->kind, oldest->election);
+        }
+        drop(table, oldest);
+    }
+}
+
+enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
+{
+    if (table->n >= CHECKPOINTS_MAX && find(table, request->kind, request->election) == NULL) {
+        request->why =
+            STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days");
+        return EA_FULL;
+    }
+    checkpoints_put(table, request->kind, request->election, request->checkpoint, now);
+    return EA_OK;
+}
+
+enum err checkpoints_get(const struct checkpoints *table, struct election_request *request)
+{
+    const struct checkpoint *entry = find(table, request->kind, request->election);
+    if (entry == NULL) {
+        return EA_NOT_FOUND;
+    }
+    request->info.checkpoint = arena_str(request->arena, entry->text);
+    return EA_OK;
+}

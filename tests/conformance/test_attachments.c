@@ -1,0 +1,176 @@
+/* Leader metadata, checkpoints, and changing the options of an election. */
+#include <string.h>
+
+#include "base/mem.h"
+#include "bench.h"
+
+#define TERM_MS  10000
+#define CACHE_MS 1001 /* a shared store may report old metadata and options for this long */
+#define TEXT     "{\"addr\":\t\"10.0.0.1:80%20\",\n\"é\": '\\'} "
+
+static struct answer with_metadata(struct bench *b, enum election_op op, const char *candidate,
+                                   const char *metadata)
+{
+    struct election_request request = bench_question(b, op, "e", candidate);
+    request.term_ms = TERM_MS;
+    request.metadata = str_of(metadata);
+    return bench_ask(b, request);
+}
+
+static void expect_metadata(struct bench *b, const char *expected)
+{
+    expect_str(bench_get(b, "e").tenure.metadata, expected);
+    expect_str(bench_info(b, "e").tenure.metadata, expected);
+    expect_str(with_metadata(b, OP_CAMPAIGN, "loser", "not stored").tenure.metadata, expected);
+    struct answer page = bench_ask(b, bench_question(b, OP_LIST, "", ""));
+    assert_int_equal(page.list.n, 1);
+    expect_str(page.list.leaders[0].metadata, expected);
+}
+
+static void restart(struct bench *b)
+{
+    if (b->row->survives) {
+        bench_restart(b, b->lanes);
+    }
+}
+
+static void metadata_is_returned_with_the_leader(void **state)
+{
+    struct bench *b = *state;
+    assert_true(with_metadata(b, OP_CAMPAIGN, "A", TEXT).elected);
+    expect_str(bench_event(b, 1)->metadata, TEXT);
+    expect_metadata(b, TEXT);
+    restart(b);
+    expect_metadata(b, TEXT);
+}
+
+static void a_renewal_replaces_metadata_only_if_it_has_some(void **state)
+{
+    struct bench *b = *state;
+    char longest[METADATA_BYTES_MAX + 1] = "";
+    memset(longest, '%', METADATA_BYTES_MAX);
+    assert_true(with_metadata(b, OP_CAMPAIGN, "A", "first").elected);
+    assert_int_equal(with_metadata(b, OP_EXTEND, "A", "").err, EA_OK);
+    assert_int_equal(with_metadata(b, OP_EXTEND, "B", "rejected").err, EA_HELD);
+    expect_metadata(b, "first");
+    assert_int_equal(with_metadata(b, OP_EXTEND, "A", "second").err, EA_OK);
+    bench_advance_ms(b, CACHE_MS);
+    expect_metadata(b, "second");
+    assert_true(with_metadata(b, OP_CAMPAIGN, "A", longest).renewed);
+    restart(b);
+    bench_advance_ms(b, CACHE_MS);
+    expect_metadata(b, longest);
+}
+
+static void metadata_ends_with_its_lease(void **state)
+{
+    struct bench *b = *state;
+    assert_true(with_metadata(b, OP_CAMPAIGN, "A", "of A").elected);
+    assert_int_equal(with_metadata(b, OP_HANDOVER, "B", "").err, EA_OK);
+    expect_metadata(b, "");
+    assert_int_equal(with_metadata(b, OP_HANDOVER, "C", "of C").err, EA_OK);
+    expect_str(bench_event(b, 3)->metadata, "of C");
+    expect_metadata(b, "of C");
+    assert_int_equal(bench_resign(b, "e", "C", 0).err, EA_OK);
+    assert_true(with_metadata(b, OP_CAMPAIGN, "C", "").elected);
+    restart(b);
+    expect_metadata(b, "");
+}
+
+static enum err set_checkpoint(struct bench *b, const char *leader, uint64_t token, const char *text)
+{
+    struct election_request request = bench_question(b, OP_SET_CHECKPOINT, "e", leader);
+    request.token = token;
+    request.checkpoint = str_of(text);
+    return bench_ask(b, request).err;
+}
+
+static struct answer get_checkpoint(struct bench *b)
+{
+    return bench_ask(b, bench_question(b, OP_GET_CHECKPOINT, "e", ""));
+}
+
+static void only_the_leader_writes_a_checkpoint(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_NOT_FOUND);
+    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).tenure.token;
+    assert_int_equal(set_checkpoint(b, "B", 0, "x"), EA_HELD);
+    assert_int_equal(set_checkpoint(b, "A", token + 1, "x"), EA_HELD);
+    assert_int_equal(get_checkpoint(b).err, EA_NOT_FOUND);
+    assert_int_equal(set_checkpoint(b, "A", token, "z"), EA_OK);
+    assert_int_equal(set_checkpoint(b, "A", 0, "y"), EA_OK);
+    expect_str(get_checkpoint(b).info.checkpoint, "y");
+}
+
+static void a_checkpoint_outlives_its_lease(void **state)
+{
+    struct bench *b = *state;
+    assert_true(bench_campaign(b, "e", "A", TERM_MS).elected);
+    assert_int_equal(set_checkpoint(b, "A", 0, TEXT), EA_OK);
+    assert_int_equal(bench_resign(b, "e", "A", 0).err, EA_OK);
+    restart(b);
+    expect_str(get_checkpoint(b).info.checkpoint, TEXT);
+    assert_true(bench_campaign(b, "e", "B", TERM_MS).elected);
+    expect_str(get_checkpoint(b).info.checkpoint, TEXT);
+    assert_int_equal(set_checkpoint(b, "B", 0, "next"), EA_OK);
+    restart(b);
+    expect_str(get_checkpoint(b).info.checkpoint, "next");
+}
+
+static struct answer with_options(struct bench *b, enum election_op op, const char *candidate,
+                                  struct strategy options)
+{
+    struct election_request request = bench_question(b, op, "e", candidate);
+    request.term_ms = TERM_MS;
+    request.options = options;
+    struct answer answer = bench_ask(b, request);
+    assert_int_equal(answer.err, EA_OK);
+    return answer;
+}
+
+static void changed_options_override_those_of_candidates(void **state)
+{
+    struct bench *b = *state;
+    const struct strategy old = {.min_tenure_ms = 2000};
+    const struct strategy changed = {.lock_delay_ms = 5000};
+    assert_true(with_options(b, OP_CAMPAIGN, "A", old).elected);
+    (void)with_options(b, OP_SET_OPTIONS, "", changed);
+    bench_advance_ms(b, CACHE_MS);
+    for (unsigned i = 0; i < 2 * b->lanes; i++) {
+        struct answer answer = with_options(b, OP_CAMPAIGN, i % 2 == 0 ? "A" : "B", old);
+        assert_memory_equal(&answer.tenure.options, &changed, sizeof changed);
+    }
+    bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
+    assert_false(with_options(b, OP_CAMPAIGN, "B", old).elected);
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){0});
+    assert_true(bench_campaign(b, "e", "B", TERM_MS).elected);
+}
+
+static void options_can_be_set_in_advance_and_cleared(void **state)
+{
+    struct bench *b = *state;
+    const struct strategy requested = {.min_tenure_ms = 3000};
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){.min_tenure_ms = 7000});
+    restart(b);
+    assert_int_equal(bench_info(b, "e").info.options.min_tenure_ms, 7000);
+    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).tenure.options.min_tenure_ms, 7000);
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){0});
+    restart(b);
+    assert_int_equal(bench_info(b, "e").info.options.min_tenure_ms, 0);
+    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).tenure.options.min_tenure_ms, 3000);
+}
+
+struct suite suite_attachments(void)
+{
+    static const struct CMUnitTest tests[] = {
+        BENCH_TEST(metadata_is_returned_with_the_leader),
+        BENCH_TEST(a_renewal_replaces_metadata_only_if_it_has_some),
+        BENCH_TEST(metadata_ends_with_its_lease),
+        BENCH_TEST(only_the_leader_writes_a_checkpoint),
+        BENCH_TEST(a_checkpoint_outlives_its_lease),
+        BENCH_TEST(changed_options_override_those_of_candidates),
+        BENCH_TEST(options_can_be_set_in_advance_and_cleared),
+    };
+    return (struct suite){tests, ARRAY_LENGTH(tests)};
+}
