@@ -19,7 +19,6 @@ import json
 import multiprocessing
 import os
 import pathlib
-import random
 import select
 import signal
 import socket
@@ -298,20 +297,14 @@ class Beating:
 
 
 class Holders(Beating):
-    def __init__(self, agents: Agents, name: str) -> None:
+    def __init__(self) -> None:
         super().__init__()
         self.crowd = Crowd()
-        self.name = name
         self.leading = self.lost = 0
-        start = time.monotonic()
-        for number in range(HOLDERS):
-            self.go_on(start + number * TERM_MS / 3000 / HOLDERS)  # so that heartbeats are spread evenly
-            self.add(agents[number % len(agents)], number)
 
-    def add(self, agent: common.Agent, number: int) -> None:
+    def add(self, agent: common.Agent, election: str) -> None:
         link = self.crowd.add(agent.grpc_port)
-        link.number = number
-        link.open("Hold", hold(f"{self.name}-{number}", "a", TERM_MS), last=False)
+        link.open("Hold", hold(election, "a", TERM_MS), last=False)
         self.due.append((time.monotonic() + TERM_MS / 3000, link))
 
     def beat(self, link: Link) -> None:
@@ -322,28 +315,6 @@ class Holders(Beating):
             action = pb.HoldResponse.FromString(message).action
             self.leading += (action == "elected") - (action == "lost")
             self.lost += action == "lost"
-
-
-def closed_among_many(agents: Agents, runs: int) -> list[float]:
-    """Their heartbeats are read in batches, and so is the last word of each."""
-    holders, found = Holders(agents, "many"), []
-    holders.go_on(time.monotonic() + TERM_MS / 1000)
-    sides = [Candidates(agent.grpc_port) for agent in agents]
-    for _ in range(min(runs, HOLDERS // 2)):
-        _, link = holders.due.popleft()
-        there = sides[(link.number + 1) % len(sides)]
-        heir = there.stand(f"many-{link.number}", "b")
-        there.wait(heir, "standing")
-        holders.go_on(time.monotonic() + random.uniform(0.01, 0.02))
-        start = time.monotonic()
-        link.send(1, pb.HoldRequest(leaving=True).SerializeToString())
-        there.wait(heir, "elected")
-        found.append((time.monotonic() - start) * 1000)
-        there.link.end(heir)
-    for side in sides:
-        side.link.close()
-    holders.crowd.close()
-    return found
 
 
 class Echoes(Beating):
@@ -392,7 +363,10 @@ def echo_cost(seconds: int) -> float:
 
 
 def bench_holders(agents: Agents, servers: list[Server], seconds: int) -> None:
-    holders = Holders(agents, "held")
+    holders, start = Holders(), time.monotonic()
+    for number in range(HOLDERS):
+        holders.go_on(start + number * TERM_MS / 3000 / HOLDERS)  # so that heartbeats are spread evenly
+        holders.add(agents[number % len(agents)], f"held-{number}")
     beats, (agents_used, servers_used) = holders.cost([[agent.pid for agent in agents], [server.process.pid for server in servers]], seconds)
     print(f"{holders.leading} of {HOLDERS} lead with terms of {TERM_MS // 1000} s, {beats:.0f} heartbeats/s, {holders.lost} lost: "
           f"two agents {agents_used:.1f} % of a core, three Redis servers {servers_used:.1f} %", flush=True)
@@ -496,8 +470,7 @@ def bench(make_agent: Callable[..., common.Agent], options: argparse.Namespace, 
             observed(store, agents, runs, 0)
             observed(store, agents, max(1, runs // 10), QUIET_S)
         bench_holders(stores["Redis"], servers, 3 * TERM_MS // 1000)
-        for store, agents in stores.items():
-            row(f"{store}: closed, one of {HOLDERS} holders", closed_among_many(agents, runs))
+        for agents in stores.values():
             for agent in agents:
                 agent.stop()
         bench_memory(make_agent)

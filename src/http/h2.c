@@ -207,7 +207,6 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         return;
     }
     struct mono before = conn->heard;
-    int32_t last_stream = conn->last_stream;
     conn->heard = h2_conn_now(conn);
     if (n == LOOP_READ_BYTES && loop_was_away(conn->shared->loop)) {
         conn->hold =
@@ -230,8 +229,6 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         h2_conn_goodbye(conn, code_of((int)rv), "");
         return;
     }
-    /* A rare word beside streams that last, and no new request: a heartbeat, or the answer to a PING. */
-    stream_may_wait(http->stream, conn->roused && conn->n_streams > 0 && conn->last_stream == last_stream);
     /* mem_recv takes all, unless the session is over. */
     bool turn = conn->waiting != NULL && !h2_conn_congested(conn);
     if (turn || nghttp2_session_want_write(h2_session(conn)) != 0 ||

@@ -18,7 +18,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "net/crowd.h"
-#include "net/gather.h"
 #include "net/loop_private.h"
 #include "net/output.h"
 #include "net/tasks.h"
@@ -73,7 +72,6 @@ struct loop {
     struct slab streams;
     struct loop_toil toil;
     struct crowd crowd;
-    struct gather gather;
     unsigned index;
 
     struct rng rng;
@@ -420,11 +418,6 @@ struct crowd *loop_crowd(struct loop *loop)
     return &loop->crowd;
 }
 
-struct gather *loop_gather(struct loop *loop)
-{
-    return &loop->gather;
-}
-
 struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes)
 {
     if (loop->streams.object_bytes == 0) {
@@ -499,7 +492,6 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     loop->trim.fire = on_trim;
     loop->read_buffer = mem_alloc(LOOP_READ_BYTES);
     loop->crowd.share = CROWD_SHARE_BYTES;
-    gather_init(&loop->gather, loop);
     *out = loop;
     return EA_OK;
 }

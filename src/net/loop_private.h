@@ -5,7 +5,6 @@
 #include "base/slab.h"
 #include "net/loop.h"
 
-struct gather;
 struct chunk_pool;
 struct crowd;
 struct tasks;
@@ -19,7 +18,6 @@ uint8_t *loop_scratch(struct loop *loop);
 struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes);
 
 struct crowd *loop_crowd(struct loop *loop);
-struct gather *loop_gather(struct loop *loop);
 
 /* When a spell of work ends that comes in crowds and that nobody waits for, such as connections to be taken or closed: the rest is
  * the next turn's, lest whoever asks something waits for all of it. A turn does one piece in any case. */

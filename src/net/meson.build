@@ -4,7 +4,6 @@ net_lib = static_library(
     'address.c',
     'connect.c',
     'crowd.c',
-    'gather.c',
     'identity.c',
     'listener.c',
     'lookup.c',

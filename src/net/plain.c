@@ -20,7 +20,6 @@
 #include "base/sm.h"
 #include "net/address.h"
 #include "net/crowd.h"
-#include "net/gather.h"
 #include "net/loop_private.h"
 #include "net/output.h"
 #include "net/stream_ops.h"
@@ -42,22 +41,20 @@ struct plain {
     struct output out;
     struct loop_task task;   /* in LOOP_STAGE_STREAM */
     struct loop_timer timer; /* FLUSHING, LINGERING */
-    struct gather_member gathered;
     struct sm sm;
     int fd;
     uint8_t why;    /* enum err of on_closed */
     uint8_t events; /* what libuv watches */
-    bool paused : 1;
-    bool ended : 1;        /* the peer has sent its FIN */
-    bool blocked : 1;      /* the socket took less than it was given */
-    bool above_high : 1;   /* on_drain is owed */
-    bool flush_wanted : 1; /* on_flush is owed */
-    bool leaves : 1;       /* the task is leave()'s */
-    bool resets : 1;       /* instead of an end the peer gets a reset */
-    bool handle_gone : 1;  /* libuv's closing callback was there */
-    bool shares : 1;       /* see plain_stream_share() */
-    bool waits : 1;        /* its input is read in batches, while nothing else is watched */
-    uint8_t crowds;        /* one of the crowd for so many reads more */
+    bool paused;
+    bool ended;        /* the peer has sent its FIN */
+    bool blocked;      /* the socket took less than it was given */
+    bool above_high;   /* on_drain is owed */
+    bool flush_wanted; /* on_flush is owed */
+    bool leaves;       /* the task is leave()'s */
+    bool resets;       /* instead of an end the peer gets a reset */
+    bool handle_gone;  /* libuv's closing callback was there */
+    bool shares;       /* see plain_stream_share() */
+    uint8_t crowds;    /* one of the crowd for so many reads more */
 };
 
 static struct plain *plain_of(const struct stream *stream)
@@ -124,7 +121,6 @@ static void die(struct plain *p, enum err why, bool reset)
         sm_move(&p->sm, STREAM_DEAD);
         p->why = (uint8_t)why;
         p->resets = reset;
-        gather_leave(loop_gather(p->stream.loop), &p->gathered, p->fd);
         output_clear(&p->out, p->stream.loop);
         loop_timer_stop(p->stream.loop, &p->timer);
         leave_soon(p);
@@ -147,38 +143,13 @@ static void close_socket(struct plain *p)
 /* --- what libuv watches --- */
 
 static void on_poll(uv_poll_t *handle, int status, int events);
-static void plain_may_wait(struct stream *stream, bool may);
-
-static void on_gather(struct gather_member *member, bool broken)
-{
-    on_poll(&CONTAINER_OF(member, struct plain, gathered)->poll, broken ? UV_EBADF : 0, UV_READABLE);
-}
-
-static void on_dismissed(struct gather_member *member)
-{
-    plain_may_wait(&CONTAINER_OF(member, struct plain, gathered)->stream, false);
-}
-
-/* Of these events, what is left for libuv. */
-static int ungathered(struct plain *p, int events)
-{
-    static const struct gather_ops ops = {.ready = on_gather, .dismiss = on_dismissed};
-    struct gather *gather = loop_gather(p->stream.loop);
-
-    if (p->waits && state(p) == STREAM_OPEN && events == UV_READABLE &&
-        gather_join(gather, &p->gathered, p->fd, &ops)) {
-        return 0;
-    }
-    gather_leave(gather, &p->gathered, p->fd);
-    return events;
-}
 
 /* Tells libuv what to watch, where that has changed: each change costs two system calls. */
 static void watch(struct plain *p)
 {
     bool reads =
         state(p) == STREAM_OPEN ? !p->paused : state(p) == STREAM_FLUSHING || state(p) == STREAM_LINGERING;
-    int events = ungathered(p, (reads && !p->ended ? UV_READABLE : 0) | (p->blocked ? UV_WRITABLE : 0));
+    int events = (reads && !p->ended ? UV_READABLE : 0) | (p->blocked ? UV_WRITABLE : 0);
 
     if (state(p) == STREAM_DEAD || events == p->events) {
         return;
@@ -188,17 +159,6 @@ static void watch(struct plain *p)
         (void)uv_poll_stop(&p->poll);
     } else {
         (void)uv_poll_start(&p->poll, events, on_poll);
-    }
-}
-
-static void plain_may_wait(struct stream *stream, bool may)
-{
-    struct plain *p = plain_of(stream);
-    bool waits = may && p->crowds == 0 && gather_count(loop_gather(stream->loop));
-
-    if (waits != p->waits) {
-        p->waits = waits;
-        watch(p);
     }
 }
 
@@ -394,7 +354,6 @@ static bool read_some(struct plain *p)
 
     if (n == (ssize_t)most) {
         p->crowds = CROWD_READS;
-        plain_may_wait(&p->stream, false); /* its turn comes only if it asks in each */
     } else if (p->crowds > 0) {
         p->crowds--;
     }
@@ -577,7 +536,6 @@ static const struct stream_ops plain_ops = {
     .abort = plain_abort,
     .has_ended = plain_has_ended,
     .patience = plain_patience,
-    .may_wait = plain_may_wait,
     .peer = plain_peer,
     .alpn = NULL,
     .expect_drain = plain_expect_drain,
@@ -601,7 +559,6 @@ enum err plain_stream_new(struct stream **out, struct loop *loop, int fd, struct
         return error_set_errno(error, EA_IO, -rc, "cannot watch a connection");
     }
     p->poll.data = p;
-    list_init(&p->gathered.link);
     p->task.run = run_task;
     p->timer.fire = on_time_is_up;
     sm_init(&p->sm, stream_states, STREAM_STATES, STREAM_NEW);

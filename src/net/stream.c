@@ -67,13 +67,6 @@ void stream_resume(struct stream *stream)
     stream->ops->resume(stream);
 }
 
-void stream_may_wait(struct stream *stream, bool may)
-{
-    if (stream->ops->may_wait != NULL) {
-        stream->ops->may_wait(stream, may);
-    }
-}
-
 void stream_close(struct stream *stream)
 {
     stream->ops->close(stream);

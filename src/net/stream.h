@@ -71,10 +71,6 @@ void stream_flush_later(struct stream *stream);
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 
-/* Said in each on_data: whether that could have waited for a few milliseconds. The next input then may, if the loop has much
- * of that kind (net/gather.h). */
-void stream_may_wait(struct stream *stream, bool may);
-
 /* Writes what is committed, then ends our side (FIN, close_notify) and closes once the peer has ended too or
  * `linger` is over. */
 #define STREAM_LINGER_MS 2000

@@ -17,7 +17,6 @@ struct stream_ops {
     void (*abort)(struct stream *stream);
     bool (*has_ended)(const struct stream *stream);      /* NULL: cannot be seen */
     void (*patience)(struct stream *stream, int64_t ms); /* NULL: nothing can be lost on the way */
-    void (*may_wait)(struct stream *stream, bool may);   /* NULL: it never does */
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);
     /* on_drain once the backlog is at STREAM_LOW_BYTES or less, also if it was not above HIGH; for a stream

@@ -567,15 +567,6 @@ static void tls_abort(struct stream *stream)
 
 /* --- facts --- */
 
-static void tls_may_wait(struct stream *stream, bool may)
-{
-    struct tls *t = tls_of(stream);
-
-    if (t->inner != NULL) {
-        stream_may_wait(t->inner, may);
-    }
-}
-
 static void tls_patience(struct stream *stream, int64_t ms)
 {
     struct tls *t = tls_of(stream);
@@ -616,7 +607,6 @@ static const struct stream_ops tls_ops = {
     .close = tls_close,
     .abort = tls_abort,
     .patience = tls_patience,
-    .may_wait = tls_may_wait,
     .peer = tls_peer,
     .alpn = tls_alpn,
     .expect_drain = tls_expect_drain,

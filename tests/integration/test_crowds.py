@@ -1,15 +1,11 @@
 """Streams by the hundred (thorough: by the thousand), whose clients stall, come back all at once, or vanish without a word."""
-import contextlib
-import pathlib
-import signal
 import socket
-import ssl
 import threading
 import time
 
 import pytest
 
-from harness import certificates, proto
+from harness import proto
 from harness.agent import SLOW, wait_for
 from harness.streams import Crowd, allow_files, vanish
 from test_hold import Holder
@@ -137,63 +133,6 @@ def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, serv
         assert read(again, "renewed", time.monotonic() + 50 * SLOW) == tokens
     assert bystander.longest < (1 + count / 2000) * SLOW
     again.close()
-
-
-def watched(agent):
-    """How many sockets each of its epoll sets has, the largest first."""
-    counts = []
-    for file in pathlib.Path(f"/proc/{agent.pid}/fdinfo").iterdir():
-        with contextlib.suppress(OSError):
-            counts.append(file.read_text().count("tfd:"))
-    return sorted(counts, reverse=True)
-
-
-@pytest.mark.parametrize("secure", [False, pytest.param(True, marks=pytest.mark.thorough)])
-def test_holders_whose_heartbeats_are_read_in_batches_lead_leave_and_are_drained(agents, crowd, tmp_path, secure):
-    count, tls = 1800, None
-    agent = agents(EMBEDDED_PATH=":memory:", GRPC_MAX_CONNECTION_AGE="1h")
-    if secure:
-        pki = certificates.make(tmp_path, "IP:127.0.0.1")
-        agent.settings.update(TLS_CERT=pki / "server.crt", TLS_KEY=pki / "server.key")
-        tls = ssl.create_default_context(cafile=pki / "ca.crt")
-        tls.set_alpn_protocols(["h2"])
-    agent.spawn()
-    wait_for(lambda: '"listening"' in agent.output, "the agent")
-
-    def hear(link):
-        while not (told := link.read()):
-            pass
-        return pb.HoldResponse.FromString(told[0][1])
-
-    def stand(number):
-        link = crowd.add(agent.grpc_port, tls=tls)
-        link.open("Hold", pb.HoldRequest(election=f"e{number}", candidate=f"c{len(crowd.links)}", term=600000, fast_release=True).SerializeToString(),
-                  last=False)
-        return link
-
-    def beat():
-        crowd.settle(1.2)  # who speaks more often is read at once
-        for link in links:
-            link.send(1, pb.HoldRequest(heartbeat=7).SerializeToString())
-        assert {(told.action, told.heartbeat) for told in map(hear, links)} == {("renewed", 7)}
-        return watched(agent)[1] >= 100
-
-    links = []
-    for number in range(count):
-        links.append(stand(number))
-        if number % 100 == 99:
-            crowd.hear(number + 1, "that they lead")
-    heirs = [stand(count - 1), stand(count - 2)]
-    crowd.hear(count + 2, "that they stand")
-    wait_for(beat, "batches")
-    beat()
-    links[-1].send(1, pb.HoldRequest(leaving=True).SerializeToString())
-    links[-2].close()
-    assert [hear(heir).action for heir in heirs] == ["elected"] * 2
-    agent.signal(signal.SIGTERM)
-    assert {hear(link).action for link in links[:-2]} == {"drain"}
-    crowd.close()
-    assert agent.ended() == 0
 
 
 def test_a_holder_over_http_that_vanishes_is_replaced_after_its_validity(agent):

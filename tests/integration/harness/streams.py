@@ -4,7 +4,6 @@ import ctypes
 import resource
 import select
 import socket
-import ssl
 import time
 
 from harness import h2
@@ -32,12 +31,10 @@ def vanish(connection: socket.socket) -> None:
 class Link:
     """A connection."""
 
-    def __init__(self, port: int, reads: bool = True, tls: ssl.SSLContext | None = None) -> None:
+    def __init__(self, port: int, reads: bool = True) -> None:
         """`reads`: it takes more than the 64 KiB that every client takes."""
         self.socket = socket.create_connection(("127.0.0.1", port), 60)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if tls:
-            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.pending = b""
         self.parts: dict[int, bytes] = {}  # of messages, by stream
         self.streams = 0
@@ -115,8 +112,8 @@ class Crowd:
         self.poll = select.epoll()
         self.told = 0
 
-    def add(self, port: int, reads: bool = True, tls: ssl.SSLContext | None = None) -> Link:
-        link = Link(port, reads, tls)
+    def add(self, port: int, reads: bool = True) -> Link:
+        link = Link(port, reads)
         self.links[link.socket.fileno()] = link
         self.poll.register(link.socket, select.EPOLLIN)
         return link
