@@ -17,7 +17,7 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "net/crowd.h"
+#include "net/read_fairness.h"
 #include "net/loop_private.h"
 #include "net/output.h"
 #include "net/tasks.h"
@@ -71,7 +71,7 @@ struct loop {
     uint8_t *scratch;
     struct slab streams;
     struct loop_toil toil;
-    struct crowd crowd;
+    struct read_fairness fairness;
     unsigned index;
 
     struct rng rng;
@@ -84,7 +84,7 @@ static void begin_turn(struct loop *loop)
     loop->now = clock_mono(loop->clock);
     loop->now_known = true;
     loop->toil.done = 0;
-    crowd_begin_turn(&loop->crowd, loop->now);
+    read_fairness_begin_turn(&loop->fairness, loop->now);
     loop->wall_known = false;
     loop->uv_began_ms = uv_now(&loop->uv);
     if (loop->looking) {
@@ -259,8 +259,8 @@ static void on_prepare(uv_prepare_t *handle)
     if (loop->chunks.n > CHUNK_POOL_KEEP && !wheel_started(&loop->trim.entry)) {
         loop_timer_start(loop, &loop->trim, mono_add_ms(loop->now, CHUNK_TRIM_MS));
     }
-    if (loop->crowd.served) {
-        crowd_end_turn(&loop->crowd, clock_mono(loop->clock));
+    if (loop->fairness.served) {
+        read_fairness_end_turn(&loop->fairness, clock_mono(loop->clock));
     }
     until = wheel_next(&loop->wheel);
     if (loop->watchers != NULL && !loop->stepping) {
@@ -413,9 +413,9 @@ struct loop_toil *loop_toil(struct loop *loop)
     return &loop->toil;
 }
 
-struct crowd *loop_crowd(struct loop *loop)
+struct read_fairness *loop_read_fairness(struct loop *loop)
 {
-    return &loop->crowd;
+    return &loop->fairness;
 }
 
 struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes)
@@ -491,7 +491,7 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     wheel_init(&loop->wheel, clock_mono(loop->clock));
     loop->trim.fire = on_trim;
     loop->read_buffer = mem_alloc(LOOP_READ_BYTES);
-    loop->crowd.share = CROWD_SHARE_BYTES;
+    loop->fairness.share = READ_FAIRNESS_SHARE_BYTES;
     *out = loop;
     return EA_OK;
 }

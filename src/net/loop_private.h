@@ -6,7 +6,7 @@
 #include "net/loop.h"
 
 struct chunk_pool;
-struct crowd;
+struct read_fairness;
 struct tasks;
 
 struct chunk_pool *loop_chunks(struct loop *loop);
@@ -17,7 +17,7 @@ uint8_t *loop_scratch(struct loop *loop);
 /* The slab of the loop's plain streams; the first caller's size is the size. */
 struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes);
 
-struct crowd *loop_crowd(struct loop *loop);
+struct read_fairness *loop_read_fairness(struct loop *loop);
 
 /* When a spell of work ends that comes in crowds and that nobody waits for, such as connections to be taken or closed: the rest is
  * the next turn's, lest whoever asks something waits for all of it. A turn does one piece in any case. */

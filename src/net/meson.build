@@ -3,7 +3,7 @@ net_lib = static_library(
   files(
     'address.c',
     'connect.c',
-    'crowd.c',
+    'read_fairness.c',
     'identity.c',
     'listener.c',
     'lookup.c',

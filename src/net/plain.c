@@ -19,7 +19,7 @@
 #include "base/mem.h"
 #include "base/sm.h"
 #include "net/address.h"
-#include "net/crowd.h"
+#include "net/read_fairness.h"
 #include "net/loop_private.h"
 #include "net/output.h"
 #include "net/stream_ops.h"
@@ -30,7 +30,7 @@
 #define CHUNKS_PER_WRITE 16U
 
 /* Who has sent more than was read of it is one of the crowd, until so many reads got all there was. */
-#define CROWD_READS 8
+#define BUSY_READS 8
 
 /* Reads of what arrived before a connection broke. */
 #define LAST_READS 16
@@ -54,7 +54,7 @@ struct plain {
     bool resets;       /* instead of an end the peer gets a reset */
     bool handle_gone;  /* libuv's closing callback was there */
     bool shares;       /* see plain_stream_share() */
-    uint8_t crowds;    /* one of the crowd for so many reads more */
+    uint8_t busy_reads;    /* one of the crowd for so many reads more */
 };
 
 static struct plain *plain_of(const struct stream *stream)
@@ -333,16 +333,16 @@ static void peer_ended(struct plain *p)
 /* What is read of it at a time. */
 static size_t share(const struct plain *p)
 {
-    struct crowd *crowd = loop_crowd(p->stream.loop);
+    struct read_fairness *fairness = loop_read_fairness(p->stream.loop);
 
     if (!p->shares || loop_was_away(p->stream.loop)) {
         return LOOP_READ_BYTES; /* after a pause all that waited is looked at together: who asked may have left since */
     }
-    if (p->crowds > 0) {
-        return crowd->share;
+    if (p->busy_reads > 0) {
+        return fairness->share;
     }
-    crowd->other = loop_now(p->stream.loop);
-    return CROWD_SHARE_BYTES;
+    fairness->other = loop_now(p->stream.loop);
+    return READ_FAIRNESS_SHARE_BYTES;
 }
 
 /* One recv(). False when there is nothing more to get now. */
@@ -353,9 +353,9 @@ static bool read_some(struct plain *p)
     ssize_t n = recv(p->fd, buffer, most, 0);
 
     if (n == (ssize_t)most) {
-        p->crowds = CROWD_READS;
-    } else if (p->crowds > 0) {
-        p->crowds--;
+        p->busy_reads = BUSY_READS;
+    } else if (p->busy_reads > 0) {
+        p->busy_reads--;
     }
     if (n > 0) {
         if (state(p) == STREAM_OPEN) {
@@ -394,8 +394,8 @@ static void on_broken(struct plain *p)
 /* If not, libuv tells again in the next turn. */
 static bool is_its_turn(const struct plain *p)
 {
-    return !p->shares || p->crowds == 0 || loop_was_away(p->stream.loop) ||
-           crowd_calls(loop_crowd(p->stream.loop));
+    return !p->shares || p->busy_reads == 0 || loop_was_away(p->stream.loop) ||
+           read_fairness_may_read(loop_read_fairness(p->stream.loop));
 }
 
 static void on_poll(uv_poll_t *handle, int status, int events)

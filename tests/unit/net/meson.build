@@ -10,7 +10,7 @@ net_test_support = static_library(
   'support.c',
   dependencies: [memstream_dep, cmocka_dep],
 )
-foreach name : ['connect', 'crowd', 'listener', 'lookup', 'loop', 'memstream', 'output', 'plain', 'stream', 'tls', 'tls_context']
+foreach name : ['connect', 'read_fairness', 'listener', 'lookup', 'loop', 'memstream', 'output', 'plain', 'stream', 'tls', 'tls_context']
   test(
     'unit-net-' + name,
     executable(

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/crowd.h"
+#include "net/read_fairness.h"
 #include "net/listener.h"
 #include "net/plain.h"
 
@@ -200,32 +200,32 @@ static void timers_that_take_long_fire_little_by_little(void **state)
 }
 
 /* Turns that take `us` for each KiB that one of the crowd is read; somebody else is there, or not. */
-static void take_turns(struct crowd *crowd, struct mono *now, int64_t us, bool other)
+static void take_turns(struct read_fairness *fairness, struct mono *now, int64_t us, bool other)
 {
     for (unsigned i = 0; i < 200; i++) {
-        crowd_begin_turn(crowd, *now);
+        read_fairness_begin_turn(fairness, *now);
         if (other) {
-            crowd->other = *now;
+            fairness->other = *now;
         }
-        assert_true(crowd_calls(crowd));
-        *now = mono_add_us(*now, us * (int64_t)crowd->share / 1024);
-        crowd_end_turn(crowd, *now);
+        assert_true(read_fairness_may_read(fairness));
+        *now = mono_add_us(*now, us * (int64_t)fairness->share / 1024);
+        read_fairness_end_turn(fairness, *now);
     }
 }
 
 static void a_share_is_as_large_as_others_can_bear(void **state)
 {
-    struct crowd crowd = {.share = CROWD_SHARE_BYTES};
+    struct read_fairness fairness = {.share = READ_FAIRNESS_SHARE_BYTES};
     struct mono now = {1000000};
 
-    take_turns(&crowd, &now, 80, true);
-    assert_in_range(crowd.share, 600, 1500); /* around 100 us */
-    take_turns(&crowd, &now, 1000, true);
-    assert_int_equal(crowd.share, 512); /* some requests in any case */
-    take_turns(&crowd, &now, 10, true);
-    assert_in_range(crowd.share, CROWD_SHARE_BYTES - 127, CROWD_SHARE_BYTES);
-    take_turns(&crowd, &now, 1000, false);
-    assert_int_equal(crowd.share, CROWD_SHARE_BYTES);
+    take_turns(&fairness, &now, 80, true);
+    assert_in_range(fairness.share, 600, 1500); /* around 100 us */
+    take_turns(&fairness, &now, 1000, true);
+    assert_int_equal(fairness.share, 512); /* some requests in any case */
+    take_turns(&fairness, &now, 10, true);
+    assert_in_range(fairness.share, READ_FAIRNESS_SHARE_BYTES - 127, READ_FAIRNESS_SHARE_BYTES);
+    take_turns(&fairness, &now, 1000, false);
+    assert_int_equal(fairness.share, READ_FAIRNESS_SHARE_BYTES);
 }
 
 int main(void)

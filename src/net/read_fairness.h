@@ -3,8 +3,8 @@
  * waits for one at most, however many there are. While there is somebody else, what is read of it at a time is as much as
  * keeps turns short.
  */
-#ifndef EA_NET_CROWD_H
-#define EA_NET_CROWD_H
+#ifndef EA_NET_READ_FAIRNESS_H
+#define EA_NET_READ_FAIRNESS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -12,9 +12,9 @@
 #include "base/clock.h"
 
 /* What is read at a time of a client among many: some dozens of requests. `share` begins with it. */
-#define CROWD_SHARE_BYTES ((size_t)4 * 1024)
+#define READ_FAIRNESS_SHARE_BYTES ((size_t)4 * 1024)
 
-struct crowd {
+struct read_fairness {
     unsigned seen;     /* of them, in this turn */
     unsigned were;     /* in the one before */
     unsigned next;     /* whose turn it is: so many come before it */
@@ -24,12 +24,12 @@ struct crowd {
     struct mono other; /* when somebody else was read last */
 };
 
-void crowd_begin_turn(struct crowd *crowd, struct mono now);
+void read_fairness_begin_turn(struct read_fairness *fairness, struct mono now);
 
 /* One of them was served, and all is done. */
-void crowd_end_turn(struct crowd *crowd, struct mono now);
+void read_fairness_end_turn(struct read_fairness *fairness, struct mono now);
 
 /* One of the crowd has something to read: true if it is its turn. If not, it is asked about again in the next. */
-bool crowd_calls(struct crowd *crowd);
+bool read_fairness_may_read(struct read_fairness *fairness);
 
 #endif
