@@ -137,3 +137,8 @@ def h2load(url, seconds, message=None, threads=1, directory="."):
     times = sorted(int(line.split("\t")[2]) for line in log.read_text().splitlines())
     rate = float(re.search(r"finished in [\d.]+\w+, ([\d.]+) req/s", out)[1])
     return {"requests": n, "seconds": n / rate, "p50": times[len(times) // 2] / 1000, "p99": times[int(len(times) * 0.99)] / 1000}
+
+
+def report_limit(what: str, value: float, limit: float, unit: str) -> None:
+    """Compares a measurement with the project's resource limit for it."""
+    print(f"    {what}: {value:.1f} {unit}, {'within' if value <= limit else 'OVER'} the limit of {limit:g} {unit}", flush=True)

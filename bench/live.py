@@ -370,6 +370,7 @@ def bench_holders(agents: Agents, servers: list[Server], seconds: int) -> None:
     beats, (agents_used, servers_used) = holders.cost([[agent.pid for agent in agents], [server.process.pid for server in servers]], seconds)
     print(f"{holders.leading} of {HOLDERS} lead with terms of {TERM_MS // 1000} s, {beats:.0f} heartbeats/s, {holders.lost} lost: "
           f"two agents {agents_used:.1f} % of a core, three Redis servers {servers_used:.1f} %", flush=True)
+    common.report_limit("agent CPU", agents_used, 20, "% of a core")
     holders.crowd.close()
     echo = echo_cost(seconds)
     print(f"    {agents_used / echo:.1f} times what two bare loops need that read and answer as many messages: {echo:.1f} %", flush=True)

@@ -30,7 +30,7 @@ import library
 import live
 import own_load
 import redis_store
-from common import CONNECTIONS, Agent, Nginx, h2load, measure, resident, wait_for, wrk
+from common import CONNECTIONS, Agent, Nginx, h2load, measure, report_limit, resident, wait_for, wrk
 
 
 def varint(n):
@@ -191,6 +191,7 @@ def bench_memory(make_agent, options, tmp):
             crowd.settle(6)
             rss, anon = resident(agent.pid)
             print(f"{f'{n} {name} connections':44} {rss:9.1f} {anon:8.2f} {(anon - base) * 1048576 / n:8.0f}", flush=True)
+        report_limit("memory per idle connection", (anon - base) * 1024 / n, 13, "KiB")
         crowd.close()
         agent.stop()
 

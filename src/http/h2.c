@@ -123,8 +123,8 @@ static void close_if_done(struct h2_conn *conn)
         return;
     }
     bool left = conn->drain == H2_LEAVING && conn->n_streams == 0;
-    bool wants = nghttp2_session_want_read(h2_session(conn)) != 0;
-    if ((left || !wants) && nghttp2_session_want_write(h2_session(conn)) == 0) {
+    bool wants = nghttp2_session_want_read(conn->nghttp2) != 0;
+    if ((left || !wants) && nghttp2_session_want_write(conn->nghttp2) == 0) {
         conn->closing = true;
         stream_close(conn->http.stream);
     }
@@ -147,7 +147,7 @@ static bool send_frames(struct h2_conn *conn)
     while (stream_backlog(stream) <= STREAM_HIGH_BYTES) {
         const uint8_t *bytes = NULL;
         conn->in_session = true;
-        n = nghttp2_session_mem_send(h2_session(conn), &bytes);
+        n = nghttp2_session_mem_send(conn->nghttp2, &bytes);
         conn->in_session = false;
         if (n <= 0) {
             break;
@@ -155,15 +155,6 @@ static bool send_frames(struct h2_conn *conn)
         stream_write(stream, bytes, (size_t)n);
     }
     return n >= 0;
-}
-
-/* All is said for now. */
-static void rest_again(struct h2_conn *conn)
-{
-    if (conn->roused) {
-        conn->roused = false;
-        h2_mem_rest(&conn->mem);
-    }
 }
 
 static void h2_flush(struct http_conn *http)
@@ -195,7 +186,6 @@ static void h2_flush(struct http_conn *http)
     if (conn->pending_bytes > 0 && stall_us > 0) {
         h2_time_arm(conn, mono_add_us(conn->moved, stall_us));
     }
-    rest_again(conn);
 }
 
 /* --- input --- */
@@ -206,19 +196,13 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     if (conn->closing) {
         return;
     }
-    struct mono before = conn->heard;
     conn->heard = h2_conn_now(conn);
     if (n == LOOP_READ_BYTES && loop_was_away(conn->shared->loop)) {
         conn->hold =
             mono_add_us(conn->heard, H2_MORE_US); /* more is behind, perhaps the end of these requests */
     }
-    nghttp2_session *session = h2_session(conn);
-    if (conn->roused && mono_sub(conn->heard, before) < H2_REST_US) { /* it goes on, mostly */
-        conn->roused = false;
-        h2_time_arm(conn, mono_add_us(conn->heard, H2_REST_US));
-    }
     conn->in_session = true;
-    ssize_t rv = nghttp2_session_mem_recv(session, bytes, n);
+    ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
     h2_conn_settle_chunk(conn);
     conn->in_session = false;
     if (conn->verdict != H2_FINE) {
@@ -231,11 +215,9 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     }
     /* mem_recv takes all, unless the session is over. */
     bool turn = conn->waiting != NULL && !h2_conn_congested(conn);
-    if (turn || nghttp2_session_want_write(h2_session(conn)) != 0 ||
-        nghttp2_session_want_read(h2_session(conn)) == 0) {
+    if (turn || nghttp2_session_want_write(conn->nghttp2) != 0 ||
+        nghttp2_session_want_read(conn->nghttp2) == 0) {
         h2_conn_flush_later(conn);
-    } else {
-        rest_again(conn);
     }
 }
 
@@ -251,8 +233,7 @@ static void h2_end(struct http_conn *http)
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, of_conn);
         if (stream->ex.lasts || (stream->input != H2_IN_END && stream->input != H2_IN_WAIT_END)) {
-            int rv =
-                nghttp2_submit_rst_stream(h2_session(conn), NGHTTP2_FLAG_NONE, stream->id, NGHTTP2_CANCEL);
+            int rv = nghttp2_submit_rst_stream(conn->nghttp2, NGHTTP2_FLAG_NONE, stream->id, NGHTTP2_CANCEL);
             assert(rv == 0);
             stream->reset_by_us = true;
             stream->ex.left = true;
@@ -298,7 +279,7 @@ static void h2_closed(struct http_conn *http, enum err why)
     while (!list_is_empty(&conn->streams)) {
         h2_stream_detach(CONTAINER_OF(conn->streams.next, struct h2_stream, of_conn));
     }
-    nghttp2_session_del(h2_session(conn));
+    nghttp2_session_del(conn->nghttp2);
     mem_free(conn);
 }
 
@@ -323,9 +304,9 @@ static void greet(struct h2_conn *conn, const struct http_limits *limits)
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, (uint32_t)H2_STREAM_WINDOW_BYTES},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
-    int rv = nghttp2_submit_settings(h2_session(conn), NGHTTP2_FLAG_NONE, settings, ARRAY_LENGTH(settings));
+    int rv = nghttp2_submit_settings(conn->nghttp2, NGHTTP2_FLAG_NONE, settings, ARRAY_LENGTH(settings));
     assert(rv == 0);
-    rv = nghttp2_session_set_local_window_size(h2_session(conn), NGHTTP2_FLAG_NONE, 0, H2_CONN_WINDOW_BYTES);
+    rv = nghttp2_session_set_local_window_size(conn->nghttp2, NGHTTP2_FLAG_NONE, 0, H2_CONN_WINDOW_BYTES);
     assert(rv == 0);
 }
 

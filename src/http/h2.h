@@ -45,8 +45,6 @@
 #define H2_HEADS_BYTES_MAX ((size_t)1024 * 1024)
 /* Header bytes over this many times the limit: not a mistake any more. */
 #define H2_HEADER_EXCESS 4
-/* A connection without input for so long rests: see h2_mem.h. What comes less often wakes it for a moment. */
-#define H2_REST_US INT64_C(1000000)
 /* Of a request's arena: enough for an election's request and answer. */
 #define H2_ARENA_BYTES ((size_t)1456)
 
@@ -72,7 +70,7 @@ struct h2_stream;
 struct h2_conn {
     struct http_conn http;
     struct http2_shared *shared;
-    nghttp2_session *nghttp2; /* see h2_session() */
+    nghttp2_session *nghttp2;
     struct h2_session_mem mem;
     struct list streams;           /* the open ones */
     struct h2_stream *writable;    /* list of those whose on_writable is due */
@@ -100,7 +98,6 @@ struct h2_conn {
     uint8_t drain;          /* enum h2_drain */
     bool settled;           /* the client's SETTINGS have come */
     bool stale;             /* what waits may be of a client that has given up */
-    bool roused;            /* it rested, and rests again when this is dealt with */
     bool in_session;        /* inside nghttp2: its functions that send or free must not be called */
     bool closing;           /* stream_close() was called: nothing goes out or in any more */
     uint8_t verdict;        /* enum h2_verdict: why the guard ends it */
@@ -171,16 +168,6 @@ struct h2_stream {
 
 /* The timer fires at `at` or before. */
 void h2_time_arm(struct h2_conn *conn, struct mono at);
-
-/* The session, ready for anything. */
-static inline nghttp2_session *h2_session(struct h2_conn *conn)
-{
-    if (conn->mem.resting) {
-        h2_mem_wake(&conn->mem);
-        conn->roused = true;
-    }
-    return conn->nghttp2;
-}
 
 /* --- h2.c */
 

@@ -209,8 +209,7 @@ static size_t add_head(struct exchange *ex, nghttp2_nv *nva, int status, const s
 static void submit(struct h2_stream *stream, const nghttp2_nv *nva, size_t n, bool with_data)
 {
     const nghttp2_data_provider provider = {.source = {.ptr = stream}, .read_callback = take_out};
-    int rv =
-        nghttp2_submit_response(h2_session(stream->conn), stream->id, nva, n, with_data ? &provider : NULL);
+    int rv = nghttp2_submit_response(stream->conn->nghttp2, stream->id, nva, n, with_data ? &provider : NULL);
     assert(rv == 0);
     stream->submitted = true;
     h2_conn_flush_later(stream->conn);
@@ -270,7 +269,7 @@ static void wake(struct h2_stream *stream)
     if (stream->deferred) {
         stream->deferred = false;
         /* Fails only for a stream that is being reset; then nothing is to be sent. */
-        (void)nghttp2_session_resume_data(h2_session(stream->conn), stream->id);
+        (void)nghttp2_session_resume_data(stream->conn->nghttp2, stream->id);
     }
     h2_conn_flush_later(stream->conn);
 }
@@ -317,13 +316,13 @@ static void h2_consumed(struct exchange *ex, size_t n)
     /* Of an exchange that was reset or refused, all has been given back already. */
     n = n < stream->unconsumed ? n : stream->unconsumed;
     stream->unconsumed -= n;
-    nghttp2_session *session = h2_session(stream->conn);
+    nghttp2_session *session = stream->conn->nghttp2;
     h2_conn_consume(stream->conn, n);
     if (stream->input != H2_IN_END) { /* after the last piece, the stream's window interests nobody */
         int rv = nghttp2_session_consume_stream(session, stream->id, n);
         assert(rv == 0);
     }
-    if (nghttp2_session_want_write(session) != 0 || stream->conn->roused) {
+    if (nghttp2_session_want_write(session) != 0) {
         h2_conn_flush_later(stream->conn);
     }
 }

@@ -33,7 +33,6 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     stream->opened = h2_conn_now(conn);
     list_insert(&conn->streams, &stream->of_conn);
     conn->n_streams++;
-    conn->mem.resting = false;
     exchange_hold(ex); /* the connection's */
     return stream;
 }
@@ -94,7 +93,7 @@ void h2_conn_consume(struct h2_conn *conn, size_t n)
 {
     conn->withheld += n;
     if (conn->withheld > 0 && conn->pending_bytes <= H2_PENDING_BYTES_HIGH && !conn->closing) {
-        int rv = nghttp2_session_consume_connection(h2_session(conn), conn->withheld);
+        int rv = nghttp2_session_consume_connection(conn->nghttp2, conn->withheld);
         assert(rv == 0);
         conn->withheld = 0;
     }
@@ -109,7 +108,10 @@ void h2_stream_detach(struct h2_stream *stream)
     stream->conn = NULL;
     if (conn->n_streams == 0 && !conn->closing) {
         conn->idle_since = h2_conn_now(conn);
-        h2_time_arm(conn, mono_add_us(conn->idle_since, H2_REST_US));
+        int64_t idle_us = http_server_limits(conn->http.server)->idle_us;
+        if (idle_us > 0) {
+            h2_time_arm(conn, mono_add_us(conn->idle_since, idle_us));
+        }
     }
     struct exchange *ex = &stream->ex;
     if (!ex->finished && !ex->gone) {
@@ -184,8 +186,8 @@ static void tell_to_continue(struct h2_stream *stream)
     }
     const nghttp2_nv status = {
         .name = (uint8_t *)":status", .namelen = 7, .value = (uint8_t *)"100", .valuelen = 3};
-    int rv = nghttp2_submit_headers(h2_session(stream->conn), NGHTTP2_FLAG_NONE, stream->id, NULL, &status, 1,
-                                    NULL);
+    int rv =
+        nghttp2_submit_headers(stream->conn->nghttp2, NGHTTP2_FLAG_NONE, stream->id, NULL, &status, 1, NULL);
     assert(rv == 0);
     h2_conn_flush_later(stream->conn);
 }
@@ -250,7 +252,7 @@ void h2_conn_settle_chunk(struct h2_conn *conn)
         append_body(stream->memory, piece);
         /* The stream's window must let the rest in; the connection's, which bounds what all its bodies hold,
          * is given back when the request was handled. */
-        int rv = nghttp2_session_consume_stream(h2_session(conn), stream->id, piece.n);
+        int rv = nghttp2_session_consume_stream(conn->nghttp2, stream->id, piece.n);
         assert(rv == 0);
     } else if (stream->input == H2_IN_STREAM) {
         give_piece(conn, stream, piece, false);
@@ -357,7 +359,7 @@ static bool is_held(struct h2_conn *conn)
 {
     struct mono now = h2_conn_now(conn);
     if (conn->stale && stream_has_ended(conn->http.stream)) {
-        int rv = nghttp2_submit_ping(h2_session(conn), NGHTTP2_FLAG_NONE, NULL);
+        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, NULL);
         assert(rv == 0);
         conn->hold = mono_add_us(now, HTTP_PROBE_US);
         h2_conn_flush_later(conn);

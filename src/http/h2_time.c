@@ -51,9 +51,9 @@ static void leave(struct h2_conn *conn)
     int n = over != NULL ? snprintf(why, sizeof why, "%s is reached", over) : 0;
     assert(n >= 0 && (size_t)n < sizeof why);
     conn->drain = H2_LEAVING;
-    int rv = nghttp2_submit_goaway(h2_session(conn), NGHTTP2_FLAG_NONE,
-                                   nghttp2_session_get_last_proc_stream_id(h2_session(conn)),
-                                   NGHTTP2_NO_ERROR, (const uint8_t *)why, (size_t)n);
+    int rv = nghttp2_submit_goaway(conn->nghttp2, NGHTTP2_FLAG_NONE,
+                                   nghttp2_session_get_last_proc_stream_id(conn->nghttp2), NGHTTP2_NO_ERROR,
+                                   (const uint8_t *)why, (size_t)n);
     assert(rv == 0);
     h2_conn_flush_later(conn);
 }
@@ -92,7 +92,7 @@ void h2_time_drain(struct h2_conn *conn)
         return; /* the server goes while an old connection drains */
     }
     conn->drain = H2_ANNOUNCED;
-    int rv = nghttp2_submit_shutdown_notice(h2_session(conn));
+    int rv = nghttp2_submit_shutdown_notice(conn->nghttp2);
     assert(rv == 0);
     tell_streams(conn);
     h2_conn_flush_later(conn);
@@ -102,7 +102,7 @@ void h2_time_announced(struct h2_conn *conn)
 {
     /* Not before: nghttp2 sends PING ahead of what waits, and this one must come behind. */
     if (conn->drain == H2_ANNOUNCED) {
-        int rv = nghttp2_submit_ping(h2_session(conn), NGHTTP2_FLAG_NONE, leaving_bytes);
+        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, leaving_bytes);
         assert(rv == 0);
     }
 }
@@ -202,7 +202,7 @@ static void look_at_peer(struct look *look)
             drop(conn, false);
         }
     } else if (conn->drain != H2_ANNOUNCED && due(look, ping_time(look))) {
-        int rv = nghttp2_submit_ping(h2_session(conn), NGHTTP2_FLAG_NONE, keepalive_bytes);
+        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, keepalive_bytes);
         assert(rv == 0);
         conn->pinged = look->now;
         conn->moved = conn->pending_bytes == 0 ? look->now : conn->moved;
@@ -219,10 +219,6 @@ static void look_at_rest(struct look *look)
     }
     if (conn->waiting != NULL && due(look, conn->hold)) {
         h2_conn_flush_later(conn);
-    }
-    struct mono quiet = mono_add_us(mono_max(conn->heard, conn->moved), H2_REST_US);
-    if (!conn->mem.resting && due(look, quiet)) {
-        h2_mem_rest(&conn->mem);
     }
     if (conn->drain == H2_ANNOUNCED && due(look, conn->leaves)) {
         leave(conn);

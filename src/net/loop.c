@@ -17,9 +17,9 @@
 #include "base/fd.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "net/read_fairness.h"
 #include "net/loop_private.h"
 #include "net/output.h"
+#include "net/read_fairness.h"
 #include "net/tasks.h"
 
 /* So many timers fire before sockets are looked at again, so that a crowd of expiries delays no answer. */

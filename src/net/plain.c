@@ -19,9 +19,9 @@
 #include "base/mem.h"
 #include "base/sm.h"
 #include "net/address.h"
-#include "net/read_fairness.h"
 #include "net/loop_private.h"
 #include "net/output.h"
+#include "net/read_fairness.h"
 #include "net/stream_ops.h"
 
 /* One turn's writes of one connection: at most so many calls of so many chunks, then others have their turn.
@@ -46,15 +46,15 @@ struct plain {
     uint8_t why;    /* enum err of on_closed */
     uint8_t events; /* what libuv watches */
     bool paused;
-    bool ended;        /* the peer has sent its FIN */
-    bool blocked;      /* the socket took less than it was given */
-    bool above_high;   /* on_drain is owed */
-    bool flush_wanted; /* on_flush is owed */
-    bool leaves;       /* the task is leave()'s */
-    bool resets;       /* instead of an end the peer gets a reset */
-    bool handle_gone;  /* libuv's closing callback was there */
-    bool shares;       /* see plain_stream_share() */
-    uint8_t busy_reads;    /* one of the crowd for so many reads more */
+    bool ended;         /* the peer has sent its FIN */
+    bool blocked;       /* the socket took less than it was given */
+    bool above_high;    /* on_drain is owed */
+    bool flush_wanted;  /* on_flush is owed */
+    bool leaves;        /* the task is leave()'s */
+    bool resets;        /* instead of an end the peer gets a reset */
+    bool handle_gone;   /* libuv's closing callback was there */
+    bool shares;        /* see plain_stream_share() */
+    uint8_t busy_reads; /* one of the crowd for so many reads more */
 };
 
 static struct plain *plain_of(const struct stream *stream)

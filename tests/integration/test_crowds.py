@@ -70,7 +70,7 @@ def test_observers_that_do_not_read_cost_little_and_delay_nobody(agents, crowd, 
     wait_for(lambda: len(reader.told) == 1 + 2 * rounds, "every change", 10 + count / 100)
     assert [event["action"] for event in reader.told[1:]] == ["elected", "resigned"] * rounds
     assert bystander.asked > rounds // 50 and bystander.longest < (3 + count / 2000) * SLOW
-    assert (agent.memory() - before) / count < 24 * 1024 or SLOW > 1
+    assert (agent.memory() - before) / count < 28 * 1024 or SLOW > 1
     late, told = next(iter(crowd.links.values())), []
     late.socket.settimeout(10 * SLOW)
     try:
@@ -79,6 +79,19 @@ def test_observers_that_do_not_read_cost_little_and_delay_nobody(agents, crowd, 
             told += [pb.ElectionEvent.FromString(message).action for _, message in late.read()]
     except ConnectionError:
         assert time.monotonic() - began > 20, "who takes nothing for 20 s is cut off, and not before"
+
+
+@pytest.mark.skipif(SLOW > 1, reason="sanitizers change memory use")
+def test_an_idle_connection_uses_at_most_13_kib(agent, crowd):
+    def connect(total):
+        while len(crowd.links) < total:
+            for _ in range(50):
+                crowd.add(agent.grpc_port).open("Campaign", pb.CampaignRequest(election="job", candidate="a", term=TERM_MS).SerializeToString())
+            crowd.hear(len(crowd.links), "the responses", 60)
+        return agent.memory()
+
+    before = connect(200)
+    assert (connect(1200) - before) / 1000 <= 13 * 1024
 
 
 def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agent, crowd, events):  # noqa: F811

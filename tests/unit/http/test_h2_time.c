@@ -139,43 +139,6 @@ static void who_talks_and_is_told_nothing_is_pinged_too(void **state)
     assert_in_range(pings, 3, 6);
 }
 
-/* Its session has its page. */
-static bool is_awake(struct peer *peer)
-{
-    const struct h2_mem *mem = &http_server_http2(peer->server)->mem;
-    return mem->n_warm + mem->n_free < mem->n_pages;
-}
-
-static void a_quiet_connection_rests_and_wakes_for_a_word_only(void **state)
-{
-    struct peer *peer = *state;
-    peer_get(peer, 1, "/late");
-    peer_run(peer);
-    exchange_start(peer->ex, 200, NULL, 0);
-    peer_wait_us(peer, H2_REST_US - 200000);
-    assert_true(is_awake(peer));
-    peer_wait_us(peer, 400000);
-    assert_false(is_awake(peer));
-    assert_string_equal(peer_log(peer), "HEADERS 1 :status=200\n");
-    for (int i = 0; i < 3; i++) {
-        (void)exchange_write(peer->ex, STR("word"));
-        peer_run(peer);
-        assert_string_equal(peer_log(peer), "DATA 1 \"word\"\n");
-        assert_false(is_awake(peer));
-        peer_wait_us(peer, 2 * SECOND_US);
-        peer_window(peer, 1, 4);
-        peer_run(peer);
-        assert_false(is_awake(peer));
-    }
-    peer_get(peer, 3, "/bytes?0"); /* soon after: more will come */
-    peer_run(peer);
-    assert_string_equal(peer_log(peer), "HEADERS 3 :status=200 content-length=0 END\n");
-    assert_true(is_awake(peer));
-    peer_wait_us(peer, H2_REST_US + 200000);
-    assert_false(is_awake(peer));
-    exchange_finish(peer->ex, NULL, 0);
-}
-
 static void a_client_that_does_not_answer_a_ping_is_dropped(void **state)
 {
     struct peer *peer = *state;
@@ -324,8 +287,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_streaming_body_has_no_such_end, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_quiet_client_is_pinged_and_lives_by_its_answer, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_talks_and_is_told_nothing_is_pinged_too, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_quiet_connection_rests_and_wakes_for_a_word_only, set_up,
-                                        tear_down),
         cmocka_unit_test_setup_teardown(a_client_that_does_not_answer_a_ping_is_dropped, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_connection_without_streams_is_closed_after_the_idle_time, set_up,
                                         tear_down),

@@ -8,9 +8,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/read_fairness.h"
 #include "net/listener.h"
 #include "net/plain.h"
+#include "net/read_fairness.h"
 
 #define CROWD   100
 #define TICK_US 10
