@@ -197,7 +197,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         return;
     }
     conn->heard = h2_conn_now(conn);
-    if (n == LOOP_READ_BYTES && loop_was_away(conn->shared->loop)) {
+    if (loop_was_away(conn->shared->loop) && stream_has_more(http->stream)) {
         conn->hold =
             mono_add_us(conn->heard, H2_MORE_US); /* more is behind, perhaps the end of these requests */
     }

@@ -335,11 +335,15 @@ static size_t share(const struct plain *p)
 {
     struct read_fairness *fairness = loop_read_fairness(p->stream.loop);
 
-    if (!p->shares || loop_was_away(p->stream.loop)) {
-        return LOOP_READ_BYTES; /* after a pause all that waited is looked at together: who asked may have left since */
+    if (!p->shares) {
+        return LOOP_READ_BYTES;
     }
+    /* Also after a stall: reading all busy connections in full would take long enough to count as the next stall. */
     if (p->busy_reads > 0) {
         return fairness->share;
+    }
+    if (loop_was_away(p->stream.loop)) {
+        return LOOP_READ_BYTES; /* a request and its cancellation should be seen together */
     }
     fairness->other = loop_now(p->stream.loop);
     return READ_FAIRNESS_SHARE_BYTES;
@@ -394,8 +398,7 @@ static void on_broken(struct plain *p)
 /* If not, libuv tells again in the next turn. */
 static bool is_its_turn(const struct plain *p)
 {
-    return !p->shares || p->busy_reads == 0 || loop_was_away(p->stream.loop) ||
-           read_fairness_may_read(loop_read_fairness(p->stream.loop));
+    return !p->shares || p->busy_reads == 0 || read_fairness_may_read(loop_read_fairness(p->stream.loop));
 }
 
 static void on_poll(uv_poll_t *handle, int status, int events)
@@ -503,6 +506,11 @@ static bool plain_has_ended(const struct stream *stream)
     return n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
 }
 
+static bool plain_has_more(const struct stream *stream)
+{
+    return plain_of(stream)->busy_reads == BUSY_READS;
+}
+
 static size_t plain_peer(const struct stream *stream, char *out, size_t cap)
 {
     struct sockaddr_storage address = {.ss_family = AF_UNSPEC};
@@ -535,6 +543,7 @@ static const struct stream_ops plain_ops = {
     .close = plain_close,
     .abort = plain_abort,
     .has_ended = plain_has_ended,
+    .has_more = plain_has_more,
     .patience = plain_patience,
     .peer = plain_peer,
     .alpn = NULL,

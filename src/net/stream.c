@@ -82,6 +82,11 @@ bool stream_has_ended(const struct stream *stream)
     return stream->ops->has_ended != NULL && stream->ops->has_ended(stream);
 }
 
+bool stream_has_more(const struct stream *stream)
+{
+    return stream->ops->has_more != NULL && stream->ops->has_more(stream);
+}
+
 void stream_patience(struct stream *stream, int64_t ms)
 {
     if (stream->ops->patience != NULL) {

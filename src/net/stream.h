@@ -80,8 +80,11 @@ void stream_close(struct stream *stream);
 void stream_abort(struct stream *stream);
 
 /* Whether the peer's end (or a reset) is behind what was read so far, although on_end was not called yet. Costs a
- * system call. False also where it cannot be seen: over TLS, or behind more bytes. */
+ * system call. False also where it cannot be seen: behind more bytes. */
 bool stream_has_ended(const struct stream *stream);
+
+/* Whether the last read filled its buffer, so that more input is probably waiting. */
+bool stream_has_more(const struct stream *stream);
 
 /* A peer that does not confirm what it was sent for so long is gone, without a word: the stream is closed. */
 void stream_patience(struct stream *stream, int64_t ms);

@@ -16,6 +16,7 @@ struct stream_ops {
     void (*close)(struct stream *stream);
     void (*abort)(struct stream *stream);
     bool (*has_ended)(const struct stream *stream);      /* NULL: cannot be seen */
+    bool (*has_more)(const struct stream *stream);       /* NULL: never */
     void (*patience)(struct stream *stream, int64_t ms); /* NULL: nothing can be lost on the way */
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);

@@ -567,6 +567,18 @@ static void tls_abort(struct stream *stream)
 
 /* --- facts --- */
 
+static bool tls_has_ended(const struct stream *stream)
+{
+    const struct tls *t = tls_of(stream);
+    return t->inner == NULL || stream_has_ended(t->inner);
+}
+
+static bool tls_has_more(const struct stream *stream)
+{
+    const struct tls *t = tls_of(stream);
+    return t->inner != NULL && stream_has_more(t->inner);
+}
+
 static void tls_patience(struct stream *stream, int64_t ms)
 {
     struct tls *t = tls_of(stream);
@@ -606,6 +618,8 @@ static const struct stream_ops tls_ops = {
     .resume = tls_resume,
     .close = tls_close,
     .abort = tls_abort,
+    .has_ended = tls_has_ended,
+    .has_more = tls_has_more,
     .patience = tls_patience,
     .peer = tls_peer,
     .alpn = tls_alpn,

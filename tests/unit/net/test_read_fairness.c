@@ -173,6 +173,46 @@ static void who_comes_and_goes_without_end_does_not_pile_up(void **state)
     listener_close(listener);
 }
 
+static size_t received(const struct fixture *f)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < f->n; i++) {
+        n += f->ends[i].got.n;
+    }
+    return n;
+}
+
+static void busy_connections_stay_limited_after_a_stall(void **state)
+{
+    static const char input[100 * 1024];
+    struct fixture *f = *state;
+    int peers[FEW];
+
+    for (f->n = 0; f->n < FEW; f->n++) {
+        struct stream *stream;
+        int fds[2];
+
+        assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+        peers[f->n] = fds[0];
+        assert_int_equal(write(fds[0], input, sizeof input), sizeof input);
+        assert_int_equal(plain_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
+        plain_stream_share(stream);
+        end_start(&f->ends[f->n], stream);
+    }
+    (void)loop_step(f->loop);
+    assert_true(stream_has_more(f->ends[0].stream));
+    size_t before = received(f);
+    clock_fake_advance_us(&f->fake, 200000);
+    (void)loop_step(f->loop);
+    assert_true(loop_was_away(f->loop));
+    assert_in_range(received(f) - before, 1, READ_FAIRNESS_SHARE_BYTES);
+    STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
+    for (size_t i = 0; i < FEW; i++) {
+        (void)close(peers[i]);
+    }
+}
+
 static unsigned fired;
 
 static void count(struct loop *loop, struct loop_timer *timer)
@@ -235,6 +275,7 @@ int main(void)
         T(a_crowd_that_leaves_is_let_go_little_by_little),
         T(a_crowd_that_connects_is_let_in_little_by_little),
         T(who_comes_and_goes_without_end_does_not_pile_up),
+        T(busy_connections_stay_limited_after_a_stall),
         T(timers_that_take_long_fire_little_by_little),
 #undef T
         cmocka_unit_test(a_share_is_as_large_as_others_can_bear),
