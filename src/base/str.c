@@ -452,7 +452,7 @@ size_t str_escape_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *wr
         return length;
     }
     size_t bytes = length > 0 ? length : 1;
-    for (size_t i = 0; i < bytes; i++) {
+    for (size_t i = 0; i < bytes && i < STR_ESCAPED_BYTES_MAX / 4; i++) {
         unsigned byte = (unsigned char)s.p[i];
         char *piece = out + 4 * i;
         piece[0] = '\\';

@@ -11,13 +11,12 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "http/bearer.h"
 #include "http/h1_reply.h"
 #include "http/place.h"
 #include "http/sse_reader.h"
 #include "net/connect.h"
-#include "net/tls.h"
-
-#define TOKEN_BYTES_MAX 4096
+#include "net/identity.h"
 
 /* Servers and proxies close a connection that is idle for a minute, some sooner. */
 #define KEEP_US    INT64_C(15000000)
@@ -25,9 +24,9 @@
 
 struct http_client {
     struct http_client_options options;
-    struct tls_context *tls;           /* NULL: no server wants it */
+    struct identity *tls;              /* NULL: no server wants it */
     char server_name[HTTP_HOST_BYTES]; /* empty: the host */
-    char *token;                       /* empty: none */
+    struct http_bearer bearer;
     struct http_place servers[HTTP_CLIENT_SERVERS_MAX];
     unsigned n;
     unsigned present;   /* asked first */
@@ -291,8 +290,9 @@ static void ask(struct http_transfer *t)
                request->event != NULL ? "text/event-stream"
                : request->status_only ? "*/*"
                                       : "application/json");
-    if (t->client->token[0] != '\0') {
-        buf_format(&out, "Authorization: Bearer %s\r\n", t->client->token);
+    const char *token = http_bearer_get(&t->client->bearer);
+    if (token[0] != '\0') {
+        buf_format(&out, "Authorization: Bearer %s\r\n", token);
     }
     if (t->json.n > 0) {
         buf_format(&out, "Content-Type: application/json\r\nContent-Length: %zu\r\n", t->json.n);
@@ -335,14 +335,18 @@ static void try_server(struct http_transfer *t)
     if (deadline.us != MONO_NEVER.us) {
         deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)left);
     }
+    struct tls_context *tls = server->tls ? identity_now(t->client->tls) : NULL;
     t->connect =
         connect_open(t->loop, &(struct connect_options){.host = str_of(server->host),
                                                         .port = server->port,
-                                                        .tls = server->tls ? t->client->tls : NULL,
+                                                        .tls = tls,
                                                         .server_name = str_of(t->client->server_name),
                                                         .deadline = deadline,
                                                         .done = connected,
                                                         .user = t});
+    if (tls != NULL) {
+        tls_context_release(tls);
+    }
 }
 
 static void too_late(struct loop *loop, struct loop_timer *timer)
@@ -413,21 +417,6 @@ void http_cancel(struct http_request *request)
 
 /* --- servers --- */
 
-/* It becomes a line of the head. */
-enum err http_check_token(struct str token, struct error *error)
-{
-    bool plain = token.n <= TOKEN_BYTES_MAX;
-    for (size_t i = 0; plain && i < token.n; i++) {
-        plain = token.p[i] > ' ' && token.p[i] < 0x7f;
-    }
-    if (!plain) {
-        return error_set(error, EA_CONFIG,
-                         "a token has at most %d characters: printable ASCII, no spaces and line ends",
-                         TOKEN_BYTES_MAX);
-    }
-    return EA_OK;
-}
-
 static enum err take_tls(struct http_client *client, const struct http_client_options *options,
                          struct error *error)
 {
@@ -440,8 +429,8 @@ static enum err take_tls(struct http_client *client, const struct http_client_op
     for (unsigned i = 0; i < client->n; i++) {
         wanted = wanted || client->servers[i].tls;
     }
-    return wanted ? tls_context_new(&client->tls,
-                                    options->tls != NULL ? options->tls : &(struct tls_options){0}, error)
+    return wanted ? identity_new(&client->tls, options->tls != NULL ? options->tls : &(struct tls_options){0},
+                                 "tls", error)
                   : EA_OK;
 }
 
@@ -451,13 +440,13 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
     struct http_client *client = mem_zalloc(sizeof *client);
     list_init(&client->spares);
     client->options = *options;
-    client->token = mem_text(options->token);
     enum err err = http_places_read(client->servers, &client->n, options->servers, options->port, error);
-    err = err == EA_OK ? http_check_token(options->token, error) : err;
+    err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
     err = err == EA_OK ? take_tls(client, options, error) : err;
     /* Not kept. */
     client->options.servers = client->options.server_name = client->options.token = STR("");
     client->options.tls = NULL;
+    client->options.token_file = NULL;
     if (err != EA_OK) {
         http_client_close(client);
         return err;
@@ -471,11 +460,8 @@ void http_client_close(struct http_client *client)
     while (!list_is_empty(&client->spares)) {
         drop_spare(CONTAINER_OF(client->spares.next, struct http_transfer, spare));
     }
-    explicit_bzero(client->token, strlen(client->token));
-    mem_free(client->token);
-    if (client->tls != NULL) {
-        tls_context_release(client->tls);
-    }
+    http_bearer_fini(&client->bearer);
+    identity_free(client->tls);
     mem_free(client);
 }
 

@@ -33,6 +33,7 @@ struct http_client_options {
     const struct tls_options *tls; /* whom https:// trusts, and who we are; NULL: the system's authorities */
     struct str server_name;        /* in certificates; empty: the host */
     struct str token;              /* is shown as bearer token, and never told in words; empty: none */
+    const char *token_file; /* instead of `token`; reloaded when it changes, like the TLS files. NULL: none */
 };
 
 /* EA_CONFIG: a bearer token is printable ASCII without spaces. The words do not show it. */

@@ -1,7 +1,7 @@
 # The client alone is a part of libelection, which has no HTTP/2.
 http_client_lib = static_library(
   'http_client',
-  files('client.c', 'h1_reply.c', 'place.c', 'sse_reader.c'),
+  files('bearer.c', 'client.c', 'h1_reply.c', 'place.c', 'sse_reader.c'),
   include_directories: src_inc,
   dependencies: [net_dep, base_dep, llhttp_dep],
 )

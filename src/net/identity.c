@@ -45,21 +45,37 @@ static enum err read_files(const struct identity *identity, struct tls_context *
     return err == EA_OK ? EA_OK : error_wrap(error, "%s", identity->owner);
 }
 
+static enum err check_expiry(const struct identity *identity, const struct tls_context *context,
+                             struct error *error)
+{
+    return tls_context_is_expired(context)
+               ? error_set(error, EA_CONFIG, "%s: certificate \"%s\" has expired; renew it", identity->owner,
+                           identity->files[CERT])
+               : EA_OK;
+}
+
 /* With the lock. */
 static void renew(struct identity *identity, const struct stamp stamps[FILES])
 {
     struct tls_context *fresh;
     struct error error = ERROR_NONE;
     memcpy(identity->stamps, stamps, sizeof identity->stamps);
-    if (read_files(identity, &fresh, &error) != EA_OK) {
-        log_warning("tls", "the TLS files were changed and can't be used: those of before go on",
+    enum err err = read_files(identity, &fresh, &error);
+    /* If both have expired, the new files may still carry a CA or CRL change. */
+    if (err == EA_OK && !tls_context_is_expired(identity->context)) {
+        err = check_expiry(identity, fresh, &error);
+        if (err != EA_OK) {
+            tls_context_release(fresh);
+        }
+    }
+    if (err != EA_OK) {
+        log_warning("tls", "cannot reload TLS files; the previous ones remain in use",
                     LOG_TEXT("why", error.text));
         return;
     }
     tls_context_release(identity->context);
     identity->context = fresh;
-    log_info("tls", "the TLS files were read again: new connections use them",
-             LOG_TEXT("setting", identity->owner));
+    log_info("tls", "TLS files reloaded; new connections use them", LOG_TEXT("setting", identity->owner));
 }
 
 enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
@@ -127,4 +143,12 @@ void identity_reload(struct identity *identity)
     look(identity, stamps);
     renew(identity, stamps);
     uv_mutex_unlock(&identity->lock);
+}
+
+enum err identity_check_expiry(struct identity *identity, struct error *error)
+{
+    struct tls_context *context = identity_now(identity);
+    enum err err = check_expiry(identity, context, error);
+    tls_context_release(context);
+    return err;
 }

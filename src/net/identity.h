@@ -23,4 +23,7 @@ struct tls_context *identity_now(struct identity *identity);
 /* Reads them again even if they look the same, and says how that went. */
 void identity_reload(struct identity *identity);
 
+/* EA_CONFIG if the certificate in use has expired. */
+enum err identity_check_expiry(struct identity *identity, struct error *error) EA_MUST_CHECK;
+
 #endif

@@ -14,6 +14,7 @@ net_lib = static_library(
     'tasks.c',
     'tls.c',
     'tls_context.c',
+    'tls_diagnose.c',
     'tls_entry.c',
     'tls_names.c',
   ),

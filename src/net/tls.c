@@ -108,7 +108,8 @@ static long bio_ctrl(BIO *bio, int command, long number, void *pointer)
 
 BIO_METHOD *tls_bio_method(void)
 {
-    BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "stream");
+    /* No BIO_get_new_index(): a process has only 127 indexes, and nothing looks this BIO up by type. */
+    BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream");
 
     if (method != NULL) {
         (void)BIO_meth_set_read_ex(method, bio_read);
@@ -162,6 +163,9 @@ static void note_failure(struct tls *t, const char *words)
 static void fail(struct tls *t, enum err why, const char *words)
 {
     note_failure(t, words);
+    if (t->context->server && state(t) == TLS_HANDSHAKE && why != EA_CLOSED) {
+        tls_report_rejection(t);
+    }
     to_ending(t, why);
     stream_close(t->inner);
 }
@@ -171,7 +175,8 @@ static void fail_by_openssl(struct tls *t)
 {
     long verified = SSL_get_verify_result(t->ssl);
 
-    if (verified != X509_V_OK && !SSL_is_init_finished(t->ssl)) {
+    if (verified != X509_V_OK && SSL_get_verify_mode(t->ssl) != SSL_VERIFY_NONE &&
+        !SSL_is_init_finished(t->ssl)) {
         ERR_clear_error();
         fail(t, EA_UNAUTHENTICATED, X509_verify_cert_error_string(verified));
     } else {
@@ -631,6 +636,11 @@ const char *tls_stream_failure(const struct stream *stream)
 {
     assert(stream->ops == &tls_ops);
     return tls_of(stream)->failure != NULL ? tls_of(stream)->failure : "";
+}
+
+bool tls_stream_was_rejected(const struct stream *stream)
+{
+    return stream->ops == &tls_ops && tls_of(stream)->rejected;
 }
 
 struct str tls_stream_names(struct stream *stream)

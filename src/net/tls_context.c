@@ -35,30 +35,46 @@ const char *tls_error_words(const char *otherwise)
     return words;
 }
 
-/* That something below failed, and not why. */
-static bool names_no_cause(unsigned long code)
+/* Empties OpenSSL's error queue. A failed allocation may be anywhere in it, or missing because recording it failed too. */
+static bool ran_out_of_memory(void)
 {
-    return !ERR_SYSTEM_ERROR(code) && (code & ERR_RFLAG_COMMON) != 0 && (code & ERR_RFLAG_FATAL) == 0;
-}
-
-/* "cannot WHAT FILE: why". A lack of memory counts wherever OpenSSL's queue has it: what it says first is often only
- * what followed from that. Where no cause is named, there was none left to name it with. */
-static enum err refuse(struct error *error, const char *what, const char *file)
-{
-    const char *words = words_of(ERR_peek_error(), "unknown reason");
-    bool memory = true;
+    bool memory = errno == ENOMEM;
     unsigned long code;
 
     while ((code = ERR_get_error()) != 0) {
-        if (ERR_GET_REASON(code) == (ERR_SYSTEM_ERROR(code) ? ENOMEM : ERR_R_MALLOC_FAILURE)) {
-            memory = true;
-            break;
-        }
-        memory = memory && names_no_cause(code);
+        memory = memory || ERR_GET_REASON(code) == (ERR_SYSTEM_ERROR(code) ? ENOMEM : ERR_R_MALLOC_FAILURE);
     }
-    ERR_clear_error();
-    return memory ? error_set(error, EA_NOMEM, "cannot %s%s: out of memory", what, file)
-                  : error_set(error, EA_CONFIG, "cannot %s%s: %s", what, file, words);
+    return memory;
+}
+
+static enum err setup_failed(struct error *error, const char *what)
+{
+    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+
+    return ran_out_of_memory() ? error_set(error, EA_NOMEM, "cannot %s: out of memory", what)
+                               : error_set(error, EA_CONFIG, "cannot %s: %s", what, cause);
+}
+
+static enum err load_failed(struct error *error, enum tls_file type, const char *file)
+{
+    static const char *const names[] = {
+        [TLS_FILE_CERTIFICATE] = "certificate", [TLS_FILE_KEY] = "key", [TLS_FILE_CA] = "CA file"};
+    int reason = ERR_GET_REASON(ERR_peek_error());
+    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+
+    if (ran_out_of_memory()) {
+        return error_set(error, EA_NOMEM, "cannot load %s \"%s\": out of memory", names[type], file);
+    }
+    const char *diagnosis = tls_diagnose_file(type, file);
+    if (diagnosis != NULL) {
+        cause = diagnosis;
+    } else if (reason == ERR_R_UNSUPPORTED) {
+        cause = "the PEM data is damaged or of an unsupported type";
+    } else if (type == TLS_FILE_KEY &&
+               (reason == X509_R_KEY_VALUES_MISMATCH || reason == SSL_R_NO_CERTIFICATE_ASSIGNED)) {
+        cause = "it does not match the certificate; the leaf certificate must be first in its file";
+    }
+    return error_set(error, EA_CONFIG, "cannot load %s \"%s\": %s", names[type], file, cause);
 }
 
 /* A key that is encrypted must not make the daemon ask for a password on the terminal. */
@@ -112,11 +128,11 @@ static enum err load_identity(SSL_CTX *ctx, const struct tls_options *options, s
         return error_set(error, EA_CONFIG, "the certificate %s needs a key", options->cert_file);
     }
     if (SSL_CTX_use_certificate_chain_file(ctx, options->cert_file) != 1) {
-        return refuse(error, "use the certificate ", options->cert_file);
+        return load_failed(error, TLS_FILE_CERTIFICATE, options->cert_file);
     }
     if (SSL_CTX_use_PrivateKey_file(ctx, options->key_file, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_check_private_key(ctx) != 1) {
-        return refuse(error, "use the key ", options->key_file);
+        return load_failed(error, TLS_FILE_KEY, options->key_file);
     }
     return EA_OK;
 }
@@ -144,28 +160,67 @@ static int64_t first_end(SSL_CTX *ctx)
     return first;
 }
 
+static bool is_expired(const X509 *certificate)
+{
+    return certificate != NULL && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
+}
+
+/* A CRL is optional for each CA. An outdated one still revokes what it lists, but does not lock out all other clients. */
+static int verify_client(int valid, X509_STORE_CTX *store)
+{
+    int code = X509_STORE_CTX_get_error(store);
+
+    if (!valid && (code == X509_V_ERR_UNABLE_TO_GET_CRL || code == X509_V_ERR_CRL_HAS_EXPIRED ||
+                   code == X509_V_ERR_CRL_NOT_YET_VALID)) {
+        X509_STORE_CTX_set_error(store, X509_V_OK);
+        return 1;
+    }
+    return valid;
+}
+
+/* Resumption skips verification, so force a full handshake once the client certificate has expired. A new CRL needs no
+ * such check: reloading creates a context with new ticket keys. */
+static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
+                                      size_t key_name_n, SSL_TICKET_STATUS status, void *user)
+{
+    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) ||
+        is_expired(SSL_SESSION_get0_peer(session))) {
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    }
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
+
 static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, struct error *error)
 {
     int mode = SSL_VERIFY_NONE;
 
     if (options->ca_file != NULL && SSL_CTX_load_verify_file(ctx, options->ca_file) != 1) {
-        return refuse(error, "use the certificate authority ", options->ca_file);
+        return load_failed(error, TLS_FILE_CA, options->ca_file);
+    }
+    if (options->ca_file != NULL) {
+        /* An intermediate CA is a trust anchor too. Requiring its root would admit everything that the root signs. */
+        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
     }
     if (!options->server) {
+        if (options->skip_verify) {
+            return EA_OK;
+        }
         mode = SSL_VERIFY_PEER;
         if (options->ca_file == NULL && SSL_CTX_set_default_verify_paths(ctx) != 1) {
-            return refuse(error, "use the system's certificate authorities", "");
+            return setup_failed(error, "load the system CA certificates");
         }
     } else if (options->ca_file != NULL) {
         STACK_OF(X509_NAME) *names = SSL_load_client_CA_file(options->ca_file);
 
         if (names == NULL) {
-            return refuse(error, "use the certificate authority ", options->ca_file);
+            return load_failed(error, TLS_FILE_CA, options->ca_file);
         }
         SSL_CTX_set_client_CA_list(ctx, names); /* owns the names */
+        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_CRL_CHECK);
+        (void)SSL_CTX_set_session_ticket_cb(ctx, NULL, check_ticket, NULL);
         mode = SSL_VERIFY_PEER | (options->ca_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT);
     }
-    SSL_CTX_set_verify(ctx, mode, NULL);
+    SSL_CTX_set_verify(ctx, mode, options->server ? verify_client : NULL);
     return EA_OK;
 }
 
@@ -191,13 +246,14 @@ enum err tls_context_new(struct tls_context **out, const struct tls_options *opt
 
     *out = NULL;
     ERR_clear_error();
+    errno = 0;
     atomic_init(&context->references, 1);
     context->server = options->server;
     context->plain = options->plain;
     context->bio = tls_bio_method();
     context->ctx = SSL_CTX_new(options->server ? TLS_server_method() : TLS_client_method());
     if (context->bio == NULL || context->ctx == NULL || !set_rules(context->ctx)) {
-        err = refuse(error, "set up TLS", "");
+        err = setup_failed(error, "set up TLS");
         goto fail;
     }
     err = load_identity(context->ctx, options, error);
@@ -222,6 +278,11 @@ fail:
 int64_t tls_context_expiry(const struct tls_context *context)
 {
     return context->expiry;
+}
+
+bool tls_context_is_expired(const struct tls_context *context)
+{
+    return is_expired(SSL_CTX_get0_certificate(context->ctx));
 }
 
 void tls_context_hold(struct tls_context *context)

@@ -5,6 +5,7 @@
 
 #include <openssl/x509v3.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "net/loop_private.h"
 #include "net/tls_private.h"
@@ -30,6 +31,19 @@ bool tls_refuses_plain(struct tls *t)
         stream_write(t->inner, answer, t->context->plain(t->in, t->in_n, answer, sizeof answer));
     }
     return true;
+}
+
+void tls_report_rejection(struct tls *t)
+{
+    char peer[INET6_ADDRSTRLEN + sizeof "[]:65535"];
+    uint64_t suppressed;
+
+    t->rejected = true;
+    if (log_limit_allow(&t->context->failures, loop_now(t->stream.loop), &suppressed)) {
+        (void)stream_peer(t->inner, peer, sizeof peer);
+        log_warning("tls", "TLS handshake failed; connection closed", LOG_TEXT("peer", peer),
+                    LOG_TEXT("why", t->failure), LOG_UINT("suppressed", suppressed));
+    }
 }
 
 bool tls_must_wait(struct tls *t)

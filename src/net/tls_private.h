@@ -6,6 +6,7 @@
 
 #include <openssl/ssl.h>
 
+#include "base/log_limit.h"
 #include "base/sm.h"
 #include "net/output.h"
 #include "net/tls.h"
@@ -14,7 +15,8 @@ struct tls_context {
     SSL_CTX *ctx;
     BIO_METHOD *bio; /* of tls.c, made with the context so that there is no global one */
     atomic_uint references;
-    int64_t expiry; /* see tls_context_expiry() */
+    int64_t expiry;            /* see tls_context_expiry() */
+    struct log_limit failures; /* of handshakes */
     bool server;
     size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap); /* see tls_options */
     unsigned char alpn[64]; /* as on the wire: a length byte before each name */
@@ -46,7 +48,8 @@ struct tls {
     bool ended; /* the peer's close_notify was seen */
     bool above_high;
     bool flush_wanted;
-    bool spoken; /* by the peer */
+    bool rejected; /* see tls_stream_was_rejected() */
+    bool spoken;   /* by the peer */
 };
 
 /* tls.c's methods, put into a new table. NULL: out of memory. */
@@ -58,7 +61,17 @@ const char *tls_error_words(const char *otherwise);
 /* See tls_stream_names(); NULL: out of memory, or none. The caller's. */
 char *tls_certificate_names(X509 *certificate);
 
+/* --- tls_diagnose.c --- */
+
+enum tls_file { TLS_FILE_CERTIFICATE, TLS_FILE_KEY, TLS_FILE_CA };
+
+/* Why OpenSSL could not load this file, and the fix; NULL if its format looks right. Static text. Allocates nothing. */
+const char *tls_diagnose_file(enum tls_file type, const char *path);
+
 /* --- tls_entry.c --- */
+
+/* Marks a server's handshake as failed, and logs the peer and t->failure. */
+void tls_report_rejection(struct tls *t);
 
 /* Whether the client's first bytes, at t->in, are no TLS; it was answered in its own protocol then. */
 bool tls_refuses_plain(struct tls *t);

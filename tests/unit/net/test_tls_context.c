@@ -4,6 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <openssl/bio.h>
+
 static struct certificates certificates;
 
 static int setup_group(void **state)
@@ -46,15 +48,15 @@ static void a_bad_file_is_named_with_the_reason(void **state)
         {{.server = true}, "a TLS server needs a certificate"},
         {{.server = true, .cert_file = cert}, "needs a key"},
         {{.server = true, .cert_file = missing, .key_file = key},
-         "cannot use the certificate /nowhere/x.pem: No such file or directory"},
-        {{.server = true, .cert_file = key, .key_file = key}, "server.key: no start line"},
+         "cannot load certificate \"/nowhere/x.pem\": No such file or directory"},
+        {{.server = true, .cert_file = key, .key_file = key}, "server.key\": no PEM certificate"},
         {{.server = true, .cert_file = cert, .key_file = missing},
-         "cannot use the key /nowhere/x.pem: No such file or directory"},
+         "cannot load key \"/nowhere/x.pem\": No such file or directory"},
         {{.server = true, .cert_file = cert, .key_file = certificates.client_key},
-         "client.key: key values mismatch"},
+         "client.key\": it does not match"},
         {{.server = true, .cert_file = cert, .key_file = key, .ca_file = missing},
-         "cannot use the certificate authority /nowhere/x.pem: No such file or directory"},
-        {{.server = false, .ca_file = key}, "cannot use the certificate authority"},
+         "cannot load CA file \"/nowhere/x.pem\": No such file or directory"},
+        {{.server = false, .ca_file = key}, "cannot load CA file"},
         {{.server = true, .cert_file = cert, .key_file = key, .alpn = {""}}, "unusable protocol name"},
     };
 
@@ -70,11 +72,23 @@ static void a_bad_file_is_named_with_the_reason(void **state)
     }
 }
 
+static void reloading_uses_up_no_bio_index(void **state)
+{
+    struct tls_context *context;
+    int before = BIO_get_new_index();
+
+    assert_int_equal(tls_context_new(&context, &(struct tls_options){.ca_file = certificates.ca}, NULL),
+                     EA_OK);
+    tls_context_release(context);
+    assert_int_equal(BIO_get_new_index(), before + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(good_files_make_a_context),
         cmocka_unit_test(a_bad_file_is_named_with_the_reason),
+        cmocka_unit_test(reloading_uses_up_no_bio_index),
     };
 
     return cmocka_run_group_tests(tests, setup_group, teardown_group);

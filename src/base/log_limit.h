@@ -1,0 +1,34 @@
+/* Rate limit for a log message that remote peers can trigger. Any thread. */
+#ifndef EA_BASE_LOG_LIMIT_H
+#define EA_BASE_LOG_LIMIT_H
+
+#include <stdatomic.h>
+
+#include "base/clock.h"
+
+#define LOG_LIMIT_BURST       10
+#define LOG_LIMIT_INTERVAL_US INT64_C(1000000)
+
+/* Zero-initialize. */
+struct log_limit {
+    _Atomic int64_t refilled_us; /* when the whole burst is available again */
+    _Atomic uint64_t suppressed;
+};
+
+/* Allows a burst, then one line per interval. If true, *suppressed is the number of lines dropped since the last one. */
+static inline bool log_limit_allow(struct log_limit *limit, struct mono now, uint64_t *suppressed)
+{
+    int64_t seen = atomic_load(&limit->refilled_us);
+    int64_t next;
+    do {
+        next = (seen > now.us ? seen : now.us) + LOG_LIMIT_INTERVAL_US;
+        if (next - now.us > LOG_LIMIT_BURST * LOG_LIMIT_INTERVAL_US) {
+            (void)atomic_fetch_add(&limit->suppressed, 1);
+            return false;
+        }
+    } while (!atomic_compare_exchange_weak(&limit->refilled_us, &seen, next));
+    *suppressed = atomic_exchange(&limit->suppressed, 0);
+    return true;
+}
+
+#endif
