@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "elector/candidacy.h"
 #include "elector/contender.h"
+#include "net/tls.h"
 #include "remote/remote.h"
 
 #define CALL_US   INT64_C(3000000) /* an agent answers or refuses in this time */
@@ -180,6 +181,30 @@ static void free_agent(struct contender *e)
     mem_free(e);
 }
 
+static const char *optional(const char *value)
+{
+    return value[0] != '\0' ? value : NULL;
+}
+
+static enum err open_remote(struct contender *e, const struct options *o, struct error *error)
+{
+    const struct tls_options tls = {
+        .ca_file = optional(o->tls_ca),
+        .cert_file = optional(o->tls_cert),
+        .key_file = optional(o->tls_key),
+    };
+    const struct http_client_options http = {
+        .loop = e->to.loop,
+        .servers = str_of(o->agent),
+        .name = "elector",
+        .tls = &tls,
+        .server_name = str_of(o->tls_server_name),
+        .token = str_of(o->bearer),
+        .token_file = optional(o->bearer_file),
+    };
+    return remote_open(&e->remote, &(struct remote_options){.http = http}, error);
+}
+
 static enum err open_agent(struct contender **out, const struct contender_options *to, struct error *error)
 {
     const struct options *o = to->options;
@@ -194,10 +219,7 @@ static enum err open_agent(struct contender **out, const struct contender_option
         .deaf = on_deaf,
         .user = e,
     };
-    enum err err = remote_open(
-        &e->remote,
-        &(struct remote_options){.http = {.loop = to->loop, .servers = str_of(o->agent), .name = "elector"}},
-        error);
+    enum err err = open_remote(e, o, error);
     if (err != EA_OK) {
         mem_free(e);
         return error_wrap(error, "--agent");

@@ -11,6 +11,7 @@
 #include "config/near.h"
 #include "config/value.h"
 #include "elector/candidacy.h"
+#include "http/client.h"
 
 #define VARIABLE_BYTES        64
 #define SHOWN_BYTES           80
@@ -20,7 +21,7 @@
 #define DURATION_MOST         INT64_C(3600)
 #define SECOND_US             INT64_C(1000000)
 
-enum type { TEXT, NAME, ADDRESS, SECONDS, STRATEGY, BACKEND, LOG_FORMAT, LOG_LEVEL };
+enum type { TEXT, SECRET, NAME, ADDRESS, SECONDS, STRATEGY, BACKEND, LOG_FORMAT, LOG_LEVEL };
 
 struct row {
     enum type type;
@@ -144,6 +145,15 @@ static enum err read_text(char *out, size_t cap, const struct source *source, st
     return EA_OK;
 }
 
+static enum err read_secret(char *out, const struct source *source, struct error *error)
+{
+    if (http_check_token(str_of(source->value), error) != EA_OK) {
+        return error_wrap(error, "%s", source->name);
+    }
+    (void)snprintf(out, OPTIONS_SECRET_BYTES, "%s", source->value);
+    return EA_OK;
+}
+
 static bool is_name_char(char c, bool inner)
 {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (inner && (c == '-' || c == '.'));
@@ -246,6 +256,8 @@ static enum err read_value(struct options *options, const struct row *row, const
     switch (row->type) {
     case TEXT:
         return read_text(member, OPTIONS_TEXT_BYTES, source, error);
+    case SECRET:
+        return read_secret(member, source, error);
     case NAME:
         return options->backend == BACKEND_AGENT ? read_agent_name(member, source, error)
                                                  : read_name(member, source, error);
@@ -340,7 +352,7 @@ static enum err take_value(struct options *options, const struct row *row, struc
     static const struct config_row free_text = {.type = CONFIG_TYPE_TEXT};
     static const struct config_row word = {.type = CONFIG_TYPE_PORT};
     const struct config_row *kind = row->type == TEXT ? &free_text : &word;
-    char text[2 * OPTIONS_TEXT_BYTES];
+    char text[OPTIONS_SECRET_BYTES];
     struct str value = config_value_trim(kind, str_of(source.value));
     const char *odd = config_value_is_odd(kind, value);
     if (odd != NULL) {
@@ -387,6 +399,26 @@ static enum err check_health(const struct options *options, struct error *error)
     if (options->health_url[0] != '\0' && !str_starts(str_of(options->health_url), STR("http://"))) {
         return error_set(error, EA_CONFIG,
                          "--health-url begins with http://, such as http://127.0.0.1:8080/healthz");
+    }
+    return EA_OK;
+}
+
+static enum err check_credentials(const struct options *options, struct error *error)
+{
+    bool tls =
+        options->tls_ca[0] != '\0' || options->tls_cert[0] != '\0' || options->tls_server_name[0] != '\0';
+    bool bearer = options->bearer[0] != '\0' || options->bearer_file[0] != '\0';
+    if ((options->tls_cert[0] == '\0') != (options->tls_key[0] == '\0')) {
+        return error_set(error, EA_CONFIG, "--tls-cert and --tls-key must be set together");
+    }
+    if (options->bearer[0] != '\0' && options->bearer_file[0] != '\0') {
+        return error_set(error, EA_CONFIG, "--bearer and --bearer-file cannot be combined");
+    }
+    if ((tls || bearer) && options->backend != BACKEND_AGENT) {
+        return error_set(error, EA_CONFIG, "--bearer, --bearer-file and --tls-* require --backend=agent");
+    }
+    if (tls && strstr(options->agent, "https://") == NULL) {
+        return error_set(error, EA_CONFIG, "--tls-* requires --agent=https://HOST:PORT");
     }
     return EA_OK;
 }
@@ -500,6 +532,9 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
     if (err == EA_OK) {
         err = check_together(options, error);
     }
+    if (err == EA_OK) {
+        err = check_credentials(options, error);
+    }
     if (err == EA_OK && options->pod_name[0] == '\0') {
         err = default_pod_name(options, env, error);
     }
@@ -513,19 +548,27 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
 
 void options_help(struct buf *out)
 {
-    buf_format(
-        out,
-        "elector takes part in one election for the pod it runs in, and answers on localhost who leads.\n\n"
-        "    elector --election=NAME --election-namespace=NAME [FLAG...]\n"
-        "    elector --backend=agent --agent=HOST:PORT --election=NAME [FLAG...]\n\n");
+    buf_format(out, "elector is a sidecar that campaigns for its pod and reports the current leader over "
+                    "HTTP.\n\nUsage:\n"
+                    "    elector --election=NAME --election-namespace=NAME [FLAG...]\n"
+                    "    elector --backend=agent --agent=HOST:PORT --election=NAME [FLAG...]\n\n");
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         char variable[VARIABLE_BYTES];
         variable_of(&rows[i], variable);
-        buf_format(out, "  --%s=%s\n      %s", rows[i].flag, rows[i].argument, rows[i].help);
+        buf_format(out, "  --%s=%s\n      %s\n      %s", rows[i].flag, rows[i].argument, rows[i].help,
+                   variable);
         if (rows[i].fallback != NULL) {
             buf_format(out, " (default: %s)", rows[i].fallback);
         }
-        buf_format(out, "\n      %s\n", variable);
+        buf_format(out, "\n");
     }
-    buf_format(out, "  --help, --version\n\nA flag wins over its variable.\n");
+    buf_format(out, "  --help, --version\n\nA flag overrides its environment variable.\n\n"
+                    "Examples:\n"
+                    "    # Use a Kubernetes Lease, and fail over when the leader stops renewing\n"
+                    "    elector --election=billing --election-namespace=shop --strategy=renew\n\n"
+                    "    # Use agents that require TLS and a bearer token\n"
+                    "    elector --election=billing --backend=agent --agent=https://elections:8080 \\\n"
+                    "        --tls-ca=ca.crt --bearer-file=token\n\n"
+                    "    # Get the current leader\n"
+                    "    curl localhost:6060\n");
 }

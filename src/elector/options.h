@@ -13,6 +13,7 @@
 #include "elector/contest.h"
 
 #define OPTIONS_TEXT_BYTES     1024
+#define OPTIONS_SECRET_BYTES   4097
 #define OPTIONS_NAME_BYTES     254
 #define OPTIONS_HOST_BYTES     256
 #define OPTIONS_WARNINGS_BYTES 2048
@@ -25,6 +26,7 @@ struct address {
 enum backend { BACKEND_KUBERNETES, BACKEND_AGENT };
 
 #define OPTIONS_C_TEXT(member)       char member[OPTIONS_TEXT_BYTES] /* empty: not given */
+#define OPTIONS_C_SECRET(member)     char member[OPTIONS_SECRET_BYTES]
 #define OPTIONS_C_NAME(member)       char member[OPTIONS_NAME_BYTES]
 #define OPTIONS_C_ADDRESS(member)    struct address member
 #define OPTIONS_C_SECONDS(member)    int64_t member /* us */

@@ -1,0 +1,61 @@
+"""elector with agents that require TLS, a client certificate and a bearer token."""
+import hashlib
+import shutil
+import subprocess
+
+import pytest
+
+from harness.program import BUILD, Program, wait_for
+from test_secure import pki, secure  # noqa: F401
+
+ELECTOR = [BUILD / "elector", "--backend=agent", "--election=job", "--pod-name=pod", "--http=127.0.0.1:0", "--probe-address=0", "--metrics-address=0"]
+
+
+@pytest.fixture
+def elector():
+    program = Program()
+    yield program
+    program.stop()
+
+
+@pytest.fixture
+def tokens(tmp_path):
+    (tmp_path / "tokens").write_text(f"{hashlib.sha256(b's3cret').hexdigest()} candidate *\n")
+    return tmp_path / "tokens"
+
+
+def wait_for_line(program, text):
+    wait_for(lambda: any(text in line for line in list(program.log)), f"{text!r} in the log", 30)
+
+
+def test_the_token_comes_from_the_environment_and_is_not_logged(agents, elector, tokens):
+    agent = agents(AUTH_TOKENS_FILE=tokens).start()
+    elector.run(*ELECTOR, f"--agent={agent.url}", "--log-level=debug", env={"ELECTOR_BEARER": "s3cret\n"})
+    wait_for_line(elector, "this pod leads")
+    assert "s3cret" not in "".join(elector.log)
+
+
+def test_rotated_certificate_and_token_files_apply_without_a_restart(secure, pki, elector, tokens, tmp_path):  # noqa: F811
+    agent = secure(TLS_CLIENT_CA=pki / "ca.crt", AUTH_TOKENS_FILE=tokens).start()
+
+    def install(name, token):
+        (tmp_path / "token").write_text(token, encoding="utf-8")
+        for suffix in ("crt", "key"):
+            shutil.copy(pki / f"{name}.{suffix}", tmp_path / suffix)
+
+    install("stranger", "revoked")
+    elector.run(*ELECTOR, f"--agent=https://127.0.0.1:{agent.http_port}", f"--tls-ca={pki}/ca.crt", "--tls-server-name=localhost",
+                "--tls-cert=crt", "--tls-key=key", "--bearer-file=token", cwd=tmp_path)
+    wait_for_line(agent, "TLS handshake failed")
+    install("worker", "\ufeffs3cret\r\n")
+    wait_for_line(elector, "this pod leads")
+
+
+@pytest.mark.parametrize("flags, message", [
+    (["--bearer=s3cret x"], "printable ASCII"), (["--bearer=s3cret", "--bearer-file=f"], "cannot be combined"),
+    (["--bearer-file=missing"], '"missing": No such file'), (["--bearer-file=/dev/null"], "is empty"),
+    (["--tls-cert=c"], "must be set together"), (["--tls-ca=c"], "requires --agent=https://"),
+])
+def test_invalid_credentials_are_configuration_errors(flags, message, tmp_path):
+    result = subprocess.run([*ELECTOR, "--agent=unix:/nonexistent/agent", *flags], cwd=tmp_path, capture_output=True, text=True, timeout=60)
+    assert result.returncode == 78 and message in result.stderr and "s3cret" not in result.stderr
