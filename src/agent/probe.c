@@ -1,245 +1,139 @@
-/*
- * --probe: asks the agent that runs with the same settings whether it is ready; for orchestrators whose probe is a command, in
- * images that have no other program. One question, so it blocks; a signal ends it when that takes too long.
- */
+/* --probe: checks the readiness of the agent that runs with the same settings, for exec probes in images without curl. */
 #include "agent/parts.h"
 
 #include <arpa/inet.h>
-#include <errno.h>
-#include <netdb.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
-#include <unistd.h>
 
-#include <openssl/err.h>
-#include <openssl/ssl.h>
+#include "http/client.h"
 
-#include "http/h1_reply.h"
+#define TIMEOUT_MS  5000
+#define SHOWN_BYTES 400 /* of the response body */
 
-#define PATIENCE_S  5
-#define ANSWER_SHOW 400 /* bytes of it; longer ones are cut */
-#define PLACE_BYTES 128 /* an address for people */
-
-/* Which of the agent's listeners is asked. */
-struct door {
-    struct sockaddr_storage address;
-    socklen_t bytes;
+struct probe {
+    struct loop *loop;
+    struct buf address;
     bool tls;
-    bool asks; /* for a certificate */
+    bool needs_certificate;
+    bool ready;
 };
 
-struct talk {
-    int fd;
-    SSL_CTX *context;
-    SSL *ssl; /* NULL: plain text */
-    struct h1_reply reply;
-    struct buf body;
-};
-
-/* --- where --- */
-
-static enum err find_port(const struct config *config, struct door *door, int *port, struct error *error)
+/* A wildcard listener accepts on 127.0.0.1, also if it is "::". */
+static void add_host(struct buf *out, const char *bind)
 {
-    const char *key = "grpc.port"; /* which answers HTTP, too */
-    *port = config->grpc_port;
-    door->tls = config->tls_cert != NULL;
-    door->asks = config->tls_client_ca != NULL && !config->tls_client_optional;
+    struct in6_addr v6;
+    struct in_addr v4;
+    if (inet_pton(AF_INET6, bind, &v6) == 1 && !IN6_IS_ADDR_UNSPECIFIED(&v6)) {
+        buf_format(out, "[%s]", bind);
+    } else {
+        buf_format(out, "%s",
+                   inet_pton(AF_INET, bind, &v4) == 1 && v4.s_addr != htonl(INADDR_ANY) ? bind : "127.0.0.1");
+    }
+}
+
+static enum err choose_listener(struct probe *probe, const struct config *config, struct error *error)
+{
+    const char *key = config->http_enable ? "http.port" : "grpc.port"; /* both serve HTTP */
+    int port = config->http_enable ? config->http_port : config->grpc_port;
+    probe->tls = config->tls_cert != NULL;
+    probe->needs_certificate = config->tls_client_ca != NULL && !config->tls_client_optional;
+    if (strncmp(config->bind, "unix:", 5) == 0) {
+        buf_add_str(&probe->address, str_of(config->bind));
+        return EA_OK;
+    }
     if (config->admin_port != CONFIG_NO_PORT) {
         key = "admin.port";
-        *port = config->admin_port;
-        door->tls = door->tls && config->admin_tls;
-        door->asks = false;
-    } else if (config->http_enable) {
-        key = "http.port";
-        *port = config->http_port;
+        port = config->admin_port;
+        probe->tls = probe->tls && config->admin_tls;
+        probe->needs_certificate = false;
     }
-    return *port != 0 ? EA_OK : error_set(error, EA_CONFIG, "%s is 0, so nobody knows the port", key);
+    add_host(&probe->address, config->bind);
+    buf_format(&probe->address, ":%d", port);
+    return port != 0 ? EA_OK : error_set(error, EA_CONFIG, "%s is 0; --probe requires a fixed port", key);
 }
 
-static void take_unix(struct door *door, const struct config *config)
+static void on_response(struct http_request *request)
 {
-    struct sockaddr_un *un = (void *)&door->address;
-    un->sun_family = AF_UNIX;
-    (void)snprintf(un->sun_path, sizeof un->sun_path, "%s", config->bind + strlen("unix:"));
-    door->bytes = sizeof *un;
-    door->tls = config->tls_cert != NULL;
-    door->asks = config->tls_client_ca != NULL && !config->tls_client_optional;
+    struct probe *probe = request->user;
+    probe->ready = request->err == EA_OK && request->status == 200;
+    if (probe->ready) {
+        (void)puts("ready");
+    } else if (request->err == EA_OK) {
+        char shown[SHOWN_BYTES];
+        (void)str_escape(str_trim(request->body), shown, sizeof shown);
+        fprintf(stderr, "election-agent: not ready: %d %s\n", request->status, shown);
+    } else {
+        bool rejected = probe->needs_certificate && request->err == EA_PROTOCOL;
+        fprintf(stderr, "election-agent: not ready: %s%s\n", request->error.text,
+                rejected ? "; if tls.cert is not valid as a client certificate, set admin.port" : "");
+    }
+    loop_stop(probe->loop);
 }
 
-/* What listens on all addresses answers on 127.0.0.1, also for IPv6's "::". */
-static enum err find_door(const struct config *config, struct door *door, struct error *error)
+/* Like a kubelet, the probe does not verify the certificate, which rarely names 127.0.0.1. It sends no secret. */
+static enum err send_request(struct probe *probe, const struct config *config, struct error *error)
 {
-    struct sockaddr_in *in = (void *)&door->address;
-    struct sockaddr_in6 *in6 = (void *)&door->address;
-    int port = 0;
-    memset(door, 0, sizeof *door);
-    if (strncmp(config->bind, "unix:", 5) == 0) { /* the one listener then */
-        take_unix(door, config);
-        return EA_OK;
+    const struct tls_options tls = {
+        .skip_verify = true,
+        .cert_file = probe->needs_certificate ? config->tls_cert : NULL,
+        .key_file = probe->needs_certificate ? config->tls_key : NULL,
+    };
+    const struct http_client_options options = {
+        .loop = probe->loop,
+        .servers = buf_str(&probe->address),
+        .name = "election-agent --probe",
+        .tls = &tls,
+        .always_tls = probe->tls,
+    };
+    struct http_request request = {
+        .method = "GET",
+        .path = STR("/readyz"),
+        .deadline = mono_add_ms(loop_now(probe->loop), TIMEOUT_MS),
+        .done = on_response,
+        .user = probe,
+    };
+    struct http_client *client;
+    enum err err = http_client_open(&client, &options, error);
+    if (err == EA_OK) {
+        http_send(client, &request);
+        loop_run(probe->loop);
+        http_client_close(client);
     }
-    enum err err = find_port(config, door, &port, error);
-    if (err == EA_OK && inet_pton(AF_INET6, config->bind, &in6->sin6_addr) == 1 &&
-        !IN6_IS_ADDR_UNSPECIFIED(&in6->sin6_addr)) {
-        in6->sin6_family = AF_INET6;
-        in6->sin6_port = htons((uint16_t)port);
-        door->bytes = sizeof *in6;
-        return EA_OK;
-    }
-    memset(&door->address, 0, sizeof door->address);
-    if (inet_pton(AF_INET, config->bind, &in->sin_addr) != 1 || in->sin_addr.s_addr == htonl(INADDR_ANY)) {
-        in->sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    }
-    in->sin_family = AF_INET;
-    in->sin_port = htons((uint16_t)port);
-    door->bytes = sizeof *in;
     return err;
 }
 
-/* --- talking --- */
-
-static const char *tls_words(void)
+/* Only a warning: a restart would not help, and would close the connections that still work. */
+static void warn_if_expired(const struct config *config)
 {
-    const char *words = ERR_reason_error_string(ERR_peek_last_error());
-    return words != NULL ? words : "the connection was closed";
-}
-
-/*
- * Whoever answers is believed, as a kubelet does: certificates name hosts rather than 127.0.0.1, a renewed one is no reason to
- * restart an agent, and nothing is told that others may not hear. Where clients must show a certificate the agent's own may do.
- */
-static enum err begin_tls(struct talk *talk, const struct config *config, bool asks, struct error *error)
-{
-    talk->context = SSL_CTX_new(TLS_client_method());
-    talk->ssl = talk->context != NULL ? SSL_new(talk->context) : NULL;
-    if (talk->ssl == NULL || SSL_set_fd(talk->ssl, talk->fd) != 1) {
-        return error_set(error, EA_NOMEM, "cannot set up TLS: out of memory");
+    const struct tls_options options = {
+        .server = true, .cert_file = config->tls_cert, .key_file = config->tls_key};
+    struct tls_context *context;
+    if (config->tls_cert == NULL || tls_context_new(&context, &options, NULL) != EA_OK) {
+        return;
     }
-    if (asks && (SSL_use_certificate_chain_file(talk->ssl, config->tls_cert) != 1 ||
-                 SSL_use_PrivateKey_file(talk->ssl, config->tls_key, SSL_FILETYPE_PEM) != 1)) {
-        SSL_certs_clear(talk->ssl);
+    if (tls_context_is_expired(context)) {
+        fprintf(stderr, "election-agent: warning: certificate \"%s\" has expired; renew it\n",
+                config->tls_cert);
     }
-    ERR_clear_error();
-    return SSL_connect(talk->ssl) == 1 ? EA_OK
-                                       : error_set(error, EA_PROTOCOL, "no TLS with it: %s", tls_words());
-}
-
-static bool say(struct talk *talk, struct str text)
-{
-    return talk->ssl != NULL ? SSL_write(talk->ssl, text.p, (int)text.n) == (int)text.n
-                             : send(talk->fd, text.p, text.n, MSG_NOSIGNAL) == (ssize_t)text.n;
-}
-
-static void keep(void *user, struct str piece)
-{
-    struct talk *talk = user;
-    size_t room = ANSWER_SHOW - talk->body.n;
-    buf_add(&talk->body, piece.p, piece.n < room ? piece.n : room);
-}
-
-/* Until the answer is complete. */
-static enum err hear(struct talk *talk, bool asks, struct error *error)
-{
-    char bytes[1024];
-    h1_reply_init(&talk->reply, keep, talk);
-    while (!talk->reply.over) {
-        ssize_t n = talk->ssl != NULL ? SSL_read(talk->ssl, bytes, sizeof bytes)
-                                      : read(talk->fd, bytes, sizeof bytes);
-        if (n <= 0 && talk->reply.status != 0 && h1_reply_end(&talk->reply) == EA_OK) {
-            return EA_OK;
-        }
-        if (n <= 0 && talk->ssl != NULL && asks) {
-            return error_set(
-                error, EA_UNAUTHENTICATED,
-                "it wants a certificate of its clients, and not the agent's own (%s): set admin.port, "
-                "which asks for none",
-                tls_words());
-        }
-        if (n <= 0) {
-            return error_set(error, EA_CLOSED, "the connection was closed without an answer");
-        }
-        if (h1_reply_read(&talk->reply, str_from(bytes, (size_t)n)) != EA_OK) {
-            return error_set(error, EA_PROTOCOL, "what answers speaks no HTTP");
-        }
-    }
-    return EA_OK;
-}
-
-/* Who asks without the agent's settings sees it by the port. */
-static void name_door(const struct door *door, char out[PLACE_BYTES])
-{
-    char host[INET6_ADDRSTRLEN];
-    char port[sizeof "65535"];
-    if (door->address.ss_family == AF_UNIX) {
-        (void)snprintf(out, PLACE_BYTES, "%.*s", (int)sizeof(struct sockaddr_un),
-                       ((const struct sockaddr_un *)&door->address)->sun_path);
-    } else if (getnameinfo((const struct sockaddr *)&door->address, door->bytes, host, sizeof host, port,
-                           sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0) {
-        (void)snprintf(out, PLACE_BYTES, "%s port %s", host, port);
-    } else {
-        (void)snprintf(out, PLACE_BYTES, "it");
-    }
-}
-
-static enum err ask(struct talk *talk, const struct config *config, struct error *error)
-{
-    struct door door;
-    enum err err = find_door(config, &door, error);
-    if (err != EA_OK) {
-        return err;
-    }
-    talk->fd = socket(door.address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (talk->fd < 0 || connect(talk->fd, (const struct sockaddr *)&door.address, door.bytes) != 0) {
-        int code = errno;
-        char where[PLACE_BYTES];
-        name_door(&door, where);
-        return error_set_errno(error, EA_IO, code, "cannot connect to %s", where);
-    }
-    if (door.tls) {
-        err = begin_tls(talk, config, door.asks, error);
-    }
-    if (err == EA_OK &&
-        !say(talk, STR("GET /readyz HTTP/1.1\r\nHost: localhost\r\nUser-Agent: election-agent --probe\r\n"
-                       "Connection: close\r\n\r\n"))) {
-        return error_set(error, EA_CLOSED, "the connection was closed before the question");
-    }
-    return err == EA_OK ? hear(talk, door.asks, error) : err;
-}
-
-static void too_late(int number)
-{
-    static const char words[] = "election-agent: not ready: no answer within 5 s\n";
-    _Static_assert(PATIENCE_S == 5, "as the words say");
-    (void)number;
-    (void)!write(STDERR_FILENO, words, sizeof words - 1);
-    _exit(1);
+    tls_context_release(context);
 }
 
 int agent_probe(const struct config *config)
 {
-    struct talk talk = {.fd = -1, .body = BUF_EMPTY};
+    struct probe probe = {.address = BUF_EMPTY};
     struct error error = ERROR_NONE;
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGALRM, too_late);
-    (void)alarm(PATIENCE_S);
-    enum err err = ask(&talk, config, &error);
-    bool ready = err == EA_OK && talk.reply.status == 200;
-    if (ready) {
-        (void)puts("ready");
-    } else if (err == EA_OK) {
-        char shown[ANSWER_SHOW + 1];
-        (void)str_escape(str_trim(buf_str(&talk.body)), shown, sizeof shown);
-        fprintf(stderr, "election-agent: not ready: %d %s\n", talk.reply.status, shown);
-    } else {
+    warn_if_expired(config);
+    enum err err = choose_listener(&probe, config, &error);
+    if (err == EA_OK) {
+        err = loop_new(&probe.loop, &(struct loop_options){.index = 0}, &error);
+    }
+    if (err == EA_OK) {
+        err = send_request(&probe, config, &error);
+        loop_free(probe.loop);
+    }
+    if (err != EA_OK) {
         fprintf(stderr, "election-agent: not ready: %s\n", error.text);
     }
-    SSL_free(talk.ssl);
-    SSL_CTX_free(talk.context);
-    if (talk.fd >= 0) {
-        (void)close(talk.fd);
-    }
-    buf_fini(&talk.body);
-    return ready ? 0 : 1;
+    buf_fini(&probe.address);
+    return probe.ready ? 0 : 1;
 }

@@ -427,6 +427,7 @@ static enum err take_tls(struct http_client *client, const struct http_client_op
     memcpy(client->server_name, options->server_name.n > 0 ? options->server_name.p : "",
            options->server_name.n);
     for (unsigned i = 0; i < client->n; i++) {
+        client->servers[i].tls |= options->always_tls;
         wanted = wanted || client->servers[i].tls;
     }
     return wanted ? identity_new(&client->tls, options->tls != NULL ? options->tls : &(struct tls_options){0},

@@ -31,6 +31,7 @@ struct http_client_options {
     uint16_t port;                 /* of a host without scheme and port; 0: it must say one */
     const char *name;              /* User-Agent; outlives the client */
     const struct tls_options *tls; /* whom https:// trusts, and who we are; NULL: the system's authorities */
+    bool always_tls;               /* also for servers without https://, such as a Unix socket */
     struct str server_name;        /* in certificates; empty: the host */
     struct str token;              /* is shown as bearer token, and never told in words; empty: none */
     const char *token_file; /* instead of `token`; reloaded when it changes, like the TLS files. NULL: none */
