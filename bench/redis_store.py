@@ -21,7 +21,7 @@ import subprocess
 import time
 import types
 
-from common import BUILD, CONNECTIONS, Nginx, cpu_seconds, h2load, measure, resident, wrk
+from common import BUILD, CONNECTIONS, Nginx, cpu_seconds, h2load, measure, report_limit, resident, wrk
 from harness.redis import Server
 
 TERM_MS = 600000
@@ -293,6 +293,7 @@ def bench_crowd(agent, clients):
             raise SystemExit("grpc_load could not open its connections")
         time.sleep(1)
         print(f"memory with {clients} gRPC clients: {resident(agent.pid)[0]:.1f} MiB resident ({before:.1f} without)", flush=True)
+        report_limit("resident memory", resident(agent.pid)[0], 120, "MiB")
 
 
 def bench(make_agent, options, tmp):

@@ -257,9 +257,7 @@ static enum err listen_all(struct agent *agent, struct error *error)
         err = agent_check_sockets(agent, error);
     }
     if (err == EA_OK) {
-        log_info("agent", "listening", LOG_TEXT("bind", agent->config->bind),
-                 LOG_INT("grpc", agent->config->grpc_enable ? grpc : -1),
-                 LOG_INT("http", agent->config->http_enable ? http : -1), LOG_INT("admin", admin));
+        agent_log_listeners(agent, grpc, http, admin);
     }
     return err;
 }
@@ -338,6 +336,9 @@ enum err agent_check(struct config *config, struct error *error)
     agent.loops = &worker.loop;
     if (err == EA_OK) {
         err = agent_open_tls(&agent, error);
+        if (err == EA_OK && agent.tls != NULL) {
+            err = identity_check_expiry(agent.tls, error);
+        }
         agent_close_tls(&agent);
     }
     if (err == EA_OK) {

@@ -8,8 +8,10 @@
 #include "base/mem.h"
 #include "config/file.h"
 
-/* A token that was taken away is of no use after so long. */
-#define LOOK_MS 1000
+/* A change applies once two consecutive polls see the same file. `command >file` leaves it empty for as long as the command
+ * runs, so an empty file, or one that keeps changing, applies only after SETTLE_POLLS. */
+#define LOOK_MS      500
+#define SETTLE_POLLS 10
 
 static enum err read_rules(struct auth **out, const char *file, struct error *error)
 {
@@ -45,12 +47,13 @@ void agent_reload_auth(struct agent *agent)
         return;
     }
     agent->auth_stamp = stamp_of(file);
+    agent->auth_polls = 0;
     if (read_rules(&auth, file, &error) != EA_OK) {
         log_error("auth", "the rules were changed and can't be used: those of before go on",
                   LOG_TEXT("why", error.text));
         return;
     }
-    log_info("auth", "the rules were read again");
+    log_info("auth", "tokens file reloaded");
     api_set_auth(agent->api, auth, agent->config->auth_bind_candidate);
 }
 
@@ -58,7 +61,9 @@ static void look(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, auth_timer);
     struct stamp now = stamp_of(agent->config->auth_tokens_file);
-    if (!stamp_equal(&now, &agent->auth_stamp)) {
+    bool stable = now.bytes > 0 && stamp_equal(&now, &agent->auth_polled);
+    agent->auth_polled = now;
+    if (!stamp_equal(&now, &agent->auth_stamp) && (stable || ++agent->auth_polls >= SETTLE_POLLS)) {
         agent_reload_auth(agent);
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LOOK_MS));

@@ -19,7 +19,8 @@
 #include "net/loop.h"
 #include "store/store.h"
 
-#define WORKER_LISTENERS_MAX 3 /* gRPC, HTTP, admin */
+#define PASSED_SOCKETS_MAX   16
+#define WORKER_LISTENERS_MAX (PASSED_SOCKETS_MAX + 3) /* and our own for gRPC, HTTP and admin */
 
 /* A listening socket that outlives the agent. */
 struct passed_socket {
@@ -64,14 +65,16 @@ struct agent {
     struct kube_cache *kube_cache;
     struct api *api;
     struct identity *tls;       /* of clients' listeners; NULL: plain text */
-    struct identity *admin_tls; /* of the admin port, which asks nobody for a certificate */
+    struct identity *admin_tls; /* of the admin port, where a client certificate is optional */
     struct auth *auth;          /* the rules at the start; later ones are the api's */
     struct stamp auth_stamp;    /* of auth.tokens_file when it was read last; loop 0 */
+    struct stamp auth_polled;   /* at the last poll */
+    unsigned auth_polls;        /* since it began to differ from auth_stamp */
     struct loop_timer auth_timer;
     struct worker *workers;
     struct loop **loops; /* the workers', as the store and the API know them */
     unsigned n_workers;
-    struct passed_socket passed[WORKER_LISTENERS_MAX];
+    struct passed_socket passed[PASSED_SOCKETS_MAX];
     size_t n_passed;
     int64_t watchdog_us;
     struct loop_timer watchdog_timer;
@@ -101,6 +104,8 @@ void agent_close_tls(struct agent *agent);
 void agent_reload_tls(struct agent *agent);
 /* When the first of them ends, in seconds since 1970; 0 without TLS. Notices files that have changed. Any thread. */
 uint64_t agent_tls_expiry(const struct agent *agent);
+/* Logs the addresses in use, and warns about an expired certificate or more exposure than the operator may expect. */
+void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port);
 
 /* --- callers.c --- */
 
@@ -122,8 +127,8 @@ int agent_probe(const struct config *config);
 
 /* The listening sockets that were passed to the process (LISTEN_FDS). EA_CONFIG: one is none, or there are too many. */
 enum err agent_take_sockets(struct agent *agent, struct error *error) EA_MUST_CHECK;
-/* That for this port; 0: none was passed. */
-int agent_passed_socket(struct agent *agent, int port);
+/* The next socket for this port, starting at *cursor (initially 0); 0 if there are no more. */
+int agent_passed_socket(struct agent *agent, int port, size_t *cursor);
 /* EA_CONFIG: one was passed that no listener has use for. */
 enum err agent_check_sockets(const struct agent *agent, struct error *error) EA_MUST_CHECK;
 /* Takes connections as soon as the agent can answer them: who comes to a passed socket may as well wait there. Tells systemd

@@ -1,6 +1,10 @@
 /* What the listeners show and ask for: certificates (tls.*). */
 #include "agent/parts.h"
 
+#include <string.h>
+
+#include "base/log.h"
+
 static enum err open_identity(struct identity **out, const struct config *config, bool is_admin,
                               struct error *error)
 {
@@ -8,8 +12,8 @@ static enum err open_identity(struct identity **out, const struct config *config
         .server = true,
         .cert_file = config->tls_cert,
         .key_file = config->tls_key,
-        .ca_file = is_admin ? NULL : config->tls_client_ca, /* a kubelet has no certificate to show */
-        .ca_optional = config->tls_client_optional,
+        .ca_file = config->tls_client_ca,
+        .ca_optional = is_admin || config->tls_client_optional, /* a kubelet has no certificate */
         .alpn = {"h2", "http/1.1"},
         .plain = http_answer_plain,
     };
@@ -57,4 +61,63 @@ uint64_t agent_tls_expiry(const struct agent *agent)
     int64_t expiry = tls_context_expiry(context);
     tls_context_release(context);
     return expiry > 0 ? (uint64_t)expiry : 0;
+}
+
+/* Whether an earlier listener has the same host. */
+static bool repeats_host(const struct worker *worker, size_t index, const char *host)
+{
+    for (size_t i = 0; i < index; i++) {
+        char earlier[LISTENER_HOST_BYTES];
+        listener_host(worker->listeners[i], earlier);
+        if (strcmp(earlier, host) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void warn_about_exposure(const struct agent *agent, const char *host)
+{
+    const struct config *config = agent->config;
+    bool wildcard = strcmp(config->bind, "::") == 0 || strcmp(config->bind, "0.0.0.0") == 0;
+    if (agent->n_passed > 0 && !wildcard && strcmp(config->bind, host) != 0) {
+        log_warning("agent",
+                    "systemd socket overrides bind and is reachable from the network; check ListenStream",
+                    LOG_TEXT("address", host), LOG_TEXT("bind", config->bind));
+    }
+    if (config->auth_tokens_file == NULL && (config->tls_client_ca == NULL || config->tls_client_optional)) {
+        log_warning("agent",
+                    "listening without authentication: any client on the network can take over elections "
+                    "or set standby; set auth.tokens_file or tls.client_ca, or bind to 127.0.0.1",
+                    LOG_TEXT("address", host));
+    }
+}
+
+void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port)
+{
+    const struct config *config = agent->config;
+    const struct worker *worker = &agent->workers[0];
+    struct error error = ERROR_NONE;
+    struct buf hosts = BUF_EMPTY;
+    for (size_t i = 0; i < worker->n_listeners; i++) {
+        char host[LISTENER_HOST_BYTES];
+        listener_host(worker->listeners[i], host);
+        if (repeats_host(worker, i, host)) {
+            continue;
+        }
+        buf_format(&hosts, "%s%s", hosts.n > 0 ? "," : "", host);
+        if (!listener_is_local(worker->listeners[i])) {
+            warn_about_exposure(agent, host);
+        }
+    }
+    /* Not fatal: the agent picks up a renewed certificate without a restart. */
+    if (agent->tls != NULL && identity_check_expiry(agent->tls, &error) != EA_OK) {
+        log_warning("tls", "TLS certificate has expired; clients will reject it",
+                    LOG_TEXT("why", error.text));
+    }
+    log_info("agent", "listening",
+             LOG_STR("bind", agent->n_passed > 0 ? buf_str(&hosts) : str_of(config->bind)),
+             LOG_INT("grpc", config->grpc_enable ? grpc_port : -1),
+             LOG_INT("http", config->http_enable ? http_port : -1), LOG_INT("admin", admin_port));
+    buf_fini(&hosts);
 }

@@ -17,8 +17,7 @@
 #include "base/mem.h"
 #include "base/notify.h"
 
-#define FIRST_FD    3
-#define SOCKETS_MAX WORKER_LISTENERS_MAX
+#define FIRST_FD 3
 
 /* --- sockets --- */
 
@@ -56,10 +55,9 @@ enum err agent_take_sockets(struct agent *agent, struct error *error)
     (void)unsetenv("LISTEN_PID"); /* they are ours, and not of a program that we may start */
     (void)unsetenv("LISTEN_FDS");
     (void)unsetenv("LISTEN_FDNAMES");
-    if (count > SOCKETS_MAX) {
-        return error_set(error, EA_CONFIG,
-                         "%d sockets were passed to the agent; it has use for %d: gRPC, HTTP, admin",
-                         (int)count, SOCKETS_MAX);
+    if (count > PASSED_SOCKETS_MAX) {
+        return error_set(error, EA_CONFIG, "socket activation: received %d sockets, at most %d are supported",
+                         (int)count, PASSED_SOCKETS_MAX);
     }
     for (int fd = FIRST_FD; fd < FIRST_FD + (int)count; fd++) {
         int port = port_of(fd);
@@ -73,12 +71,12 @@ enum err agent_take_sockets(struct agent *agent, struct error *error)
     return EA_OK;
 }
 
-int agent_passed_socket(struct agent *agent, int port)
+int agent_passed_socket(struct agent *agent, int port, size_t *cursor)
 {
     bool is_unix = strncmp(agent->config->bind, "unix:", 5) == 0;
-    for (size_t i = 0; i < agent->n_passed; i++) {
-        struct passed_socket *passed = &agent->passed[i];
-        if (passed->port == (is_unix ? 0 : port)) {
+    while (*cursor < agent->n_passed) {
+        struct passed_socket *passed = &agent->passed[(*cursor)++];
+        if (is_unix ? passed->port == 0 : port != 0 && passed->port == port) {
             passed->used = true;
             return passed->fd;
         }

@@ -47,7 +47,7 @@ static void accept_admin(struct stream *stream, void *user)
     http_server_accept(worker->admin, stream);
 }
 
-static enum err listen_on(struct worker *worker, int *port, bool is_admin, struct error *error)
+static enum err add_listener(struct worker *worker, int *port, int passed, bool is_admin, struct error *error)
 {
     assert(worker->n_listeners < WORKER_LISTENERS_MAX);
     struct listener **listener = &worker->listeners[worker->n_listeners];
@@ -60,7 +60,7 @@ static enum err listen_on(struct worker *worker, int *port, bool is_admin, struc
         .admit = is_admin ? NULL : admit,
         .on_accept = is_admin ? accept_admin : accept_client,
         .user = worker,
-        .passed = worker->index == 0 ? agent_passed_socket(worker->agent, *port) : 0,
+        .passed = worker->index == 0 ? passed : 0,
         .tls = is_admin ? worker->agent->admin_tls : worker->agent->tls,
     };
     enum err err = listener_open(listener, worker->loop, &options, error);
@@ -68,6 +68,19 @@ static enum err listen_on(struct worker *worker, int *port, bool is_admin, struc
         worker->n_listeners++;
         *port = listener_port(*listener);
     }
+    return err;
+}
+
+/* systemd may pass several addresses with the same port. */
+static enum err listen_on(struct worker *worker, int *port, bool is_admin, struct error *error)
+{
+    size_t cursor = 0;
+    int passed = agent_passed_socket(worker->agent, *port, &cursor);
+    enum err err;
+    do {
+        err = add_listener(worker, port, passed, is_admin, error);
+        passed = agent_passed_socket(worker->agent, *port, &cursor);
+    } while (err == EA_OK && passed != 0);
     return err;
 }
 

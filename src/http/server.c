@@ -17,6 +17,7 @@
 #include "base/random.h"
 #include "base/slab.h"
 #include "http/conn.h"
+#include "net/tls.h"
 
 /* RFC 9113, 3.4: what a client of HTTP/2 with prior knowledge sends first. */
 static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -369,6 +370,9 @@ static void sniff_closed(struct stream *stream, enum err why)
     (void)why;
     struct sniff *sniff = stream->user;
     struct http_server *server = sniff->server;
+    if (tls_stream_was_rejected(stream)) {
+        http_server_refused(server);
+    }
     leave(server, &sniff->guest);
     sniff_free(sniff);
     settle(server);

@@ -438,6 +438,22 @@ void listener_begin(struct listener *listener)
     (void)uv_poll_start(&listener->poll, UV_READABLE, on_poll);
 }
 
+void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES])
+{
+    if (uv_ip_name((const struct sockaddr *)&listener->address, out, LISTENER_HOST_BYTES) != 0) {
+        memcpy(out, "unix", sizeof "unix");
+    }
+}
+
+bool listener_is_local(const struct listener *listener)
+{
+    char host[LISTENER_HOST_BYTES];
+
+    listener_host(listener, host);
+    return is_unix(listener) || strcmp(host, "::1") == 0 || str_starts(str_of(host), STR("127.")) ||
+           str_starts(str_of(host), STR("::ffff:127."));
+}
+
 uint16_t listener_port(const struct listener *listener)
 {
     switch (listener->address.ss_family) {

@@ -43,6 +43,13 @@ void listener_begin(struct listener *listener);
 
 uint16_t listener_port(const struct listener *listener); /* 0 for unix */
 
+/* The IP address that the socket is bound to, or "unix". For a passed socket it can differ from the options. */
+#define LISTENER_HOST_BYTES 46
+void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES]);
+
+/* Whether it is on a loopback address or a Unix socket. */
+bool listener_is_local(const struct listener *listener);
+
 /* Takes the connections that wait already, which the kernel would reset, before listener_close(). */
 void listener_take_last(struct listener *listener);
 

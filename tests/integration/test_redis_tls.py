@@ -129,11 +129,11 @@ def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_
     agent = agents(**on([node.secure_url()]), **trusting(pki, REDIS_TLS_CERT=tmp_path / "id.crt", REDIS_TLS_KEY=tmp_path / "id.key")).start()
     install("stranger")
     agent.process.send_signal(signal.SIGHUP)
-    wait_for(lambda: says(agent, "the TLS files were read again"), "the word about them")
+    wait_for(lambda: says(agent, "TLS files reloaded"), "the word about them")
     assert leader_of(agent, "job") is None and agent.http("GET", "/readyz")[0] == 200, "connections stay as they are"
     node.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
     wait_for(lambda: says(agent, "does not count", "TLS:"), "the stranger to be refused")
     (tmp_path / "id.crt").write_text("half of a cert")
-    wait_for(lambda: says(agent, "can't be used", "id.crt"), "the complaint")
+    wait_for(lambda: says(agent, "cannot reload", "id.crt"), "the complaint")
     install("client")
     wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the connection to come back by itself")

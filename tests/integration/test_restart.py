@@ -14,7 +14,7 @@ import pytest
 import requests
 
 from harness import js, proto
-from harness.agent import Agent, wait_for
+from harness.agent import Agent, free_port, wait_for
 from harness.program import BUILD
 
 
@@ -224,3 +224,23 @@ def test_connections_that_wait_for_an_agent_are_answered_when_it_comes(kept):
         agent.start()
         assert early.recv(1000).startswith(b"HTTP/1.1 200")
     assert pathlib.Path(f"/proc/{agent.pid}/fd/3").exists()
+
+
+def test_several_sockets_may_share_a_port(kept):
+    port, hosts = free_port(), ("127.0.0.1", "127.0.0.2")
+    agent = kept(sockets=[socket.create_server((host, port)) for host in hosts], HTTP_PORT=port, THREADS=2).start()
+    for host in hosts:
+        assert requests.get(f"http://{host}:{port}/livez", timeout=30).status_code == 200
+    agent.stop()
+    assert [event["bind"] for event in agent.events() if event["message"] == "listening"] == [",".join(hosts)]
+    assert not any("overrides bind" in line or "without authentication" in line for line in agent.log)
+
+
+@pytest.mark.parametrize("tokens", [None, "/dev/null"])
+def test_a_socket_that_exposes_the_agent_causes_warnings(kept, tokens):
+    port = free_port()
+    agent = kept(sockets=[socket.create_server(("0.0.0.0", port))], HTTP_PORT=port, GRPC_PORT=port, AUTH_TOKENS_FILE=tokens).start()
+    agent.stop()
+    log = "".join(agent.log)
+    assert "overrides bind" in log and '"bind":"0.0.0.0"' in log
+    assert ("without authentication" in log) == (tokens is None)

@@ -161,7 +161,7 @@ def test_a_new_certificate_is_taken_without_dropping_a_connection_however_the_fi
         assert served(agent) == pem(pki / "server.crt")
         (mount / "..2" / "tls.crt").write_text("half a cert")
         assert served(agent) == pem(pki / "server.crt"), "a broken file changes nothing"
-        wait_for(lambda: any("can't be used" in line and "tls.crt" in line for line in list(agent.log)), "the complaint")
+        wait_for(lambda: any("cannot reload" in line and "tls.crt" in line for line in list(agent.log)), "the complaint")
         (mount / "..2" / "tls.crt").write_bytes((pki / "false-server.crt").read_bytes())
         agent.process.send_signal(signal.SIGHUP)
         wait_for(lambda: any('"reloaded"' in line for line in list(agent.log)), "the reload")
