@@ -82,9 +82,10 @@ static void on_status(void *user)
     store_status(agent->store, &status);
     flight_note(clock_mono(&clock_system), "store status", status.state, 0);
     if (status.state == STORE_UP) {
-        log_info("store", "can decide");
+        log_info("store", "store is available");
     } else if (status.state != STORE_CLOSING) {
-        log_warning("store", "cannot decide everything", LOG_TEXT("why", status.why));
+        log_warning("store", "store is unavailable or degraded; requests may fail",
+                    LOG_TEXT("why", status.why));
     }
     if (agent->api != NULL) {
         api_readiness_changed(agent->api);
@@ -147,7 +148,8 @@ static void raise_descriptors(const struct config *config)
             /* The default is more than most machines allow, and than most agents need. */
             bool asked_for = config->origin[CONFIG_SETTING_limits_connections] != NULL;
             LOG_AT(asked_for ? LOG_WARNING : LOG_INFO, "agent",
-                   "fewer file descriptors than limits.connections: raise the limit (ulimit -n)",
+                   "file descriptor limit is below limits.connections, so fewer clients can connect; raise "
+                   "ulimit -n",
                    LOG_UINT("descriptors", limit.rlim_cur), LOG_UINT("connections", connections));
         }
     }
@@ -469,7 +471,7 @@ void agent_shutdown(struct agent *agent)
     struct mono now = loop_now(agent->workers[0].loop);
     if (agent->draining) {
         /* The second signal: ends without waiting for connections. Leases that were granted are durable already. */
-        log_warning("agent", "asked to stop a second time: connections are not waited for");
+        log_warning("agent", "second stop signal received; exiting without draining connections");
         _exit(err_exit(EA_OK));
     }
     agent->draining = true;
@@ -496,7 +498,7 @@ static void tell_difference(void *arg, const char *key, bool reloadable)
         log_info("config", "changed", LOG_TEXT("key", key));
     } else {
         reload->restart++;
-        log_warning("config", "changed in the configuration, but needs a restart", LOG_TEXT("key", key));
+        log_warning("config", "setting changed but needs a restart to take effect", LOG_TEXT("key", key));
     }
 }
 
@@ -506,13 +508,14 @@ static void reload(struct agent *agent)
     const char *file = agent->config->config_file;
     struct stat stat_of;
     if (file != NULL && stat(file, &stat_of) == 0 && S_ISFIFO(stat_of.st_mode)) {
-        log_error("config", "not reloaded: the file is a pipe, which can be read only once",
+        log_error("config", "configuration not reloaded: the file is a pipe, which can be read only once",
                   LOG_TEXT("file", file));
         return;
     }
     struct config *fresh = agent->reload(agent->reload_user, &error);
     if (fresh == NULL) {
-        log_error("config", "not reloaded, the old configuration stays", LOG_TEXT("why", error.text));
+        log_error("config", "configuration not reloaded; the previous one remains in use",
+                  LOG_TEXT("why", error.text));
         return;
     }
     struct reload reload = {0, 0};

@@ -49,7 +49,7 @@ void agent_reload_auth(struct agent *agent)
     agent->auth_stamp = stamp_of(file);
     agent->auth_polls = 0;
     if (read_rules(&auth, file, &error) != EA_OK) {
-        log_error("auth", "the rules were changed and can't be used: those of before go on",
+        log_error("auth", "cannot reload tokens file; the previous rules remain in use",
                   LOG_TEXT("why", error.text));
         return;
     }

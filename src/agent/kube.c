@@ -19,13 +19,12 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
                              },
                              &why);
     if (err == EA_NOT_ENABLED && config->kube_config != NULL) {
-        log_warning("kube", "pods can't be asked for: the kubeconfig that is set does not lead to a cluster",
+        log_warning("kube", "pod lookup is disabled: cannot use the configured kubeconfig",
                     LOG_TEXT("kube.config", config->kube_config), LOG_TEXT("why", why.text));
         return EA_OK;
     }
     if (err == EA_NOT_ENABLED) {
-        log_info("kube", "pods can't be asked for: there is no cluster configuration",
-                 LOG_TEXT("why", why.text));
+        log_info("kube", "pod lookup is disabled: no cluster configuration found", LOG_TEXT("why", why.text));
         return EA_OK;
     }
     if (err != EA_OK) {
@@ -34,7 +33,7 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
     if (config->kube_cache) {
         agent->kube_cache = kube_cache_new(agent->kube);
     }
-    log_info("kube", "pods can be asked for", LOG_TEXT("server", kube_server(agent->kube)));
+    log_info("kube", "pod lookup is enabled", LOG_TEXT("server", kube_server(agent->kube)));
     return EA_OK;
 }
 

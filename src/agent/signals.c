@@ -24,7 +24,7 @@ static void tell(void)
             records++;
         }
     }
-    log_info("flight", "that was all", LOG_UINT("records", records));
+    log_info("flight", "end of flight recorder dump", LOG_UINT("records", records));
     buf_fini(&text);
 }
 
@@ -40,7 +40,7 @@ static void on_signal(uv_signal_t *handle, int number)
         tell();
         break;
     default:
-        log_info("agent", "asked to stop", LOG_INT("signal", number));
+        log_info("agent", "shutting down", LOG_INT("signal", number));
         agent_shutdown(self->agent);
         break;
     }
@@ -69,12 +69,12 @@ enum err signals_open(struct agent *agent, struct error *error)
         s->agent = agent;
         int rc = uv_signal_init(loop_uv(agent->workers[0].loop), &s->handle);
         if (rc != 0) {
-            return error_set(error, EA_IO, "cannot watch signals: %s", uv_strerror(rc));
+            return error_set(error, EA_IO, "cannot set up signal handling: %s", uv_strerror(rc));
         }
         agent->open_signals++;
         rc = uv_signal_start(&s->handle, on_signal, wanted[i]);
         if (rc != 0) {
-            return error_set(error, EA_IO, "cannot watch signal %d: %s", wanted[i], uv_strerror(rc));
+            return error_set(error, EA_IO, "cannot handle signal %d: %s", wanted[i], uv_strerror(rc));
         }
     }
     return EA_OK;

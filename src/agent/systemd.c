@@ -63,7 +63,9 @@ enum err agent_take_sockets(struct agent *agent, struct error *error)
         int port = port_of(fd);
         if (port < 0) {
             return error_set(error, EA_CONFIG,
-                             "what was passed to the agent as file %d is no listening socket", fd);
+                             "socket activation: file descriptor %d is not a listening socket; use "
+                             "ListenStream with Accept=no",
+                             fd);
         }
         (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
         agent->passed[agent->n_passed++] = (struct passed_socket){.fd = fd, .port = port};
@@ -89,8 +91,8 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
     for (size_t i = 0; i < agent->n_passed; i++) {
         if (!agent->passed[i].used) {
             return error_set(error, EA_CONFIG,
-                             "a socket on port %d was passed to the agent, which is neither grpc.port nor "
-                             "http.port nor admin.port",
+                             "socket activation: port %d was passed, but is not grpc.port, http.port or "
+                             "admin.port; check ListenStream",
                              agent->passed[i].port);
         }
     }

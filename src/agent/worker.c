@@ -10,7 +10,7 @@
 
 static void late(struct loop *loop, struct loop_late *self, int64_t late_us)
 {
-    log_warning("loop", "late turn: the process was paused; leases ran on meanwhile",
+    log_warning("loop", "late turn: the process was paused or starved of CPU; leases may have expired",
                 LOG_UINT("loop", loop_index(loop)), LOG_INT("late_ms", late_us / 1000));
     flight_note(loop_now(loop), "late turn", loop_index(loop), (uint64_t)late_us);
 }
@@ -128,7 +128,7 @@ static void run(void *arg)
 void worker_start(struct worker *worker)
 {
     if (uv_thread_create(&worker->thread, run, worker) != 0) {
-        log_error("agent", "cannot start a thread; this loop's connections would never be served");
+        log_error("agent", "cannot start worker thread; aborting");
         abort();
     }
     worker->threaded = true;

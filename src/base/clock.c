@@ -16,7 +16,7 @@ static int64_t read_us(clockid_t id)
     struct timespec t;
     if (clock_gettime(id, &t) != 0) {
         /* Without a clock nothing here can be decided; a made-up time could elect two leaders. */
-        fputs("the machine's clock cannot be read\n", stderr);
+        fputs("cannot read the system clock\n", stderr);
         abort();
     }
     return (int64_t)t.tv_sec * US_PER_S + t.tv_nsec / NS_PER_US;

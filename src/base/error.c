@@ -90,7 +90,7 @@ static size_t append_format(char *text, size_t cap, size_t n, const char *format
     char scratch[2 * sizeof((struct error *)0)->text];
     int length = vsnprintf(scratch, sizeof scratch, format, args);
     if (length < 0) {
-        return append(text, cap, n, STR("(words that cannot be formatted)"));
+        return append(text, cap, n, STR("(cannot format message)"));
     }
     return append(text, cap, n, str_of(scratch));
 }

@@ -151,7 +151,7 @@ static void on_death(int number, siginfo_t *info, void *context)
             pause();
         }
     }
-    static const char head[] = "the last events before the end:\n";
+    static const char head[] = "flight recorder events before the crash:\n";
     (void)fd_offer(STDERR_FILENO, head, sizeof head - 1, READER_MS);
     flight_dump_fd(STDERR_FILENO);
     restore(number);

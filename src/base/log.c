@@ -242,7 +242,7 @@ static void deliver(enum log_level level, const struct line *line)
     pthread_mutex_lock(&lost_lock);
     if (lost > 0) {
         struct line note; /* not initialised: see log_write() */
-        begin(&note, LOG_WARNING, "log", "lines were lost, because nobody read them");
+        begin(&note, LOG_WARNING, "log", "lines were lost because the log output was blocked");
         add_field(&note, &LOG_UINT("lines", lost));
         add_tail(&note);
         lost = put(LOG_WARNING, &note) ? 0 : lost;

@@ -38,7 +38,7 @@ void rng_seed_system(struct rng *rng)
         n = getrandom(&seed, sizeof seed, 0); /* so few bytes come whole or not at all */
     } while (n < 0 && errno == EINTR);
     if (n != (ssize_t)sizeof seed) {
-        fputs("the kernel gives no random numbers\n", stderr);
+        fputs("cannot get random bytes from the kernel\n", stderr);
         abort();
     }
     rng_seed(rng, seed);

@@ -46,7 +46,7 @@ static const char *name_of(const struct sm *sm, unsigned state)
 void sm_move(struct sm *sm, unsigned to)
 {
     if (to >= sm->states || (sm->table[sm->now].next & SM_TO(to)) == 0) {
-        fprintf(stderr, "a state machine can't go from %s to %s\n", name_of(sm, sm->now), name_of(sm, to));
+        fprintf(stderr, "invalid state transition from %s to %s\n", name_of(sm, sm->now), name_of(sm, to));
         abort();
     }
     sm->now = to;

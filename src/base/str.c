@@ -352,7 +352,7 @@ const char *str_split_host(struct str text, struct str *host, int32_t *port)
     *host = text;
     *port = -1;
     if (end == NULL) {
-        return brackets ? "the ] of the IPv6 address is missing" : NULL;
+        return brackets ? "missing ] after the IPv6 address" : NULL;
     }
     size_t n = (size_t)(end - text.p);
     if (!brackets && memchr(end + 1, ':', text.n - n - 1) != NULL) {
@@ -364,7 +364,7 @@ const char *str_split_host(struct str text, struct str *host, int32_t *port)
         return NULL;
     }
     if (rest.p[0] != ':') {
-        return "behind the ] of an IPv6 address only :port may stand";
+        return "only :port may follow the ] of an IPv6 address";
     }
     if (!str_to_u64(str_from(rest.p + 1, rest.n - 1), &number) || number > UINT16_MAX) {
         return "the port must be a number up to 65535";

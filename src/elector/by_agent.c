@@ -4,6 +4,7 @@
  */
 #include "base/log.h"
 #include "base/mem.h"
+#include "core/names.h"
 #include "elector/candidacy.h"
 #include "elector/contender.h"
 #include "net/tls.h"
@@ -114,7 +115,7 @@ static void ask(struct contender *e, enum candidacy_want want)
                                             .candidate = str_of(c->me),
                                             .token = c->token,
                                             .term_ms = (int32_t)(c->term_us / 1000),
-                                            .priority = 1,
+                                            .priority = PRIORITY_DEFAULT,
                                             .deadline = mono_add_us(now_of(e), patience(c, want))};
     e->call = (struct remote_call){
         .request = &e->question, .wait_ms = candidacy_patience_us(c) / 1000, .done = answered, .user = e};
@@ -232,7 +233,7 @@ static enum err open_agent(struct contender **out, const struct contender_option
 static void start(struct contender *e)
 {
     const struct options *o = e->to.options;
-    log_info("elector", "standing", LOG_TEXT("election", o->election), LOG_TEXT("pod", o->pod_name),
+    log_info("elector", "campaigning", LOG_TEXT("election", o->election), LOG_TEXT("pod", o->pod_name),
              LOG_TEXT("candidate", e->candidacy.me), LOG_TEXT("agent", o->agent));
     e->started = true;
     remote_watch(e->remote, &e->watch);

@@ -73,7 +73,7 @@ static void keep(struct contender *e, const struct kube_lease *lease)
 static void tell_trouble(struct contender *e, const struct error *error)
 {
     if (strcmp(e->trouble.text, error->text) != 0) {
-        log_warning("election", "the API server does not help", LOG_TEXT("why", error->text));
+        log_warning("election", "request to API server failed; retrying", LOG_TEXT("why", error->text));
         e->trouble = *error;
     }
 }
@@ -81,7 +81,7 @@ static void tell_trouble(struct contender *e, const struct error *error)
 static void tell_recovery(struct contender *e)
 {
     if (e->trouble.text[0] != '\0') {
-        log_info("election", "the API server helps again");
+        log_info("election", "API server is available again");
         e->trouble = ERROR_NONE;
     }
 }
@@ -135,7 +135,8 @@ static void lease_answered(struct kube_lease_call *call)
     wait_as_told(e, call->err, call->retry_after_us);
     if (e->relisted != e->contest.turned_back) {
         e->relisted = e->contest.turned_back;
-        log_warning("election", "the API server's memory is older than before: it was restored");
+        log_warning("election",
+                    "API server returned an older resource version; assuming it was restored from a backup");
         kube_lease_watch_relist(e->watch);
     }
     go_on(e);
@@ -152,7 +153,7 @@ static void pod_answered(struct kube_pod_call *call)
         tell_recovery(e);
     }
     if (outcome == CONTEST_MISSING || call->terminating) {
-        log_info("election", "this pod does not stand: it is deleted, or not there",
+        log_info("election", "this pod is terminating or was not found; not campaigning",
                  LOG_TEXT("pod", e->options->pod_name));
     }
     contest_answer_pod(&e->contest, outcome, outcome == CONTEST_DONE && !call->terminating ? call->uid : NULL,
@@ -171,12 +172,12 @@ static void holder_answered(struct kube_pod_call *call)
     e->want = CONTEST_NOTHING;
     if (outcome == CONTEST_FAILED && strcmp(e->pod_trouble.text, call->error.text) != 0) {
         e->pod_trouble = call->error;
-        log_warning("election", "cannot see whether the leader's pod lives",
+        log_warning("election", "cannot check whether the leader's pod is alive",
                     LOG_TEXT("why", call->error.text));
     }
     contest_answer_holder(&e->contest, outcome, &pod, loop_now(e->loop));
     if (!was_over && holder_is_over(&e->contest.holder, loop_now(e->loop))) {
-        log_info("election", "the pod that holds the lease is over: it is free",
+        log_info("election", "the leader's pod has terminated; its lease is available",
                  LOG_TEXT("pod", e->contest.asked));
     }
     go_on(e);
@@ -373,7 +374,7 @@ static enum err open_lease(struct contender **out, const struct contender_option
 
 static void start(struct contender *e)
 {
-    log_info("elector", "standing", LOG_TEXT("election", e->options->election),
+    log_info("elector", "campaigning", LOG_TEXT("election", e->options->election),
              LOG_TEXT("namespace", e->options->election_namespace), LOG_TEXT("pod", e->options->pod_name),
              LOG_TEXT("server", kube_server(e->kube)));
     e->watch = kube_lease_watch_start(e->kube,

@@ -67,9 +67,9 @@ static void publish(void *user)
     if (e->shown != e->told) {
         e->told = e->shown;
         log_info("election",
-                 view.leader[0] == '\0' ? "nobody leads"
-                 : view.leads           ? "this pod leads"
-                                        : "another pod leads",
+                 view.leader[0] == '\0' ? "election has no leader"
+                 : view.leads           ? "this pod is the leader"
+                                        : "another pod is the leader",
                  LOG_TEXT("leader", view.leader));
         pages_changed(e->pages);
     }
@@ -116,7 +116,8 @@ static void close_all(void *user)
 /* The process was stopped for a while. Before anything else is read: what was true may be so no more. */
 static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
 {
-    log_warning("election", "the process was paused", LOG_INT("late_ms", late_us / 1000));
+    log_warning("election", "process was paused; the lease may have expired",
+                LOG_INT("late_ms", late_us / 1000));
     struct elector *e = CONTAINER_OF(self, struct elector, late);
     e->ops->go_on(e->contender);
 }
@@ -130,7 +131,7 @@ static void on_health(void *user, bool healthy)
 static void on_release_over(struct loop *loop, struct loop_timer *timer)
 {
     struct elector *e = CONTAINER_OF(timer, struct elector, release_over);
-    log_warning("election", "could not release the election; it lapses by itself");
+    log_warning("election", "could not release the lease; failover waits until it expires");
     close_all(e);
 }
 
@@ -141,7 +142,7 @@ static void on_signal(uv_signal_t *handle, int number)
     if (e->closing) {
         return;
     }
-    log_info("elector", "asked to stop", LOG_INT("signal", number));
+    log_info("elector", "shutting down", LOG_INT("signal", number));
     e->stopping = true;
     loop_timer_start(e->loop, &e->release_over, mono_add_us(loop_now(e->loop), RELEASE_US));
     e->ops->stop(e->contender);
@@ -160,7 +161,7 @@ static enum err watch_signals(struct elector *e, struct error *error)
             rc = uv_signal_start(&e->signals[i], on_signal, signals[i]);
         }
         if (rc != 0) {
-            return error_set(error, EA_IO, "cannot watch signals: %s", uv_strerror(rc));
+            return error_set(error, EA_IO, "cannot set up signal handling: %s", uv_strerror(rc));
         }
     }
     return EA_OK;

@@ -30,14 +30,13 @@ static enum err read_url(struct health *h, const char *url, struct error *error)
     struct str place = str_from(host, n);
     int32_t port;
     if (str_split_host(place, &place, &port) != NULL || port == 0) {
-        return error_set_str(error, EA_CONFIG, "--health-url: the port is no number from 1 to 65535",
-                             str_of(url));
+        return error_set_str(error, EA_CONFIG, "--health-url: port must be between 1 and 65535", str_of(url));
     }
     if (place.n == 0 || place.n >= HOST_BYTES || strpbrk(url, " \t#") != NULL) {
-        return error_set_str(error, EA_CONFIG, "--health-url: want http://host:port/path", str_of(url));
+        return error_set_str(error, EA_CONFIG, "--health-url: expected http://host:port/path", str_of(url));
     }
     if (host[n] == '?') {
-        return error_set_str(error, EA_CONFIG, "--health-url: a path begins with /", str_of(url));
+        return error_set_str(error, EA_CONFIG, "--health-url: path must begin with /", str_of(url));
     }
     h->path = host[n] == '\0' ? "/" : host + n;
     return http_client_open(
@@ -67,7 +66,8 @@ static void judge(struct health *h, bool good)
     h->healthy = good || (was && h->failures < FAILURES_SICK);
     loop_timer_start(h->options.loop, &h->timer, mono_add_us(loop_now(h->options.loop), LOOK_US));
     if (h->healthy != was) {
-        log_info("health", h->healthy ? "the application is well" : "the application is not well");
+        log_info("health", h->healthy ? "application is healthy"
+                                      : "application is unhealthy; this pod will not lead until it recovers");
         h->options.changed(h->options.user, h->healthy);
     }
 }

@@ -51,7 +51,7 @@ int main(int argc, char **argv)
     log_set_level(options.log_level);
     for (char *line = options.warnings, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
         *end = '\0';
-        log_warning("elector", "a setting may not be what was meant", LOG_TEXT("what", line));
+        log_warning("elector", "possible configuration mistake", LOG_TEXT("what", line));
     }
     struct elector *elector;
     if (elector_new(&elector, &options, &error) != EA_OK) {

@@ -139,7 +139,7 @@ static enum err read_text(char *out, size_t cap, const struct source *source, st
 {
     struct str text = str_of(source->value);
     if (text.n >= cap || !str_is_utf8(text) || str_has_control(text)) {
-        return bad_value(error, source, "not a text without control characters of reasonable length");
+        return bad_value(error, source, "must be at most 1023 bytes of UTF-8 without control characters");
     }
     memcpy(out, text.p, text.n + 1);
     return EA_OK;
@@ -170,10 +170,9 @@ static enum err read_name(char *out, const struct source *source, struct error *
                                                  name.p[i - 1] != '.' && name.p[i + 1] != '.'));
     }
     if (!good) {
-        return bad_value(
-            error, source,
-            "a name in Kubernetes is 1 to 253 lower-case letters, digits, '-' and '.', and begins and "
-            "ends with a letter or digit");
+        return bad_value(error, source,
+                         "a Kubernetes name must be 1 to 253 lower-case letters, digits, '-' and '.', and "
+                         "begin and end with a letter or digit");
     }
     memcpy(out, name.p, name.n + 1);
     return EA_OK;
@@ -184,7 +183,7 @@ static enum err read_agent_name(char *out, const struct source *source, struct e
 {
     struct str name = str_of(source->value);
     if (name.n == 0 || name.n >= OPTIONS_NAME_BYTES || !str_is_utf8(name) || str_has_control(name)) {
-        return bad_value(error, source, "a name has 1 to 253 bytes without control characters");
+        return bad_value(error, source, "must be 1 to 253 bytes without control characters");
     }
     memcpy(out, name.p, name.n + 1);
     return EA_OK;
@@ -206,12 +205,12 @@ static enum err read_address(struct address *out, const struct source *source, s
         return EA_OK;
     }
     if (strstr(source->value, "://") != NULL) {
-        return bad_value(error, source, "want host:port alone, such as 0.0.0.0:6060");
+        return bad_value(error, source, "expected host:port without a scheme, such as 0.0.0.0:6060");
     }
     if (str_split_host(text, &host, &port) != NULL || port < 0) {
         return bad_value(error, source,
-                         "want host:port with a port from 0 to 65535, such as 0.0.0.0:6060, or with an IPv6 "
-                         "address in brackets, such as [::]:6060");
+                         "expected host:port with a port from 0 to 65535, such as 0.0.0.0:6060, or with an "
+                         "IPv6 address in brackets, such as [::]:6060");
     }
     host = host.n > 0 ? host : STR("::");
     if (host.n >= sizeof out->host) {
@@ -228,7 +227,7 @@ static enum err read_seconds(int64_t *out, const struct source *source, struct e
     int64_t us;
     if (!str_to_duration_us(str_of(source->value), &us) || us % SECOND_US != 0 ||
         us < DURATION_LEAST * SECOND_US || us > DURATION_MOST * SECOND_US) {
-        return bad_value(error, source, "want whole seconds from 2s to 1h, such as 15s");
+        return bad_value(error, source, "expected whole seconds from 2s to 1h, such as 15s");
     }
     *out = us;
     return EA_OK;
@@ -240,7 +239,7 @@ static enum err read_word(int *out, const char *first, const char *second, const
     bool is_second = str_eq_nocase(str_of(source->value), str_of(second));
     if (!is_second && !str_eq_nocase(str_of(source->value), str_of(first))) {
         char right[SHOWN_BYTES];
-        snprintf(right, sizeof right, "want %s or %s", first, second);
+        snprintf(right, sizeof right, "expected %s or %s", first, second);
         return bad_value(error, source, right);
     }
     *out = is_second;
@@ -281,7 +280,7 @@ static enum err read_value(struct options *options, const struct row *row, const
         word = str_eq_nocase(str_of(source->value), STR("trace")); /* the older elector's finest */
         return log_level_parse(word ? STR("debug") : str_of(source->value), member)
                    ? EA_OK
-                   : bad_value(error, source, "want debug, info, warning, error, panic or fatal");
+                   : bad_value(error, source, "expected debug, info, warning, error, panic or fatal");
     }
     return EA_OK;
 }
@@ -307,8 +306,8 @@ static enum err unknown_flag(struct error *error, struct str name)
         near_try(&near, rows[i].flag);
     }
     return near.word != NULL
-               ? error_set(error, EA_CONFIG, "--%s: no such flag; did you mean --%s?", shown, near.word)
-               : error_set(error, EA_CONFIG, "--%s: no such flag; --help lists them", shown);
+               ? error_set(error, EA_CONFIG, "--%s: unknown flag; did you mean --%s?", shown, near.word)
+               : error_set(error, EA_CONFIG, "--%s: unknown flag; see --help", shown);
 }
 
 /* Fills given[row] with the flags' values. */
@@ -326,7 +325,7 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
             return EA_OK;
         }
         if (!str_starts(word, STR("--"))) {
-            return error_set_str(error, EA_CONFIG, "flags begin with --, which this does not", word);
+            return error_set_str(error, EA_CONFIG, "unexpected argument (flags begin with --)", word);
         }
         const char *equals = strchr(argv[i], '=');
         struct str name = str_from(word.p + 2, equals != NULL ? (size_t)(equals - word.p) - 2 : word.n - 2);
@@ -335,7 +334,7 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
             return unknown_flag(error, name);
         }
         if (equals == NULL && i + 1 == argc) {
-            return error_set(error, EA_CONFIG, "--%s wants a value: --%s=%s", row->flag, row->flag,
+            return error_set(error, EA_CONFIG, "--%s requires a value: --%s=%s", row->flag, row->flag,
                              row->argument);
         }
         given[row - rows] = equals != NULL ? equals + 1 : argv[++i];
@@ -380,8 +379,7 @@ static enum err default_pod_name(struct options *options, char *const *env, stru
     }
     char host[OPTIONS_NAME_BYTES];
     if (gethostname(host, sizeof host) != 0) {
-        return error_set(error, EA_CONFIG,
-                         "--pod-name is not given, and the host has no name of at most %d bytes",
+        return error_set(error, EA_CONFIG, "cannot read a host name of at most %d bytes; set --pod-name",
                          OPTIONS_NAME_BYTES - 1);
     }
     host[sizeof host - 1] = '\0';
@@ -393,12 +391,12 @@ static enum err check_health(const struct options *options, struct error *error)
     bool health = options->health_url[0] != '\0' || options->health_file[0] != '\0';
     if (health && options->strategy == CONTEST_OWNER) {
         return error_set(error, EA_CONFIG,
-                         "--health-url and --health-file belong to --strategy=renew: an owner leads until "
-                         "its pod is deleted");
+                         "--health-url and --health-file require --strategy=renew: an owner leads until its "
+                         "pod is deleted");
     }
     if (options->health_url[0] != '\0' && !str_starts(str_of(options->health_url), STR("http://"))) {
         return error_set(error, EA_CONFIG,
-                         "--health-url begins with http://, such as http://127.0.0.1:8080/healthz");
+                         "--health-url must begin with http://, such as http://127.0.0.1:8080/healthz");
     }
     return EA_OK;
 }
@@ -427,28 +425,25 @@ static enum err check_credentials(const struct options *options, struct error *e
 static enum err check_agent(struct options *options, struct error *error)
 {
     if (options->agent[0] == '\0') {
-        return error_set(
-            error, EA_CONFIG,
-            "--backend=agent wants --agent=host:port, where an election agent answers over HTTP");
+        return error_set(error, EA_CONFIG,
+                         "--backend=agent requires --agent=host:port, the HTTP address of an election agent");
     }
     if (options->election[0] == '\0') {
-        return error_set(error, EA_CONFIG, "--election=NAME (or its variable) is required; --help says more");
+        return error_set(error, EA_CONFIG, "--election=NAME (or its variable) is required; see --help");
     }
     if (options->strategy == CONTEST_OWNER) {
-        return error_set(
-            error, EA_CONFIG,
-            "--strategy=owner belongs to Kubernetes: at an agent a leader renews, or is replaced");
+        return error_set(error, EA_CONFIG,
+                         "--strategy=owner requires --backend=kubernetes; use --strategy=renew with agents");
     }
     const char *kind = options->election_namespace;
     if (strlen(kind) > AGENT_KIND_BYTES || kind[strspn(kind, AGENT_KIND_CHARACTERS)] != '\0') {
-        return error_set(
-            error, EA_CONFIG,
-            "--election-namespace: at an agent this is the election's kind, of at most %d letters, "
-            "digits, '.', '_' and '-'",
-            AGENT_KIND_BYTES);
+        return error_set(error, EA_CONFIG,
+                         "--election-namespace: with --backend=agent this is the election's kind, which must "
+                         "be at most %d letters, digits, '.', '_' and '-'",
+                         AGENT_KIND_BYTES);
     }
     if (options->kubeconfig[0] != '\0') {
-        warn(options, "--kubeconfig means nothing with --backend=agent");
+        warn(options, "--kubeconfig is ignored with --backend=agent");
     }
     return check_health(options, error);
 }
@@ -456,17 +451,18 @@ static enum err check_agent(struct options *options, struct error *error)
 static enum err check_together(struct options *options, struct error *error)
 {
     if (options->http.host[0] == '\0') {
-        return error_set(error, EA_CONFIG, "--http=0: nobody could ask who leads; want host:port");
+        return error_set(error, EA_CONFIG,
+                         "--http=0: the leader endpoint cannot be disabled; expected host:port");
     }
     if (options->backend == BACKEND_AGENT) {
         return check_agent(options, error);
     }
     if (options->agent[0] != '\0') {
-        return error_set(error, EA_CONFIG, "--agent belongs to --backend=agent");
+        return error_set(error, EA_CONFIG, "--agent requires --backend=agent");
     }
     if (options->election[0] == '\0' || options->election_namespace[0] == '\0') {
         const char *flag = options->election[0] == '\0' ? "election" : "election-namespace";
-        return error_set(error, EA_CONFIG, "--%s=NAME (or its variable) is required; --help says more", flag);
+        return error_set(error, EA_CONFIG, "--%s=NAME (or its variable) is required; see --help", flag);
     }
     return check_health(options, error);
 }
@@ -540,7 +536,7 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
     }
     if (err == EA_OK && options->backend == BACKEND_AGENT &&
         strlen(options->pod_name) + CANDIDACY_ENDING >= CANDIDACY_NAME_BYTES) {
-        err = error_set(error, EA_CONFIG, "--pod-name: at an agent it has at most %d bytes",
+        err = error_set(error, EA_CONFIG, "--pod-name: must be at most %d bytes with --backend=agent",
                         CANDIDACY_NAME_BYTES - CANDIDACY_ENDING - 1);
     }
     return err;

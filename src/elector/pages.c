@@ -318,7 +318,7 @@ enum err pages_open(struct pages **out, const struct pages_options *options, str
         }
         enum err err = site_open(&pages->sites[i], addresses[i], error);
         if (err == EA_BUSY && i == GROUP_METRICS && !options->options->metrics_address_given) {
-            log_warning("http", "no metrics: the default address is in use (--metrics-address)",
+            log_warning("http", "metrics are disabled: the default address is in use; set --metrics-address",
                         LOG_TEXT("why", error->text));
             http_server_free(pages->sites[i].server);
             pages->sites[i].server = NULL;

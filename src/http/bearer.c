@@ -19,9 +19,10 @@ enum err http_check_token(struct str token, struct error *error)
         plain = token.p[i] > ' ' && token.p[i] < 0x7f;
     }
     if (!plain) {
-        return error_set(error, EA_CONFIG,
-                         "a token has at most %d characters: printable ASCII, no spaces and line ends",
-                         TOKEN_BYTES_MAX);
+        return error_set(
+            error, EA_CONFIG,
+            "invalid bearer token: must be at most %d printable ASCII characters, without spaces or newlines",
+            TOKEN_BYTES_MAX);
     }
     return EA_OK;
 }

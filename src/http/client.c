@@ -179,7 +179,7 @@ static bool tell_events(struct http_transfer *t)
     enum err err = sse_reader_read(&t->events, buf_str(&t->body), on_event, t);
     buf_clear(&t->body);
     if (t->request != NULL && err != EA_OK) {
-        fail(t, err, "an event is too large");
+        fail(t, err, "event is too large");
     }
     return t->request != NULL;
 }
@@ -199,12 +199,12 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
     enum err err =
         t->request->status_only ? h1_reply_glance(&t->reply, data) : h1_reply_read(&t->reply, data);
     if (err != EA_OK) {
-        fail(t, err, "this is no answer over HTTP/1.1");
+        fail(t, err, "invalid HTTP/1.1 response");
         return;
     }
     if (t->request->event != NULL && t->reply.status == 200) {
         if (!t->telling && !str_starts(str_of(t->reply.type), STR("text/event-stream"))) {
-            fail(t, EA_PROTOCOL, "the answer is no stream of events");
+            fail(t, EA_PROTOCOL, "response is not an event stream");
             return;
         }
         t->telling = true;
@@ -214,9 +214,9 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
         }
     }
     if (t->body.n > HTTP_CLIENT_BODY_MAX) {
-        fail(t, EA_TOO_LARGE, "the answer is too large");
+        fail(t, EA_TOO_LARGE, "response is too large");
     } else if (t->reply.over && t->telling) {
-        fail(t, EA_CLOSED, "the stream of events has ended");
+        fail(t, EA_CLOSED, "event stream ended");
     } else if (t->reply.over) {
         finish(t, EA_OK);
     }
@@ -235,9 +235,9 @@ static void on_end(struct stream *stream)
     if (t->reused) {
         stream_abort(stream); /* see on_closed() */
     } else if (t->telling) {
-        fail(t, EA_CLOSED, "the stream of events has ended");
+        fail(t, EA_CLOSED, "event stream ended");
     } else if (h1_reply_end(&t->reply) != EA_OK) {
-        fail(t, EA_CLOSED, "the connection was closed before the answer was complete");
+        fail(t, EA_CLOSED, "connection closed before the response was complete");
     } else {
         finish(t, EA_OK);
     }
@@ -249,7 +249,7 @@ static void on_closed(struct stream *stream, enum err why)
 {
     struct http_transfer *t = stream->user;
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
-    char words[160] = "the connection broke";
+    char words[160] = "connection lost";
     t->stream = NULL;
     if (t->request == NULL) {
         take_out(t);
@@ -356,7 +356,9 @@ static void too_late(struct loop *loop, struct loop_timer *timer)
         drop_spare(t);
         return;
     }
-    fail(t, EA_TIMEOUT, t->telling ? "the stream of events is silent" : "there is no answer in time");
+    fail(t, EA_TIMEOUT,
+         t->telling ? "event stream timed out; if a proxy is in the path, disable response buffering"
+                    : "request timed out");
 }
 
 /* A connection to the present server; NULL: there is none left over. */
@@ -422,7 +424,7 @@ static enum err take_tls(struct http_client *client, const struct http_client_op
 {
     bool wanted = false;
     if (options->server_name.n >= sizeof client->server_name) {
-        return error_set(error, EA_CONFIG, "the name in certificates is too long");
+        return error_set(error, EA_CONFIG, "TLS server name is too long");
     }
     memcpy(client->server_name, options->server_name.n > 0 ? options->server_name.p : "",
            options->server_name.n);

@@ -88,7 +88,7 @@ static bool unpack(struct grpc_state *state, struct str *message, bool compresse
     struct grpc_call *call = &state->call;
     if (!state->gzip) {
         grpc_finish(call, GRPC_INTERNAL,
-                    STR("a message is compressed, but grpc-encoding names no compression"));
+                    STR("message is compressed, but grpc-encoding is missing or identity"));
         return false;
     }
     size_t n = 0;
@@ -97,10 +97,10 @@ static bool unpack(struct grpc_state *state, struct str *message, bool compresse
         *message = n > 0 ? str_from(state->inflated, n) : str_from("", 0);
         return true;
     case EA_TOO_LARGE:
-        grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, STR("a message is larger than 64 KiB uncompressed"));
+        grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, STR("message is larger than 64 KiB uncompressed"));
         return false;
     default:
-        grpc_finish(call, GRPC_INTERNAL, STR("a compressed message is damaged"));
+        grpc_finish(call, GRPC_INTERNAL, STR("cannot decompress message: invalid gzip data"));
         return false;
     }
 }
@@ -110,17 +110,17 @@ static bool carry_on(struct grpc_call *call, enum grpc_read read)
 {
     switch (read) {
     case GRPC_READ_BAD_FLAG:
-        grpc_finish(call, GRPC_INTERNAL, STR("a message has an unknown flag"));
+        grpc_finish(call, GRPC_INTERNAL, STR("message has an invalid compression flag"));
         return false;
     case GRPC_READ_TOO_LARGE:
-        grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, STR("a message is larger than 64 KiB"));
+        grpc_finish(call, GRPC_RESOURCE_EXHAUSTED, STR("message is larger than 64 KiB"));
         return false;
     default:
         return true;
     }
 }
 
-static const struct str truncated = STR_INIT("the request ends inside a message");
+static const struct str truncated = STR_INIT("request ended with an incomplete message");
 
 static void unary_call(struct grpc_state *state)
 {
@@ -156,13 +156,13 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
     }
     /* Status codes for what follows: grpc/doc/statuscodes.md. */
     if (state->whole && piece.n > 0) {
-        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("the method takes one message, and more came"));
+        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("expected one request message, got several"));
     } else if (last && state->whole) {
         unary_call(state);
     } else if (last && grpc_reader_partial(&state->reader)) {
         grpc_finish(call, GRPC_INTERNAL, truncated);
     } else if (last) {
-        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("the method takes one message, and none came"));
+        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("expected one request message, got none"));
     }
 }
 
@@ -254,7 +254,7 @@ static void on_drain(struct exchange *ex)
     if (call->on_drain != NULL) {
         call->on_drain(call);
     } else if (!ex->lasts && (call->method->client_streams || call->method->server_streams)) {
-        grpc_finish(call, GRPC_UNAVAILABLE, STR("the connection is to close: open the stream anew"));
+        grpc_finish(call, GRPC_UNAVAILABLE, STR("connection is closing; reopen the stream"));
         grpc_call_cancelled(state);
     }
 }
@@ -301,11 +301,11 @@ static bool http_refuses(struct exchange *ex)
         {STR("allow"), STR("POST")},
     };
     if (ex->version != 2) {
-        exchange_answer(ex, 505, fields, 1, STR("gRPC needs HTTP/2\n"));
+        exchange_answer(ex, 505, fields, 1, STR("gRPC requires HTTP/2\n"));
         return true;
     }
     if (ex->method != HTTP_POST) {
-        exchange_answer(ex, 405, fields, ARRAY_LENGTH(fields), STR("gRPC calls are made by POST\n"));
+        exchange_answer(ex, 405, fields, ARRAY_LENGTH(fields), STR("gRPC requires the POST method\n"));
         return true;
     }
     return false;
@@ -324,7 +324,7 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
         return false;
     }
     if (!takes_trailers(ex->header[HTTP_TE])) {
-        grpc_finish(call, GRPC_INTERNAL, STR("the request lacks te: trailers"));
+        grpc_finish(call, GRPC_INTERNAL, STR("missing header te: trailers"));
         return false;
     }
     struct str timeout = ex->header[HTTP_GRPC_TIMEOUT];
@@ -340,7 +340,7 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
     state->gzip = str_eq(encoding, STR("gzip"));
     if (encoding.p != NULL && !state->gzip && !str_eq(encoding, STR("identity"))) {
         state->tell_encodings = true;
-        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("grpc-encoding is none of identity, gzip"));
+        grpc_finish(call, GRPC_UNIMPLEMENTED, STR("unsupported grpc-encoding; use identity or gzip"));
         return false;
     }
     return true;

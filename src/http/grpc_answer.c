@@ -41,7 +41,7 @@ static void time_fire(struct loop *loop, struct loop_timer *timer)
     struct grpc_call *call = CONTAINER_OF(timer, struct grpc_call, timer);
     bool deadline = !mono_before(loop_now(loop), call->deadline);
     grpc_finish(call, GRPC_DEADLINE_EXCEEDED,
-                deadline ? STR("deadline exceeded") : STR("the request's message took too long"));
+                deadline ? STR("deadline exceeded") : STR("timed out waiting for the request message"));
     grpc_call_cancelled(state_of(call));
 }
 

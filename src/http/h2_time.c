@@ -149,11 +149,11 @@ static void look_at_input(struct look *look)
 {
     struct h2_conn *conn = look->conn;
     if (!conn->settled && due(look, after(conn->opened, look->limits->header_us))) {
-        h2_conn_goodbye(conn, NGHTTP2_PROTOCOL_ERROR, "no SETTINGS came");
+        h2_conn_goodbye(conn, NGHTTP2_PROTOCOL_ERROR, "timed out waiting for SETTINGS");
         return;
     }
     if (conn->head_since.us != MONO_NEVER.us && due(look, after(conn->head_since, look->limits->header_us))) {
-        h2_conn_goodbye(conn, NGHTTP2_ENHANCE_YOUR_CALM, "the header fields took too long");
+        h2_conn_goodbye(conn, NGHTTP2_ENHANCE_YOUR_CALM, "timed out waiting for headers");
         return;
     }
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {

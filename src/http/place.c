@@ -34,7 +34,7 @@ static const char *take_place(struct http_place *place, struct str text, int32_t
         port = 0;
         if (text.n < sizeof "unix:/" || text.p[sizeof "unix:" - 1] != '/' ||
             text.n > sizeof "unix:" - 1 + UNIX_BYTES) {
-            return "want unix:/path, of at most 107 bytes";
+            return "expected unix:/path of at most 107 bytes";
         }
     } else {
         take_scheme(place, &text, &port);
@@ -44,11 +44,11 @@ static const char *take_place(struct http_place *place, struct str text, int32_t
         }
         port = said < 0 ? port : said;
         if (port == 0 || memchr(host.p, '/', host.n) != NULL || memchr(host.p, ' ', host.n) != NULL) {
-            return "want host:port";
+            return "expected host:port";
         }
     }
     if (host.n == 0 || host.n >= HTTP_HOST_BYTES || str_has_control(host)) {
-        return "want host:port";
+        return "expected host:port";
     }
     memcpy(place->host, host.p, host.n);
     place->port = (uint16_t)port;
@@ -61,7 +61,8 @@ static enum err add_place(struct http_place *place, struct str text, uint16_t po
     if (text.n > 0 && memchr(text.p, '@', text.n) != NULL) {
         struct buf shown = BUF_EMPTY;
         secret_add_url(&shown, text);
-        (void)error_set_str(error, EA_CONFIG, "want host:port, and no user", buf_str(&shown));
+        (void)error_set_str(error, EA_CONFIG, "expected host:port without a user name or password",
+                            buf_str(&shown));
         buf_fini(&shown);
         return EA_CONFIG;
     }
@@ -76,7 +77,7 @@ enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n
     *n = 0;
     while (str_split(&list, ',', &part)) {
         if (*n == HTTP_PLACES_MAX) {
-            return error_set(error, EA_CONFIG, "there are more than %d servers", HTTP_PLACES_MAX);
+            return error_set(error, EA_CONFIG, "too many servers: at most %d are supported", HTTP_PLACES_MAX);
         }
         enum err err = add_place(&places[*n], str_trim(part), port, error);
         if (err != EA_OK) {
@@ -84,7 +85,7 @@ enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n
         }
         ++*n;
     }
-    return *n > 0 ? EA_OK : error_set(error, EA_CONFIG, "want host:port");
+    return *n > 0 ? EA_OK : error_set(error, EA_CONFIG, "expected host:port");
 }
 
 void http_place_write(const struct http_place *place, struct buf *out)

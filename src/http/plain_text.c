@@ -23,7 +23,7 @@ bool http_refuses_tls(struct stream *stream, const uint8_t *bytes, size_t n)
     }
     if (!atomic_exchange_explicit(&told, true, memory_order_relaxed)) {
         (void)stream_peer(stream, client, sizeof client);
-        log_warning("http", "a client speaks TLS to a port that speaks plain text; others are not told of",
+        log_warning("http", "client attempted TLS on a plaintext port; further attempts are not logged",
                     LOG_TEXT("client", client));
     }
     stream_write(stream, alert, sizeof alert);
@@ -33,7 +33,8 @@ bool http_refuses_tls(struct stream *stream, const uint8_t *bytes, size_t n)
 
 size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap)
 {
-    static const char body[] = "{\"code\":\"INVALID\",\"message\":\"this port speaks TLS: use https://\"}\n";
+    static const char body[] =
+        "{\"code\":\"INVALID\",\"message\":\"this port requires TLS; use https://\"}\n";
     if (bytes[0] < 'A' || bytes[0] > 'Z') {
         return 0; /* neither a method nor the preface of HTTP/2 */
     }

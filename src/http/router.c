@@ -166,15 +166,14 @@ enum err router_match(const struct router *router, enum http_method method, stru
         n = split(path, arena, segments);
     }
     if (n == SIZE_MAX) {
-        return error_set(error, EA_INVALID,
-                         "the path has a %% that is not followed by two hexadecimal digits");
+        return error_set(error, EA_INVALID, "invalid path: %% must be followed by two hexadecimal digits");
     }
     const struct place *place = n <= ROUTE_SEGMENTS_MAX ? router->places[n] : NULL;
     while (place != NULL && !matches(place, segments)) {
         place = place->next;
     }
     if (place == NULL) {
-        return error_set(error, EA_UNKNOWN_METHOD, "there is nothing at this path");
+        return error_set(error, EA_UNKNOWN_METHOD, "unknown path");
     }
     for (size_t i = 0; i < n; i++) {
         if (place->segments[i].literal.p == NULL) {
@@ -189,7 +188,7 @@ enum err router_match(const struct router *router, enum http_method method, stru
     }
     if (method >= HTTP_OTHER || !place->has[method]) {
         match->allow = place->allow;
-        return error_set(error, EA_BAD_METHOD, "this path knows %s only", place->allow);
+        return error_set(error, EA_BAD_METHOD, "method not allowed; use %s", place->allow);
     }
     match->route = place->route[method];
     return EA_OK;

@@ -333,8 +333,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     bool over = !mono_before(loop_now(loop), c->deadline);
 
     if (sm_now(&c->sm) == RESOLVING) {
-        (void)error_set(&c->error, EA_TIMEOUT, "cannot find the host %s: its name server does not answer",
-                        c->host);
+        (void)error_set(&c->error, EA_TIMEOUT, "cannot resolve host %s: DNS lookup timed out", c->host);
         fail(c);
         return;
     }
@@ -368,7 +367,7 @@ static void resolve(struct connect *c)
         int rc = watch(c, lookup_fd(c->lookup), UV_READABLE, on_resolved);
 
         if (rc != 0) {
-            err = error_set_errno(&c->error, EA_IO, -rc, "cannot look up the host %s", c->host);
+            err = error_set_errno(&c->error, EA_IO, -rc, "cannot resolve host %s", c->host);
         }
     }
     if (err != EA_OK) {
@@ -448,7 +447,7 @@ struct connect *connect_open(struct loop *loop, const struct connect_options *op
     c->begin.run = run_begin;
     sm_init(&c->sm, states, STATES, RESOLVING);
     if (!copy_name(c->host, options->host) || !copy_name(c->server_name, server_name)) {
-        (void)error_set(&c->error, EA_INVALID, "cannot connect: a host of 1 to %d bytes is needed",
+        (void)error_set(&c->error, EA_INVALID, "cannot connect: host name must be 1 to %d bytes long",
                         HOST_BYTES - 1);
     }
     loop_timer_start(loop, &c->timer, c->deadline);

@@ -93,7 +93,7 @@ enum err identity_new(struct identity **out, const struct tls_options *options, 
     int failed = uv_mutex_init(&identity->lock);
     if (failed != 0) {
         identity_free(identity);
-        return error_set(error, EA_IO, "cannot make a mutex: %s", uv_strerror(failed));
+        return error_set(error, EA_IO, "cannot create mutex: %s", uv_strerror(failed));
     }
     look(identity, identity->stamps);
     enum err err = read_files(identity, &identity->context, error);

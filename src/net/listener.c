@@ -66,7 +66,7 @@ static enum err parse_unix(struct listener *l, struct str path, struct error *er
     struct sockaddr_un *un = (void *)&l->address;
 
     if (path.n == 0 || path.n >= sizeof un->sun_path || memchr(path.p, '\0', path.n) != NULL) {
-        return error_set(error, EA_CONFIG, "cannot listen on %s: a path of 1 to %zu bytes is needed", l->text,
+        return error_set(error, EA_CONFIG, "cannot listen on %s: path must be 1 to %zu bytes long", l->text,
                          sizeof un->sun_path - 1);
     }
     un->sun_family = AF_UNIX;
@@ -109,8 +109,7 @@ static enum err parse_address(struct listener *l, const struct listener_options 
             return EA_OK;
         }
     }
-    return error_set(error, EA_CONFIG, "cannot listen on \"%s\": not an IP address and not \"unix:/path\"",
-                     shown);
+    return error_set(error, EA_CONFIG, "cannot listen on \"%s\": not an IP address or \"unix:/path\"", shown);
 }
 
 /* Wildcard in both families; on a machine without IPv6 it means IPv4's. */
@@ -139,19 +138,19 @@ static enum err refuse(const struct listener *l, int errnum, struct error *error
     case EACCES:
     case EPERM:
         return is_unix(l) ? error_set(error, EA_IO,
-                                      "cannot listen on %s: permission denied: "
-                                      "choose a folder this user may write to",
+                                      "cannot listen on %s: permission denied; use a directory that this "
+                                      "user can write to",
                                       l->text)
                           : error_set(error, EA_IO,
-                                      "cannot listen on %s: permission denied: choose a port above 1023 "
-                                      "or give the capability NET_BIND_SERVICE",
+                                      "cannot listen on %s: permission denied; use a port above 1023 or "
+                                      "grant CAP_NET_BIND_SERVICE",
                                       l->text);
     case EADDRINUSE:
         return error_set(error, EA_BUSY,
-                         "cannot listen on %s: in use by another process: stop it or choose another %s",
+                         "cannot listen on %s: in use by another process; stop it or choose another %s",
                          l->text, is_unix(l) ? "path" : "port");
     case EADDRNOTAVAIL:
-        return error_set(error, EA_CONFIG, "cannot listen on %s: this machine does not have the address",
+        return error_set(error, EA_CONFIG, "cannot listen on %s: address is not assigned to this host",
                          l->text);
     default:
         return error_set_errno(error, EA_IO, errnum, "cannot listen on %s", l->text);
@@ -333,7 +332,7 @@ static void pause_accepting(struct listener *l, int errnum)
     loop_timer_start(l->loop, &l->pause, mono_add_ms(now, SHORTAGE_PAUSE_MS));
     if (!mono_before(now, l->shortage_logged)) {
         l->shortage_logged = mono_add_ms(now, SHORTAGE_LOG_MS);
-        log_warning("net", "cannot accept connections; they wait", LOG_TEXT("address", l->text),
+        log_warning("net", "cannot accept connections; they remain queued", LOG_TEXT("address", l->text),
                     LOG_TEXT("error", uv_strerror(-errnum)));
     }
 }

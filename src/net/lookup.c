@@ -77,7 +77,7 @@ enum err lookup_open(struct lookup **out, const char *host, struct error *error)
     struct lookup *lookup = calloc(1, sizeof *lookup + bytes);
     *out = NULL;
     if (lookup == NULL) {
-        return error_set(error, EA_NOMEM, "cannot look up the host %s: out of memory", host);
+        return error_set(error, EA_NOMEM, "cannot resolve host %s: out of memory", host);
     }
     memcpy(lookup->host, host, bytes);
     atomic_init(&lookup->references, 2);
@@ -86,8 +86,8 @@ enum err lookup_open(struct lookup **out, const char *host, struct error *error)
     if (failed != 0) {
         atomic_init(&lookup->references, 1);
         release(lookup);
-        return error_set_errno(error, failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
-                               "cannot look up the host %s", host);
+        return error_set_errno(error, failed == ENOMEM ? EA_NOMEM : EA_IO, failed, "cannot resolve host %s",
+                               host);
     }
     *out = lookup;
     return EA_OK;
@@ -105,7 +105,7 @@ struct addrinfo *lookup_take(struct lookup *lookup, struct error *error)
     struct addrinfo *found = lookup->found;
     lookup->found = NULL;
     if (found == NULL) {
-        (void)error_set(error, EA_IO, "cannot find the host %s: %s", lookup->host,
+        (void)error_set(error, EA_IO, "cannot resolve host %s: %s", lookup->host,
                         lookup->status == EAI_SYSTEM ? strerror(lookup->errnum)
                                                      : gai_strerror(lookup->status));
     }

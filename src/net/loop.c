@@ -467,7 +467,7 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     fd_release_standard(held);
     if (rc != 0) {
         mem_free(loop);
-        return error_set_errno(error, EA_IO, -rc, "cannot make an event loop");
+        return error_set_errno(error, EA_IO, -rc, "cannot create event loop");
     }
     loop->wake.data = loop;
     (void)uv_prepare_init(&loop->uv, &loop->prepare);

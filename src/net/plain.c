@@ -565,7 +565,7 @@ enum err plain_stream_new(struct stream **out, struct loop *loop, int fd, struct
         slab_free(slab, p);
         (void)close(fd);
         *out = NULL;
-        return error_set_errno(error, EA_IO, -rc, "cannot watch a connection");
+        return error_set_errno(error, EA_IO, -rc, "cannot poll connection");
     }
     p->poll.data = p;
     p->task.run = run_task;

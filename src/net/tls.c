@@ -180,7 +180,7 @@ static void fail_by_openssl(struct tls *t)
         ERR_clear_error();
         fail(t, EA_UNAUTHENTICATED, X509_verify_cert_error_string(verified));
     } else {
-        fail(t, EA_PROTOCOL, tls_error_words("unknown failure of TLS"));
+        fail(t, EA_PROTOCOL, tls_error_words("unknown TLS error"));
     }
 }
 
@@ -199,7 +199,7 @@ static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
     struct tls *t = CONTAINER_OF(timer, struct tls, timer);
 
     if (state(t) == TLS_HANDSHAKE) {
-        note_failure(t, "the handshake took too long");
+        note_failure(t, "handshake timed out");
     }
     to_ending(t, EA_TIMEOUT);
     stream_abort(t->inner);
@@ -289,7 +289,7 @@ static void process(struct tls *t)
 static void take(struct tls *t)
 {
     if (tls_refuses_plain(t)) {
-        fail(t, EA_PROTOCOL, "the client speaks plain text");
+        fail(t, EA_PROTOCOL, "client sent plaintext to a TLS port");
         return;
     }
     if (tls_must_wait(t)) {

@@ -104,7 +104,7 @@ static enum err set_alpn(struct tls_context *context, const struct tls_options *
         size_t n = strlen(options->alpn[i]);
 
         if (n == 0 || context->alpn_n + 1 + n > sizeof context->alpn) {
-            return error_set(error, EA_CONFIG, "unusable protocol name for ALPN: %s", options->alpn[i]);
+            return error_set(error, EA_CONFIG, "invalid ALPN protocol name: %s", options->alpn[i]);
         }
         context->alpn[context->alpn_n] = (unsigned char)n;
         memcpy(context->alpn + context->alpn_n + 1, options->alpn[i], n);

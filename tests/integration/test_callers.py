@@ -135,7 +135,7 @@ def test_who_loses_its_token_loses_its_streams(guarded, callers):
         assert ask(guarded, callers, "boss", "POST", "/election/orders/a", TAKE)[0] == 200
         wait_for(lambda: "elected a worker-1" in stays.words(), "the others' events to go on")
     callers.path.write_text("broken\n")
-    wait_for(lambda: any("those of before go on" in line and "tokens:1" in line for line in list(guarded.log)), "the complaint")
+    wait_for(lambda: any("cannot reload tokens file" in line and "tokens:1" in line for line in list(guarded.log)), "the complaint")
     assert ask(guarded, callers, "boss", "GET", "/status")[0] == 200
 
 

@@ -31,7 +31,7 @@ def wait_for_line(program, text):
 def test_the_token_comes_from_the_environment_and_is_not_logged(agents, elector, tokens):
     agent = agents(AUTH_TOKENS_FILE=tokens).start()
     elector.run(*ELECTOR, f"--agent={agent.url}", "--log-level=debug", env={"ELECTOR_BEARER": "s3cret\n"})
-    wait_for_line(elector, "this pod leads")
+    wait_for_line(elector, "this pod is the leader")
     assert "s3cret" not in "".join(elector.log)
 
 
@@ -48,7 +48,7 @@ def test_rotated_certificate_and_token_files_apply_without_a_restart(secure, pki
                 "--tls-cert=crt", "--tls-key=key", "--bearer-file=token", cwd=tmp_path)
     wait_for_line(agent, "TLS handshake failed")
     install("worker", "\ufeffs3cret\r\n")
-    wait_for_line(elector, "this pod leads")
+    wait_for_line(elector, "this pod is the leader")
 
 
 @pytest.mark.parametrize("flags, message", [

@@ -89,14 +89,14 @@ def test_it_speaks_tls_where_the_agent_does(agents, certs, settings, ready):
 
 def test_an_agent_that_hangs_is_not_waited_for_without_end(agent):
     agent.pause()
-    assert probe(agent) == f"election-agent: not ready: 127.0.0.1:{agent.http_port}: there is no answer in time\n"
+    assert probe(agent) == f"election-agent: not ready: 127.0.0.1:{agent.http_port}: request timed out\n"
     agent.go_on()
     assert probe(agent) is True
 
 
 @pytest.mark.parametrize("answer, words", [
-    (b"", "the connection was closed before the answer was complete"), (b"220 mail.example ESMTP\r\n", "this is no answer over HTTP/1.1"),
-    (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n", "the connection was closed before the answer was complete"),
+    (b"", "connection closed before the response was complete"), (b"220 mail.example ESMTP\r\n", "invalid HTTP/1.1 response"),
+    (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n", "connection closed before the response was complete"),
     (b"HTTP/1.1 404 Not Found\r\nContent-Length: 6\r\n\r\n\x1b[31mx", "not ready: 404 "),
     (b"HTTP/1.1 503 No\r\n\r\n" + 100000 * b"x", "not ready: 503 xxx")])
 def test_whatever_answers_in_the_agents_place_is_not_taken_for_it(agents, answer, words):

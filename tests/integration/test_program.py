@@ -148,7 +148,7 @@ def test_a_log_that_nobody_reads_stops_no_election(agents):
         rest = b""
         while chunk := os.read(read, 1 << 20):
             rest += chunk
-        assert re.search(rb"lines were lost, because nobody read them lines=\d+", rest), rest[-2000:]
+        assert re.search(rb"lines were lost because the log output was blocked lines=\d+", rest), rest[-2000:]
         assert process.wait(20 * SLOW) == 0
     finally:
         process.kill()

@@ -86,7 +86,7 @@ def test_grpc_js_is_served_over_tls(secure, pki):
 def test_who_speaks_plain_text_is_told_so_in_words_that_he_can_read(secure):
     agent = secure().start()
     status, body = agent.curl("/readyz", scheme="http")
-    assert status == 400 and json.loads(body)["message"] == "this port speaks TLS: use https://"
+    assert status == 400 and json.loads(body)["message"] == "this port requires TLS; use https://"
     with grpc.insecure_channel(f"localhost:{agent.grpc_port}") as channel, pytest.raises(grpc.RpcError) as error:
         campaign(channel)
     assert error.value.code() == grpc.StatusCode.UNAVAILABLE
@@ -100,7 +100,7 @@ def test_who_speaks_tls_to_a_plain_port_is_told_so_in_an_alert(agent):
     for _ in range(2):
         with socket.create_connection(("127.0.0.1", agent.http_port), 20) as plain, pytest.raises(ssl.SSLError, match="(?i)alert protocol version"):
             ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
-    assert len([event for event in agent.events() if "speaks TLS" in event.get("message", "")]) == 1
+    assert len([event for event in agent.events() if "attempted TLS" in event.get("message", "")]) == 1
     assert agent.ready()
 
 

@@ -418,7 +418,7 @@ def run(*args, env=None):
 @pytest.mark.parametrize("args, words", [
     (["--backend=agent", "--election=e", "--election-namespace=n"], "--agent=host:port"),
     (["--backend=agent", "--agent=ftp://x:1", "--election=e"], "--agent"),
-    (["--backend=agent", "--agent=x:0", "--election=e"], "want host:port"),
+    (["--backend=agent", "--agent=x:0", "--election=e"], "expected host:port"),
     (["--election=e"], "--election-namespace"),
     (["--elecion=e"], "did you mean --election?"),
     (["--election=e", "--election-namespace=n"], "kube"),

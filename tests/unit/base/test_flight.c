@@ -149,7 +149,7 @@ static void a_dying_process_writes_its_last_events_and_dies_as_before(void **sta
         int number = numbers[i];
         int status = run_in_child(die_by, &number, &words);
         assert_true(died_by(status, number));
-        assert_non_null(strstr(words.p, "the last events before the end:\n"));
+        assert_non_null(strstr(words.p, "flight recorder events before the crash:\n"));
         assert_non_null(strstr(words.p, "3.000000 last words 4 5\n"));
         buf_fini(&words);
     }

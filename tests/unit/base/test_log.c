@@ -241,7 +241,8 @@ static void lines_that_nobody_reads_are_lost_and_counted(void **state)
     read_all(fds[0]);
     char expected[200];
     snprintf(expected, sizeof expected,
-             T "warning log: lines were lost, because nobody read them lines=%d\n" T "info net: again\n",
+             T "warning log: lines were lost because the log output was blocked lines=%d\n" T
+               "info net: again\n",
              lines - kept);
     assert_string_equal(written.p, expected);
     log_info("net", "and on");

@@ -203,7 +203,7 @@ static void an_agent_takes_the_place_of_the_servers(void **state)
     assert_true(settings.by_agent);
     assert_true(str_eq(settings.agent.election, STR("tenure/x")));
     config.agent_token = "two words";
-    refused(&config, "agent_token: ", "no spaces");
+    refused(&config, "agent_token: ", "without spaces");
     config.agent_token = "s3cret\n";
     refused(&config, "agent_token: ", "printable ASCII");
 }

@@ -1,4 +1,4 @@
-/* Whether the application is well. Its connections and its clock are the test's. */
+/* Whether application is healthy. Its connections and its clock are the test's. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -111,17 +111,17 @@ static void a_url_that_is_none_is_refused_with_words(void **state)
         const char *url;
         const char *error;
     } rows[] = {
-        {"http://", "want http://host:port/path"},
-        {"http:///x", "want http://host:port/path"},
-        {"http://:80/", "want http://host:port/path"},
-        {"http://[]:80/", "want http://host:port/path"},
-        {"http://app:0/", "the port is no number from 1 to 65535"},
-        {"http://app:/", "the port is no number from 1 to 65535"},
-        {"http://app:65536/", "the port is no number from 1 to 65535"},
-        {"http://app:80x/", "the port is no number from 1 to 65535"},
-        {"http://app/a b", "want http://host:port/path"},
-        {"http://app/a#b", "want http://host:port/path"},
-        {"http://app?x", "a path begins with /"},
+        {"http://", "expected http://host:port/path"},
+        {"http:///x", "expected http://host:port/path"},
+        {"http://:80/", "expected http://host:port/path"},
+        {"http://[]:80/", "expected http://host:port/path"},
+        {"http://app:0/", "port must be between 1 and 65535"},
+        {"http://app:/", "port must be between 1 and 65535"},
+        {"http://app:65536/", "port must be between 1 and 65535"},
+        {"http://app:80x/", "port must be between 1 and 65535"},
+        {"http://app/a b", "expected http://host:port/path"},
+        {"http://app/a#b", "expected http://host:port/path"},
+        {"http://app?x", "path must begin with /"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct health *h = NULL;

@@ -148,13 +148,13 @@ static void refused(const char *word, const char *words)
 static void what_is_wrong_is_named_with_what_would_be_right(void **state)
 {
     refused("--htp=x:1", "did you mean --http?");
-    refused("--zzzzzzzz=x", "--help lists them");
+    refused("--zzzzzzzz=x", "see --help");
     refused("election", "begin with --");
-    refused("--http", "wants a value");
-    refused("--http=6060", "want host:port");
-    refused("--http=:70000", "want host:port");
+    refused("--http", "requires a value");
+    refused("--http=6060", "expected host:port");
+    refused("--http=:70000", "expected host:port");
     refused("--http=::1:80", "brackets");
-    refused("--strategy=best", "want owner or renew");
+    refused("--strategy=best", "expected owner or renew");
     refused("--log-level=loud", "debug, info");
     refused("--lease-duration=1500ms", "whole seconds");
     refused("--lease-duration=1s", "from 2s");
@@ -162,12 +162,12 @@ static void what_is_wrong_is_named_with_what_would_be_right(void **state)
     refused("--election=a..b", "lower-case letters");
     refused("--election=-a", "lower-case letters");
     refused("--election=a b", "1 to 253");
-    refused("--http=http://127.0.0.1:6060", "host:port alone");
-    refused("--http=0", "nobody could ask");
+    refused("--http=http://127.0.0.1:6060", "host:port without a scheme");
+    refused("--http=0", "cannot be disabled");
     refused("--health-file=a\nb", "control characters");
-    refused("--health-file=/x", "belong to --strategy=renew");
+    refused("--health-file=/x", "require --strategy=renew");
     refused("--backend=agent", "--agent=host:port");
-    refused("--backend=redis", "want kubernetes or agent");
+    refused("--backend=redis", "expected kubernetes or agent");
     refused("--agent=a:1", "--backend=agent");
 }
 
@@ -198,7 +198,7 @@ static void at_an_agent_names_are_freer_and_a_leader_renews(void **state)
     assert_string_equal(options.warnings, "");
     assert_int_equal(read_words(no_env, "--election=e", "--health-file=/x", "--kubeconfig=x", AT_AGENT, NULL),
                      EA_OK);
-    assert_non_null(strstr(options.warnings, "--kubeconfig means nothing"));
+    assert_non_null(strstr(options.warnings, "--kubeconfig is ignored"));
 }
 
 static void what_does_not_fit_an_agent_is_refused(void **state)
@@ -207,7 +207,7 @@ static void what_does_not_fit_an_agent_is_refused(void **state)
         const char *word;
         const char *words;
     } rows[] = {
-        {"--strategy=owner", "belongs to Kubernetes"},
+        {"--strategy=owner", "requires --backend=kubernetes"},
         {"--election-namespace=a b", "the election's kind"},
         {"--election=", "--election=NAME"},
         {"--agent=", "--agent=host:port"},

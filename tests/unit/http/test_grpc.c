@@ -244,7 +244,7 @@ static void no_message_is_unimplemented(void **state)
     struct peer *peer = *state;
     call(peer, 1, "/t.S/Echo");
     peer_data(peer, 1, "", 0, true);
-    expect(peer, ONLY(1, 12, "the method takes one message, and none came"));
+    expect(peer, ONLY(1, 12, "expected one request message, got none"));
 }
 
 static void a_head_that_ends_the_stream_is_no_message_either(void **state)
@@ -255,7 +255,7 @@ static void a_head_that_ends_the_stream_is_no_message_either(void **state)
         {":authority", "x"}, {"te", "trailers"},  {"content-type", "application/grpc"},
     };
     peer_headers(peer, 1, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, fields, ARRAY_LENGTH(fields));
-    expect(peer, ONLY(1, 12, "the method takes one message, and none came"));
+    expect(peer, ONLY(1, 12, "expected one request message, got none"));
 }
 
 static void two_messages_are_unimplemented(void **state)
@@ -264,11 +264,11 @@ static void two_messages_are_unimplemented(void **state)
     const char two[] = "\0\0\0\0\1a\0\0\0\0\1b";
     call(peer, 1, "/t.S/Echo");
     peer_data(peer, 1, two, 12, true);
-    expect(peer, ONLY(1, 12, "the method takes one message, and more came"));
+    expect(peer, ONLY(1, 12, "expected one request message, got several"));
     call(peer, 3, "/t.S/Echo");
     message(peer, 3, "a", 1, 0, false);
     message(peer, 3, "b", 1, 0, true);
-    expect(peer, ONLY(3, 12, "the method takes one message, and more came"));
+    expect(peer, ONLY(3, 12, "expected one request message, got several"));
 }
 
 static void a_message_cut_short_is_internal(void **state)
@@ -276,7 +276,7 @@ static void a_message_cut_short_is_internal(void **state)
     struct peer *peer = *state;
     call(peer, 1, "/t.S/Echo");
     peer_data(peer, 1, "\0\0\0\0\3ab", 7, true);
-    expect(peer, ONLY(1, 13, "the request ends inside a message"));
+    expect(peer, ONLY(1, 13, "request ended with an incomplete message"));
 }
 
 static void an_unknown_flag_is_internal(void **state)
@@ -284,7 +284,7 @@ static void an_unknown_flag_is_internal(void **state)
     struct peer *peer = *state;
     call(peer, 1, "/t.S/Echo");
     message(peer, 1, "", 0, 2, true);
-    expect(peer, ONLY(1, 13, "a message has an unknown flag"));
+    expect(peer, ONLY(1, 13, "message has an invalid compression flag"));
 }
 
 static void a_message_of_the_limit_is_taken_and_one_more_byte_is_exhausted(void **state)
@@ -297,7 +297,7 @@ static void a_message_of_the_limit_is_taken_and_one_more_byte_is_exhausted(void 
     assert_string_equal(peer_heard(peer), "held 65536;");
     call(peer, 3, "/t.S/Hold");
     message(peer, 3, bytes, GRPC_MESSAGE_BYTES_MAX + 1, 0, false);
-    expect(peer, ONLY(3, 8, "a message is larger than 64 KiB") STOPPED(3));
+    expect(peer, ONLY(3, 8, "message is larger than 64 KiB") STOPPED(3));
     mem_free(bytes);
 }
 
@@ -309,7 +309,8 @@ static void a_message_that_comes_too_slowly_is_given_up(void **state)
     peer_wait_us(peer, 9 * SECOND_US);
     assert_string_equal(peer_log(peer), "");
     peer_wait_us(peer, 2 * SECOND_US);
-    assert_non_null(strstr(peer_log(peer), ONLY(1, 4, "the request's message took too long") STOPPED(1)));
+    assert_non_null(
+        strstr(peer_log(peer), ONLY(1, 4, "timed out waiting for the request message") STOPPED(1)));
 }
 
 static void an_answered_call_has_no_timer_left(void **state)
@@ -434,7 +435,7 @@ static void a_stream_ends_with_a_word_when_its_connection_is_too_old(void **stat
     }
     assert_non_null(away);
     assert_non_null(strstr(away, "HEADERS 1 grpc-status=14 "
-                                 "grpc-message=the connection is to close: open the stream anew END\n"));
+                                 "grpc-message=connection is closing; reopen the stream END\n"));
     assert_string_equal(peer_heard(peer), "held 0;cancelled;");
     grpc_answer(unary, STR("within the grace"));
     peer_run(peer);
@@ -513,7 +514,7 @@ static void a_stream_cut_short_is_internal(void **state)
     struct peer *peer = *state;
     call(peer, 1, "/t.S/Bidi");
     peer_data(peer, 1, "\0", 1, true);
-    expect(peer, ONLY(1, 13, "the request ends inside a message"));
+    expect(peer, ONLY(1, 13, "request ended with an incomplete message"));
     assert_string_equal(peer_heard(peer), "");
 }
 
@@ -596,7 +597,7 @@ static void a_bomb_is_exhausted(void **state)
     size_t n = gzip(zeros, size, packed, size / 100);
     call_with(peer, 1, "/t.S/Echo", "grpc-encoding", "gzip");
     message(peer, 1, packed, n, 1, true);
-    expect(peer, ONLY(1, 8, "a message is larger than 64 KiB uncompressed"));
+    expect(peer, ONLY(1, 8, "message is larger than 64 KiB uncompressed"));
     mem_free(packed);
     mem_free(zeros);
 }
@@ -606,7 +607,7 @@ static void damaged_gzip_is_internal(void **state)
     struct peer *peer = *state;
     call_with(peer, 1, "/t.S/Echo", "grpc-encoding", "gzip");
     message(peer, 1, "nonsense", 8, 1, true);
-    expect(peer, ONLY(1, 13, "a compressed message is damaged"));
+    expect(peer, ONLY(1, 13, "cannot decompress message: invalid gzip data"));
 }
 
 static void a_compressed_message_without_an_encoding_is_internal(void **state)
@@ -614,7 +615,7 @@ static void a_compressed_message_without_an_encoding_is_internal(void **state)
     struct peer *peer = *state;
     call_with(peer, 1, "/t.S/Echo", "grpc-encoding", "identity");
     message(peer, 1, "x", 1, 1, true);
-    expect(peer, ONLY(1, 13, "a message is compressed, but grpc-encoding names no compression"));
+    expect(peer, ONLY(1, 13, "message is compressed, but grpc-encoding is missing or identity"));
 }
 
 static void another_encoding_is_unimplemented_and_told_what_is(void **state)
@@ -623,7 +624,7 @@ static void another_encoding_is_unimplemented_and_told_what_is(void **state)
     call_with(peer, 1, "/t.S/Echo", "grpc-encoding", "snappy");
     message(peer, 1, "x", 1, 1, true);
     expect(peer, "HEADERS 1 :status=200 content-type=application/grpc grpc-accept-encoding=identity,gzip "
-                 "grpc-status=12 grpc-message=grpc-encoding is none of identity, gzip END\n");
+                 "grpc-status=12 grpc-message=unsupported grpc-encoding; use identity or gzip END\n");
 }
 
 static void a_client_that_names_encodings_is_told_ours(void **state)
@@ -673,7 +674,7 @@ static void a_call_is_a_post(void **state)
     };
     peer_headers(peer, 1, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, fields, ARRAY_LENGTH(fields));
     expect(peer, "HEADERS 1 :status=405 content-type=text/plain; charset=utf-8 allow=POST content-length=28\n"
-                 "DATA 1 \"gRPC calls are made by POST\\0a\" END\n");
+                 "DATA 1 \"gRPC requires the POST method\\0a\" END\n");
 }
 
 static void a_call_takes_trailers(void **state)
@@ -687,7 +688,7 @@ static void a_call_takes_trailers(void **state)
         {"content-type", "application/grpc"},
     };
     peer_headers(peer, 1, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, fields, ARRAY_LENGTH(fields));
-    expect(peer, ONLY(1, 13, "the request lacks te: trailers"));
+    expect(peer, ONLY(1, 13, "missing header te: trailers"));
 }
 
 static void grpc_needs_http_2(void **state)
@@ -705,7 +706,7 @@ static void grpc_needs_http_2(void **state)
     peer_run(&plain);
     const char *log = peer_log(&plain);
     assert_non_null(strstr(log, "HTTP/1.1 505 "));
-    assert_non_null(strstr(log, "gRPC needs HTTP/2\n"));
+    assert_non_null(strstr(log, "gRPC requires HTTP/2\n"));
     peer_fini(&plain);
 }
 

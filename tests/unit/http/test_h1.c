@@ -26,7 +26,7 @@ static void a_head_that_does_not_come_in_2_s_is_late_however_it_drips(void **sta
         "HTTP/1.1 408 Request Timeout\r\ndate: Thu, 01 Jan 2026 00:00:07 GMT\r\n"
         "content-type: application/json; charset=utf-8\r\ncontent-length: 84\r\n"
         "connection: close\r\n\r\n"
-        "{\"code\":\"DEADLINE\",\"message\":\"the head of the request did not come within 2000 ms\"}\n");
+        "{\"code\":\"DEADLINE\",\"message\":\"request headers were not received within 2000 ms\"}\n");
     assert_true(one->client.closed);
 }
 
@@ -39,7 +39,7 @@ static void a_body_that_does_not_come_in_10_s_is_late(void **state)
     fixture_advance_ms(&one->f, 2);
     assert_string_equal(
         body_of(client_take(&one->client)),
-        "{\"code\":\"DEADLINE\",\"message\":\"the body of the request did not come within 10000 ms\"}\n");
+        "{\"code\":\"DEADLINE\",\"message\":\"request body was not received within 10000 ms\"}\n");
     assert_true(one->client.closed);
     assert_int_equal(one->f.gone, 1);
     assert_int_equal(exchanges(one), 0);

@@ -44,10 +44,10 @@ static void the_limit_that_was_broken_is_named(void **state)
     } rows[] = {
         {H1_LINE_TOO_LONG, "the request line is longer than 8192 bytes"},
         {H1_FIELDS_TOO_LARGE, "the header fields are larger than 16384 bytes"},
-        {H1_TOO_MANY_FIELDS, "there are more than 100 header fields"},
+        {H1_TOO_MANY_FIELDS, "request has more than 100 header fields"},
         {H1_BODY_TOO_LARGE, "the body is larger than 65536 bytes"},
-        {H1_HEAD_LATE, "the head of the request did not come within 2000 ms"},
-        {H1_BODY_LATE, "the body of the request did not come within 10000 ms"},
+        {H1_HEAD_LATE, "request headers were not received within 2000 ms"},
+        {H1_BODY_LATE, "request body was not received within 10000 ms"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char text[H1_FAULT_TEXT_BYTES];

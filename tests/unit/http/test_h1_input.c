@@ -20,19 +20,19 @@ struct row {
 };
 
 #define CHUNKED(more)  POST("Transfer-Encoding: chunked\r\n\r\n" more)
-#define LINE           "the request line is not: method, space, target, space, HTTP/1.1"
+#define LINE           "malformed request line; expected METHOD TARGET HTTP/1.1"
 #define TARGET         "the request target is not a path or an http URI"
-#define VERSION        "the version is neither HTTP/1.1 nor HTTP/1.0, nor HTTP/2 with its preface"
+#define VERSION        "unsupported HTTP version; use HTTP/1.0, HTTP/1.1, or HTTP/2 with prior knowledge"
 #define FIELD          "a header line is malformed"
-#define LENGTH         "content-length is not one decimal number"
-#define BOTH           "content-length and transfer-encoding contradict each other"
+#define LENGTH         "content-length must be a single decimal number"
+#define BOTH           "content-length and transfer-encoding cannot be combined"
 #define CODING         "transfer-encoding is malformed or does not end in chunked"
-#define UNKNOWN        "the only transfer-encoding known here is chunked"
+#define UNKNOWN        "unsupported transfer-encoding; only chunked is supported"
 #define CHUNK          "the chunked body is malformed"
-#define BARE_LF        "a line feed without a carriage return before it"
-#define BARE_CR        "a carriage return without a line feed behind it"
-#define FOLDED         "a header line begins with a space: folded lines are obsolete and not accepted"
-#define HOST           "the host field is malformed"
+#define BARE_LF        "invalid line ending: LF without CR"
+#define BARE_CR        "invalid line ending: CR without LF"
+#define FOLDED         "header line begins with whitespace; line folding is not supported"
+#define HOST           "malformed host header"
 #define WITH_NUL(text) text, sizeof(text) - 1
 
 static const struct row rows[] = {
@@ -51,8 +51,7 @@ static const struct row rows[] = {
     {"PROPFIND /echo HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, SAID("OTHER", ""), false},
     {"BREW /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi", 0, 200, SAID("OTHER", "hi"), false},
     {"get /echo HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, SAID("OTHER", ""), false},
-    {"CONNECT b:443 HTTP/1.1\r\nHost: b\r\n\r\n", 0, 501, "CONNECT is not offered: this is not a proxy",
-     true},
+    {"CONNECT b:443 HTTP/1.1\r\nHost: b\r\n\r\n", 0, 501, "CONNECT is not supported", true},
     {"GET /echo?a=b&c HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200,
      "GET /echo query=a=b&c host=a accept= body=", false},
     {"GET /echo?? HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, "GET /echo query=? host=a accept= body=", false},
@@ -80,12 +79,13 @@ static const struct row rows[] = {
     {"PRI * HTTP/2.0\r\nHost: a\r\n\r\n", 0, 505, VERSION, true},
     {"GE(T /echo HTTP/1.1\r\nHost: a\r\n\r\n", 0, 400, LINE, true},
     {"GET\r\nHost: a\r\n\r\n", 0, 400, LINE, true},
-    {"\x16\x03\x01\x02", 0, 400, "this is not HTTP (TLS on a plain port?)", true},
-    {" GET /echo HTTP/1.1\r\n", 0, 400, "this is not HTTP (TLS on a plain port?)", true},
+    {"\x16\x03\x01\x02", 0, 400, "request is not HTTP; if the client uses TLS, connect to a TLS port", true},
+    {" GET /echo HTTP/1.1\r\n", 0, 400, "request is not HTTP; if the client uses TLS, connect to a TLS port",
+     true},
     /* versions and hosts */
     {"GET /echo HTTP/1.0\r\n\r\n", 0, 200, "GET /echo query= host= accept= body=", true},
-    {"GET /echo HTTP/1.1\r\n\r\n", 0, 400, "HTTP/1.1 needs a host field", true},
-    {"GET /echo HTTP/1.1\r\nHost: a\r\nhost: a\r\n\r\n", 0, 400, "there is more than one host field", true},
+    {"GET /echo HTTP/1.1\r\n\r\n", 0, 400, "missing host header, which HTTP/1.1 requires", true},
+    {"GET /echo HTTP/1.1\r\nHost: a\r\nhost: a\r\n\r\n", 0, 400, "duplicate host header", true},
     {"GET /echo HTTP/1.1\r\nHost:\r\n\r\n", 0, 200, "GET /echo query= host= accept= body=", false},
     {"GET /echo HTTP/1.1\r\nHost: a b\r\n\r\n", 0, 400, HOST, true},
     {"GET /echo HTTP/1.1\r\nHost: a/b\r\n\r\n", 0, 400, HOST, true},
@@ -163,7 +163,7 @@ static const struct row rows[] = {
     {CHUNKED("0\r\nX : y\r\n\r\n"), 0, 400, FIELD, true},
     /* expectations */
     {GET("Expect: 100-continue\r\n"), 0, 200, SAID("GET", ""), false},
-    {GET("Expect: tea\r\n"), 0, 417, "the only expectation known here is 100-continue", true},
+    {GET("Expect: tea\r\n"), 0, 417, "unsupported expect header; only 100-continue is supported", true},
     {"GET /echo HTTP/1.0\r\nExpect: tea\r\n\r\n", 0, 200, "GET /echo query= host= accept= body=", true},
     /* other handlers */
     {"GET /early HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, "early", false},
@@ -305,7 +305,7 @@ static void there_are_at_most_100_header_fields(void **state)
         }
         buf_add_str(&text, STR("\r\n"));
         check_limit(431, "Request Header Fields Too Large",
-                    over ? "there are more than 100 header fields" : NULL);
+                    over ? "request has more than 100 header fields" : NULL);
     }
 }
 
@@ -319,8 +319,7 @@ static void lists_of_many_fields_are_bounded(void **state)
         }
         buf_add_str(&text, STR("\r\n"));
         check_limit(431, "Request Header Fields Too Large",
-                    over ? "the values of header fields that come several times are too large together"
-                         : NULL);
+                    over ? "combined values of repeated header fields are too large" : NULL);
     }
 }
 

@@ -75,7 +75,7 @@ static void a_refusal_is_json_with_the_reason_and_closes(void **state)
 {
     (void)state;
     assert_string_equal(ask("GET / HTTP/1.1\r\n\r\n"),
-                        refusal(400, "Bad Request", "HTTP/1.1 needs a host field"));
+                        refusal(400, "Bad Request", "missing host header, which HTTP/1.1 requires"));
 }
 
 static void a_long_answer_comes_whole(void **state)

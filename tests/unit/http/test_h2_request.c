@@ -73,7 +73,7 @@ static void too_many_header_fields_are_answered_431(void **state)
     assert_string_equal(peer_log(peer), "HEADERS 1 :status=200 content-length=0 END\n");
     get_with(peer, 3, many, 97);
     peer_run(peer);
-    assert_string_equal(peer_log(peer), ANSWER_431(3, 71, "there are more than 100 header fields"));
+    assert_string_equal(peer_log(peer), ANSWER_431(3, 73, "request has more than 100 header fields"));
 }
 
 static void too_large_header_fields_are_answered_431(void **state)

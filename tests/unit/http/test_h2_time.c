@@ -57,7 +57,7 @@ static void a_client_without_settings_is_sent_away(void **state)
     peer_wait_us(&peer, 2 * SECOND_US - 100000);
     assert_string_equal(peer_log(&peer), "");
     peer_wait_us(&peer, 200000);
-    assert_string_equal(peer_log(&peer), "GOAWAY 0 1 \"no SETTINGS came\"\nCLOSED\n");
+    assert_string_equal(peer_log(&peer), "GOAWAY 0 1 \"timed out waiting for SETTINGS\"\nCLOSED\n");
     peer_fini(&peer);
 }
 
@@ -69,7 +69,7 @@ static void a_header_block_that_does_not_end_is_cut_off(void **state)
     peer_wait_us(peer, 2 * SECOND_US - 100000);
     assert_string_equal(peer_log(peer), "");
     peer_wait_us(peer, 200000);
-    assert_string_equal(peer_log(peer), "GOAWAY 1 11 \"the header fields took too long\"\nCLOSED\n");
+    assert_string_equal(peer_log(peer), "GOAWAY 1 11 \"timed out waiting for headers\"\nCLOSED\n");
     assert_int_equal(peer->refused, 1);
 }
 

@@ -124,8 +124,7 @@ static void a_malformed_escape_is_invalid_wherever_it_is(void **state)
     struct table *table = *state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         assert_int_equal(match(table, HTTP_GET, paths[i]), EA_INVALID);
-        assert_string_equal(table->error.text,
-                            "the path has a % that is not followed by two hexadecimal digits");
+        assert_string_equal(table->error.text, "invalid path: % must be followed by two hexadecimal digits");
     }
 }
 
@@ -134,7 +133,7 @@ static void a_known_path_tells_the_methods_it_has(void **state)
     struct table *table = *state;
     assert_int_equal(match(table, HTTP_DELETE, "/election/k/n"), EA_BAD_METHOD);
     assert_string_equal(table->match.allow, "GET, HEAD, POST, OPTIONS");
-    assert_string_equal(table->error.text, "this path knows GET, HEAD, POST, OPTIONS only");
+    assert_string_equal(table->error.text, "method not allowed; use GET, HEAD, POST, OPTIONS");
     assert_int_equal(match(table, HTTP_OTHER, "/livez"), EA_BAD_METHOD);
     assert_string_equal(table->match.allow, "GET, HEAD, OPTIONS");
     assert_int_equal(match(table, HTTP_GET, "/livez"), EA_OK);

@@ -134,7 +134,7 @@ static void a_name_that_does_not_exist_is_told(void **state)
     rig->once = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_IO);
-    assert_non_null(strstr(answer.error, "cannot find the host no-such-host.invalid"));
+    assert_non_null(strstr(answer.error, "cannot resolve host no-such-host.invalid"));
     rig_reopen(rig, NULL);
 }
 

@@ -326,7 +326,7 @@ static void a_name_server_that_never_answers_is_named(void **state)
     clock_fake_advance_us(&f->clock, 5000000);
     settle(f->loop);
     assert_int_equal(f->err, EA_TIMEOUT);
-    assert_string_equal(f->text, "cannot find the host slow.example: its name server does not answer");
+    assert_string_equal(f->text, "cannot resolve host slow.example: DNS lookup timed out");
     (void)sem_post(&name_server);
 }
 

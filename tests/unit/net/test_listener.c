@@ -241,7 +241,7 @@ static void a_port_in_use_is_refused_even_where_it_could_be_shared(void **state)
     assert_int_equal(listener_open(&second, f->second, &options, &error), EA_BUSY);
     assert_null(second);
     (void)snprintf(expected, sizeof expected,
-                   "cannot listen on 127.0.0.1:%u: in use by another process: stop it or choose another port",
+                   "cannot listen on 127.0.0.1:%u: in use by another process; stop it or choose another port",
                    options.port);
     assert_string_equal(error.text, expected);
     assert_int_equal(error.code, EA_BUSY);
@@ -260,9 +260,8 @@ static void a_low_port_is_refused_with_the_cure(void **state)
         listener_close(l);
         return;
     }
-    assert_string_equal(error.text,
-                        "cannot listen on 127.0.0.1:83: permission denied: choose a port above 1023 "
-                        "or give the capability NET_BIND_SERVICE");
+    assert_string_equal(error.text, "cannot listen on 127.0.0.1:83: permission denied; use a port above 1023 "
+                                    "or grant CAP_NET_BIND_SERVICE");
 }
 
 static void what_is_no_address_is_refused_by_name(void **state)
@@ -272,11 +271,11 @@ static void what_is_no_address_is_refused_by_name(void **state)
         const char *address;
         const char *text;
     } cases[] = {
-        {"example.org", "cannot listen on \"example.org\": not an IP address and not \"unix:/path\""},
-        {"", "cannot listen on \"\": not an IP address and not \"unix:/path\""},
-        {"1.2.3.4\n", "cannot listen on \"1.2.3.4\\n\": not an IP address and not \"unix:/path\""},
-        {"unix:", "cannot listen on unix:: a path of 1 to 107 bytes is needed"},
-        {"192.0.2.77", "cannot listen on 192.0.2.77:0: this machine does not have the address"},
+        {"example.org", "cannot listen on \"example.org\": not an IP address or \"unix:/path\""},
+        {"", "cannot listen on \"\": not an IP address or \"unix:/path\""},
+        {"1.2.3.4\n", "cannot listen on \"1.2.3.4\\n\": not an IP address or \"unix:/path\""},
+        {"unix:", "cannot listen on unix:: path must be 1 to 107 bytes long"},
+        {"192.0.2.77", "cannot listen on 192.0.2.77:0: address is not assigned to this host"},
     };
     char longest[200] = "unix:/";
     struct listener *l;
@@ -304,7 +303,7 @@ static void a_unix_socket_is_shared_by_loops_and_removed(void **state)
     int fd;
 
     assert_int_equal(listener_open(&third, f->second, &options, &error), EA_BUSY);
-    assert_non_null(strstr(error.text, "in use by another process: stop it or choose another path"));
+    assert_non_null(strstr(error.text, "in use by another process; stop it or choose another path"));
     options.sibling = first;
     second = open_one(f->second, &options);
     fd = dial(AF_UNIX, f->path, 0);

@@ -122,7 +122,7 @@ static void what_fails_is_told_with_the_name(void **state)
         (void)sem_post(&go_on);
         assert_true(is_over(lookup, -1));
         assert_null(lookup_take(lookup, &error));
-        (void)snprintf(expected, sizeof expected, "cannot find the host %s: %s", hosts[i][0], hosts[i][1]);
+        (void)snprintf(expected, sizeof expected, "cannot resolve host %s: %s", hosts[i][0], hosts[i][1]);
         assert_string_equal(error.text, expected);
         lookup_close(lookup);
     }
@@ -148,7 +148,7 @@ static void without_a_descriptor_it_is_an_error(void **state)
     (void)setrlimit(RLIMIT_NOFILE, &before);
     assert_int_equal(err, EA_IO);
     assert_null(lookup);
-    assert_string_equal(error.text, "cannot look up the host somewhere.test: Too many open files");
+    assert_string_equal(error.text, "cannot resolve host somewhere.test: Too many open files");
 }
 
 int main(void)

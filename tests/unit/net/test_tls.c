@@ -301,7 +301,7 @@ static void plain_text_on_a_tls_port_is_answered_and_ends_the_connection(void **
     end_write(&f->a, "GET / HTTP/1.1\r\nhost: x\r\n\r\n", 27);
     settle(f->loop);
     assert_int_equal(f->b.why, EA_PROTOCOL);
-    assert_string_equal(f->b_failure, "the client speaks plain text");
+    assert_string_equal(f->b_failure, "client sent plaintext to a TLS port");
     assert_int_equal(f->a.closes, 1);
     assert_true(str_eq(buf_str(&f->a.got), STR("no GET here")));
 }
@@ -331,7 +331,7 @@ static void a_client_that_takes_too_long_for_the_handshake_is_cut_off(void **sta
     clock_fake_advance_us(&f->clock, 1000000);
     settle(f->loop);
     assert_int_equal(f->b.why, EA_TIMEOUT);
-    assert_string_equal(f->b_failure, "the handshake took too long");
+    assert_string_equal(f->b_failure, "handshake timed out");
 }
 
 #define CROWD 20

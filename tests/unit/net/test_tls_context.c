@@ -57,7 +57,7 @@ static void a_bad_file_is_named_with_the_reason(void **state)
         {{.server = true, .cert_file = cert, .key_file = key, .ca_file = missing},
          "cannot load CA file \"/nowhere/x.pem\": No such file or directory"},
         {{.server = false, .ca_file = key}, "cannot load CA file"},
-        {{.server = true, .cert_file = cert, .key_file = key, .alpn = {""}}, "unusable protocol name"},
+        {{.server = true, .cert_file = cert, .key_file = key, .alpn = {""}}, "invalid ALPN protocol name"},
     };
 
     for (size_t i = 0; i < ARRAY_LENGTH(cases); i++) {
