@@ -68,6 +68,7 @@ static void keep_names(struct quorum *q, struct attempt *a, const struct electio
     a->names.election = keep_name(&at, request->election);
     a->names.candidate = keep_name(&at, request->candidate);
     a->names.from = keep_name(&at, request->from);
+    a->names.metadata = request->metadata;
     a->names.hash = str_hash(a->names.election, str_hash(a->names.kind, 0));
 }
 
@@ -423,6 +424,7 @@ void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const cha
     join_close(q, a);
     share_answer(request);
     a->request = NULL;
+    a->names.metadata = STR("");
     wheel_stop(&q->wheel, &a->timer);
     q->n_blocked -= attempt_phase(a) == PHASE_BLOCKED ? 1 : 0;
     attempt_move(a, PHASE_OVER);

@@ -88,6 +88,7 @@ struct quorum_names {
     struct str candidate; /* campaign, extend, resign: whose; handover: the new one; read: empty */
     struct str from;      /* handover: the present holder it asks for; empty: any */
     uint64_t hash;
+    struct str metadata; /* the request's own memory, so empty once it has completed */
 };
 
 /* How many claims one attempt makes at most, and so how many tokens an undo names. */

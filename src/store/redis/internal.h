@@ -149,6 +149,7 @@ struct redis_lane {
     struct loop_message start;
     struct redis_counts tally;
     struct throttle *losers;          /* candidates.c; NULL: they tell of themselves */
+    struct leader_entry *leaders;     /* metadata/leader.c; NULL until the first read */
     struct options_cache *strategies; /* options.c; NULL: nobody has named any */
     struct redis_scout *scouts;       /* of lane 0 */
     size_t n_scouts;
@@ -440,6 +441,8 @@ void redis_list_submit(struct redis_lane *lane, struct election_request *request
 /* Answers those that wait. */
 void redis_lists_close(struct redis_lane *lane);
 
+/* Submits OP_SET_OPTIONS, OP_SET_CHECKPOINT or OP_GET_CHECKPOINT. */
+void redis_register_submit(struct redis_group *group, struct election_request *request);
 /* Submits a request without applying lock_delay. */
 void redis_submit(struct redis_lane *lane, struct election_request *request);
 /* Submits a campaign, which does not win while the election's lock_delay is running. */

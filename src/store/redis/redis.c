@@ -13,6 +13,7 @@
 #include "core/names.h"
 #include "metrics/id.h"
 #include "store/redis/internal.h"
+#include "store/redis/metadata/leader.h"
 
 /* At the end undos are still sent: they are waited for so long, in real time. */
 #define CLOSE_PATIENCE_US INT64_C(500000)
@@ -76,6 +77,9 @@ void redis_submit(struct redis_lane *lane, struct election_request *request)
     struct redis_group *group = group_of(lane, request->kind, request->election);
     if (request->op == OP_INFO) {
         redis_info_submit(group, request);
+    } else if (request->op == OP_SET_OPTIONS || request->op == OP_SET_CHECKPOINT ||
+               request->op == OP_GET_CHECKPOINT) {
+        redis_register_submit(group, request);
     } else {
         redis_options_submit(group, request);
     }
@@ -519,6 +523,7 @@ static void close_lane(struct redis_lane *lane)
     redis_counts_fini(&lane->tally);
     mem_free(lane->losers);
     mem_free(lane->strategies);
+    leader_metadata_fini(lane);
     mem_free(lane->servers);
     mem_free(lane->groups);
 }

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "store/redis/internal.h"
+#include "store/redis/metadata/leader.h"
 
 /* The server takes nothing: what is queued waits, and its deadlines pass. */
 #define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)
@@ -367,6 +368,17 @@ static void plan(struct redis_server *server, struct turn *turn, struct quorum_c
     close_batches(turn, command, batch);
 }
 
+static void each_with_metadata(const struct work *work, void (*visit)(struct redis_server *server,
+                                                                      const struct quorum_command *command))
+{
+    for (size_t i = 0; i < work->n; i++) {
+        const struct quorum_command *command = work->items[i].command;
+        if (command->names != NULL && command->names->metadata.n > 0) {
+            visit(work->server, command);
+        }
+    }
+}
+
 static void write_work(struct redis_server *server, struct work *work)
 {
     const struct wire *wire = &server->lane->store->wire;
@@ -448,7 +460,9 @@ static void send_queue(struct redis_server *server)
         command = next;
     }
     for (struct work *work = turn.first; work != NULL; work = work->next) {
+        each_with_metadata(work, leader_metadata_announce);
         write_work(server, work);
+        each_with_metadata(work, leader_metadata_store);
     }
 }
 

@@ -62,8 +62,8 @@ static void take_reads(struct redis_list *list)
     for (size_t i = 0; i < list->n_reads; i++) {
         const struct election_request *read = &list->reads[i].request;
         if (read->err == EA_OK && list->n_leaders <= list->request->page_size) {
-            list->leaders[list->n_leaders++] =
-                (struct election_leader){read->election, read->tenure.leader, read->tenure.token};
+            list->leaders[list->n_leaders++] = (struct election_leader){
+                read->election, read->tenure.leader, read->tenure.token, read->tenure.metadata};
             pubsub_learnt(store, read);
         } else if (read->err == EA_NOT_FOUND) {
             redis_names_drop(catalog_roster(store->catalog), read->kind, read->election, read->start);
@@ -81,6 +81,7 @@ static void read_done(struct election_request *request)
 {
     struct redis_list *list = ((struct read *)request->user)->list;
     request->tenure.leader = arena_str(list->request->arena, request->tenure.leader);
+    request->tenure.metadata = arena_str(list->request->arena, request->tenure.metadata);
     request->why = arena_str(list->request->arena, request->why);
     if (--list->reads_open == 0) {
         take_reads(list);
@@ -120,7 +121,8 @@ static void read_more(struct redis_list *list)
             .user = read,
             .lane = request->lane,
         };
-        group_submit(group_of(list->lane, read->request.kind, read->request.election), &read->request);
+        redis_options_submit(group_of(list->lane, read->request.kind, read->request.election),
+                             &read->request);
     }
     if (--list->reads_open == 0) {
         take_reads(list);

@@ -26,6 +26,8 @@
     SCRIPT(NODE, true)           \
     SCRIPT(PROBE, false)         \
     SCRIPT(LAYOUT, true)         \
+    SCRIPT(CHECKPOINT, true)     \
+    SCRIPT(METADATA, true)       \
     SCRIPT(MEMO, true)           \
     SCRIPT(BEAT, false)          \
     SCRIPT(OPTIONS, false)       \

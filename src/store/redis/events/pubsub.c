@@ -10,6 +10,8 @@
 #include "base/mem.h"
 #include "store/redis/events/merge.h"
 #include "store/redis/internal.h"
+#include "store/redis/metadata/broadcast.h"
+#include "store/redis/metadata/leader.h"
 
 #define QUESTIONS_MAX 256 /* to the quorum at once */
 
@@ -75,7 +77,11 @@ static void on_event(void *arg, const struct election_event *event)
     const struct redis_pubsub *listen = arg;
     const struct store_options *options = &listen->store->options;
     if (!listen->store->closing) {
-        options->on_event(options->user, listen->lane->index, event);
+        struct election_event full = *event;
+        if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
+            full.metadata = leader_metadata_cached(listen->lane, event->kind, event->election, event->token);
+        }
+        options->on_event(options->user, listen->lane->index, &full);
     }
 }
 
@@ -97,6 +103,13 @@ static void answered(struct election_request *request)
     touch(listen);
 }
 
+/* The read can reveal a leader whose announcement was missed. */
+static void on_read(struct election_request *request)
+{
+    const struct question *question = request->user;
+    leader_metadata_fill(question->listen->lane, request, INT64_MAX, answered);
+}
+
 static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct str election)
 {
     struct redis_pubsub *listen = arg;
@@ -113,7 +126,7 @@ static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct s
         .election = election,
         .start = loop_now(lane->loop),
         .deadline = mono_add_ms(loop_now(lane->loop), listen->store->redis.operation_timeout_ms),
-        .done = answered,
+        .done = on_read,
         .user = question,
         .lane = lane->index,
     };
@@ -140,7 +153,8 @@ static void on_message(struct redis_conn *conn, struct str text)
             merge_heard(&listen->news, merge_now_of(listen), listener->node, &notice);
             touch(listen);
         }
-    } else if (listen->store->options.on_say != NULL && !listen->store->closing) {
+    } else if (!leader_metadata_receive(listen->lane, text) && listen->store->options.on_say != NULL &&
+               !listen->store->closing) {
         listen->store->options.on_say(listen->store->options.user, text);
     }
 }
@@ -288,17 +302,6 @@ void pubsub_free(struct redis_pubsub *listen)
 
 /* --- messages to other agents --- */
 
-static enum err on_published(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    mem_free(call); /* whether anybody heard it does not matter */
-    return EA_OK;
-}
-
-static void on_publish_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    mem_free(call);
-}
-
 void pubsub_publish(struct redis_group *group, struct str text)
 {
     for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
@@ -306,12 +309,7 @@ void pubsub_publish(struct redis_group *group, struct str text)
         if (server == NULL || !conn_is_ready(&server->conn)) {
             continue;
         }
-        struct redis_call *call = mem_zalloc(sizeof *call);
-        *call = (struct redis_call){.replies = 1, .reply = on_published, .lost = on_publish_lost};
-        struct buf *out = server_call(server, call);
-        resp_begin(out, 3);
-        resp_add(out, STR("PUBLISH"));
-        resp_add(out, str_of(group->lane->store->channel));
-        resp_add(out, text);
+        const struct str command[] = {STR("PUBLISH"), str_of(group->lane->store->channel), text};
+        broadcast_post(server, command, ARRAY_LENGTH(command));
     }
 }

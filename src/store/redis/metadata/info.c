@@ -133,6 +133,7 @@ static void decided(struct election_request *inner)
     struct loop *loop = group->lane->loop;
     inner->why = keep(info, inner->why);
     inner->tenure.leader = keep(info, inner->tenure.leader);
+    inner->tenure.metadata = keep(info, inner->tenure.metadata);
     if (inner->err == EA_OK || inner->err == EA_NOT_FOUND) {
         for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
             struct redis_server *server = group->seats[i].server;
@@ -160,5 +161,5 @@ void redis_info_submit(struct redis_group *group, struct election_request *reque
     info->outer = request;
     info->group = group;
     redis_history_init(&info->recall, (unsigned)nodes, request->arena);
-    group_submit(group, &info->inner);
+    redis_options_submit(group, &info->inner);
 }

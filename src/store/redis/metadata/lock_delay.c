@@ -127,6 +127,7 @@ static void on_looked(struct election_request *info)
 {
     struct lock *lock = info->user;
     if (info->err == EA_OK) {
+        lock->options = lock->request->options; /* the cached ones may have been cleared */
         learn(lock, &info->info.options);
     }
     if (info->err == EA_OK && info->tenure.leader.n == 0 && is_locked(lock)) {

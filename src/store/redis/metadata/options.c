@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "store/redis/internal.h"
+#include "store/redis/metadata/leader.h"
 
 struct tell {
     struct redis_call call;
@@ -96,7 +97,7 @@ static void tell_nodes(struct redis_group *group, const struct election_request 
         return;
     }
     struct kept_strategy kept = options_cache_find(lane->strategies, hash, now);
-    bool known = kept.since != 0;
+    bool known = strategy_is_set(&kept.options);
     if (!known) {
         int64_t wall_us = loop_wall(lane->loop).us;
         kept = (struct kept_strategy){wall_us > 0 ? (uint64_t)wall_us : 1, request->options};
@@ -122,14 +123,23 @@ static void decided(struct election_request *request)
     struct redis_lane *lane = request->user;
     memcpy(&request->done, &request->scratch[SCRATCH_DONE], sizeof request->done);
     memcpy(&request->user, &request->scratch[SCRATCH_USER], sizeof request->user);
-    if (request->err == EA_OK) {
+    bool reads = request->op == OP_GET || request->op == OP_INFO;
+    if (request->err == EA_OK && !reads) {
         redis_counts_led(&lane->tally, redis_hash(request->kind, request->election), request->kind,
                          mono_add_ms(loop_now(lane->loop), request->term_ms));
     }
     if (request->err == EA_OK && request->tenure.leader.n > 0) {
         request->tenure.options = redis_options_of(lane, request->kind, request->election);
     }
-    request->done(request);
+    /* A new lease comes with its options, and a plain renewal stays one round trip. */
+    bool lost = request->op == OP_CAMPAIGN && !request->elected;
+    bool has_options = request->op == OP_CAMPAIGN && request->renewed &&
+                       (strategy_is_set(&request->options) || strategy_is_set(&request->tenure.options));
+    if (reads || lost || has_options) {
+        leader_metadata_fill(lane, request, LEADER_FRESH_MS, request->done);
+    } else {
+        request->done(request);
+    }
 }
 
 void redis_options_submit(struct redis_group *group, struct election_request *request)
@@ -138,7 +148,7 @@ void redis_options_submit(struct redis_group *group, struct election_request *re
     if (leads && strategy_is_set(&request->options)) {
         tell_nodes(group, request);
     }
-    if (leads || request->op == OP_HANDOVER) {
+    if (request->op != OP_RESIGN) {
         _Static_assert(sizeof request->done <= sizeof request->scratch[0] &&
                            sizeof request->user <= sizeof request->scratch[0],
                        "they fit");

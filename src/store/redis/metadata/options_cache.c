@@ -19,9 +19,9 @@ size_t kept_strategy_write(const struct kept_strategy *kept, char out[OPTIONS_CA
 bool kept_strategy_read(struct str text, struct kept_strategy *out)
 {
     struct str digits;
-    struct kept_strategy kept;
+    struct kept_strategy kept = {.since = 0};
     if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &kept.since) || kept.since == 0 ||
-        !strategy_read(text, &kept.options)) {
+        !(str_eq(text, STR("0 0 0")) || strategy_read(text, &kept.options))) {
         return false;
     }
     *out = kept;
@@ -69,7 +69,8 @@ struct kept_strategy options_cache_find(const struct options_cache *known, uint6
 bool options_cache_tell(struct options_cache *known, uint64_t hash, struct mono now)
 {
     struct options_cache_mark *mark = mark_of(known, hash, now);
-    if (mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, OPTIONS_CACHE_AGAIN_MS))) {
+    bool cleared = mark->kept.since != 0 && !strategy_is_set(&mark->kept.options);
+    if (!cleared && mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, OPTIONS_CACHE_AGAIN_MS))) {
         return false;
     }
     mark->told = now;

@@ -30,11 +30,12 @@
 #define REDIS_PREFIX_BYTES_MAX 200
 
 /* KEY(NAME, word) */
-#define REDIS_KEYS(KEY)   \
-    KEY(LEASE, "lease")   \
-    KEY(TENURE, "tenure") \
-    KEY(FENCE, "fence")   \
-    KEY(META, "meta")     \
+#define REDIS_KEYS(KEY)                \
+    KEY(LEASE, "lease")                \
+    KEY(TENURE, "tenure")              \
+    KEY(FENCE, "fence")                \
+    KEY(CHECKPOINT, "info/checkpoint") \
+    KEY(META, "meta")                  \
     KEY(CANDIDATES, "candidates")
 
 enum redis_key {

@@ -1,12 +1,18 @@
--- The options of an election, in its meta: "since fail_back_delay min_tenure lock_delay". KEYS: meta. ARGV: the same, as the
--- agent knows them (1) or as a candidate names them (0). What is kept stays, unless what is known was named earlier.
+-- Stores an election's options in its meta hash, as "since fail_back_delay min_tenure lock_delay". The lowest `since` applies,
+-- so a change uses a lower one than it replaces. KEYS: meta. ARGV: the value; 1 if the agent knows it to be in force, or 0 if a
+-- candidate proposes it.
 local kept = call('HGET', KEYS[1], 'options')
 local since = kept and tonumber(string.match(kept, '^%d+')) or math.huge
+local value
 if not kept or (ARGV[2] == '1' and tonumber(string.match(ARGV[1], '^%d+')) < since) then
-  kept = ARGV[1]
-  call('HSET', KEYS[1], 'options', kept)
-  if call('PTTL', KEYS[1]) < 0 then -- else what was there before is renewed with the election
+  value = ARGV[1]
+elseif ARGV[2] == '0' and string.match(kept, '^%d+ 0 0 0$') then -- they were cleared
+  value = text(since - 1) .. string.match(ARGV[1], ' .*')
+end
+if value then
+  call('HSET', KEYS[1], 'options', value)
+  if call('PTTL', KEYS[1]) < 604800000 then
     call('PEXPIRE', KEYS[1], '604800000')
   end
 end
-return kept
+return value or kept

@@ -1,0 +1,127 @@
+#include "store/redis/metadata/broadcast.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+
+struct node_call {
+    struct redis_call call;
+    struct round *round;
+};
+
+struct round {
+    struct broadcast broadcast;
+    struct loop *loop;
+    struct loop_timer timer;
+    size_t nodes;
+    size_t pending; /* the round is freed with the last reply, which can be long after `done` */
+    size_t replies;
+    bool finished;
+    char cause[160];
+    struct node_call calls[];
+};
+
+static void finish(struct round *round)
+{
+    char failure[sizeof round->cause + 128];
+    bool majority = round->replies > round->nodes / 2;
+    round->finished = true;
+    loop_timer_stop(round->loop, &round->timer);
+    if (!majority) {
+        (void)snprintf(failure, sizeof failure,
+                       "%zu of %zu Redis nodes completed the command, %zu required (%s)", round->replies,
+                       round->nodes, round->nodes / 2 + 1,
+                       round->cause[0] != '\0' ? round->cause : "no response");
+    }
+    round->broadcast.done(round->broadcast.user, majority ? NULL : failure);
+}
+
+static void on_timer(struct loop *loop, struct loop_timer *timer)
+{
+    finish(CONTAINER_OF(timer, struct round, timer));
+}
+
+static void release(struct round *round)
+{
+    bool enough = round->replies > round->nodes / 2 && round->broadcast.linger_ms == 0;
+    if (!round->finished && (enough || round->pending == 1)) {
+        finish(round);
+    }
+    if (--round->pending == 0) {
+        mem_free(round);
+    }
+}
+
+static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+{
+    struct round *round = CONTAINER_OF(call, struct node_call, call)->round;
+    const struct broadcast *broadcast = &round->broadcast;
+    if (value->type == RESP_ERROR) {
+        (void)str_escape(value->str, round->cause, sizeof round->cause);
+    } else if (!round->finished) {
+        broadcast->reply(broadcast->user, value);
+        if (++round->replies == round->nodes / 2 + 1 && broadcast->linger_ms > 0) {
+            loop_timer_start(
+                round->loop, &round->timer,
+                mono_min(broadcast->deadline, mono_add_ms(loop_now(round->loop), broadcast->linger_ms)));
+        }
+    }
+    release(round);
+    return EA_OK;
+}
+
+static void on_lost(struct redis_conn *conn, struct redis_call *call)
+{
+    release(CONTAINER_OF(call, struct node_call, call)->round);
+}
+
+static void send_call(struct redis_server *server, struct redis_call *call, const struct str *arguments,
+                      size_t n)
+{
+    struct buf *out = server_call(server, call);
+    resp_begin(out, n);
+    for (size_t i = 0; i < n; i++) {
+        resp_add(out, arguments[i]);
+    }
+}
+
+void broadcast_send(const struct broadcast *broadcast, const struct str *arguments, size_t n)
+{
+    const struct redis_lane *lane = broadcast->group->lane;
+    struct round *round = mem_zalloc(sizeof *round + lane->store->n_nodes * sizeof round->calls[0]);
+    round->broadcast = *broadcast;
+    round->loop = lane->loop;
+    round->nodes = lane->store->n_nodes;
+    round->pending = 1;
+    round->timer.fire = on_timer;
+    loop_timer_start(lane->loop, &round->timer, broadcast->deadline);
+    for (size_t node = 0; node < round->nodes && !lane->store->closing; node++) {
+        struct redis_server *server = broadcast->group->seats[node].server;
+        if (server == NULL || !conn_is_ready(&server->conn) || !server->conn.hello.master) {
+            continue;
+        }
+        round->calls[node] = (struct node_call){{.replies = 1, .reply = on_reply, .lost = on_lost}, round};
+        round->pending++;
+        send_call(server, &round->calls[node].call, arguments, n);
+    }
+    release(round);
+}
+
+static enum err on_post_reply(struct redis_conn *conn, struct redis_call *call,
+                              const struct resp_value *value)
+{
+    mem_free(call);
+    return EA_OK;
+}
+
+static void on_post_lost(struct redis_conn *conn, struct redis_call *call)
+{
+    mem_free(call);
+}
+
+void broadcast_post(struct redis_server *server, const struct str *arguments, size_t n)
+{
+    struct redis_call *call = mem_alloc(sizeof *call);
+    *call = (struct redis_call){.replies = 1, .reply = on_post_reply, .lost = on_post_lost};
+    send_call(server, call, arguments, n);
+}

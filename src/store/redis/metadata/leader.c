@@ -1,0 +1,228 @@
+#include "store/redis/metadata/leader.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "store/redis/metadata/broadcast.h"
+
+#define SLOTS_AGENT   32768
+#define SLOTS_LIBRARY 16 /* an instance of libelection has one election */
+#define WAYS          4  /* slots that an election can occupy */
+#define FETCH_MS      500
+#define ANNOUNCEMENT  "metadata\t" /* followed by "HASH TOKEN TEXT" */
+
+struct leader_entry {
+    uint64_t hash; /* of the election */
+    uint64_t token;
+    struct mono at;
+    bool fetched; /* false: only announced, so the options are unknown */
+    struct kept_strategy options;
+    char *text;
+};
+
+static size_t slot_count(const struct redis_lane *lane)
+{
+    return lane->store->redis.beats ? SLOTS_LIBRARY : SLOTS_AGENT;
+}
+
+/* Returns the lease's entry, or else the oldest one, which it would replace. */
+static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint64_t token)
+{
+    if (lane->leaders == NULL) {
+        lane->leaders = mem_zalloc(slot_count(lane) * sizeof *lane->leaders);
+    }
+    struct leader_entry *set = &lane->leaders[hash % (slot_count(lane) / WAYS) * WAYS];
+    struct leader_entry *oldest = set;
+    for (struct leader_entry *entry = set; entry < set + WAYS; entry++) {
+        if (entry->hash == hash && entry->token == token) {
+            return entry;
+        }
+        oldest = mono_before(entry->at, oldest->at) ? entry : oldest;
+    }
+    return oldest;
+}
+
+static const struct leader_entry *find(struct redis_lane *lane, uint64_t hash, uint64_t token)
+{
+    const struct leader_entry *entry = slot_of(lane, hash, token);
+    return entry->hash == hash && entry->token == token ? entry : NULL;
+}
+
+/* Takes ownership of entry->text. */
+static void put(struct redis_lane *lane, const struct leader_entry *entry)
+{
+    struct leader_entry *slot = slot_of(lane, entry->hash, entry->token);
+    mem_free(slot->text);
+    *slot = *entry;
+}
+
+static struct str text_of(const struct leader_entry *entry)
+{
+    return entry != NULL && entry->text != NULL ? str_of(entry->text) : STR("");
+}
+
+/* Returns NULL if the text is not valid metadata. */
+static char *copy_text(struct str text)
+{
+    if (text.n == 0 || text.n > METADATA_BYTES_MAX || !str_is_utf8(text)) {
+        return NULL;
+    }
+    return memcpy(mem_zalloc(text.n + 1), text.p, text.n);
+}
+
+static bool take_number(struct str *rest, uint64_t *out)
+{
+    struct str digits;
+    return str_split(rest, ' ', &digits) && str_to_u64(digits, out);
+}
+
+struct str leader_metadata_cached(struct redis_lane *lane, struct str kind, struct str election,
+                                  uint64_t token)
+{
+    return text_of(find(lane, redis_hash(kind, election), token));
+}
+
+void leader_metadata_fini(struct redis_lane *lane)
+{
+    for (size_t i = 0; lane->leaders != NULL && i < slot_count(lane); i++) {
+        mem_free(lane->leaders[i].text);
+    }
+    mem_free(lane->leaders);
+}
+
+/* --- writing --- */
+
+static bool begins_lease(const struct quorum_command *command)
+{
+    return command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER;
+}
+
+/* Older agents reject a change notice with more fields, so the metadata goes ahead of it in a message of its own. */
+void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command)
+{
+    const struct quorum_names *names = command->names;
+    char message[METADATA_BYTES_MAX + 64];
+    if (begins_lease(command)) {
+        (void)snprintf(message, sizeof message, ANNOUNCEMENT "%" PRIu64 " %" PRIu64 " %.*s",
+                       redis_hash(names->kind, names->election), command->token, STR_ARG(names->metadata));
+        const struct str publish[] = {STR("PUBLISH"), str_of(server->lane->store->channel), str_of(message)};
+        broadcast_post(server, publish, ARRAY_LENGTH(publish));
+    }
+}
+
+bool leader_metadata_receive(struct redis_lane *lane, struct str message)
+{
+    if (!str_starts(message, STR(ANNOUNCEMENT))) {
+        return false;
+    }
+    struct str rest = str_from(message.p + strlen(ANNOUNCEMENT), message.n - strlen(ANNOUNCEMENT));
+    struct leader_entry entry = {.at = loop_now(lane->loop)};
+    if (take_number(&rest, &entry.hash) && take_number(&rest, &entry.token)) {
+        entry.text = copy_text(rest);
+        put(lane, &entry);
+    }
+    return true;
+}
+
+void leader_metadata_store(struct redis_server *server, const struct quorum_command *command)
+{
+    const struct quorum_names *names = command->names;
+    const struct redis_keys *keys = &server->lane->store->keys;
+    char tenure[REDIS_KEY_BYTES_MAX];
+    char meta[REDIS_KEY_BYTES_MAX];
+    char token[24];
+    if (begins_lease(command) || command->verb == QUORUM_LOOK) {
+        const struct str script[] = {
+            STR("EVAL"),
+            broadcast_script(REDIS_SCRIPT_METADATA),
+            STR("2"),
+            {tenure, redis_key_write(keys, REDIS_KEY_TENURE, names->kind, names->election, tenure)},
+            {meta, redis_key_write(keys, REDIS_KEY_META, names->kind, names->election, meta)},
+            names->candidate,
+            {token, str_from_u64(begins_lease(command) ? command->token : 0, token)},
+            names->metadata,
+        };
+        broadcast_post(server, script, ARRAY_LENGTH(script));
+    }
+}
+
+/* --- reading --- */
+
+struct fetch {
+    struct redis_lane *lane;
+    struct election_request *request;
+    void (*done)(struct election_request *request);
+    struct leader_entry entry;
+    char leader[]; /* the quorum's copy is valid only during its callback */
+};
+
+static void apply(struct redis_lane *lane, struct election_request *request, const struct leader_entry *entry)
+{
+    redis_options_hear(lane, entry->hash, &entry->options);
+    request->tenure.options = redis_options_of(lane, request->kind, request->election);
+    request->tenure.metadata = text_of(entry);
+}
+
+static void on_reply(void *user, const struct resp_value *value)
+{
+    struct leader_entry *entry = &((struct fetch *)user)->entry;
+    struct kept_strategy options;
+    uint64_t token;
+    if (value->type != RESP_ARRAY || value->n != 2) {
+        return;
+    }
+    if (value->items[0].type == RESP_STRING && kept_strategy_read(value->items[0].str, &options)) {
+        kept_strategy_merge(&entry->options, &options);
+    }
+    struct str text = value->items[1].type == RESP_STRING ? value->items[1].str : STR("");
+    if (entry->text == NULL && take_number(&text, &token) && token == entry->token) {
+        entry->text = copy_text(text);
+    }
+}
+
+static void on_fetched(void *user, const char *failure)
+{
+    struct fetch *fetch = user;
+    apply(fetch->lane, fetch->request, &fetch->entry);
+    fetch->entry.fetched = failure == NULL;
+    put(fetch->lane, &fetch->entry);
+    fetch->done(fetch->request);
+    mem_free(fetch);
+}
+
+void leader_metadata_fill(struct redis_lane *lane, struct election_request *request, int64_t max_age_ms,
+                          void (*done)(struct election_request *request))
+{
+    struct election_tenure *tenure = &request->tenure;
+    if (request->err != EA_OK || tenure->leader.n == 0 || tenure->token == 0) {
+        done(request);
+        return;
+    }
+    struct mono now = loop_now(lane->loop);
+    uint64_t hash = redis_hash(request->kind, request->election);
+    const struct leader_entry *entry = find(lane, hash, tenure->token);
+    if (entry != NULL && entry->fetched && mono_sub(now, entry->at) / 1000 < max_age_ms) {
+        apply(lane, request, entry);
+        done(request);
+        return;
+    }
+    struct fetch *fetch = mem_zalloc(sizeof *fetch + tenure->leader.n);
+    fetch->lane = lane;
+    fetch->request = request;
+    fetch->done = done;
+    fetch->entry = (struct leader_entry){.hash = hash, .token = tenure->token, .at = now, .fetched = true};
+    tenure->leader.p = memcpy(fetch->leader, tenure->leader.p, tenure->leader.n);
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write(&lane->store->keys, REDIS_KEY_META, request->kind, request->election, key);
+    const struct str command[] = {STR("HMGET"), {key, n}, STR("options"), STR("metadata")};
+    const struct broadcast broadcast = {
+        .group = group_of(lane, request->kind, request->election),
+        .deadline = mono_min(request->deadline, mono_add_ms(now, FETCH_MS)),
+        .reply = on_reply,
+        .done = on_fetched,
+        .user = fetch,
+    };
+    broadcast_send(&broadcast, command, ARRAY_LENGTH(command));
+}

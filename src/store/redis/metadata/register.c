@@ -1,0 +1,156 @@
+/*
+ * Checkpoints and changes of options. Each is a versioned register that is replicated on all nodes:
+ *
+ *   1. Read the lease through the quorum. This checks that the group is available, and that a checkpoint's writer leads.
+ *   2. Read the register, and take the latest version.
+ *   3. Write the next version to a majority. A read writes back what it found, which repairs nodes that lost it.
+ */
+#include <inttypes.h>
+
+#include "base/mem.h"
+#include "store/redis/metadata/broadcast.h"
+
+/* The first majority to reply can include a node that restarted without its data. */
+#define READ_LINGER_MS 250
+
+/* A random step up to this size keeps concurrent changes of options from getting the same version. */
+#define OPTIONS_STEP_MAX 100000
+
+struct checkpoint {
+    uint64_t token; /* of the writer's lease; 0: none is stored */
+    uint64_t sequence;
+    struct str text;
+};
+
+/* Lives in the request's arena. */
+struct operation {
+    struct election_request *request;
+    struct election_request lease;
+    struct redis_group *group;
+    struct str key;
+    struct checkpoint checkpoint;
+    struct kept_strategy options;
+};
+
+static void on_reply(void *user, const struct resp_value *value)
+{
+    struct operation *op = user;
+    struct kept_strategy options;
+    struct checkpoint found = {.text = value->type == RESP_STRING ? value->str : STR("")};
+    struct str token;
+    struct str sequence;
+    if (op->request->op == OP_SET_OPTIONS) {
+        if (kept_strategy_read(found.text, &options)) {
+            kept_strategy_merge(&op->options, &options);
+        }
+    } else if (str_split(&found.text, ' ', &token) && str_to_u64(token, &found.token) &&
+               str_split(&found.text, ' ', &sequence) && str_to_u64(sequence, &found.sequence) &&
+               found.text.n <= CHECKPOINT_BYTES_MAX && str_is_utf8(found.text) &&
+               (found.token > op->checkpoint.token ||
+                (found.token == op->checkpoint.token && found.sequence > op->checkpoint.sequence))) {
+        found.text = arena_str(op->request->arena, found.text);
+        op->checkpoint = found;
+    }
+}
+
+static void finish(void *user, const char *failure)
+{
+    const struct operation *op = user;
+    struct election_request *request = op->request;
+    if (failure != NULL) {
+        redis_refuse(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(failure)));
+        return;
+    }
+    redis_options_hear(op->group->lane, redis_hash(request->kind, request->election), &op->options);
+    bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.token == 0;
+    election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
+    request->info.checkpoint = op->checkpoint.text;
+    request->done(request);
+}
+
+static void write_register(struct operation *op, enum redis_script_name script, struct str value,
+                           struct str argument)
+{
+    const struct str command[] = {STR("EVAL"), broadcast_script(script), STR("1"), op->key, value, argument};
+    const struct broadcast broadcast = {op->group, op->request->deadline, 0, on_reply, finish, op};
+    broadcast_send(&broadcast, command, ARRAY_LENGTH(command));
+}
+
+static void write_options(struct operation *op)
+{
+    char text[OPTIONS_CACHE_TEXT_BYTES];
+    struct loop *loop = op->group->lane->loop;
+    uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
+    if (since <= 1) {
+        finish(op, "cannot change the options: their stored version was set to 1 by hand; delete the field "
+                   "\"options\" of the election's meta key");
+        return;
+    }
+    since -= since > UINT32_MAX ? 1 + rng_below(loop_rng(loop), OPTIONS_STEP_MAX) : 1;
+    size_t n = kept_strategy_write(&(struct kept_strategy){since, op->request->options}, text);
+    write_register(op, REDIS_SCRIPT_OPTIONS, str_from(text, n), STR("1"));
+}
+
+static void on_register_read(void *user, const char *failure)
+{
+    struct operation *op = user;
+    const struct election_request *request = op->request;
+    struct checkpoint *checkpoint = &op->checkpoint;
+    if (failure != NULL || (request->op == OP_GET_CHECKPOINT && checkpoint->token == 0)) {
+        finish(op, failure);
+    } else if (request->op == OP_SET_OPTIONS) {
+        write_options(op);
+    } else {
+        if (request->op == OP_SET_CHECKPOINT) {
+            *checkpoint =
+                (struct checkpoint){op->lease.tenure.token, checkpoint->sequence + 1, request->checkpoint};
+        }
+        write_register(op, REDIS_SCRIPT_CHECKPOINT,
+                       arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
+                                    checkpoint->sequence, STR_ARG(checkpoint->text)),
+                       arena_format(request->arena, "%" PRId64, CHECKPOINT_KEPT_MS));
+    }
+}
+
+static void on_lease_read(struct election_request *lease)
+{
+    struct operation *op = lease->user;
+    struct election_request *request = op->request;
+    bool must_lead = request->op == OP_SET_CHECKPOINT;
+    if (lease->err != EA_OK && (must_lead || lease->err != EA_NOT_FOUND)) {
+        redis_refuse(request, lease->err, lease->why);
+    } else if (must_lead && (!str_eq(lease->tenure.leader, request->candidate) ||
+                             (request->token != 0 && request->token != lease->tenure.token))) {
+        election_request_clear(request, EA_HELD, STR(""));
+        request->tenure = lease->tenure;
+        request->done(request);
+    } else {
+        bool in_hash = request->op == OP_SET_OPTIONS;
+        const struct str command[] = {in_hash ? STR("HGET") : STR("GET"), op->key, STR("options")};
+        const struct broadcast broadcast = {op->group, request->deadline, READ_LINGER_MS,
+                                            on_reply,  on_register_read,  op};
+        broadcast_send(&broadcast, command, in_hash ? 3 : 2);
+    }
+}
+
+void redis_register_submit(struct redis_group *group, struct election_request *request)
+{
+    struct operation *op = arena_zalloc(request->arena, sizeof *op);
+    char *key = arena_alloc(request->arena, REDIS_KEY_BYTES_MAX);
+    enum redis_key which = request->op == OP_SET_OPTIONS ? REDIS_KEY_META : REDIS_KEY_CHECKPOINT;
+    op->key = str_from(
+        key, redis_key_write(&group->lane->store->keys, which, request->kind, request->election, key));
+    op->request = request;
+    op->group = group;
+    op->lease = (struct election_request){
+        .op = OP_GET,
+        .kind = request->kind,
+        .election = request->election,
+        .start = request->start,
+        .deadline = request->deadline,
+        .done = on_lease_read,
+        .user = op,
+        .lane = request->lane,
+    };
+    group_submit(group, &op->lease);
+}
