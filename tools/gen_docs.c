@@ -30,56 +30,49 @@ void gen_docs_notice(struct buf *out, const char *title, const char *table)
 }
 
 static const char configuration_head[] =
-    "Every setting is an environment variable, a key of a YAML file and a flag. Who sets it last wins:\n"
+    "Every setting is available as an environment variable, a YAML key and a flag. Later sources in this\n"
+    "table override earlier ones.\n"
     "\n"
-    "| | from | for example |\n"
-    "| --- | --- | --- |\n"
-    "| 1 | the defaults below | |\n"
-    "| 2 | `.env` in the working directory | `EA_GRPC_PORT=50051` |\n"
-    "| 3 | the environment | `EA_GRPC_PORT=50051` |\n"
-    "| 4 | the YAML file that `EA_CONFIG_FILE` names | `grpc: {port: 50051}` or `grpc.port: 50051` |\n"
-    "| 5 | flags | `--grpc.port=50051` or `--grpc.port 50051` |\n"
+    "| Source | Example |\n"
+    "| --- | --- |\n"
+    "| `.env` in the working directory | `EA_GRPC_PORT=50051` |\n"
+    "| Environment | `EA_GRPC_PORT=50051` |\n"
+    "| YAML file given by `EA_CONFIG_FILE` | `grpc: {port: 50051}` or `grpc.port: 50051` |\n"
+    "| Flag | `--grpc.port=50051` or `--grpc.port 50051` |\n"
+    "\n"
+    "SIGHUP reloads `.env` and the YAML file. Settings marked ↻ take effect immediately. For any other\n"
+    "change, the agent logs that a restart is required.\n"
+    "\n"
+    "## Validation\n"
     "\n"
     "```sh\n"
-    "EA_ENV=development election-agent  # gRPC on 50051, HTTP on 8080, no rights needed\n"
-    "election-agent --config-file=/etc/election-agent.yaml --log-level=debug\n"
-    "election-agent --check-config      # only validates: exit code 0, or 78 and what is wrong\n"
-    "election-agent --print-config      # the result as YAML, with where each value came from\n"
+    "election-agent --check-config   # exit status 0 if valid, otherwise 78\n"
+    "election-agent --print-config   # effective settings and their sources, secrets masked\n"
     "```\n"
     "\n"
-    "- An unknown key or flag, or a bad value, ends the program with exit code 78 and a line that names the\n"
-    "  source, the name, the value and what would be right: `agent.yaml:3: grpc.prot: unknown key; did you "
-    "mean\n"
-    "  grpc.port?`\n"
-    "- `--check-config` refuses what the start would: it also parses URLs, reads the TLS files and the "
-    "kubeconfig, and\n"
-    "  looks at the database's directory, as the user who runs it.\n"
-    "- An unknown variable that begins with `EA_` is a warning only, since Kubernetes puts variables named "
-    "after\n"
-    "  services into every container. So are the settings that only other election agents know, except\n"
-    "  `zone.enable`, which promises protection and is refused.\n"
-    "- Empty counts as not set, in every source. Newlines at the end are dropped, and so are spaces and "
-    "quotes around\n"
-    "  values that can't have them. Names and paths keep theirs, with a warning; `EA_KEY_PREFIX` in quotes "
-    "is refused,\n"
-    "  because agents with and without them would elect a leader each.\n"
-    "- `.env` does not override the environment. It may belong to other programs, too: only lines that begin "
-    "with `EA_` have to be right. "
-    "`${NAME}` and\n"
-    "  `${NAME:-default}` are replaced there, but not in single quotes, and in no other source.\n"
-    "- Files may be UTF-8 or UTF-16, with any line ends.\n"
-    "- Only the value that wins is checked: a flag can overrule a broken variable.\n"
-    "- Durations are written `300ms`, `10s`, `5m`, `1h`, `1h30m`. Lists are separated by commas, in YAML "
-    "they may be\n"
-    "  sequences. Truth is `true` or `false` (`yes`, `no`, `on`, `off`, `1`, `0` mean the same).\n"
-    "- The YAML file has at most 1 MiB and one document; keys that are there twice, anchors, aliases and "
-    "tags are\n"
-    "  refused.\n"
-    "- In flags, `-` and `_` are the same: `--log-level`, `--log_level`.\n"
-    "- SIGHUP reads .env and the YAML file again. Settings marked ↻ change while the agent runs; of the "
-    "others the log "
-    "says\n"
-    "  that they need a restart.\n";
+    "`--check-config` also parses URLs, reads the TLS files and the kubeconfig, and checks the embedded\n"
+    "store's directory. Run it as the agent's user. Overridden values are not validated.\n"
+    "\n"
+    "An unknown key or flag, an invalid value or a conflict between settings stops the agent with exit\n"
+    "status 78. An unknown `EA_` variable only causes a warning, because Kubernetes adds variables named\n"
+    "after services. Settings of other election agents also cause a warning, except `zone.enable`, which\n"
+    "is rejected.\n"
+    "\n"
+    "## Syntax\n"
+    "\n"
+    "- Durations need a unit: `300ms`, `10s`, `5m`, `1h30m`.\n"
+    "- Lists are comma-separated. YAML sequences also work.\n"
+    "- Booleans are `true` or `false`. `yes`, `no`, `on`, `off`, `1` and `0` are accepted.\n"
+    "- An empty value is treated as unset. Trailing newlines are removed.\n"
+    "- Surrounding spaces and quotes are removed, except from names and paths, where they cause a\n"
+    "  warning. In a variable or flag for `key_prefix` or `embedded.path` they are an error, because\n"
+    "  they would select a different set of elections.\n"
+    "- `.env` can be shared with other programs: only `EA_` lines must be valid. `${NAME}` and\n"
+    "  `${NAME:-default}` are expanded outside single quotes. No other source expands variables.\n"
+    "- Files can be UTF-8 or UTF-16, with any line endings.\n"
+    "- The YAML file holds one document of at most 1 MiB, without duplicate keys, anchors, aliases or\n"
+    "  tags.\n"
+    "- In flags, `-` and `_` are interchangeable.\n";
 
 static void configuration_row(const struct config_row *row, struct buf *out)
 {
@@ -116,8 +109,8 @@ static enum err configuration_example(struct buf *out)
         fprintf(stderr, "gen_docs: %s\n", error.text);
         return e;
     }
-    add(out, "\n## A whole file\n\nWith the defaults of production, on a machine with four "
-             "processors:\n\n```yaml\n");
+    add(out,
+        "\n## Example file\n\nThese are the production defaults on a machine with four CPUs:\n\n```yaml\n");
     config_print(config, out);
     add(out, "```\n");
     config_free(config);
@@ -145,18 +138,18 @@ static const char metrics_foot[] =
     "\n"
     "- **`agent`**, on every metric: the setting `name`\n"
     "- **`zone`**, on every metric: the setting `zone.name`, if there is one\n"
-    "- **`status`**: `success`, `fail` (the store could not decide; a lost campaign is a success)\n";
+    "- **`status`**: `success`, `fail` (the store was unavailable; a lost campaign counts as a success)\n";
 
 static const char metrics_examples[] =
-    "- **`kind`**: kinds of elections; those that come after the first 100 count as `other`\n"
+    "- **`kind`**: the election kind; kinds beyond the first 100 are reported as `other`\n"
     "- **`protocol`**: `http1`, `http2`\n"
     "- **`tls`**: `true`, `false`\n"
-    "- **`node`**, **`operation`**: of the store\n"
+    "- **`node`**, **`operation`**: the store node and the operation sent to it\n"
     "- **`state`**: `up`, `recovering`, `down`\n"
     "\n"
     "## Examples\n"
     "\n"
-    "Let Prometheus read an agent:\n"
+    "Scrape configuration:\n"
     "\n"
     "```yaml\n"
     "scrape_configs:\n"
@@ -165,18 +158,18 @@ static const char metrics_examples[] =
     "      - targets: [\"127.0.0.1:8080\"]\n"
     "```\n"
     "\n"
-    "Ask it:\n"
+    "Queries:\n"
     "\n"
     "```\n"
-    "# 99th percentile of campaigns, over the last five minutes\n"
+    "# p99 campaign latency over the last five minutes\n"
     "histogram_quantile(0.99, sum by (le) (\n"
     "  rate(election_agent_request_duration_seconds_bucket{action=\"campaign\"}[5m])))\n"
     "\n"
-    "# share of requests that the store could not decide\n"
+    "# fraction of requests that failed because the store was unavailable\n"
     "sum(rate(election_agent_request_duration_seconds_count{status=\"fail\"}[5m]))\n"
     "  / sum(rate(election_agent_request_duration_seconds_count[5m]))\n"
     "\n"
-    "# leaders lost because they did not extend, an hour, by kind\n"
+    "# expired leases per hour, by kind\n"
     "sum by (kind) (increase(election_agent_leader_changes_total{reason=\"expired\"}[1h]))\n"
     "```\n";
 
@@ -211,8 +204,7 @@ static enum err write_metrics(struct buf *out)
 #undef R
     };
     gen_docs_notice(out, "Metrics", "src/metrics/metrics.def");
-    add(out, "`GET /metrics` answers with Prometheus' text format, or with OpenMetrics 1.0 to a client that "
-             "accepts\n"
+    add(out, "`GET /metrics` returns the Prometheus text format, or OpenMetrics 1.0 if the client accepts\n"
              "`application/openmetrics-text`. It is served on the HTTP listener, and on `admin.port` where "
              "that is set.\n"
              "\n");
@@ -243,27 +235,35 @@ static const char *grpc_name(int code)
 
 static void errors_wire(struct buf *out)
 {
-    add(out, "## Answers\n\n"
-             "What a client gets. Over HTTP the body is `{\"message\":\"…\"}`, over gRPC the words are in\n"
-             "`grpc-message`; they say what was wrong and where.\n\n"
-             "| error | meaning | gRPC | HTTP | try again |\n| --- | --- | --- | --- | --- |\n");
+    add(out, "## API errors\n"
+             "\n"
+             "An HTTP error has the body `{\"code\":\"NOT_FOUND\",\"message\":\"...\"}`. Branch on the code "
+             "or the\n"
+             "status, because messages can change. gRPC returns the message in `grpc-message`.\n"
+             "\n"
+             "| Code | Meaning | gRPC | HTTP | Retry |\n"
+             "| --- | --- | --- | --- | --- |\n");
     for (int e = EA_OK; e < FIRST_INTERNAL_ERROR; e++) {
         buf_format(out, "| `%s` | %s | %s (%d) | %d | %s |\n", err_name((enum err)e), err_text((enum err)e),
                    grpc_name(err_grpc((enum err)e)), err_grpc((enum err)e), err_http((enum err)e),
                    err_retryable((enum err)e) ? "yes" : "no");
     }
-    add(out, "\nEverything else shows as INTERNAL (13) and 500. \"Try again\" says whether another attempt, "
-             "later or at\n"
-             "another agent, can succeed with the same request.\n\n"
-             "`UNAVAILABLE` is FAILED_PRECONDITION and 412 on the wire because existing clients expect it; "
-             "it means\n"
-             "that the store cannot decide now, and is worth another try.\n");
+    add(out,
+        "\n"
+        "\"Retry\" means that the same request can succeed later or at another agent. Any other failure is\n"
+        "reported as INTERNAL (13) or 500. Losing a campaign is not an error.\n"
+        "\n"
+        "Two mappings exist for compatibility with existing clients:\n"
+        "\n"
+        "- `UNAVAILABLE` uses FAILED_PRECONDITION and 412, although it is retryable.\n"
+        "- A standby agent responds to a campaign with 200 and `elected: false`, and to a renewal over\n"
+        "  HTTP with 400 and the code `STANDBY`.\n");
 }
 
 static void errors_exit(struct buf *out)
 {
     add(out, "\n## Exit codes\n\n"
-             "What a program of this project ends with.\n\n");
+             "These apply to `election-agent` and `elector`. [electctl](electctl.md) has its own.\n\n");
     for (int code = 0; code < 256; code++) {
         bool any = false;
         for (int e = 0; e < EA_COUNT; e++) {

@@ -53,12 +53,12 @@ static void setting(struct buf *out, const struct config_row *row)
     buf_format(out, ".It Ic %s , Ev %s\n", row->key, row->variable);
     gen_docs_man_text(out, str_of(row->help));
     config_show_default(row, &fallback);
-    add(&words, "Takes ");
+    add(&words, "Accepts ");
     config_value_expected(row, &words);
     if (fallback.n > 0) {
         buf_format(&words, "; default: %.*s", STR_ARG(buf_str(&fallback)));
     }
-    add(&words, (row->flags & CONFIG_RELOADABLE) != 0 ? "; on reload." : ".");
+    add(&words, (row->flags & CONFIG_RELOADABLE) != 0 ? "; reloaded on SIGHUP." : ".");
     gen_docs_man_text(out, buf_str(&words));
     buf_fini(&words);
     buf_fini(&fallback);

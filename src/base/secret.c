@@ -44,8 +44,9 @@ static void add_if(struct buf *out, bool harmless, struct str s)
 /* The scheme with its "://", if it is one that servers and proxies have. */
 static struct str scheme_of(struct str url)
 {
-    static const char *const schemes[] = {"redis://", "rediss://", "valkey://", "valkeys://", "http://",
-                                          "https://", "tcp://",    "unix://",   "socks5://",  "socks5h://"};
+    static const char *const schemes[] = {"redis://",  "rediss://",  "valkey://",   "valkeys://",
+                                          "http://",   "https://",   "tcp://",      "unix://",
+                                          "socks5://", "socks5h://", "postgres://", "postgresql://"};
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t n = strlen(schemes[i]);
         if (url.n >= n && str_eq_nocase(str_from(url.p, n), str_of(schemes[i]))) {
@@ -96,6 +97,38 @@ static void add_address(struct buf *out, struct str s)
     }
 }
 
+/* PostgreSQL URLs list several hosts. */
+static void add_addresses(struct buf *out, struct str list)
+{
+    const char *separator = "";
+    for (struct str address; str_split(&list, ',', &address); separator = ",") {
+        buf_add_str(out, str_of(separator));
+        add_address(out, address);
+    }
+}
+
+static bool is_path(struct str s)
+{
+    for (struct str part; str_split(&s, '/', &part);) {
+        if (part.n > 0 && !is_name(part)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_public_parameter(struct str name, struct str value)
+{
+    static const char *const names[] = {"master_name", "skip_verify", "sslmode", "sslrootcert",
+                                        "host",        "port",        "dbname"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (str_eq(name, str_of(names[i]))) {
+            return is_path(value);
+        }
+    }
+    return str_eq(name, STR("db")) && is_number(value);
+}
+
 static void add_query(struct buf *out, struct str query)
 {
     const char *separator = "?";
@@ -111,7 +144,7 @@ static void add_query(struct buf *out, struct str query)
         if (str_eq(name, STR("addr"))) {
             add_address(out, value);
         } else {
-            add_if(out, str_eq(name, STR("db")) && is_number(value), value);
+            add_if(out, is_public_parameter(name, value), value);
         }
     }
 }
@@ -145,12 +178,18 @@ void secret_add_url(struct buf *out, struct str url)
         return;
     }
     struct str address = str_from(rest.p, head_without(rest, "/?#"));
-    add_address(out, address);
+    bool postgres = str_eq_nocase(scheme, STR("postgres://")) || str_eq_nocase(scheme, STR("postgresql://"));
+    bool named_path = postgres || str_eq_nocase(scheme, STR("unix://"));
+    if (postgres) {
+        add_addresses(out, address);
+    } else {
+        add_address(out, address);
+    }
     rest = str_from(rest.p + address.n, rest.n - address.n);
     if (rest.n > 0 && rest.p[0] == '/') {
         struct str path = str_from(rest.p + 1, head_without(rest, "?#") - 1);
         buf_add_str(out, STR("/"));
-        add_if(out, is_number(path), path);
+        add_if(out, named_path ? is_path(path) : is_number(path), path);
         rest = str_from(path.p + path.n, rest.n - path.n - 1);
     }
     if (rest.n > 0 && rest.p[0] == '?') {
@@ -188,8 +227,14 @@ static bool begins_url(struct str s)
 {
     size_t quote = s.n > 0 && (s.p[0] == '"' || s.p[0] == '\'');
     s = str_from(s.p + quote, s.n - quote);
-    return (s.n >= 8 && str_eq_nocase(str_from(s.p, 8), STR("redis://"))) ||
-           (s.n >= 9 && str_eq_nocase(str_from(s.p, 9), STR("rediss://")));
+    static const struct str schemes[] = {STR_INIT("redis://"), STR_INIT("rediss://"), STR_INIT("unix://"),
+                                         STR_INIT("postgres://"), STR_INIT("postgresql://")};
+    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+        if (str_eq_nocase(scheme_of(s), schemes[i])) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static size_t behind_spaces(struct str s, size_t at)

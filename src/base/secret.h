@@ -12,12 +12,12 @@
 
 #define SECRET_MASK "***"
 
-/* Adds a URL, or what was meant to be one, without its secrets. What is added is printable ASCII without spaces and
- * commas. */
+/* Adds a URL, or what was meant to be one, without its secrets. What is added is printable ASCII without spaces. It
+ * has commas only between the hosts of a PostgreSQL URL. */
 void secret_add_url(struct buf *out, struct str url);
 
 /*
- * Takes the first URL of Redis servers off a list; false when it is exhausted. Passwords may have commas and semicolons, so one
+ * Takes the first store URL off a list; false when it is exhausted. Passwords may have commas and semicolons, so one
  * of these, or a space, ends a URL only where the next one begins.
  */
 bool secret_next_url(struct str *rest, struct str *url);

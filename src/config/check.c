@@ -28,7 +28,10 @@ static enum err check_driver(const struct config *config, const struct config_io
 {
     const char *const *available = io->drivers != NULL ? io->drivers : drivers_default;
     if (contains(available, config->driver)) {
-        return EA_OK;
+        return strcmp(config->driver, "postgres") == 0 && config->store_urls.n == 0
+                   ? error_set(error, EA_CONFIG,
+                               "driver postgres requires a URL; set EA_STORE=postgres://USER@HOST/DATABASE")
+                   : EA_OK;
     }
     struct buf list = BUF_EMPTY;
     for (const char *const *d = available; *d != NULL; d++) {
@@ -36,10 +39,13 @@ static enum err check_driver(const struct config *config, const struct config_io
     }
     char shown[40];
     str_escape(str_of(config->driver), shown, sizeof shown);
-    const char *origin = config->origin[CONFIG_SETTING_driver];
+    const char *origin =
+        config->origin[config->store_urls.n > 0 ? CONFIG_SETTING_store_urls : CONFIG_SETTING_driver];
     enum err e =
         secret_is_likely(str_of(config->driver))
-            ? error_set(error, EA_CONFIG, "%s is the name of a store: %.*s", origin, STR_ARG(buf_str(&list)))
+            ? error_set(error, EA_CONFIG,
+                        "%s: expected a store type, not a URL (use EA_STORE for URLs); available: %.*s",
+                        origin, STR_ARG(buf_str(&list)))
             : error_set(error, EA_CONFIG, "%s: this build has no store \"%s\"; available: %.*s",
                         origin != NULL ? origin : "driver (because EA_REDIS_URLS is set)", shown,
                         STR_ARG(buf_str(&list)));
@@ -68,15 +74,16 @@ static bool same_port(int a, int b)
 static enum err check_listeners(const struct config *config, struct error *error)
 {
     if (!config->grpc_enable && !config->http_enable) {
-        return error_set(error, EA_CONFIG,
-                         "grpc.enable and http.enable are both false: nobody could reach this agent");
+        return error_set(error, EA_CONFIG, "grpc.enable and http.enable are both false; enable at least one");
     }
     if (config->grpc_enable && same_port(config->admin_port, config->grpc_port)) {
-        return error_set(error, EA_CONFIG, "admin.port and grpc.port are both %d: admin.port must be its own",
+        return error_set(error, EA_CONFIG,
+                         "admin.port and grpc.port are both %d; choose a different admin.port",
                          config->admin_port);
     }
     if (config->http_enable && same_port(config->admin_port, config->http_port)) {
-        return error_set(error, EA_CONFIG, "admin.port and http.port are both %d: admin.port must be its own",
+        return error_set(error, EA_CONFIG,
+                         "admin.port and http.port are both %d; choose a different admin.port",
                          config->admin_port);
     }
     return EA_OK;
@@ -86,16 +93,13 @@ static enum err check_listeners(const struct config *config, struct error *error
 static enum err check_tls(const struct config *config, struct error *error)
 {
     if ((config->tls_cert == NULL) != (config->tls_key == NULL)) {
-        return error_set(error, EA_CONFIG, "tls.cert and tls.key belong together: set both or none");
+        return error_set(error, EA_CONFIG, "tls.cert and tls.key must be set together");
     }
     if (config->tls_client_ca != NULL && config->tls_cert == NULL) {
-        return error_set(
-            error, EA_CONFIG,
-            "tls.client_ca needs tls.cert and tls.key: without TLS no client shows a certificate");
+        return error_set(error, EA_CONFIG, "tls.client_ca requires tls.cert and tls.key");
     }
     if (config->tls_client_optional && config->tls_client_ca == NULL) {
-        return error_set(error, EA_CONFIG,
-                         "tls.client_optional needs tls.client_ca, which says whose certificates count");
+        return error_set(error, EA_CONFIG, "tls.client_optional requires tls.client_ca");
     }
     return EA_OK;
 }
@@ -103,8 +107,7 @@ static enum err check_tls(const struct config *config, struct error *error)
 static enum err check_auth(const struct config *config, struct error *error)
 {
     return config->auth_bind_candidate && config->auth_tokens_file == NULL
-               ? error_set(error, EA_CONFIG,
-                           "auth.bind_candidate needs auth.tokens_file, which says who is who")
+               ? error_set(error, EA_CONFIG, "auth.bind_candidate requires auth.tokens_file")
                : EA_OK;
 }
 
@@ -114,7 +117,7 @@ static enum err check_metrics(struct config *config, const struct config_io *io,
         return EA_OK;
     }
     if (config->origin[CONFIG_SETTING_metric_enable] != NULL) {
-        return error_set(error, EA_CONFIG, "metric.enable needs http.enable or admin.port to be served at");
+        return error_set(error, EA_CONFIG, "metric.enable requires http.enable or admin.port");
     }
     warn(io, "no metrics are served: neither http.enable nor admin.port is set");
     config->metric_enable = false;
@@ -149,11 +152,10 @@ static enum err check_redis(const struct config *config, const struct config_io 
                    config->redis_tls_key != NULL || config->redis_tls_server_name != NULL;
     const char *chosen = chosen_for_redis(config);
     if (is_redis && config->redis_urls.n == 0) {
-        return error_set(error, EA_CONFIG, "driver redis needs redis.urls (EA_REDIS_URLS)");
+        return error_set(error, EA_CONFIG, "driver redis requires EA_STORE or redis.urls (EA_REDIS_URLS)");
     }
     if (is_redis && (config->redis_tls_cert == NULL) != (config->redis_tls_key == NULL)) {
-        return error_set(error, EA_CONFIG,
-                         "redis.tls.cert and redis.tls.key belong together: set both or none");
+        return error_set(error, EA_CONFIG, "redis.tls.cert and redis.tls.key must be set together");
     }
     if (is_redis && has_tls && !has_tls_url(config)) {
         warn(io,
@@ -161,9 +163,10 @@ static enum err check_redis(const struct config *config, const struct config_io 
     }
     if (!is_redis && config->redis_urls.n > 0) {
         warn(io, "redis.urls is set, but another driver is used");
-    } else if (!is_redis && chosen != NULL && config->origin[CONFIG_SETTING_driver] == NULL) {
+    } else if (!is_redis && chosen != NULL && config->store_urls.n == 0 &&
+               config->origin[CONFIG_SETTING_driver] == NULL) {
         struct buf text = BUF_EMPTY;
-        buf_format(&text, "%s is set, but without redis.urls this agent keeps its elections alone", chosen);
+        buf_format(&text, "%s is set, but without redis.urls this agent uses the embedded store", chosen);
         buf_add(&text, "", 1);
         warn(io, text.p);
         buf_fini(&text);
@@ -180,15 +183,14 @@ static enum err check_kube(struct config *config, const struct config_io *io, bo
         config->kube_in_cluster = false;
     }
     if (config->kube_config != NULL && config->kube_in_cluster) {
-        return error_set(error, EA_CONFIG,
-                         "%s names another cluster than %s=true, the pod's own: set one of them",
+        return error_set(error, EA_CONFIG, "%s conflicts with %s=true; set only one",
                          config->origin[CONFIG_SETTING_kube_config], in_cluster_origin);
     }
     /* Who did not ask for it is told by the log, without a warning. */
     if (config->kube_enable && config->origin[CONFIG_SETTING_kube_enable] != NULL &&
         config->kube_in_cluster && !in_cluster) {
-        warn(io, "kube.enable: no cluster configuration (KUBERNETES_SERVICE_HOST is not set); pods can't be "
-                 "asked for");
+        warn(io, "kube.enable: no cluster configuration (KUBERNETES_SERVICE_HOST is not set); pod lookups "
+                 "are disabled");
     }
     return EA_OK;
 }

@@ -186,7 +186,8 @@ static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
             add(parser, str_from(&c, 1));
             i += 2;
         } else if (quote == '"' && s.p[i] == '\\' && parser->ours) {
-            return "an escape that is none of \\n \\r \\t \\\" \\\\ \\$; in single quotes a backslash is one";
+            return "invalid escape, expected one of \\n \\r \\t \\\" \\\\ \\$; use single quotes for literal "
+                   "backslashes";
         } else if (quote == '"') {
             i += add_next(parser, skip(s, i));
         } else {
@@ -195,11 +196,11 @@ static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
         }
     }
     if (i >= s.n) {
-        return "a quote that is not closed";
+        return "unterminated quote";
     }
     struct str rest = str_trim(line_of(skip(s, i + 1)));
     *n = i + 1;
-    return rest.n > 0 && rest.p[0] != '#' ? "text behind the closing quote" : NULL;
+    return rest.n > 0 && rest.p[0] != '#' ? "unexpected text after the closing quote" : NULL;
 }
 
 static void next_line(struct parser *parser)
@@ -264,11 +265,11 @@ static const char *read_entry(struct parser *parser)
     size_t at = find_value(line, &name_n);
     if (at == 0) {
         next_line(parser);
-        return parser->ours ? "no \"=\": a line is NAME=value" : NULL;
+        return parser->ours ? "missing \"=\"; expected NAME=value" : NULL;
     }
     parser->name = str_trim(str_from(line.p, name_n));
     if (parser->ours && !is_name(parser->name)) {
-        return "a name that is not of letters, digits and _";
+        return "invalid name; use letters, digits and _";
     }
     while (at < line.n && is_space(line.p[at])) {
         at++;

@@ -48,7 +48,7 @@ static enum err fail_unknown(struct str name, struct error *error)
     if (near != NULL) {
         return error_set(error, EA_CONFIG, "unknown flag --%s; did you mean --%s?", shown, near);
     }
-    return error_set(error, EA_CONFIG, "unknown flag --%s; --help lists all", shown);
+    return error_set(error, EA_CONFIG, "unknown flag --%s; see --help", shown);
 }
 
 static struct str normalise(struct str name, char out[KEY_BYTES_MAX])
@@ -86,7 +86,7 @@ static enum err parse_flag(int argc, char **argv, int *at, const struct flags_si
         } else if (row != NULL && row->type == CONFIG_TYPE_BOOL) {
             value = STR("true");
         } else {
-            return error_set(error, EA_CONFIG, "--%s: a value is missing: --%s=<value>",
+            return error_set(error, EA_CONFIG, "--%s: missing value; use --%s=<value>",
                              row ? row->key : later->key, row ? row->key : later->key);
         }
     }
@@ -119,7 +119,8 @@ enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum 
         if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0') {
             char shown[SHOWN_BYTES];
             show(str_of(argv[i]), shown);
-            return error_set(error, EA_CONFIG, "unexpected argument \"%s\": a flag is --key=value", shown);
+            return error_set(error, EA_CONFIG, "unexpected argument \"%s\"; flags have the form --key=value",
+                             shown);
         }
         enum err e = parse_flag(argc, argv, &i, sink, error);
         if (e != EA_OK) {

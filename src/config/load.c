@@ -21,6 +21,7 @@
 #include "config/file.h"
 #include "config/flags.h"
 #include "config/row.h"
+#include "config/store_url.h"
 #include "config/value.h"
 #include "config/yaml_flat.h"
 
@@ -82,6 +83,11 @@ static bool is_print_of(const struct config_row *row, struct str text, const str
     return same;
 }
 
+static bool selects_store(const struct config_row *row)
+{
+    return row == &config_rows[CONFIG_SETTING_store_urls] || row == &config_rows[CONFIG_SETTING_redis_urls];
+}
+
 /* Empty counts as not set, whatever the source. */
 static void give(struct loader *loader, struct given *table, const struct config_row *row, struct str text,
                  enum source source, const char *origin)
@@ -89,7 +95,7 @@ static void give(struct loader *loader, struct given *table, const struct config
     struct given *given = &table[row - config_rows];
     text = config_value_trim(row, text);
     if (text.n == 0) {
-        if (row == &config_rows[CONFIG_SETTING_redis_urls]) {
+        if (selects_store(row)) {
             snprintf(loader->no_urls, sizeof loader->no_urls, "%s is empty", origin);
         }
         return;
@@ -99,7 +105,7 @@ static void give(struct loader *loader, struct given *table, const struct config
     }
     if (source == FROM_FILE && given->source == FROM_ENVIRONMENT && given->text != NULL &&
         !str_eq(text, str_from(given->text, given->n))) {
-        warn(loader, "%s is overruled by %s", given->origin, origin);
+        warn(loader, "%s is overridden by %s", given->origin, origin);
     }
     mem_free(given->text);
     given->text = mem_text(text);
@@ -115,7 +121,7 @@ static enum err note_later(struct loader *loader, const struct config_later *lat
     if (later->refusal != NULL && !config_value_is_false(value)) {
         return error_set(error, EA_CONFIG, "%s: %s", origin, later->refusal);
     }
-    warn(loader, "%s has no effect here", origin);
+    warn(loader, "%s is not supported and has no effect", origin);
     return EA_OK;
 }
 
@@ -127,7 +133,7 @@ static enum err check_alias(const struct loader *loader, const struct given *giv
         str_eq(value, str_from(given->text, given->n))) {
         return EA_OK;
     }
-    return error_set(loader->error, EA_CONFIG, "%s and %s mean the same and differ: set one of them",
+    return error_set(loader->error, EA_CONFIG, "%s and %s are aliases with different values; set only one",
                      given->origin, origin);
 }
 
@@ -157,8 +163,8 @@ static void warn_unknown(struct loader *loader, struct str name, const char *ori
         return;
     }
     warn(loader, "unknown variable %s; did you mean %s?", origin, near);
-    if (strcmp(near, config_rows[CONFIG_SETTING_redis_urls].variable) == 0) {
-        snprintf(loader->no_urls, sizeof loader->no_urls, "%s is no setting", origin);
+    if (selects_store(config_row_by_variable(str_of(near)))) {
+        snprintf(loader->no_urls, sizeof loader->no_urls, "%s is not a known setting", origin);
     }
 }
 
@@ -264,7 +270,7 @@ static void warn_unset(void *arg, unsigned line, struct str name, struct str mis
     make_origin(origin, loader->file, line, name);
     show_name(missing, shown);
     warn(loader,
-         "%s refers to ${%s}, which is not set: nothing stands in its place (in single quotes it would stay)",
+         "%s refers to ${%s}, which is not set and expands to nothing; use single quotes for a literal value",
          origin, shown);
 }
 
@@ -291,7 +297,8 @@ static enum err read_dotenv(struct loader *loader)
     } else {
         struct error first = *loader->error;
         e = error_set(loader->error, e,
-                      "%s; if it is another program's, start the agent in another directory", first.text);
+                      "%s; if the file belongs to another program, start the agent in another directory",
+                      first.text);
     }
     loader->file = NULL;
     buf_fini(&text);
@@ -322,7 +329,7 @@ static enum err fail_unknown_key(const char *origin, struct str key, struct erro
     if (near != NULL) {
         return error_set(error, EA_CONFIG, "%s: unknown key; did you mean %s?", origin, near);
     }
-    return error_set(error, EA_CONFIG, "%s: unknown key; --help lists all", origin);
+    return error_set(error, EA_CONFIG, "%s: unknown key; see --help", origin);
 }
 
 static enum err take_yaml_entry(void *arg, const struct yaml_entry *entry, struct error *error)
@@ -336,10 +343,10 @@ static enum err take_yaml_entry(void *arg, const struct yaml_entry *entry, struc
     }
     const struct config_row *row = config_row_by_key(entry->key);
     if (row != NULL && (row->flags & CONFIG_NOT_IN_FILE) != 0) {
-        return error_set(error, EA_CONFIG, "%s: has no place in the file; use %s or --%s", origin,
+        return error_set(error, EA_CONFIG, "%s: cannot be set in the file; use %s or --%s", origin,
                          row->variable, row->key);
     }
-    if (row == NULL && config_key_is_group(entry->key)) {
+    if ((row == NULL || entry->kind == YAML_EMPTY_MAP) && config_key_is_group(entry->key)) {
         return entry->kind == YAML_NULL || entry->kind == YAML_EMPTY_MAP
                    ? EA_OK
                    : error_set(error, EA_CONFIG, "%s: expected a map of settings", origin);
@@ -353,7 +360,7 @@ static enum err take_yaml_entry(void *arg, const struct yaml_entry *entry, struc
                          entry->kind == YAML_LIST ? "list" : "map");
     }
     if (entry->has_comma && (row->flags & CONFIG_MASKED) == 0) {
-        return error_set(error, EA_CONFIG, "%s: a value of a list cannot have a comma in it", origin);
+        return error_set(error, EA_CONFIG, "%s: a list item cannot contain a comma", origin);
     }
     give(loader, loader->given, row, entry->value, FROM_FILE, origin);
     return EA_OK;
@@ -377,7 +384,7 @@ static enum err read_file(struct loader *loader)
     enum err e = config_file_read(path->text, &text, loader->error);
     if (e == EA_OK) {
         if (str_trim(buf_str(&text)).n == 0) { /* as a failed export leaves it */
-            warn(loader, "%s is empty: it sets nothing", shown);
+            warn(loader, "%s is empty; no settings were read from it", shown);
         }
         e = yaml_parse_flat(buf_str(&text), shown, take_yaml_entry, loader, loader->error);
     } else {
@@ -463,22 +470,20 @@ static enum err judge(const struct loader *loader, const struct config_row *row,
     struct str text = str_from(given->text, given->n);
     const char *odd = config_value_is_odd(row, text);
     bool typed = given->source == FROM_ENVIRONMENT || given->source == FROM_FLAG;
-    if (odd != NULL && typed && (row->flags & CONFIG_UNQUOTED) != 0 && text.p[0] != ' ' &&
-        text.p[text.n - 1] != ' ') {
-        /* `docker run --env-file` does so, while agents that read the same file themselves have no quotes. */
-        return error_set(
-            loader->error, EA_CONFIG,
-            "%s stands in quotes, which would be part of it: take them away (if there are keys that have "
-            "them, set %s in the YAML file)",
-            given->origin, row->key);
+    if (odd != NULL && typed && (row->flags & CONFIG_UNQUOTED) != 0) {
+        /* `docker run --env-file` keeps quotes and spaces that other readers of the same file drop. */
+        return error_set(loader->error, EA_CONFIG,
+                         "%s %s; correct it, or set %s in the YAML file if this is intended", given->origin,
+                         odd, row->key);
     }
     if (odd != NULL) {
         warn(loader, "%s %s", given->origin, odd);
     }
     if (given->source != FROM_DOTENV && has_reference(text)) {
-        warn(loader,
-             "%s has a reference to a variable in it, which is taken as it stands: only .env replaces them",
-             given->origin);
+        warn(
+            loader,
+            "%s contains a variable reference, which is used literally; references are expanded only in .env",
+            given->origin);
     }
     return EA_OK;
 }
@@ -540,11 +545,10 @@ static enum err collect(struct loader *loader)
 static void warn_alone(const struct loader *loader, const struct config *config)
 {
     if (loader->no_urls[0] != '\0' && config->origin[CONFIG_SETTING_driver] == NULL &&
-        config->redis_urls.n == 0) {
+        config->redis_urls.n == 0 && config->store_urls.n == 0) {
         warn(loader,
-             "%s, so this agent keeps its elections alone (driver embedded) and knows nothing of others; if "
-             "that is "
-             "meant, set EA_DRIVER=embedded",
+             "%s, so this agent uses the embedded store and shares no elections with other agents; if that "
+             "is intended, set EA_DRIVER=embedded",
              loader->no_urls);
     }
 }
@@ -568,6 +572,9 @@ enum err config_load(struct config **out, const struct config_io *io, enum confi
     }
     config = mem_zalloc(sizeof *config);
     e = resolve_all(loader, config);
+    if (e == EA_OK) {
+        e = config_store_apply(config, loader->error);
+    }
     if (e == EA_OK) {
         warn_alone(loader, config);
         e = config_check(config, io, loader->in_cluster, loader->error);

@@ -11,6 +11,7 @@ config_lib = static_library(
     'parse.c',
     'row.c',
     'show.c',
+    'store_url.c',
     'text.c',
     'value.c',
     'yaml_flat.c',

@@ -134,8 +134,8 @@ static enum err parse_list(const struct config_row *row, struct str text, struct
         } else if (urls && secret_is_masked(item)) {
             e = error_set(error, EA_CONFIG,
                           "a password is masked: " SECRET_MASK
-                          " is not the password, but what --print-config shows in "
-                          "its place. Write the password, or leave the setting to the environment");
+                          " is a placeholder from --print-config; replace it with the password, or set the "
+                          "URL in the environment");
         } else {
             list.items[list.n++] = mem_text(item);
         }
@@ -279,8 +279,8 @@ static enum err parse_duration(const struct config_row *row, struct str text, in
     enum err e = fail_expected(row, error);
     if (error != NULL && str_to_u64(text, &number) && number > 0) {
         struct error first = *error;
-        return error_set(error, e, "%s; it has no unit: write %.*sms or %.*ss", first.text, STR_ARG(text),
-                         STR_ARG(text));
+        return error_set(error, e, "%s; the unit is missing: write %.*sms or %.*ss", first.text,
+                         STR_ARG(text), STR_ARG(text));
     }
     return e;
 }
@@ -341,9 +341,10 @@ const char *config_value_is_odd(const struct config_row *row, struct str text)
     char first = text.p[0];
     char last = text.p[text.n - 1];
     if (text.n >= 2 && first == last && (first == '"' || first == '\'')) {
-        return "stands in quotes, which are part of it";
+        return "is enclosed in quotes, which become part of the value";
     }
-    return first == ' ' || last == ' ' ? "begins or ends with a space, which is part of it" : NULL;
+    return first == ' ' || last == ' ' ? "begins or ends with a space, which becomes part of the value"
+                                       : NULL;
 }
 
 enum err config_value_parse(const struct config_row *row, struct str text, void *member, struct error *error)

@@ -86,6 +86,9 @@ const struct config_row config_rows[CONFIG_SETTING_COUNT] = {
 
 const struct config_row *config_row_by_key(struct str key)
 {
+    if (str_eq(key, STR("store"))) {
+        return &config_rows[CONFIG_SETTING_store_urls];
+    }
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         if (str_eq(key, str_of(config_rows[i].key))) {
             return &config_rows[i];
@@ -167,6 +170,7 @@ bool config_key_is_group(struct str prefix)
 const char *config_suggest_key(struct str key)
 {
     struct near near = {.wanted = key};
+    near_try(&near, "store");
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         near_try(&near, config_rows[i].key);
     }

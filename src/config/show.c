@@ -93,7 +93,8 @@ static void print_value(const struct config_row *row, const void *member, struct
 {
     struct buf text = BUF_EMPTY;
     config_value_print(row, member, &text);
-    if (is_text(row->type)) {
+    /* A store URL may contain commas, so it is not split into a sequence. */
+    if (is_text(row->type) || row == &config_rows[CONFIG_SETTING_store_urls]) {
         config_show_yaml(buf_str(&text), out);
     } else if (row->type == CONFIG_TYPE_LIST || row->type == CONFIG_TYPE_BUCKETS) {
         struct str rest = buf_str(&text);
@@ -145,6 +146,9 @@ static void indent(struct buf *out, size_t depth)
 
 static bool is_printed(const struct config *config, const struct config_row *row)
 {
+    if (row == &config_rows[CONFIG_SETTING_redis_urls] && config->store_urls.n > 0) {
+        return false; /* a copy of store.url */
+    }
     return (row->flags & CONFIG_NOT_IN_FILE) == 0 && has_value(row, config_member_const(config, row));
 }
 
@@ -246,7 +250,7 @@ static void help_row(const struct config_row *row, struct buf *out)
     struct buf text = BUF_EMPTY;
     buf_add_str(&text, str_of(row->help));
     if (has_bounds(row)) {
-        buf_add_str(&text, STR(" Takes "));
+        buf_add_str(&text, STR(" Accepts "));
         config_value_expected(row, &text);
         buf_add_str(&text, STR("."));
     }
@@ -260,7 +264,7 @@ static void help_row(const struct config_row *row, struct buf *out)
         buf_add_str(&text, STR("."));
     }
     if ((row->flags & CONFIG_RELOADABLE) != 0) {
-        buf_add_str(&text, STR(" SIGHUP reloads it."));
+        buf_add_str(&text, STR(" Reloaded on SIGHUP."));
     }
     add_wrapped(out, buf_str(&text));
     buf_fini(&text);
@@ -272,15 +276,19 @@ void config_help(const char *program, struct buf *out)
         out,
         "Usage: %s [--key=value ...]\n\n"
         "Leader election as a service, over gRPC and HTTP.\n\n"
-        "  --help, -h       this text\n"
-        "  --version, -V    the version\n"
-        "  --check-config   checks the configuration and ends: 0 if it is right, else 78\n"
-        "  --print-config   prints the configuration as YAML, secrets masked, and where it comes from\n"
-        "  --probe          asks the agent that runs with these settings: 0 if it is ready, else 1\n"
+        "  --help, -h       Show this help\n"
+        "  --version, -V    Show the version\n"
+        "  --check-config   Validate the configuration; exit with status 0 if valid, otherwise 78\n"
+        "  --print-config   Print each setting and its source as YAML, with secrets masked\n"
+        "  --probe          Check the running agent; exit with status 0 if ready, otherwise 1\n"
         "  --new-token ROLE KIND [ELECTION] [as=CANDIDATE]\n"
-        "                   makes a token, and the line for auth.tokens_file that lets it in\n\n"
-        "Each setting is a flag, an environment variable and a key of the YAML file; a flag wins over\n"
-        "the file, the file over the environment, the environment over .env in the working directory.\n"
+        "                   Create a bearer token and its rule for auth.tokens_file\n\n"
+        "Examples:\n"
+        "  election-agent --env=development\n"
+        "  election-agent --store=postgres://app@db/app\n"
+        "  election-agent --store=redis://r1,redis://r2,redis://r3\n\n"
+        "Each setting is available as a flag, a YAML key and an environment variable. Precedence, from\n"
+        "highest to lowest: flags, the YAML file, the environment, .env in the working directory.\n"
         "Durations are written 300ms, 10s, 5m, 1h; lists are separated by commas.\n",
         program);
     const struct config_group *group = NULL;

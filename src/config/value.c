@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/secret.h"
+#include "config/store_url.h"
 
 #define NUMBER_BYTES_MAX 32 /* of a bucket's bound, printed */
 
@@ -72,7 +73,7 @@ void config_value_print(const struct config_row *row, const void *member, struct
         const struct config_list *list = member;
         for (size_t i = 0; i < list->n; i++) {
             buf_add_str(out, i > 0 ? STR(",") : STR(""));
-            if ((row->flags & CONFIG_MASKED) != 0) {
+            if ((row->flags & CONFIG_MASKED) != 0 && !config_store_is_name(str_of(list->items[i]))) {
                 secret_add_url(out, str_of(list->items[i]));
             } else {
                 buf_add_str(out, str_of(list->items[i]));
@@ -154,10 +155,10 @@ void config_value_expected(const struct config_row *row, struct buf *out)
         buf_add_str(out, STR("an IP address such as 127.0.0.1 or ::, or unix:/path"));
         break;
     case CONFIG_TYPE_DRIVER:
-        buf_add_str(out, STR("the name of a store"));
+        buf_add_str(out, STR("a store type"));
         break;
     case CONFIG_TYPE_LIST:
-        buf_add_str(out, STR("a list, separated by commas, without empty items"));
+        buf_add_str(out, STR("a comma-separated list of non-empty items"));
         if (row->high > 0) {
             buf_format(out, ", at most %" PRId64, row->high);
         }
@@ -166,7 +167,7 @@ void config_value_expected(const struct config_row *row, struct buf *out)
         buf_format(out, "at most %" PRId64 " numbers from 0.000001 to 1000000, ascending", row->high);
         break;
     case CONFIG_TYPE_COUNT:
-        buf_format(out, "a whole number from %" PRId64 " to %" PRId64 "%s", row->low, row->high, or_none);
+        buf_format(out, "an integer from %" PRId64 " to %" PRId64 "%s", row->low, row->high, or_none);
         break;
     case CONFIG_TYPE_PORT:
         buf_format(out, "a port from 0 to 65535%s", or_none);

@@ -46,10 +46,10 @@ static const char *cure_of(const struct flat *flat, const char *problem, yaml_ma
         return "; YAML is indented with spaces, not with tabs";
     }
     if (head.n == mark.column + 1 && head.p[mark.column] == '`') {
-        return "; a line ``` belongs to Markdown, not to the file";
+        return "; remove the Markdown ``` line";
     }
     if (strstr(problem, "mapping values") != NULL) {
-        return "; is a line indented too far, or a value with a colon not in quotes?";
+        return "; check the indentation, and quote values that contain a colon";
     }
     return "";
 }
@@ -81,7 +81,7 @@ static enum err refuse_extras(struct flat *flat, const yaml_event_t *event)
     const yaml_char_t *tag = NULL;
     switch (event->type) {
     case YAML_ALIAS_EVENT:
-        return fail_at(flat, event->start_mark, "aliases (*name) are not taken; write the value out");
+        return fail_at(flat, event->start_mark, "aliases (*name) are not supported; write the value out");
     case YAML_SCALAR_EVENT:
         anchor = event->data.scalar.anchor;
         tag = event->data.scalar.tag;
@@ -98,10 +98,10 @@ static enum err refuse_extras(struct flat *flat, const yaml_event_t *event)
         break;
     }
     if (anchor != NULL) {
-        return fail_at(flat, event->start_mark, "anchors (&name) are not taken");
+        return fail_at(flat, event->start_mark, "anchors (&name) are not supported");
     }
     if (tag != NULL) {
-        return fail_at(flat, event->start_mark, "tags (!name) are not taken");
+        return fail_at(flat, event->start_mark, "tags (!name) are not supported");
     }
     return EA_OK;
 }
@@ -158,7 +158,7 @@ static enum err enter_key(struct flat *flat, const yaml_event_t *event)
         if (str_eq(path, str_of(flat->seen[i]))) {
             char shown[64];
             str_escape(path, shown, sizeof shown);
-            return error_set(flat->error, EA_CONFIG, "%s:%zu:%zu: %s is there twice", flat->file,
+            return error_set(flat->error, EA_CONFIG, "%s:%zu:%zu: %s is a duplicate key", flat->file,
                              event->start_mark.line + 1, event->start_mark.column + 1, shown);
         }
     }
@@ -172,7 +172,7 @@ static enum err enter_key(struct flat *flat, const yaml_event_t *event)
 static enum err open_map(struct flat *flat, yaml_mark_t key_mark, yaml_mark_t mark)
 {
     if (flat->depth == YAML_DEPTH_MAX) {
-        return fail_at(flat, mark, "maps in maps, too deep");
+        return fail_at(flat, mark, "maps are nested too deeply");
     }
     flat->levels[flat->depth++] =
         (struct level){.path_bytes = flat->path_bytes, .empty = true, .mark = key_mark};
@@ -195,7 +195,7 @@ static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
         bool end = event.type == YAML_SEQUENCE_END_EVENT;
         if (e == EA_OK && !end) {
             if (event.type != YAML_SCALAR_EVENT) {
-                e = fail_at(flat, event.start_mark, "a list takes values, not maps or lists");
+                e = fail_at(flat, event.start_mark, "list items must be scalars");
             } else {
                 has_comma =
                     has_comma || memchr(event.data.scalar.value, ',', event.data.scalar.length) != NULL;
@@ -257,7 +257,7 @@ static enum err read_pair(struct flat *flat)
     if (e == EA_OK && event.type == YAML_MAPPING_END_EVENT) {
         e = close_map(flat);
     } else if (e == EA_OK && event.type != YAML_SCALAR_EVENT) {
-        e = fail_at(flat, mark, "a key is a word, not a map or list");
+        e = fail_at(flat, mark, "a key must be a scalar");
     } else if (e == EA_OK) {
         e = enter_key(flat, &event);
         if (e == EA_OK) {
@@ -281,7 +281,7 @@ static enum err read_outside(struct flat *flat, unsigned *documents, bool *end)
         switch (event.type) {
         case YAML_DOCUMENT_START_EVENT:
             if (++*documents > 1) {
-                e = fail_at(flat, event.start_mark, "a second document (---) is not taken");
+                e = fail_at(flat, event.start_mark, "a second document (---) is not supported");
             }
             break;
         case YAML_MAPPING_START_EVENT:
@@ -292,7 +292,7 @@ static enum err read_outside(struct flat *flat, unsigned *documents, bool *end)
                 struct str text = scalar_text(&event);
                 e = fail_at(flat, event.start_mark,
                             memmem(text.p, text.n, ":\xc2\xa0", 3) != NULL
-                                ? "expected \"key: value\"; behind the colon is a no-break space"
+                                ? "expected \"key: value\"; the colon is followed by a non-breaking space"
                                 : "expected \"key: value\"");
             }
             break;

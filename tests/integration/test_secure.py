@@ -179,7 +179,7 @@ def test_metrics_say_when_the_certificate_ends(secure, pki, agent):
 
 @pytest.mark.parametrize("change, words", [
     ({"TLS_CERT": "/nowhere.crt"}, ["tls", "/nowhere.crt", "No such file"]),
-    ({"TLS_KEY": None}, ["tls.cert and tls.key belong together"]),
+    ({"TLS_KEY": None}, ["tls.cert and tls.key must be set together"]),
 ])
 def test_files_that_are_of_no_use_end_the_start(secure, change, words):
     agent = secure(**change)

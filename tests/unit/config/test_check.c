@@ -38,9 +38,9 @@ static void naming_redis_nodes_chooses_the_redis_store(void **state)
 
 static void what_redis_needs_is_asked_for(void **state)
 {
-    expect_error("driver redis needs redis.urls (EA_REDIS_URLS)", .flags = LIST("--driver=redis"),
-                 .drivers = LIST("embedded", "redis"));
-    expect_error("redis.tls.cert and redis.tls.key belong together: set both or none",
+    expect_error("driver redis requires EA_STORE or redis.urls (EA_REDIS_URLS)",
+                 .flags = LIST("--driver=redis"), .drivers = LIST("embedded", "redis"));
+    expect_error("redis.tls.cert and redis.tls.key must be set together",
                  .env = LIST("EA_REDIS_URLS=redis://a", "EA_REDIS_TLS_CERT=/a"),
                  .drivers = LIST("embedded", "redis"));
 }
@@ -48,13 +48,13 @@ static void what_redis_needs_is_asked_for(void **state)
 static void the_two_names_of_the_prefix_agree(void **state)
 {
     struct loaded l;
-    expect_error("EA_KEY_PREFIX and EA_REDIS_PREFIX mean the same and differ: set one of them",
+    expect_error("EA_KEY_PREFIX and EA_REDIS_PREFIX are aliases with different values; set only one",
                  .env = LIST("EA_KEY_PREFIX=a", "EA_REDIS_PREFIX=b"));
-    expect_error("EA_REDIS_PREFIX and EA_KEY_PREFIX mean the same and differ: set one of them",
+    expect_error("EA_REDIS_PREFIX and EA_KEY_PREFIX are aliases with different values; set only one",
                  .env = LIST("EA_REDIS_PREFIX=b", "EA_KEY_PREFIX=a"));
     expect_loaded(&l, .env = LIST("EA_REDIS_PREFIX=b"));
     assert_string_equal(l.config->key_prefix, "b");
-    assert_true(warned(&l, "EA_REDIS_PREFIX is taken for key_prefix"));
+    assert_true(warned(&l, "EA_REDIS_PREFIX sets key_prefix"));
     loaded_fini(&l);
     expect_loaded(&l, .env = LIST("EA_KEY_PREFIX=a", "EA_REDIS_PREFIX=a"));
     assert_string_equal(l.config->key_prefix, "a");
@@ -79,14 +79,12 @@ static void passwords_in_urls_are_not_printed(void **state)
 
 static void half_of_what_protects_is_refused(void **state)
 {
-    expect_error("tls.cert and tls.key belong together: set both or none", .env = LIST("EA_TLS_CERT=/a"));
-    expect_error("tls.cert and tls.key belong together: set both or none", .env = LIST("EA_TLS_KEY=/a"));
-    expect_error("tls.client_ca needs tls.cert and tls.key: without TLS no client shows a certificate",
-                 .env = LIST("EA_TLS_CLIENT_CA=/a"));
-    expect_error("tls.client_optional needs tls.client_ca, which says whose certificates count",
+    expect_error("tls.cert and tls.key must be set together", .env = LIST("EA_TLS_CERT=/a"));
+    expect_error("tls.cert and tls.key must be set together", .env = LIST("EA_TLS_KEY=/a"));
+    expect_error("tls.client_ca requires tls.cert and tls.key", .env = LIST("EA_TLS_CLIENT_CA=/a"));
+    expect_error("tls.client_optional requires tls.client_ca",
                  .env = LIST("EA_TLS_CERT=/a", "EA_TLS_KEY=/b", "EA_TLS_CLIENT_OPTIONAL=true"));
-    expect_error("auth.bind_candidate needs auth.tokens_file, which says who is who",
-                 .env = LIST("EA_AUTH_BIND_CANDIDATE=true"));
+    expect_error("auth.bind_candidate requires auth.tokens_file", .env = LIST("EA_AUTH_BIND_CANDIDATE=true"));
 }
 
 static void tls_that_no_url_asks_for_is_warned_about(void **state)
@@ -108,9 +106,8 @@ static void a_kubeconfig_that_is_named_is_used(void **state)
     expect_loaded(&l, .env = LIST("KUBERNETES_SERVICE_HOST=10.0.0.1", "EA_KUBE_CONFIG=/a"));
     assert_false(l.config->kube_in_cluster);
     loaded_fini(&l);
-    expect_error(
-        "EA_KUBE_CONFIG names another cluster than --kube.in_cluster=true, the pod's own: set one of them",
-        .env = LIST("EA_KUBE_CONFIG=/a"), .flags = LIST("--kube.in_cluster=true"));
+    expect_error("EA_KUBE_CONFIG conflicts with --kube.in_cluster=true; set only one",
+                 .env = LIST("EA_KUBE_CONFIG=/a"), .flags = LIST("--kube.in_cluster=true"));
 }
 
 static void terms_are_in_order(void **state)
@@ -125,15 +122,15 @@ static void terms_are_in_order(void **state)
 
 static void somebody_can_reach_the_agent(void **state)
 {
-    expect_error("grpc.enable and http.enable are both false: nobody could reach this agent",
+    expect_error("grpc.enable and http.enable are both false; enable at least one",
                  .flags = LIST("--grpc.enable=no", "--http.enable=no"));
 }
 
 static void the_admin_port_is_its_own(void **state)
 {
-    expect_error("admin.port and grpc.port are both 443: admin.port must be its own",
+    expect_error("admin.port and grpc.port are both 443; choose a different admin.port",
                  .flags = LIST("--admin.port=443"));
-    expect_error("admin.port and http.port are both 80: admin.port must be its own",
+    expect_error("admin.port and http.port are both 80; choose a different admin.port",
                  .flags = LIST("--admin.port=80"));
     struct loaded l;
     expect_loaded(&l, .flags = LIST("--admin.port=443", "--grpc.enable=false"));
@@ -146,7 +143,7 @@ static void the_admin_port_is_its_own(void **state)
 
 static void metrics_have_a_place_to_be_served_at(void **state)
 {
-    expect_error("metric.enable needs http.enable or admin.port to be served at",
+    expect_error("metric.enable requires http.enable or admin.port",
                  .flags = LIST("--http.enable=false", "--metric.enable"));
     struct loaded l;
     expect_loaded(&l, .flags = LIST("--http.enable=false"));

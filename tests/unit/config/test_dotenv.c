@@ -158,14 +158,13 @@ static void lines_of_other_programs_may_be_anything(void **state)
 
 static void broken_lines_of_ours_are_named(void **state)
 {
-    check_wrong(STR("A=1\nEA_NONSENSE"), ".env:2: no \"=\": a line is NAME=value");
-    check_wrong(STR("EA_A B=1"), ".env:1: a name that is not of letters, digits and _");
-    check_wrong(STR("EA_A='x"), ".env:1: a quote that is not closed");
-    check_wrong(STR("EA_A=\"x\\\""), ".env:1: a quote that is not closed");
-    check_wrong(STR("EA_A='x' y"), ".env:1: text behind the closing quote");
-    check_wrong(STR("EA_A=\"C:\\data\""),
-                ".env:1: an escape that is none of \\n \\r \\t \\\" \\\\ \\$; in single "
-                "quotes a backslash is one");
+    check_wrong(STR("A=1\nEA_NONSENSE"), ".env:2: missing \"=\"; expected NAME=value");
+    check_wrong(STR("EA_A B=1"), ".env:1: invalid name; use letters, digits and _");
+    check_wrong(STR("EA_A='x"), ".env:1: unterminated quote");
+    check_wrong(STR("EA_A=\"x\\\""), ".env:1: unterminated quote");
+    check_wrong(STR("EA_A='x' y"), ".env:1: unexpected text after the closing quote");
+    check_wrong(STR("EA_A=\"C:\\data\""), ".env:1: invalid escape, expected one of \\n \\r \\t \\\" \\\\ "
+                                          "\\$; use single quotes for literal backslashes");
 }
 
 int main(void)

@@ -88,23 +88,22 @@ static void help_wins_over_every_mistake(void **state)
 static void unknown_flags_are_named_with_a_near_one(void **state)
 {
     check_wrong(LIST("--gprc.port=1"), "unknown flag --gprc.port; did you mean --grpc.port?");
-    check_wrong(LIST("--bogus"), "unknown flag --bogus; --help lists all");
-    check_wrong(LIST("--=1"), "unknown flag --; --help lists all");
-    check_wrong(LIST("--a\nb"), "unknown flag --a\\nb; --help lists all");
-    check_wrong(LIST("--help=1"), "unknown flag --help; --help lists all");
-    check_wrong(
-        LIST("--xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"),
-        "unknown flag --xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx...; --help lists all");
+    check_wrong(LIST("--bogus"), "unknown flag --bogus; see --help");
+    check_wrong(LIST("--=1"), "unknown flag --; see --help");
+    check_wrong(LIST("--a\nb"), "unknown flag --a\\nb; see --help");
+    check_wrong(LIST("--help=1"), "unknown flag --help; see --help");
+    check_wrong(LIST("--xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"),
+                "unknown flag --xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx...; see --help");
 }
 
 static void missing_values_and_stray_words_are_named(void **state)
 {
-    check_wrong(LIST("--grpc.port"), "--grpc.port: a value is missing: --grpc.port=<value>");
-    check_wrong(LIST("--grpc.port", "--http.enable"), "--grpc.port: a value is missing: --grpc.port=<value>");
-    check_wrong(LIST("stray"), "unexpected argument \"stray\": a flag is --key=value");
-    check_wrong(LIST("-x"), "unexpected argument \"-x\": a flag is --key=value");
-    check_wrong(LIST("--"), "unexpected argument \"--\": a flag is --key=value");
-    check_wrong(LIST(""), "unexpected argument \"\": a flag is --key=value");
+    check_wrong(LIST("--grpc.port"), "--grpc.port: missing value; use --grpc.port=<value>");
+    check_wrong(LIST("--grpc.port", "--http.enable"), "--grpc.port: missing value; use --grpc.port=<value>");
+    check_wrong(LIST("stray"), "unexpected argument \"stray\"; flags have the form --key=value");
+    check_wrong(LIST("-x"), "unexpected argument \"-x\"; flags have the form --key=value");
+    check_wrong(LIST("--"), "unexpected argument \"--\"; flags have the form --key=value");
+    check_wrong(LIST(""), "unexpected argument \"\"; flags have the form --key=value");
 }
 
 static void names_of_later_versions_are_known(void **state)

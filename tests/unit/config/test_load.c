@@ -156,21 +156,19 @@ static void mistakes_in_files_are_named_with_their_line(void **state)
     expect_file_error(NULL, "name: a\ngrpc:\n  prot: 1\n",
                       ":3: grpc.prot: unknown key; did you mean grpc.port?");
     expect_file_error(NULL, "gprc: {port: 1}\n", ":1: gprc.port: unknown key; did you mean grpc.port?");
-    expect_file_error(NULL, "bogus: {}\n", ":1: bogus: unknown key; --help lists all");
+    expect_file_error(NULL, "bogus: {}\n", ":1: bogus: unknown key; see --help");
     expect_file_error(NULL, "grpc: 1\n", ":1: grpc: expected a map of settings");
     expect_file_error(NULL, "name: {a: 1}\n", ":1: name.a: unknown key; did you mean name?");
     expect_file_error(NULL, "name: {}\n", ":1: name: expected one value, not a map");
     expect_file_error(NULL, "name: [a]\n", ":1: name: expected one value, not a list");
-    expect_file_error(NULL, "name: a\nthreads: 0\n",
-                      ":2: threads: \"0\": expected a whole number from 1 to 64");
+    expect_file_error(NULL, "name: a\nthreads: 0\n", ":2: threads: \"0\": expected an integer from 1 to 64");
     expect_file_error(NULL, "config_file: a\n",
-                      ":1: config_file: has no place in the file; use EA_CONFIG_FILE or --config_file");
+                      ":1: config_file: cannot be set in the file; use EA_CONFIG_FILE or --config_file");
     expect_file_error(NULL, "name: b: c\n",
-                      ":1:8: mapping values are not allowed in this context; is a line indented too far, or "
-                      "a value with a colon "
-                      "not in quotes?");
-    expect_file_error("EA_NAME=a\nEA_oops\n", NULL, ":2: no \"=\": a line is NAME=value");
-    expect_file_error("EA_THREADS=0\n", NULL, ":1: EA_THREADS: \"0\": expected a whole number from 1 to 64");
+                      ":1:8: mapping values are not allowed in this context; check the indentation, and "
+                      "quote values that contain a colon");
+    expect_file_error("EA_NAME=a\nEA_oops\n", NULL, ":2: missing \"=\"; expected NAME=value");
+    expect_file_error("EA_THREADS=0\n", NULL, ":1: EA_THREADS: \"0\": expected an integer from 1 to 64");
 }
 
 static void a_value_that_loses_may_be_wrong(void **state)
@@ -218,18 +216,18 @@ static void files_may_be_saved_in_other_ways(void **state)
 
 static void an_agent_that_is_alone_by_mistake_says_so(void **state)
 {
-    static const char words[] = "so this agent keeps its elections alone (driver embedded)";
+    static const char words[] = "so this agent  uses the embedded store and shares";
     struct loaded l;
     expect_loaded(&l, .env = LIST("EA_REDIS_URLS=\n"));
     assert_true(warned(&l, "EA_REDIS_URLS is empty, "));
     assert_true(warned(&l, words));
     loaded_fini(&l);
     expect_loaded(&l, .env = LIST("EA_REDIS_URL=redis://a"));
-    assert_true(warned(&l, "EA_REDIS_URL is no setting, "));
+    assert_true(warned(&l, "EA_REDIS_URL is not a known setting, "));
     loaded_fini(&l);
     expect_loaded(&l, .env = LIST("EA_REDIS_MODE=cluster"));
     assert_true(
-        warned(&l, "EA_REDIS_MODE is set, but without redis.urls this agent keeps its elections alone"));
+        warned(&l, "EA_REDIS_MODE is set, but without redis.urls this agent uses the embedded store"));
     loaded_fini(&l);
     expect_loaded(&l, .yaml = "redis: {urls: ''}");
     assert_true(warned(&l, words));
@@ -242,18 +240,17 @@ static void an_agent_that_is_alone_by_mistake_says_so(void **state)
 static void spaces_and_quotes_that_become_part_of_a_value_are_named(void **state)
 {
     struct loaded l;
-    expect_loaded(&l, .env = LIST("EA_EMBEDDED_PATH=/data ", "EA_NAME='a'"), .yaml = "key_prefix: '\"ela\"'");
-    assert_true(warned(&l, "EA_EMBEDDED_PATH begins or ends with a space, which is part of it\n"));
-    assert_true(warned(&l, "EA_NAME stands in quotes, which are part of it\n"));
+    expect_loaded(&l, .env = LIST("EA_ZONE_NAME=west ", "EA_NAME='a'"), .yaml = "key_prefix: '\"ela\"'");
+    assert_true(warned(&l, "EA_ZONE_NAME begins or ends with a space, which becomes part of the value\n"));
+    assert_true(warned(&l, "EA_NAME is enclosed in quotes, which become part of the value\n"));
     assert_string_equal(l.config->key_prefix, "\"ela\"");
     loaded_fini(&l);
     expect_loaded(&l, .dotenv = "EA_KEY_PREFIX=\"ela\"");
     assert_string_equal(l.config->key_prefix, "ela");
     loaded_fini(&l);
-    expect_error(
-        "EA_KEY_PREFIX stands in quotes, which would be part of it: take them away (if there are keys that "
-        "have them, set key_prefix in the YAML file)",
-        .env = LIST("EA_KEY_PREFIX=\"ela\""));
+    expect_error("EA_KEY_PREFIX is enclosed in quotes, which become part of the value; correct it, or set "
+                 "key_prefix in the YAML file if this is intended",
+                 .env = LIST("EA_KEY_PREFIX=\"ela\""));
 }
 
 static void references_outside_of_dotenv_are_warned_about(void **state)
@@ -261,9 +258,9 @@ static void references_outside_of_dotenv_are_warned_about(void **state)
     struct loaded l;
     expect_loaded(&l, .env = LIST("EA_NAME=$(POD_NAME)", "EA_KEY_PREFIX=a$b{c}"),
                   .dotenv = "EA_EMBEDDED_PATH='${A}'");
-    assert_true(warned(&l, "EA_NAME has a reference to a variable in it"));
-    assert_false(warned(&l, "EA_KEY_PREFIX has"));
-    assert_false(warned(&l, "EA_EMBEDDED_PATH has"));
+    assert_true(warned(&l, "EA_NAME contains a variable reference"));
+    assert_false(warned(&l, "EA_KEY_PREFIX contains"));
+    assert_false(warned(&l, "EA_EMBEDDED_PATH contains"));
     loaded_fini(&l);
 }
 
@@ -281,7 +278,7 @@ static void a_variable_that_the_file_overrules_is_named(void **state)
 {
     struct loaded l;
     expect_loaded(&l, .env = LIST("EA_HTTP_PORT=1", "EA_NAME=a"), .yaml = "name: a\nhttp.port: 2\n");
-    assert_true(warned(&l, "EA_HTTP_PORT is overruled by "));
+    assert_true(warned(&l, "EA_HTTP_PORT is overridden by "));
     assert_false(warned(&l, "EA_NAME is overruled"));
     loaded_fini(&l);
 }
@@ -366,7 +363,7 @@ static void an_empty_file_is_warned_about(void **state)
 {
     struct loaded l;
     expect_loaded(&l, .yaml = " \n");
-    assert_true(warned(&l, " is empty: it sets nothing\n"));
+    assert_true(warned(&l, " is empty; no settings were read from it\n"));
     loaded_fini(&l);
 }
 
@@ -375,18 +372,17 @@ static void names_of_other_agents_have_no_effect(void **state)
     struct loaded l;
     expect_loaded(&l, .env = LIST("EA_ZONE_ENABLE=False", "EA_ZONE_PEER_TTL=c"),
                   .yaml = "redis:\n  primary: 1\n", .flags = LIST("--state_cache_ttl=1s"));
-    assert_true(warned(&l, "EA_ZONE_PEER_TTL has no effect here\n"));
-    assert_true(warned(&l, ":2: redis.primary has no effect here\n"));
-    assert_true(warned(&l, "--state_cache_ttl has no effect here\n"));
+    assert_true(warned(&l, "EA_ZONE_PEER_TTL is not supported and has no effect\n"));
+    assert_true(warned(&l, ":2: redis.primary is not supported and has no effect\n"));
+    assert_true(warned(&l, "--state_cache_ttl is not supported and has no effect\n"));
     loaded_fini(&l);
 }
 
 static void zones_are_not_pretended(void **state)
 {
     struct loaded l;
-    expect_error("EA_ZONE_ENABLE: this version has no zones: set default_state for the agents of each, and "
-                 "change it with "
-                 "Control.SetStatus (docs/moving-in.md)",
+    expect_error("EA_ZONE_ENABLE: automatic zone switching is not supported; use default_state and "
+                 "Control.SetStatus (docs/operations/high-availability.md)",
                  .env = LIST("EA_ZONE_ENABLE=true"));
     expect_loaded(&l, .env = LIST("EA_DEFAULT_STATE=standby"));
     assert_int_equal(l.config->default_state, CONFIG_STANDBY);

@@ -144,7 +144,8 @@ static void check_round_trip(uint64_t seed)
                      strcmp(config_rows[i].key, "driver") == 0 ||
                      strncmp(config_rows[i].key, "tls.", 4) == 0 ||
                      strncmp(config_rows[i].key, "auth.", 5) == 0 || random_below(4) != 0;
-        if (given && (config_rows[i].flags & CONFIG_NOT_IN_FILE) == 0) {
+        /* store.url would conflict with the random driver; test_store_url.c covers its round trip. */
+        if (given && i != CONFIG_SETTING_store_urls && (config_rows[i].flags & CONFIG_NOT_IN_FILE) == 0) {
             flags[n] = BUF_EMPTY;
             random_flag(&config_rows[i], &flags[n]);
             arguments[n] = flags[n].p;
@@ -252,7 +253,7 @@ static void check_default(const char *key, const char *words)
 static void defaults_are_told_with_what_they_depend_on(void **state)
 {
     check_default("grpc.port", "443; 50051 in development");
-    check_default("threads", "number of processors, at most 8");
+    check_default("threads", "number of CPUs, at most 8");
     check_default("name", "election-agent");
     check_default("config_file", "");
 }

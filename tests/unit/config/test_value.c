@@ -115,7 +115,7 @@ static void names_of_redis_clients_mean_redis(void **state)
 static void counts_hold_their_bounds(void **state)
 {
     const struct config_row *row = row_of("threads");
-    const char *words = "expected a whole number from 1 to 64";
+    const char *words = "expected an integer from 1 to 64";
     check_prints(row, "1", "1");
     check_prints(row, "64", "64");
     const char *const wrong[] = {
@@ -186,7 +186,7 @@ static void durations_are_whole_milliseconds_within_bounds(void **state)
     }
     check_refused(
         row, "10000",
-        "expected a duration from 100ms to 576h in whole milliseconds; it has no unit: write 10000ms or "
+        "expected a duration from 100ms to 576h in whole milliseconds; the unit is missing: write 10000ms or "
         "10000s");
 }
 
@@ -225,7 +225,7 @@ static void buckets_ascend_and_are_a_microsecond_apart(void **state)
 
 static void lists_are_separated_by_commas(void **state)
 {
-    const char *words = "expected a list, separated by commas, without empty items, at most 3";
+    const char *words = "expected a comma-separated list of non-empty items, at most 3";
     check_prints(&list_row, "a", "a");
     check_prints(&list_row, " a , b b,c", "a,b b,c");
     check_refused(&list_row, "", words);
@@ -236,7 +236,7 @@ static void lists_are_separated_by_commas(void **state)
 
 static void urls_end_where_the_next_begins(void **state)
 {
-    const char *words = "expected a list, separated by commas, without empty items, at most 3";
+    const char *words = "expected a comma-separated list of non-empty items, at most 3";
     check_prints(&urls_row, "redis://a, rediss://b;redis://c", "redis://a,rediss://b,redis://c");
     check_prints(&urls_row, "\"redis://a\", 'redis://b'\n", "redis://a,redis://b");
     check_prints(&urls_row, "redis://a\nredis://b\n", "redis://a,redis://b");
@@ -250,9 +250,8 @@ static void urls_end_where_the_next_begins(void **state)
 
 static void a_masked_password_is_no_password(void **state)
 {
-    const char *words =
-        "a password is masked: *** is not the password, but what --print-config shows in its place. "
-        "Write the password, or leave the setting to the environment";
+    const char *words = "a password is masked: *** is a placeholder from --print-config; replace it with the "
+                        "password, or set the URL in the environment";
     check_refused(&urls_row, "redis://a,redis://u:***@b", words);
     check_refused(&urls_row, "redis://u:********@b", words);
     check_refused(&urls_row, "redis://a?password=***", words);

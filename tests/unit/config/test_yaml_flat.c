@@ -77,43 +77,42 @@ static void no_value_is_reported_as_such(void **state)
 
 static void duplicate_keys_are_refused_in_every_spelling(void **state)
 {
-    check_wrong(STR("a: 1\na: 2\n"), "a.yaml:2:1: a is there twice");
-    check_wrong(STR("g: {b: 1}\ng.b: 2\n"), "a.yaml:2:1: g.b is there twice");
-    check_wrong(STR("g: {b: 1}\ng: {c: 1}\n"), "a.yaml:2:1: g is there twice");
+    check_wrong(STR("a: 1\na: 2\n"), "a.yaml:2:1: a is a duplicate key");
+    check_wrong(STR("g: {b: 1}\ng.b: 2\n"), "a.yaml:2:1: g.b is a duplicate key");
+    check_wrong(STR("g: {b: 1}\ng: {c: 1}\n"), "a.yaml:2:1: g is a duplicate key");
 }
 
 static void anchors_aliases_and_tags_are_refused(void **state)
 {
-    check_wrong(STR("a: &x 1\nb: *x\n"), "a.yaml:1:4: anchors (&name) are not taken");
-    check_wrong(STR("a: &x [1]\n"), "a.yaml:1:4: anchors (&name) are not taken");
-    check_wrong(STR("a: &x {b: 1}\n"), "a.yaml:1:4: anchors (&name) are not taken");
-    check_wrong(STR("&x a: 1\n"), "a.yaml:1:1: anchors (&name) are not taken");
-    check_wrong(STR("a: *x\n"), "a.yaml:1:4: aliases (*name) are not taken; write the value out");
-    check_wrong(STR("*x : 1\n"), "a.yaml:1:1: aliases (*name) are not taken; write the value out");
-    check_wrong(STR("a: !!int 1\n"), "a.yaml:1:4: tags (!name) are not taken");
-    check_wrong(STR("!x {a: 1}"), "a.yaml:1:1: tags (!name) are not taken");
+    check_wrong(STR("a: &x 1\nb: *x\n"), "a.yaml:1:4: anchors (&name) are not supported");
+    check_wrong(STR("a: &x [1]\n"), "a.yaml:1:4: anchors (&name) are not supported");
+    check_wrong(STR("a: &x {b: 1}\n"), "a.yaml:1:4: anchors (&name) are not supported");
+    check_wrong(STR("&x a: 1\n"), "a.yaml:1:1: anchors (&name) are not supported");
+    check_wrong(STR("a: *x\n"), "a.yaml:1:4: aliases (*name) are not supported; write the value out");
+    check_wrong(STR("*x : 1\n"), "a.yaml:1:1: aliases (*name) are not supported; write the value out");
+    check_wrong(STR("a: !!int 1\n"), "a.yaml:1:4: tags (!name) are not supported");
+    check_wrong(STR("!x {a: 1}"), "a.yaml:1:1: tags (!name) are not supported");
 }
 
 static void other_shapes_are_refused(void **state)
 {
     check_wrong(STR("- a\n- b\n"), "a.yaml:1:1: expected \"key: value\", not a list");
     check_wrong(STR("just text"), "a.yaml:1:1: expected \"key: value\"");
-    check_wrong(STR("? [a, b]\n: 1\n"), "a.yaml:1:3: a key is a word, not a map or list");
-    check_wrong(STR("a: [1, [2]]\n"), "a.yaml:1:8: a list takes values, not maps or lists");
-    check_wrong(STR("a: [1, {b: 2}]\n"), "a.yaml:1:8: a list takes values, not maps or lists");
+    check_wrong(STR("? [a, b]\n: 1\n"), "a.yaml:1:3: a key must be a scalar");
+    check_wrong(STR("a: [1, [2]]\n"), "a.yaml:1:8: list items must be scalars");
+    check_wrong(STR("a: [1, {b: 2}]\n"), "a.yaml:1:8: list items must be scalars");
     check_wrong(STR("'': 1\n"), "a.yaml:1:1: a key is empty");
     check_wrong(STR("\"a\\nb\": 1\n"), "a.yaml:1:1: a key has control characters");
-    check_wrong(STR("a: 1\n---\nb: 2\n"), "a.yaml:2:1: a second document (---) is not taken");
+    check_wrong(STR("a: 1\n---\nb: 2\n"), "a.yaml:2:1: a second document (---) is not supported");
 }
 
 static void broken_yaml_is_placed(void **state)
 {
-    check_wrong(STR("a: 1\n b: 2\n"), "a.yaml:2:3: mapping values are not allowed in this context; is a line "
-                                      "indented too far, or a value with a "
-                                      "colon not in quotes?");
+    check_wrong(STR("a: 1\n b: 2\n"), "a.yaml:2:3: mapping values are not allowed in this context; check the "
+                                      "indentation, and quote values that contain a colon");
     check_wrong(STR("a:\xc2\xa0"
                     "1\n"),
-                "a.yaml:1:1: expected \"key: value\"; behind the colon is a no-break space");
+                "a.yaml:1:1: expected \"key: value\"; the colon is followed by a non-breaking space");
     check_wrong(STR("a:\n\tb: 2\n"), "a.yaml:2:1: found character that cannot start any token; YAML is "
                                      "indented with spaces, not with tabs");
     check_wrong(STR("a: [1, 2\n"), "a.yaml:2:1: did not find expected ',' or ']'");
@@ -137,7 +136,7 @@ static void depth_is_bounded(void **state)
     for (int i = 0; i < 100000; i++) {
         buf_add_str(&text, STR("{a: "));
     }
-    check_wrong(buf_str(&text), "a.yaml:1:33: maps in maps, too deep");
+    check_wrong(buf_str(&text), "a.yaml:1:33: maps are nested too deeply");
     buf_clear(&text);
     for (int i = 0; i < 100000; i++) {
         buf_add_str(&text, STR("["));

@@ -47,14 +47,14 @@ static void check_head(enum metrics_id id, bool openmetrics, const char *words)
 static void heads_differ_between_the_formats(void **state)
 {
     check_head(METRICS_ID_process_cpu, false,
-               "# HELP process_cpu_seconds_total Processor time used, user and system.\n"
+               "# HELP process_cpu_seconds_total User and system CPU time.\n"
                "# TYPE process_cpu_seconds_total counter\n");
     check_head(METRICS_ID_process_cpu, true,
-               "# HELP process_cpu_seconds Processor time used, user and system.\n"
+               "# HELP process_cpu_seconds User and system CPU time.\n"
                "# TYPE process_cpu_seconds counter\n"
                "# UNIT process_cpu_seconds seconds\n");
     check_head(METRICS_ID_process_open_fds, true,
-               "# HELP process_open_fds File descriptors open.\n"
+               "# HELP process_open_fds Open file descriptors.\n"
                "# TYPE process_open_fds gauge\n");
 }
 
