@@ -216,7 +216,7 @@ static void files_may_be_saved_in_other_ways(void **state)
 
 static void an_agent_that_is_alone_by_mistake_says_so(void **state)
 {
-    static const char words[] = "so this agent  uses the embedded store and shares";
+    static const char words[] = "so this agent uses the embedded store and shares";
     struct loaded l;
     expect_loaded(&l, .env = LIST("EA_REDIS_URLS=\n"));
     assert_true(warned(&l, "EA_REDIS_URLS is empty, "));

@@ -67,6 +67,7 @@ static void random_flag(const struct config_row *row, struct buf *out)
     case CONFIG_TYPE_TEXT:
     case CONFIG_TYPE_PATH:
         random_text(out, 100);
+        buf_add_str(out, (row->flags & CONFIG_UNQUOTED) != 0 ? STR("x") : STR("")); /* no trailing space */
         break;
     case CONFIG_TYPE_ADDRESS:
         buf_format(out, "unix:/");
