@@ -10,12 +10,10 @@
                           of echo.c for as many messages on as many connections
 
 On the embedded store with its file, and on three redis-servers that keep nothing on disk, with two agents: who leads and who waits are at
-different ones. `etcdctl elect` at one etcd with its file does the same; its sessions last 60 s, so that a killed leader is replaced after 40 to 60 s.
+different ones.
 """
 import argparse
-import base64
 import collections
-import json
 import multiprocessing
 import os
 import pathlib
@@ -25,7 +23,6 @@ import socket
 import struct
 import subprocess
 import time
-import urllib.request
 from collections.abc import Callable
 from typing import Any
 
@@ -40,7 +37,6 @@ TERM_MS = 10000
 SHORT_MS = 1000
 QUIET_S = 2  # before a change: connections have come to rest
 AT_ONCE = 20  # killed holders whose terms run out within a second
-ETCD_KILLED = 100
 
 pb: Any = proto.load()[0]
 Agents = list[common.Agent]
@@ -376,78 +372,6 @@ def bench_holders(agents: Agents, servers: list[Server], seconds: int) -> None:
     print(f"    {agents_used / echo:.1f} times what two bare loops need that read and answer as many messages: {echo:.1f} %", flush=True)
 
 
-class Etcd:
-    """One member, and `etcdctl elect`."""
-
-    def __init__(self, directory: pathlib.Path) -> None:
-        self.started: list[subprocess.Popen[bytes]] = []
-        self.url, peer = (f"http://127.0.0.1:{common.free_port()}" for _ in range(2))
-        self.process = subprocess.Popen(
-            ["etcd", "--data-dir", str(directory), "--listen-client-urls", self.url, "--advertise-client-urls", self.url, "--listen-peer-urls", peer,
-             "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        common.wait_for(self.answers, "etcd", 30)
-
-    def answers(self) -> bool:
-        try:
-            return self.standing("") == 0
-        except OSError:
-            return False
-
-    def standing(self, election: str) -> int:
-        """Keys below the election's name: leader and candidates."""
-        first = election.encode() + b"/"
-        body = {"key": base64.b64encode(first).decode(), "range_end": base64.b64encode(first[:-1] + b"0").decode(), "count_only": True}
-        with urllib.request.urlopen(f"{self.url}/v3/kv/range", json.dumps(body).encode(), 10) as answer:
-            return int(json.load(answer).get("count", 0))
-
-    def elect(self, election: str, candidate: str) -> subprocess.Popen[bytes]:
-        self.started.append(subprocess.Popen(["etcdctl", "--endpoints", self.url, "elect", election, candidate], env={**os.environ, "ETCDCTL_API": "3"},
-                                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
-        return self.started[-1]
-
-    def pair(self, election: str) -> tuple[subprocess.Popen[bytes], subprocess.Popen[bytes]]:
-        """Who leads, and who waits."""
-        leader = self.elect(election, "a")
-        self.leads(leader)
-        heir = self.elect(election, "b")
-        common.wait_for(lambda: self.standing(election) == 2, "a second candidate at etcd", 30)
-        return leader, heir
-
-    @staticmethod
-    def leads(candidate: subprocess.Popen[bytes]) -> float:
-        """Waits until it is told so; when that was."""
-        assert candidate.stdout is not None
-        if not candidate.stdout.readline():
-            raise SystemExit("etcdctl elect failed")
-        return time.monotonic()
-
-    def stop(self) -> None:
-        for process in [*self.started, self.process]:
-            process.kill()
-            process.wait()
-
-
-def bench_etcd(runs: int, tmp: str) -> None:
-    etcd, found = Etcd(pathlib.Path(tmp) / "etcd"), []
-    try:
-        for run in range(runs):
-            leader, heir = etcd.pair(f"closed-{run}")
-            start = time.monotonic()
-            leader.send_signal(signal.SIGINT)
-            found.append((etcd.leads(heir) - start) * 1000)
-            heir.kill()
-        row("etcdctl elect: closed (SIGINT)", found)
-        pairs = [etcd.pair(f"killed-{run}") for run in range(min(runs, ETCD_KILLED))]
-        starts = []
-        for leader, _ in pairs:
-            starts.append(time.monotonic())
-            leader.kill()
-        # Their sessions end in the order in which they began, or nearly.
-        row("etcdctl elect: killed", [(etcd.leads(heir) - start) * 1000 for (_, heir), start in zip(pairs, starts)])
-    finally:
-        etcd.stop()
-
-
 def bench(make_agent: Callable[..., common.Agent], options: argparse.Namespace, tmp: str) -> None:
     runs = options.live_runs
     servers: list[Server] = []
@@ -466,7 +390,6 @@ def bench(make_agent: Callable[..., common.Agent], options: argparse.Namespace, 
             row(f"{store}: resigned", resigned(agents, runs))
             row(f"{store}: killed, fast_release", killed_fast(agents, runs))
             row(f"{store}: killed, from the end of its validity", killed_slow(agents, runs))
-        bench_etcd(runs, tmp)
         for store, agents in stores.items():
             observed(store, agents, runs, 0)
             observed(store, agents, max(1, runs // 10), QUIET_S)

@@ -2,7 +2,7 @@
 """One table: the agent beside nginx, measured in turn in the same run.
 
     bench/run.py                      everything, about half an hour
-    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,live,library,load,flood
+    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,live,library,load,flood,etcd
 
 nginx answers `return 200` with one worker: about the least that a server can do for a request. Each case runs in rounds, ours and
 nginx's in turn, and the medians are printed, so that a machine whose speed drifts does not favour one of them. CPU is user + system time
@@ -24,6 +24,7 @@ import tempfile
 import time
 from typing import cast
 
+import etcd_compare
 import failover
 import flood
 import library
@@ -340,10 +341,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=int, default=4, help="of each measurement")
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each case")
-    parser.add_argument("--runs", type=int, default=200, help="failover, library: failovers of each kind")
+    parser.add_argument("--runs", type=int, default=200, help="failover, library, etcd: failovers of each kind")
     parser.add_argument("--live-runs", type=int, default=500, help="live: the same")
     parser.add_argument("--cases", default="", help="redis: only cases with this in their name")
-    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,live,library,load,flood")
+    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,live,library,load,flood,etcd")
     options = parser.parse_args()
     wanted = options.only.split(",")
     tmp = tempfile.mkdtemp(prefix="election-agent-bench-")
@@ -384,6 +385,8 @@ def main():
             library.bench(options, tmp)
         if "flood" in wanted:
             flood.bench(make_agent, options, tmp)
+        if "etcd" in wanted:
+            etcd_compare.bench(make_agent, options, tmp)
     finally:
         for agent in running:
             if agent.process is not None and agent.process.poll() is None:
