@@ -3,7 +3,7 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  - name: one server of three is down, then all agents say that they cannot decide
+  - name: one server of three is down, then the store is unavailable
     interval: 1m
     input_series:
       - series: 'election_agent_store_node_state{job="election-agent",instance="a",node="redis-1",state="down"}'
@@ -20,15 +20,15 @@ tests:
           - exp_labels: {severity: warning, job: election-agent, instance: a, node: redis-1, state: down}
             exp_annotations:
               summary: "Store node redis-1 of a is down"
-              action: "The agent's log has the node's own words, `electctl doctor --redis URL,...` the cure. Elections go on while a majority is up: restart no other node meanwhile."
+              action: "Check the agent's log or run `electctl doctor --store URL`. A Redis quorum keeps working while a majority is up, so do not restart another node."
       - {eval_time: 5m, alertname: ElectionAgentCannotDecide, exp_alerts: []}
       - eval_time: 9m
         alertname: ElectionAgentCannotDecide
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "a answers that its store cannot decide: nobody new is elected there"
-              action: "`/readyz` of the agent says why. On Redis bring back servers until a majority is up, one after the other; on its own database make room on the disk."
+              summary: "The store is unavailable to a, so campaigns and renewals fail"
+              action: "Read the cause from /readyz and restore access to the store. See docs/operations/troubleshooting.md#requests-fail-with-412"
 
   - name: leaders of one kind flap; those of the other resign as they should
     interval: 1m
@@ -45,10 +45,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, kind: cron}
             exp_annotations:
-              summary: "Leaders of kind cron keep losing their elections by expiry: they die, or extend too late"
-              action: "The status page shows which elections change. See whether their leaders restart; if they live, let them extend at a third of the term, or take a longer one."
+              summary: "Leases of kind cron expire frequently"
+              action: "Find the elections on the status page, and check whether their leaders crash or renew too late. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
 
-  - name: a certificate ends in eight days, in six, and there is none
+  - name: a certificate expires in eight days, in six, and there is none
     interval: 1m
     input_series:
       - series: 'election_agent_tls_certificate_expiry_seconds{job="election-agent",instance="a"}'
@@ -62,8 +62,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: election-agent, instance: a}
             exp_annotations:
-              summary: "The certificate of a ends within a week"
-              action: "Renew the files of tls.cert and tls.key: they are read again by themselves."
+              summary: "The TLS certificate of a expires within a week"
+              action: "Replace the files in tls.cert and tls.key. The agent reloads them automatically."
 
   - name: the agents of one zone stand by, then those of both
     interval: 1m
@@ -79,5 +79,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: election-agent}
             exp_annotations:
-              summary: "All agents stand by, so nobody is elected"
-              action: "Make those of one zone active: `electctl control set-status active`, or PUT /status."
+              summary: "All agents are in standby, so no leader can be elected"
+              action: "Activate one site with `electctl control set-status active`. See docs/operations/high-availability.md#standby-agents"
