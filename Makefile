@@ -1,26 +1,28 @@
-# What people type. Everything real is in meson.build and tools/.
+# Entry points for meson.build and the scripts in tools/. On Debian, targets install the packages they need.
 #
-#   make run      installs what is missing, builds the agent, runs it on the embedded store (gRPC 50051, HTTP 8080)
-#   make test     installs, builds and tests what a change may break, within minutes; the last line counts the tests
-#   make test-all everything: also ASan+UBSan and TSan builds, long simulation, chaos, clang-tidy, cppcheck
-#   make build    the programs in build/, optimised
-#   make lint     format, include directions, clang-tidy, cppcheck, manual pages, stale documents
-#   make format   lays out all C files
-#   make docs     generates docs/{api,configuration,metrics,errors}.md and the lists in docs/man from their tables
-#   make bench    installs and runs the benchmarks beside nginx; prints one table
-#   make fuzz     fuzzes every target for FUZZ_SECONDS (60) each
-#   make chaos    real servers, agents and clients under faults for CHAOS_SECONDS (1200), from CHAOS_SEED (random)
-#   make crowd    50 processes with libelection compete under faults for CROWD_SECONDS (1200), from CROWD_SEED (random)
-#   make sim      the simulations over SIM_SEEDS (100000) seeds, that of sessions over a tenth of them
-#   make install  programs, library, systemd's unit, manual pages and documents, into DESTDIR/PREFIX (/usr/local)
-#   make uninstall  removes what the last `make install` from this checkout has put there
-#   make deb      Debian packages of the last commit, in build/deb
-#   make dist     its source tarball, which builds without git, in build/dist
-#   make clean    removes build/ and build-*/
+#   make run        Build the agent and run it with the embedded store (gRPC 50051, HTTP 8080)
+#   make build      Build optimized programs in build/
+#   make test       Run the quick tests (a few minutes)
+#   make test-all   Run all tests, sanitizers, long simulations and static analysis
+#   make lint       Check formatting, module dependencies and generated files; run static analysis
+#   make format     Format all C files
+#   make docs       Regenerate the reference and man pages
+#   make bench      Run the benchmarks
+#   make fuzz       Fuzz each target for FUZZ_SECONDS (60)
+#   make sim        Run the simulations with SIM_SEEDS (100000) seeds; a tenth of that for sessions
+#   make chaos      Inject faults into real agents for CHAOS_SECONDS (1200); replay with CHAOS_SEED
+#   make crowd      The same for 50 libelection processes: CROWD_SECONDS (1200), CROWD_SEED
+#   make install    Install hardened programs, library, unit and docs in DESTDIR/PREFIX (/usr/local)
+#   make uninstall  Undo the last `make install` from this checkout
+#   make deb        Build Debian packages of the last commit in build/deb
+#   make dist       Build a source tarball of the last commit in build/dist
+#   make clean      Remove build/ and build-*/
+#   make help       Show this list
 
 SHELL        := /bin/bash
 BUILD        := build
 RELEASE      := -Dbuildtype=release -Ddebug=true
+INSTALL_DIR  := build-install
 PREFIX       ?= /usr/local
 FUZZ_SECONDS ?= 60
 SIM_SEEDS    ?= 100000
@@ -28,7 +30,7 @@ CHAOS_SECONDS ?= 1200
 CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 
-.PHONY: run test test-all build lint format docs bench fuzz sim chaos crowd install uninstall deb dist clean deps deps-test deps-all
+.PHONY: help run test test-all build lint format docs bench fuzz sim chaos crowd install uninstall deb dist clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -84,12 +86,12 @@ crowd: build
 	@$(PYTHON) tests/chaos/crowd.py --seconds $(CROWD_SECONDS) $(if $(CROWD_SEED),--seed $(CROWD_SEED)) $(CROWD_ARGS)
 
 install: deps
-	@BUILD_TARGETS=installed tools/build.sh $(BUILD) $(RELEASE)
-	@tools/install.sh $(BUILD) $(abspath $(PREFIX)) $(if $(DESTDIR),$(abspath $(DESTDIR)))
-	@[ "$$(id -u)" != 0 ] || chown -R --reference=. $(BUILD) # after sudo, its owner must be able to build again
+	@BUILD_TARGETS=installed tools/build.sh $(INSTALL_DIR) $(RELEASE) -Dtests=false -Dhardening=true -Db_pie=true
+	@tools/install.sh $(INSTALL_DIR) $(abspath $(PREFIX)) $(if $(DESTDIR),$(abspath $(DESTDIR)))
 
+# Earlier versions installed from $(BUILD).
 uninstall:
-	@tools/install.sh --undo $(BUILD)
+	@tools/install.sh --undo $(patsubst %/.installed,%,$(firstword $(wildcard $(INSTALL_DIR)/.installed $(BUILD)/.installed) $(INSTALL_DIR)))
 
 deb:
 	@tools/deps.sh build deb
@@ -100,3 +102,6 @@ dist:
 
 clean:
 	@rm -rf build build-*
+
+help:
+	@sed -n 's/^#   //p' Makefile

@@ -9,7 +9,6 @@ project(
   default_options: [
     'c_std=gnu17',
     'warning_level=2',
-    'werror=true',
     'buildtype=debugoptimized',
     'b_ndebug=false',
     'b_lto=false',
@@ -42,6 +41,15 @@ add_project_arguments(
   ),
   language: 'c',
 )
+
+if get_option('hardening')
+  hardening = ['-fstack-clash-protection', '-fcf-protection', '-mbranch-protection=standard']
+  add_project_arguments(cc.get_supported_arguments(hardening), language: 'c')
+  if cc.get_define('_FORTIFY_SOURCE', args: '-O2') == '' # keep a level that the toolchain or the packager has set
+    add_project_arguments('-D_FORTIFY_SOURCE=2', language: 'c')
+  endif
+  add_project_link_arguments('-Wl,-z,relro', '-Wl,-z,now', language: 'c')
+endif
 
 # libFuzzer finds its way by the branches of what it calls, so the libraries have to count theirs too.
 if get_option('fuzzers')

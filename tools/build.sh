@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# build.sh DIRECTORY [meson options]: configures once (again when the options changed) and builds, or only the BUILD_TARGETS of
-# that variable. Prints a line when there is something to build, and what went wrong; on a terminal also how far it is.
+# build.sh DIRECTORY [meson options]: configures the directory if needed, and builds everything or only $BUILD_TARGETS.
+# Changed options recreate the directory, except for -Dwerror=true. That option stays on for later builds, because turning it
+# off would recompile everything, until a build that did not request it fails.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 dir=$1
@@ -11,7 +12,18 @@ flock 9
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
-options="CC=${CC:-cc} $* in $PWD" # a checkout that was moved or copied is configured anew
+werror=false
+others=()
+for option in "$@"; do
+    if [ "$option" = -Dwerror=true ]; then werror=true; else others+=("$option"); fi
+done
+
+set_werror() {
+    meson configure "$dir" "-Dwerror=$1" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
+    echo "$1" >"$dir/.werror"
+}
+
+options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     rm -rf "$dir"
     echo "Configuring $dir"
@@ -19,13 +31,27 @@ if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     multiarch=$(${CC:-cc} -print-multiarch 2>/dev/null || true)
     meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} "$@" >"$log" 2>&1 || { cat "$log" >&2; rm -rf "$dir"; exit 1; }
     printf '%s' "$options" >"$dir/.options"
+    echo $werror >"$dir/.werror"
+elif [ ! -e "$dir/.werror" ] || { $werror && ! grep -q true "$dir/.werror"; }; then
+    set_werror $werror
 fi
 # shellcheck disable=SC2086 # a list
 steps=$(ninja -C "$dir" -n ${BUILD_TARGETS:-} 2>/dev/null | tail -1 | sed -n 's/^\[[0-9]*\/\([0-9]*\)\].*/\1/p') || steps=0 # what is wrong is told below
 [ "${steps:-0}" -lt 10 ] || echo "Building ${BUILD_TARGETS:-all programs} ($steps steps)"
-if [ -t 1 ]; then
-    # shellcheck disable=SC2086 # one line that counts
-    NINJA_STATUS='[%f/%t] ' ninja -C "$dir" ${BUILD_TARGETS:-} && exit 0 || exit 1
+
+# shellcheck disable=SC2086 # a list
+build() {
+    if [ -t 1 ]; then
+        NINJA_STATUS='[%f/%t] ' ninja -C "$dir" ${BUILD_TARGETS:-}
+    else
+        ninja -C "$dir" ${BUILD_TARGETS:-} >"$log" 2>&1 || { grep -v '^\[' "$log" >&2; return 1; }
+    fi
+}
+
+build && exit 0
+if $werror || ! grep -q true "$dir/.werror"; then
+    exit 1
 fi
-# shellcheck disable=SC2086
-ninja -C "$dir" ${BUILD_TARGETS:-} >"$log" 2>&1 || { grep -v '^\[' "$log" >&2 || true; exit 1; }
+echo "Building again without -Werror"
+set_werror false
+build || exit 1

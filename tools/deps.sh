@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Installs what Debian 12 lacks for the named sets: build, test (for `make test`), deb (for `make deb`), all (for everything else).
-# Silent and quick when nothing is missing.
+# Installs missing Debian packages for the named sets: build, test (`make test`), deb (`make deb`), all (everything else).
+# "a|b" is a if the release has it, otherwise b. Without apt, only checks the build requirements.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 build=(
     gcc libc6-dev make meson ninja-build pkg-config python3 git
-    libuv1-dev libnghttp2-dev node-llhttp libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
+    libuv1-dev libnghttp2-dev "libllhttp-dev|node-llhttp" libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     libssl-dev libcurl4-openssl-dev libjansson-dev libyaml-dev liblmdb-dev libxxhash-dev zlib1g-dev libcmocka-dev libhiredis-dev
     curl # not to build, but to try what `make run` started
 )
@@ -16,7 +16,7 @@ test=(
     nodejs npm nginx-light haproxy python3-requests redis-server redis-tools procps openssl g++
 )
 all=(
-    clang llvm libclang-rt-14-dev clang-tidy cppcheck pyflakes3 mypy libpq-dev mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
+    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 mypy libpq-dev mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
 )
 
 deb=(debhelper dpkg-dev fakeroot lintian)
@@ -43,22 +43,34 @@ present() {
     esac
 }
 
+# Prints these packages, one per line, with each alternative resolved.
+choose() {
+    for package in "$@"; do
+        if [[ $package == *"|"* && $(LC_ALL=C apt-cache policy "${package%|*}") != *"Candidate: "[0-9]* ]]; then
+            echo "${package#*|}"
+        else
+            echo "${package%|*}"
+        fi
+    done
+}
+
 missing=()
-for package in "${wanted[@]}"; do
-    present "$package" || missing+=("$package")
-done
+if command -v apt-get >/dev/null; then
+    for package in "${wanted[@]}"; do
+        present "${package%|*}" || present "${package#*|}" || missing+=("$package")
+    done
+else
+    tools/check_requirements.sh
+    [ "$*" = build ] || echo "apt-get not found: test and packaging tools are not installed automatically; tools/deps.sh lists them" >&2
+fi
 
 if [ ${#missing[@]} -gt 0 ]; then
-    command -v apt-get >/dev/null || {
-        echo "These packages of Debian 12 are missing, and there is no apt-get to install them: ${missing[*]}" >&2
-        exit 1
-    }
     echo "Installing ${#missing[@]} packages: ${missing[*]}"
     sudo=
     if [ "$(id -u)" != 0 ]; then
         sudo=$(command -v sudo) && $sudo true || {
-            echo "Only root may install them:" >&2
-            echo "    apt-get install -y --no-install-recommends ${missing[*]}" >&2
+            echo "Cannot install packages without root privileges. Run as root:" >&2
+            echo "    apt-get install -y --no-install-recommends $(choose "${missing[@]}" | xargs)" >&2
             exit 1
         }
     fi
@@ -73,8 +85,8 @@ if [ ${#missing[@]} -gt 0 ]; then
     # A machine that has just started may be installing its updates: wait for the lock.
     apt=($sudo env DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=300)
     for try in 1 2 3; do
-        if "${apt[@]}" update >"$log" 2>&1 &&
-            "${apt[@]}" install -y --no-install-recommends "${missing[@]}" >>"$log" 2>&1; then
+        if "${apt[@]}" update >"$log" 2>&1 && mapfile -t chosen < <(choose "${missing[@]}") &&
+            "${apt[@]}" install -y --no-install-recommends "${chosen[@]}" >>"$log" 2>&1; then
             break
         fi
         if [ "$try" = 3 ]; then
@@ -89,13 +101,13 @@ case " $* " in
 *" test "*)
     js=tests/integration/js
     if [ -f $js/package-lock.json ] && ! cmp -s $js/package-lock.json $js/node_modules/.installed; then
-        echo "Installing the JavaScript packages of the tests"
+        echo "Installing npm packages for the tests"
         if said=$(cd $js && npm ci --loglevel=error --no-audit --no-fund --fetch-retries=1 2>&1); then
             cp $js/package-lock.json $js/node_modules/.installed
         else
             grep -m 3 '^npm ERR!' <<<"$said" >&2 || true
-            echo "npm cannot install them: the tests of the JavaScript client are skipped. Behind a proxy with an authority of its own," \
-                "NODE_EXTRA_CA_CERTS=FILE names its certificate." >&2
+            echo "npm ci failed; the JavaScript tests will be skipped. If a proxy uses a private CA," \
+                "set NODE_EXTRA_CA_CERTS to its certificate file." >&2
         fi
     fi
     ;;

@@ -1,7 +1,8 @@
 # libelection. Everything it consists of is linked into it, libuv and jansson too, and nothing but election_* can be seen
 # from outside. Of those two it has copies of its own because it gives them another allocator (engine_uv.h), which is the
 # whole process's where they are shared.
-own_deps = [cc.find_library('uv_a', has_headers: ['uv.h']), cc.find_library('jansson', has_headers: ['jansson.h'], static: true)]
+uv_archive = cc.find_library('uv_a', required: false).found() ? 'uv_a' : 'uv' # renamed in libuv 1.45
+own_deps = [cc.find_library(uv_archive, has_headers: ['uv.h'], static: true), cc.find_library('jansson', has_headers: ['jansson.h'], static: true)]
 client_parts = [remote_lib, http_client_lib, store_redis_lib, store_interface_lib, net_lib, core_lib, base_lib]
 client_llhttp = []
 if is_variable('llhttp_lib')
@@ -50,7 +51,7 @@ election_archive = custom_target(
   command: [
     files('archive.sh'),
     '@OUTPUT@',
-    run_command(cc.cmd_array(), '-print-file-name=libuv_a.a', check: true).stdout().strip(),
+    run_command(cc.cmd_array(), '-print-file-name=lib' + uv_archive + '.a', check: true).stdout().strip(),
     run_command(cc.cmd_array(), '-print-file-name=libjansson.a', check: true).stdout().strip(),
     '@INPUT@',
   ],

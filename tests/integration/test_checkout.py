@@ -31,6 +31,37 @@ def test_a_checkout_that_was_moved_or_copied_builds_again(tmp_path):
     assert "Configuring" not in run(copy / "tools/build.sh", "build").stdout
 
 
+@pytest.mark.thorough
+def test_warnings_fail_only_the_test_build_and_alternating_builds_keep_their_objects(tmp_path):
+    (tmp_path / "tools").mkdir()
+    script = shutil.copy(ROOT / "tools/build.sh", tmp_path / "tools")
+    (tmp_path / "meson.build").write_text("project('p', 'c')\nexecutable('p', 'p.c')\n")
+    (tmp_path / "p.c").write_text("int main(void) { return 0; }\n")
+
+    def build(*options):
+        return run(script, "build", *options).returncode
+
+    assert build() == 0
+    (tmp_path / "build/marker").touch()
+    assert build("-Dwerror=true") == 0
+    linked = (tmp_path / "build/p").stat().st_mtime_ns
+    assert [build(), build("-Dwerror=true")] == [0, 0] and (tmp_path / "build/p").stat().st_mtime_ns == linked
+    (tmp_path / "p.c").write_text("int main(void) { int unused; return 0; }\n")
+    assert [build("-Dwerror=true"), build(), build("-Dwerror=true")] == [1, 0, 1]
+    assert (tmp_path / "build/marker").exists()
+
+
+def test_without_apt_the_build_proceeds_or_lists_everything_that_is_missing(tmp_path):
+    for name in ("bash", "dirname", "cc", "meson", "ninja", "pkg-config", "python3", "protoc", "protoc-c"):
+        (tmp_path / name).symlink_to(shutil.which(name, path=os.defpath) or shutil.which(name))
+    result = run(ROOT / "tools/deps.sh", "build", env={"PATH": tmp_path})
+    assert (result.returncode, result.stderr) == (0, "")
+    (tmp_path / "ninja").unlink()
+    result = run(ROOT / "tools/deps.sh", "build", env={"PATH": tmp_path, "PKG_CONFIG_LIBDIR": tmp_path})
+    assert result.returncode == 1 and all(name in result.stderr for name in ("ninja", "libuv >= 1.44", "lmdb"))
+    assert "meson" not in result.stderr
+
+
 def test_where_npm_cannot_install_only_the_javascript_tests_are_skipped(tmp_path):
     (tmp_path / "tools").mkdir()
     shutil.copy(ROOT / "tools/deps.sh", tmp_path / "tools")
