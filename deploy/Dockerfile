@@ -1,4 +1,4 @@
-# Images of the agent, of the elector and of electctl, from a checkout:
+# Build the images from a checkout:
 #
 #     docker build -f deploy/Dockerfile --target election-agent -t election-agent:0.1.0 .
 #     docker build -f deploy/Dockerfile --target elector -t elector:0.1.0 .
@@ -12,7 +12,7 @@ RUN deploy/image-root.sh /images/election-agent /out/usr/bin/election-agent /usr
 RUN deploy/image-root.sh /images/elector /out/usr/bin/elector
 RUN mkdir /images/empty
 
-# The program, what it loads, and the `sleep` that manifests call before a pod ends: no shell, no package manager.
+# Only the agent, its libraries, and `sleep` for the preStop hook. No shell or package manager.
 FROM scratch AS election-agent
 COPY --from=build /images/election-agent /
 COPY --from=build --chown=65532:65532 /images/empty /var/lib/election-agent
@@ -26,7 +26,7 @@ COPY --from=build /images/elector /
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/elector"]
 
-# A base for images whose program runs once, somewhere: examples/run/Dockerfile. So it has a shell, and apt-get.
+# Base image for `electctl run` (see examples/run/Dockerfile), with a shell and apt-get.
 FROM debian:12-slim AS electctl
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates libhiredis0.14 libjansson4 libssl3 libuv1 \

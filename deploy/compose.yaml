@@ -1,20 +1,20 @@
-# Two agents on three Redis servers: any agent and any server may fail, and elections go on.
+# Two agents on three Redis servers. Tolerates the failure of one agent and one server.
 #
 #     docker compose -f deploy/compose.yaml up --build --wait
 #     curl -X POST localhost:8080/election/backup -d '{"candidate":"alice","term":10000}'
 #
-# The agents are at localhost:8080 and localhost:8081, for programs on this machine only: whoever reaches them may take every election
-# (docs/secure.md). All on one machine is for development; in production each server has a machine of its own (docs/operate.md).
+# The agents listen on localhost:8080 and localhost:8081 without authentication (docs/operations/security.md).
+# In production, run each server on its own host (docs/operations/high-availability.md).
 name: elections
 
 x-agent: &agent
   image: election-agent:0.1.0
-  build: {context: .., dockerfile: deploy/Dockerfile, target: election-agent} # which has the health check
+  build: {context: .., dockerfile: deploy/Dockerfile, target: election-agent} # includes the health check
   restart: unless-stopped
   stop_grace_period: 30s # more than EA_SHUTDOWN_TIMEOUT
   read_only: true
   cap_drop: [ALL]
-  # Instead of the image's volume, which agents without Redis need: each `down` would leave another one behind.
+  # Replaces the image's volume for the embedded store, which every `down` would leave behind.
   volumes: [{type: tmpfs, target: /var/lib/election-agent}]
   environment:
     EA_REDIS_URLS: redis://redis-1:6379,redis://redis-2:6379,redis://redis-3:6379
@@ -24,7 +24,7 @@ x-agent: &agent
 x-redis: &redis
   image: redis:7
   restart: unless-stopped
-  # Without protected mode agents are let in. The official image is built without it, others are not.
+  # Protected mode would reject the agents. Only the official image disables it by default.
   command: [redis-server, --appendonly, "yes", --maxmemory-policy, noeviction, --protected-mode, "no"]
   healthcheck: {test: [CMD, redis-cli, ping], interval: 5s, timeout: 3s, retries: 3}
 

@@ -1,7 +1,7 @@
-# Settings of the service; election-agent.yaml(5) has all of them.
-# `systemctl reload election-agent` takes over what can change while it runs.
+# See election-agent.yaml(5) for all settings. `systemctl reload election-agent` applies those that do not
+# require a restart.
 
-# Only programs on this machine reach it: whoever does may take every election. "::" is all addresses.
+# Accept local clients only. Set up authentication before you change this to "::" (all interfaces).
 bind: 127.0.0.1
 grpc:
   port: 50051

@@ -1,11 +1,11 @@
-# Three Redis nodes that know nothing of each other, and the Secret by which kustomize/base and the chart find them:
+# Three independent Redis nodes, and the Secret that kustomize/base and the chart read:
 #
 #     kubectl apply -f deploy/examples/agent-with-redis.yaml
 #     kubectl apply -k deploy/kustomize/base
 #
-# A node that restarts begins empty; the agents keep it out until every lease it may have forgotten is over. So two must never be restarted
-# shortly after each other, neither by an update nor by the drain of a host: a node becomes ready only after a minute, and the
-# PodDisruptionBudget and the spread over hosts do the rest. Make that minute longer than the longest term of your elections.
+# A restarted node is empty, and is excluded from the quorum until the leases it lost are restored or have
+# expired. Two nodes must therefore not restart in quick succession. The readiness delay, the
+# PodDisruptionBudget and the anti-affinity rule prevent that. Keep the delay (60 s) above your longest term.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -22,7 +22,7 @@ metadata:
     app.kubernetes.io/name: election-redis
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # agents use a node at once; ready only means that the next one may restart
+  publishNotReadyAddresses: true # agents connect immediately; readiness only paces restarts
   selector:
     app.kubernetes.io/name: election-redis
   ports:
@@ -49,7 +49,7 @@ metadata:
 spec:
   serviceName: election-redis
   replicas: 3
-  podManagementPolicy: Parallel # at the first start all come at once; updates still go one by one
+  podManagementPolicy: Parallel # start all nodes together; updates still roll one at a time
   selector:
     matchLabels:
       app.kubernetes.io/name: election-redis

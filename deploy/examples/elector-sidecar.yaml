@@ -1,5 +1,5 @@
-# An application with the elector beside it. It asks $ELECTOR_GET_URL (or listens to $ELECTOR_SSE_URL) who leads, and compares the name with
-# $POD_NAME. examples/elector has the code for several languages.
+# An application with the elector sidecar. It polls $ELECTOR_GET_URL or subscribes to $ELECTOR_SSE_URL, and
+# compares the leader with $POD_NAME. See examples/elector for code.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -46,8 +46,8 @@ spec:
         app.kubernetes.io/name: my-app
     spec:
       serviceAccountName: my-app
-      # A sidecar of Kubernetes 1.29 and later: it is ended after the application, and keeps no Job from completing. Before 1.29 it is one more
-      # of the containers below, without restartPolicy.
+      # A native sidecar (Kubernetes 1.29 or later) stops after the application and lets Jobs complete. On
+      # older versions, move it to `containers` and remove restartPolicy.
       initContainers:
         - name: elector
           image: elector:0.1.0
@@ -97,7 +97,7 @@ spec:
         - name: my-app
           image: my-app:1.0
           env:
-            - name: POD_NAME # what the leader's name is compared with; the host name may be the node's
+            - name: POD_NAME # with hostNetwork, the host name is the node's name
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name

@@ -88,6 +88,7 @@ FUNCTIONS = {
     "eq": lambda a, b: a == b,
     "ne": lambda a, b: a != b,
     "and": lambda a, b: a and b,
+    "or": lambda *values: next(filter(None, values), values[-1]),
     "not": lambda a: not a,
     "contains": lambda part, text: part in text,
     "fail": fail,
@@ -183,7 +184,7 @@ def chart(values=None, release="elections"):
     home = DEPLOY / "helm/election-agent"
     renderer = Renderer(merged(yaml.safe_load((home / "values.yaml").read_text()), values or {}), release)
     objects = []
-    for template in sorted((home / "templates").iterdir()):  # _*.tpl first: they define
+    for template in sorted((home / "templates").glob("[_a-z]*")):  # _*.tpl first: they define
         nodes, ended = parse(tokens(template.read_text()))
         assert ended is None, f"{template.name}: {ended} without a beginning"
         objects += [o for o in yaml.safe_load_all(renderer.render(nodes, {".": None})) if o]

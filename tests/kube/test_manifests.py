@@ -19,6 +19,11 @@ CHARTS = {  # by values
     "chart-all": {"kube": {"cache": True}, "serviceMonitor": {"enable": True}, "autoscaling": {"enable": True},
                   "env": {"EA_LOG_LEVEL": "debug"}, "nodeSelector": {"a": "b"}, "tolerations": [{"key": "k"}]},
     "chart-secure": {"tls": {"secretName": "tls"}, "auth": {"secretName": "callers"}, "serviceMonitor": {"enable": True}},
+    "chart-postgres": {"driver": "postgres", "store": {"secretName": "db"}, "env": {"EA_NAME": "east"},
+                       "extraVolumes": [{"name": "db-ca", "secret": {"secretName": "db-ca"}}],
+                       "extraVolumeMounts": [{"name": "db-ca", "mountPath": "/run/db-ca"}]},
+    "chart-mtls": {"tls": {"secretName": "tls", "clientCASecretName": "ca"}, "store": {"secretName": "redis"},
+                   "networkPolicy": {"clients": [{"namespaceSelector": {}}], "monitoring": [], "storePorts": [{"port": 7000}]}},
     "chart-leases": {"driver": "kubernetes", "kube": {"enable": False}},
     "chart-least": {"driver": "embedded", "autoscaling": {"enable": True}, "kube": {"enable": False}, "networkPolicy": {"enable": False},
                     "podDisruptionBudget": {"enable": False}},
@@ -28,6 +33,7 @@ SETS = {
     "development": lambda: kustomized(DEPLOY / "kustomize/overlays/development"),
     "production": lambda: kustomized(DEPLOY / "kustomize/overlays/production"),
     "leases": lambda: kustomized(DEPLOY / "kustomize/overlays/leases"),
+    "secure": lambda: kustomized(DEPLOY / "kustomize/overlays/secure"),
     "sidecar": lambda: list(yaml.safe_load_all((DEPLOY / "examples/elector-sidecar.yaml").read_text())),
     "redis": lambda: list(yaml.safe_load_all((DEPLOY / "examples/agent-with-redis.yaml").read_text())),
     **{name: functools.partial(chart, values) for name, values in CHARTS.items()},
@@ -68,7 +74,7 @@ KINDS = {
                                                      "subjects": [{"kind": str, "name": str}]},
     ("policy/v1", "PodDisruptionBudget"): {"spec": {"maxUnavailable": INT_OR_TEXT, "selector": SELECTOR}},
     ("networking.k8s.io/v1", "NetworkPolicy"): {"spec": {"podSelector": SELECTOR, "policyTypes": [str],
-                                                        "ingress": [{"from": [{"podSelector": SELECTOR}], "ports": PORTS}],
+                                                        "ingress": [{"from": [{"podSelector": SELECTOR, "namespaceSelector": SELECTOR}], "ports": PORTS}],
                                                         "egress": [{"ports": PORTS}]}},
     ("monitoring.coreos.com/v1", "ServiceMonitor"): {"spec": {"selector": SELECTOR, "endpoints": [
         {"port": str, "path": str, "interval": str, "authorization": {"credentials": {"name": str, "key": str}}}]}},
@@ -227,6 +233,42 @@ def test_an_empty_list_of_redis_servers_is_an_error_and_no_agent_on_its_own():
         assert told.returncode == 78 and "EA_REDIS_URLS" in told.stderr
 
 
+@pytest.mark.parametrize("url, status", [("redis://127.0.0.1:1", 0), ("", 78), ("memory", 78)])
+def test_the_store_secret_must_name_a_shared_store(url, status):
+    _, container, variables = the_agent(chart({"store": {"secretName": "db"}, "kube": {"enable": False}}))
+    assert [e for e in container["env"] if "valueFrom" in e] == [{"name": "EA_STORE", "valueFrom": {"secretKeyRef": {"name": "db", "key": "url"}}}]
+    result = subprocess.run([BUILD / "election-agent", "--print-config"], env={**variables, "EA_STORE": url}, capture_output=True, timeout=60)
+    assert result.returncode == status, result.stderr
+
+
+@pytest.mark.parametrize("values", [{"driver": "postgres"}, {"env": {"EA_STORE": "memory"}}, {"tls": {"clientCASecretName": "ca"}}])
+def test_the_chart_names_a_missing_secret(values):
+    with pytest.raises(Refused, match="secretName"):
+        chart(values)
+
+
+def test_replicas_share_one_name_so_that_standby_reaches_all():
+    names = [the_agent(SETS[which]())[2]["EA_NAME"] for which in ("base", "chart", "chart-postgres")]
+    assert names == ["election-agent", "elections", "east"]
+
+
+@pytest.mark.parametrize("which, ports", [("base", {6379, 26379, 5432}), ("chart", {6379, 26379, 5432}), ("chart-mtls", {7000})])
+def test_the_network_policy_restricts_every_port_and_allows_the_store(which, ports):
+    policy = of_kind(SETS[which](), "NetworkPolicy")[0]["spec"]
+    assert all(rule["from"] for rule in policy["ingress"])
+    assert ports <= {port["port"] for rule in policy["egress"] for port in rule["ports"]}
+
+
+@pytest.mark.parametrize("which", ["secure", "chart-secure", "chart-mtls"])
+def test_with_tls_all_files_are_mounted_and_the_service_is_not_cleartext(which):
+    objects = SETS[which]()
+    pod, container, variables = the_agent(objects)
+    mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
+    assert set(mounts) == {volume["name"] for volume in pod["volumes"]}
+    assert set(mounts.values()) == {os.path.dirname(value) for value in variables.values() if value.startswith("/")}
+    assert {port["appProtocol"] for port in of_kind(objects, "Service")[0]["spec"]["ports"]} == {"https"}
+
+
 def test_a_pod_that_ends_answers_until_nobody_is_led_to_it_any_more_and_has_time_to_end():
     shutdown = int(re.search(r'"EA_SHUTDOWN_TIMEOUT", "shutdown_timeout", "(\d+)s"', (ROOT / "src/config/config.def").read_text())[1])
     for which in ("base", "development", "production", "leases", "chart", "chart-least"):
@@ -260,7 +302,7 @@ def test_the_chart_writes_numbers_as_they_were_typed():
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
-@pytest.mark.parametrize("overlay", ["base", "overlays/development", "overlays/production", "overlays/leases"])
+@pytest.mark.parametrize("overlay", ["base", "overlays/development", "overlays/production", "overlays/leases", "overlays/secure"])
 def test_kustomize_itself_makes_the_same_of_it(overlay):
     made = subprocess.run(["kubectl", "kustomize", DEPLOY / "kustomize" / overlay], capture_output=True, text=True, check=True, timeout=60 * SLOW).stdout
 

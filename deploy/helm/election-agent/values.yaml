@@ -5,28 +5,46 @@ image:
 
 replicas: 3
 
-# Where elections are kept: redis, kubernetes (Leases of this namespace), embedded (always one replica, which forgets with its pod).
+# Type of store: redis, postgres, kubernetes (Leases in this namespace) or embedded.
+# embedded always runs one replica, and loses all leases when its pod restarts.
 driver: redis
+
+# Secret with the store URL (EA_STORE) for redis or postgres. The URL must match `driver`:
+#   kubectl create secret generic elections-store --from-literal=url=postgres://user:password@db/app
+store:
+  secretName: ""
+  key: url
+
+# Used if store.secretName is empty: Secret with comma-separated Redis URLs in the key redis-urls.
 redis:
-  # A Secret with the key redis-urls: comma-separated redis:// addresses.
   secretName: election-agent
 
-# More settings of the agent, by variable (docs/configuration.md), such as EA_LOG_LEVEL: debug
+# Additional environment variables (docs/reference/configuration.md), such as EA_LOG_LEVEL: debug.
+# EA_NAME defaults to the release name. Agents with the same name and store enter standby together,
+# so give each site its own name.
 env: {}
 
-# GetPods; with the cache a watch answers it, at no cost for the API server.
 kube:
+  # Enable the GetPods API.
   enable: true
+  # Serve GetPods from a watch cache instead of calling the API server each time.
   cache: false
 
-# Clients come by TLS: a Secret with tls.crt and tls.key, as cert-manager makes it. Probes and Prometheus stay on the admin port,
-# which speaks plain text.
+# TLS for the gRPC and HTTP ports. The admin port (probes and metrics) stays plaintext.
 tls:
+  # Secret with tls.crt and tls.key, as created by cert-manager.
   secretName: ""
+  # Secret with ca.crt. If set, clients need a certificate signed by this CA (mutual TLS).
+  clientCASecretName: ""
 
-# Who may do what (docs/secure.md): a Secret with the rules under `tokens`, and under `prometheus` the token of one observer.
+# Authentication (docs/operations/security.md): Secret with the tokens file in the key `tokens`.
+# The ServiceMonitor reads an observer's bearer token from the key `prometheus`.
 auth:
   secretName: ""
+
+# Additional volumes, for example with the CA certificate of the store.
+extraVolumes: []
+extraVolumeMounts: []
 
 ports:
   grpc: 443
@@ -47,10 +65,24 @@ podDisruptionBudget:
   enable: true
 networkPolicy:
   enable: true
-# Needs the Prometheus operator.
+  # Pods in this namespace can reach all ports. These NetworkPolicy peers can also reach gRPC and HTTP.
+  clients: []
+  # These peers can also reach the admin port.
+  monitoring:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
+  # Allowed egress, in addition to DNS and the Kubernetes API server.
+  storePorts:
+    - port: 6379 # Redis
+    - port: 6380 # Redis with TLS
+    - port: 26379 # Sentinel
+    - port: 5432 # PostgreSQL
+    - port: 6432 # PgBouncer
+# Requires the Prometheus operator.
 serviceMonitor:
   enable: false
-# Needs an adapter that serves election_agent_requests_in_flight as a metric of pods.
+# Requires an adapter that serves election_agent_requests_in_flight as a pod metric.
 autoscaling:
   enable: false
   minReplicas: 3

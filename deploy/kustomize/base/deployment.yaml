@@ -22,7 +22,7 @@ spec:
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
-        # Ports 443 and 80 for a user that is not root: a capability would not reach it, and not every runtime allows them by itself.
+        # Lets a non-root user bind ports 443 and 80. Added capabilities do not apply to such a user.
         sysctls:
           - name: net.ipv4.ip_unprivileged_port_start
             value: "0"
@@ -37,17 +37,15 @@ spec:
         - name: election-agent
           image: election-agent
           env:
-            - name: EA_DRIVER # an empty list of servers is an error with it, and no agent that elects by itself
+            - name: EA_DRIVER # makes an empty URL an error, instead of one embedded store per replica
               value: redis
             - name: EA_REDIS_URLS
               valueFrom:
                 secretKeyRef:
                   name: election-agent
                   key: redis-urls
-            - name: EA_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
+            - name: EA_NAME # standby is stored per name: use one for all replicas, and a different one at each site
+              value: election-agent
             - name: EA_ADMIN_PORT
               value: "9090"
           ports:
@@ -57,7 +55,7 @@ spec:
               containerPort: 80
             - name: admin
               containerPort: 9090
-          # On a port of their own, which answers also when all connections that clients may have are taken.
+          # Probes use the admin port, which responds even when the connection limit is reached.
           livenessProbe:
             httpGet:
               path: /livez
@@ -72,7 +70,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # Clients are still led to a pod that ends until every node has heard of it: it goes on answering for so long.
+          # Keep serving until every node has removed this pod from its endpoints.
           lifecycle:
             preStop:
               exec:

@@ -1,4 +1,4 @@
-# The agent on Redis, without anything that a plain cluster lacks. Overlays add to it: development, production.
+# Agents on Redis. Requires no cluster add-ons. See ../overlays for variants.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# In: clients of this namespace, and whoever looks after the pods (probes come from the node and are always let in). Out: DNS, Redis, the API
-# server. Narrow the last two to the addresses of your cluster.
+# Ingress: this namespace, and the namespace "monitoring" on the admin port. Kubelet probes are always
+# allowed. Egress: DNS, the store and the API server. Restrict the last two to your addresses.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -17,7 +17,12 @@ spec:
       ports:
         - port: 443
         - port: 80
-    - ports:
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+      ports:
         - port: 9090
   egress:
     - ports:
@@ -30,7 +35,11 @@ spec:
         - port: 5353
           protocol: TCP
     - ports:
-        - port: 6379
+        - port: 6379 # Redis
+        - port: 6380 # Redis with TLS
+        - port: 26379 # Sentinel
+        - port: 5432 # PostgreSQL
+        - port: 6432 # PgBouncer
     - ports:
         - port: 443
         - port: 6443

@@ -1,5 +1,5 @@
-# What GetPods reads, and nothing else. The agent answers for the namespaces in which it has this Role; bind it in others, too, if it should
-# answer for them. With EA_KUBE_CACHE=true all three resources need get, list and watch.
+# Permissions for GetPods. Bind this Role in every namespace that clients query. With EA_KUBE_CACHE=true, all
+# three resources need get, list and watch.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

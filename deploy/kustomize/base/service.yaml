@@ -16,7 +16,7 @@ spec:
       port: 80
       targetPort: http
 ---
-# For gRPC clients that balance by themselves: one address for each pod.
+# One address per pod, for client-side gRPC load balancing.
 apiVersion: v1
 kind: Service
 metadata:

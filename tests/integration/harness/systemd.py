@@ -110,10 +110,11 @@ class Manager:
         if self.running(name.replace(".socket", ".service")):
             raise OSError(f"{name}: Socket service already active, refusing.")
         made = []
-        for port in Unit(name, self.places).values["ListenStream"]:
-            one = socket.socket(socket.AF_INET6)
+        for address in Unit(name, self.places).values["ListenStream"]:
+            host, _, port = address.rpartition(":")
+            one = socket.socket(socket.AF_INET if host else socket.AF_INET6)
             one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            one.bind(("::", int(port)))
+            one.bind((host or "::", int(port)))
             one.listen(4096)
             made.append(one)
         self.sockets[name] = made

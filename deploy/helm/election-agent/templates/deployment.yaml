@@ -1,5 +1,14 @@
 {{- if .Values.env.EA_DRIVER }}
-{{- fail "env.EA_DRIVER: set driver instead, on which the number of agents and their rights depend" }}
+{{- fail "env.EA_DRIVER: set driver instead; it determines the replica count and RBAC permissions" }}
+{{- end }}
+{{- if .Values.env.EA_STORE }}
+{{- fail "env.EA_STORE: put the URL in a Secret, and set store.secretName and driver instead" }}
+{{- end }}
+{{- if and (eq .Values.driver "postgres") (not .Values.store.secretName) }}
+{{- fail "store.secretName: required with driver postgres" }}
+{{- end }}
+{{- if and .Values.tls.clientCASecretName (not .Values.tls.secretName) }}
+{{- fail "tls.clientCASecretName: requires tls.secretName" }}
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment
@@ -10,7 +19,7 @@ metadata:
     app.kubernetes.io/instance: {{ .Release.Name }}
 spec:
 {{- if eq .Values.driver "embedded" }}
-  replicas: 1 # of two agents each would elect by itself
+  replicas: 1 # two embedded stores would elect independently
   strategy:
     type: Recreate
 {{- else if not .Values.autoscaling.enable }}
@@ -34,7 +43,7 @@ spec:
         runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
-        # Ports 443 and 80 for a user that is not root: a capability would not reach it, and not every runtime allows them by itself.
+        # Lets a non-root user bind ports 443 and 80. Added capabilities do not apply to such a user.
         sysctls:
           - name: net.ipv4.ip_unprivileged_port_start
             value: "0"
@@ -51,9 +60,15 @@ spec:
           image: "{{ .Values.image.repository }}:{{ include "tag" .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
-            - name: EA_DRIVER
+            - name: EA_DRIVER # makes an empty URL an error, instead of one embedded store per replica
               value: {{ .Values.driver }}
-{{- if eq .Values.driver "redis" }}
+{{- if .Values.store.secretName }}
+            - name: EA_STORE
+              valueFrom:
+                secretKeyRef:
+                  name: {{ .Values.store.secretName | quote }}
+                  key: {{ .Values.store.key | quote }}
+{{- else if eq .Values.driver "redis" }}
             - name: EA_REDIS_URLS
               valueFrom:
                 secretKeyRef:
@@ -72,10 +87,10 @@ spec:
               value: {{ .Values.ports.grpc | quote }}
             - name: EA_HTTP_PORT
               value: {{ .Values.ports.http | quote }}
-            - name: EA_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
+{{- if not .Values.env.EA_NAME }}
+            - name: EA_NAME # the same for all replicas: standby is stored per name
+              value: {{ .Release.Name | quote }}
+{{- end }}
             - name: EA_ADMIN_PORT
               value: {{ .Values.ports.admin | quote }}
 {{- if .Values.tls.secretName }}
@@ -85,6 +100,10 @@ spec:
               value: /run/tls/tls.key
             - name: EA_ADMIN_TLS
               value: "false"
+{{- end }}
+{{- if .Values.tls.clientCASecretName }}
+            - name: EA_TLS_CLIENT_CA
+              value: /run/client-ca/ca.crt
 {{- end }}
 {{- if .Values.auth.secretName }}
             - name: EA_AUTH_TOKENS_FILE
@@ -101,7 +120,7 @@ spec:
               containerPort: {{ .Values.ports.http }}
             - name: admin
               containerPort: {{ .Values.ports.admin }}
-          # On a port of their own, which answers also when all connections that clients may have are taken.
+          # Probes use the admin port, which responds even when the connection limit is reached.
           livenessProbe:
             httpGet:
               path: /livez
@@ -116,7 +135,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # Clients are still led to a pod that ends until every node has heard of it: it goes on answering for so long.
+          # Keep serving until every node has removed this pod from its endpoints.
           lifecycle:
             preStop:
               exec:
@@ -128,37 +147,47 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-{{- if .Values.tls.secretName }}
+{{- if or .Values.tls.secretName .Values.auth.secretName .Values.extraVolumeMounts }}
           volumeMounts:
+{{- if .Values.tls.secretName }}
             - name: tls
               mountPath: /run/tls
               readOnly: true
+{{- end }}
+{{- if .Values.tls.clientCASecretName }}
+            - name: client-ca
+              mountPath: /run/client-ca
+              readOnly: true
+{{- end }}
 {{- if .Values.auth.secretName }}
             - name: auth
               mountPath: /run/auth
               readOnly: true
 {{- end }}
-{{- else if .Values.auth.secretName }}
-          volumeMounts:
-            - name: auth
-              mountPath: /run/auth
-              readOnly: true
+{{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
 {{- end }}
-{{- if .Values.tls.secretName }}
+{{- end }}
+{{- if or .Values.tls.secretName .Values.auth.secretName .Values.extraVolumes }}
       volumes:
+{{- if .Values.tls.secretName }}
         - name: tls
           secret:
             secretName: {{ .Values.tls.secretName }}
+{{- end }}
+{{- if .Values.tls.clientCASecretName }}
+        - name: client-ca
+          secret:
+            secretName: {{ .Values.tls.clientCASecretName }}
+{{- end }}
 {{- if .Values.auth.secretName }}
         - name: auth
           secret:
             secretName: {{ .Values.auth.secretName }}
 {{- end }}
-{{- else if .Values.auth.secretName }}
-      volumes:
-        - name: auth
-          secret:
-            secretName: {{ .Values.auth.secretName }}
+{{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+{{- end }}
 {{- end }}
 {{- with .Values.nodeSelector }}
       nodeSelector:

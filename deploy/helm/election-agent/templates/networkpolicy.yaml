@@ -15,10 +15,18 @@ spec:
   ingress:
     - from:
         - podSelector: {}
+{{- with .Values.networkPolicy.clients }}
+        {{- toYaml . | nindent 8 }}
+{{- end }}
       ports:
         - port: {{ .Values.ports.grpc }}
         - port: {{ .Values.ports.http }}
-    - ports:
+    - from:
+        - podSelector: {}
+{{- with .Values.networkPolicy.monitoring }}
+        {{- toYaml . | nindent 8 }}
+{{- end }}
+      ports:
         - port: {{ .Values.ports.admin }}
   egress:
     - ports:
@@ -31,8 +39,9 @@ spec:
         - port: 5353
           protocol: TCP
     - ports:
-        - port: 6379
-    - ports:
         - port: 443
         - port: 6443
+{{- with .Values.networkPolicy.storePorts }}
+        {{- toYaml . | nindent 8 }}
+{{- end }}
 {{- end }}

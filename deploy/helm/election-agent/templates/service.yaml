@@ -13,12 +13,15 @@ spec:
     - name: grpc
       port: {{ .Values.ports.grpc }}
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ if .Values.tls.secretName }}https{{ else }}kubernetes.io/h2c{{ end }}
     - name: http
       port: {{ .Values.ports.http }}
       targetPort: http
+{{- if .Values.tls.secretName }}
+      appProtocol: https
+{{- end }}
 ---
-# For gRPC clients that balance by themselves: one address for each pod.
+# One address per pod, for client-side gRPC load balancing.
 apiVersion: v1
 kind: Service
 metadata:

@@ -5,7 +5,7 @@ metadata:
 spec:
   replicas: 1
   strategy:
-    type: Recreate # of two agents each would elect by itself
+    type: Recreate # two embedded stores would elect independently
     rollingUpdate: null
   template:
     spec:

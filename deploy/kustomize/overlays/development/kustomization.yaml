@@ -1,4 +1,4 @@
-# One agent on its own memory: for a laptop's cluster. Needs no Secret.
+# One agent with an in-memory store, for development. Requires no Secret.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Three agents that keep elections on Leases of their namespace: needs no Redis, and no Secret.
+# Three agents that store elections in Leases in their namespace. Requires no Redis and no Secret.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

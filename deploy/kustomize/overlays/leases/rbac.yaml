@@ -1,5 +1,6 @@
-# Beside what GetPods reads. Leases are never deleted by an agent. A Role has no way to say "only these names" for create, list and watch:
-# who shall not see other Leases of the namespace gets a namespace for its elections (EA_KUBE_LEASE_NAMESPACE, and this Role there).
+# Permissions for the Kubernetes store. Agents never delete Leases. RBAC cannot restrict create, list and
+# watch by name. To hide other Leases, use a dedicated namespace: set EA_KUBE_LEASE_NAMESPACE and create this
+# Role there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

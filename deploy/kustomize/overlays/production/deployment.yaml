@@ -3,7 +3,7 @@ kind: Deployment
 metadata:
   name: election-agent
 spec:
-  replicas: null # the autoscaler's: a number here would undo its work at each apply
+  replicas: null # managed by the autoscaler; a value here would reset it on every apply
   template:
     spec:
       containers:
