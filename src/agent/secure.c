@@ -87,7 +87,7 @@ static void warn_about_exposure(const struct agent *agent, const char *host)
     }
     if (config->auth_tokens_file == NULL && (config->tls_client_ca == NULL || config->tls_client_optional)) {
         log_warning("agent",
-                    "listening without authentication: any client on the network can take over elections "
+                    "serving without authentication: any client on the network can take over elections "
                     "or set standby; set auth.tokens_file or tls.client_ca, or bind to 127.0.0.1",
                     LOG_TEXT("address", host));
     }
