@@ -17,13 +17,20 @@ includes || fail "a clean tree was refused"
 
 echo '#include "net/loop.h"' >"$tmp/src/base/bad.c"
 includes && fail "base may include net, says the check"
-grep -q 'src/base/bad.c:1: room base may not use room net' "$tmp/out" || fail "the violation is not named"
+grep -q 'src/base/bad.c:1: module base may not use module net' "$tmp/out" || fail "the violation is not named"
 rm "$tmp/src/base/bad.c"
 
 echo 'STORE(embedded)' >"$tmp/src/store/stores.def"
 echo '#include "store/embedded/record.h"' >"$tmp/src/api/bad.c"
 includes && fail "api may see a store's private header, says the check"
 rm "$tmp/src/api/bad.c"
+
+mkdir "$tmp/src/api/call"
+echo '#include "api/codec/pb.h"' >"$tmp/src/api/call/x.c"
+includes || fail "an include from a lower layer was rejected"
+echo '#include "api/service/election.h"' >"$tmp/src/api/call/x.c"
+includes && fail "an include from a higher layer was accepted"
+rm "$tmp/src/api/call/x.c"
 
 rm -r "$tmp/src/net"
 includes && fail "a tree with nothing to check passes"

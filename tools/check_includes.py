@@ -19,7 +19,9 @@ MAY_USE: dict[str, list[str]] = {
     "http": ["net", "base"],
     "kube": ["net", "base"],
     "store": ["core", "base"],
-    "api": ["auth", "store", "kube", "http", "net", "metrics", "core", "base"],
+    "store/record": ["store", "net", "metrics", "core", "base"],
+    "scheduler": ["store", "net", "core", "base"],
+    "api": ["scheduler", "auth", "store", "kube", "http", "net", "metrics", "core", "base"],
     "remote": ["http", "net", "core", "base"],
     "client": ["remote", "http", "store/redis", "store", "net", "core", "base"],
     "elector": ["remote", "kube", "http", "net", "config", "core", "base"],
@@ -27,8 +29,22 @@ MAY_USE: dict[str, list[str]] = {
     "agent": ["api", "auth", "store", "kube", "http", "net", "config", "metrics", "core", "base"],
 }
 
+# Subdirectories of a module, lowest layer first. A file in one may not include a file from a later one.
+LAYERS: dict[str, list[str]] = {
+    "api": ["codec", "call", "access", "transport", "observe", "service"],
+    "store/redis": ["conn", "schema"],
+    "electctl": ["run", "bench", "doctor"],
+}
+
+# The only other files of its module that a layer may include.
+SHARED_HEADERS: dict[str, list[str]] = {
+    "api": ["api.h", "methods.def", "embedded.h", "services.h"],
+    "store/redis": ["options.h"],
+    "electctl": ["*.h"],
+}
+
 # Each store of src/store/stores.def is a room of its own: store/<name>.
-A_STORE_MAY_USE = ["store", "kube", "net", "config", "metrics", "core", "base"]
+A_STORE_MAY_USE = ["store/record", "store", "kube", "net", "config", "metrics", "core", "base"]
 STORE = re.compile(r"^STORE\((\w+)\)", re.MULTILINE)
 
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"')
@@ -41,6 +57,16 @@ def room_of(path, rooms):
         if len(parts) > n and name in rooms:
             return name
     return None
+
+
+def breaks_layers(module: str, name: str, target: str) -> bool:
+    layers = LAYERS.get(module, [])
+    source, included = (pathlib.PurePath(path).relative_to(module) for path in (name, target))
+    if source.parts[0] not in layers:
+        return False
+    if len(included.parts) == 1:
+        return not any(included.match(pattern) for pattern in SHARED_HEADERS[module])
+    return included.parts[0] not in layers[:layers.index(source.parts[0]) + 1]
 
 
 def check(root):
@@ -62,12 +88,14 @@ def check(root):
             target = match.group(1)
             other = room_of(target, rooms)
             if room is None:
-                wrong.append(f"src/{name}:{number}: stands in no declared room")
+                wrong.append(f"src/{name}:{number}: is in no declared module")
             elif other is None:
                 if "/" in target and not target.endswith(".pb-c.h"):
-                    wrong.append(f'src/{name}:{number}: "{target}" is in no declared room')
+                    wrong.append(f'src/{name}:{number}: "{target}" is in no declared module')
             elif other != room and other not in rooms[room]:
-                wrong.append(f'src/{name}:{number}: room {room} may not use room {other} ("{target}")')
+                wrong.append(f'src/{name}:{number}: module {room} may not use module {other} ("{target}")')
+            elif other == room and breaks_layers(room, name, target):
+                wrong.append(f'src/{name}:{number}: includes "{target}" from a higher layer')
     if seen == 0:
         wrong.append(f"{src}: no #include found, so nothing was checked")
     return seen, wrong
