@@ -14,11 +14,12 @@ HERE = pathlib.Path(__file__).parent
 # Nothing in them depends on how our programs were compiled.
 ONCE = {"test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_kubeapi_client", "test_library_installed", "test_manifests", "test_manuals",
         "test_metrics", "test_operate", "test_real_cluster", "test_real_cluster_at_once",
-        "test_redis_scripts", "test_tables", "test_tour"}
+        "test_redis_scripts", "test_runner", "test_tables", "test_tour"}
 # Only these start programs with several threads.
 THREADS = {"test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions"}
 
+QUARANTINE_MAX = 5
 HANGS_S = 300
 THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500
 STDERR = pytest.StashKey[int]()  # the one that is not captured
@@ -72,16 +73,40 @@ def pytest_ignore_collect(collection_path):
     return None
 
 
+def is_thorough(item):
+    return bool(item.get_closest_marker("thorough")) and not (VARIANT == "asan" and item.get_closest_marker("sanitized"))
+
+
+def quarantined():
+    """Maps test names to the reasons in quarantine.txt."""
+    lines = [line for line in (HERE / "quarantine.txt").read_text().splitlines() if line.strip() and not line.startswith("#")]
+    entries = dict(line.partition(": ")[::2] for line in lines)
+    if len(entries) > QUARANTINE_MAX or not all(entries.values()):
+        raise pytest.UsageError(f"quarantine.txt: expected at most {QUARANTINE_MAX} lines of the form FILE::TEST: REASON")
+    return entries
+
+
 def pytest_collection_modifyitems(config, items):
     part = os.environ.get("EA_TEST_PART")
     if part:
-        left_out = [item for item in items if bool(item.get_closest_marker("thorough")) == (part == "quick")]
-        config.hook.pytest_deselected(items=left_out)
-        items[:] = [item for item in items if item not in left_out]
+        config.hook.pytest_deselected(items=[item for item in items if is_thorough(item) == (part == "quick")])
+        items[:] = [item for item in items if is_thorough(item) != (part == "quick")]
+    reasons = quarantined()
+    for item in items:
+        if reason := reasons.get(f"{item.path.name}::{item.originalname}"):
+            item.add_marker(pytest.mark.skip(reason=f"quarantined: {reason}"))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    """CI installs everything, so a test that is skipped there with "not installed" points to a broken installation."""
+    report = (yield).get_result()
+    if os.environ.get("CI") and report.skipped and "not installed" in str(report.longrepr):
+        report.outcome, report.longrepr = "failed", f"a required program is missing in CI: {report.longrepr[2]}"
 
 
 def pytest_assertrepr_compare(op, left, right):
-    """All that a judge has found, where nothing should have been: tools/test.py decides by it whether the test runs once more."""
+    """Prints every finding of a history checker, which pytest would truncate."""
     if op == "==" and right == [] and isinstance(left, list):
         return [f"{len(left)} where none should be", *(f"found: {one}" for one in left[:100])]
     return None

@@ -16,7 +16,7 @@ test=(
     nodejs npm nginx-light haproxy python3-requests redis-server redis-tools procps openssl g++
 )
 all=(
-    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 mypy libpq-dev mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
+    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 flake8 mypy libpq-dev mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
 )
 
 deb=(debhelper dpkg-dev fakeroot lintian)

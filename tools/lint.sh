@@ -50,7 +50,7 @@ wide() {
     local pages
     mapfile -t pages < <(git ls-files '*.md')
     [ ${#pages[@]} -gt 20 ] || { echo "only ${#pages[@]} documents found"; return 1; }
-    ! LC_ALL=C.UTF-8 grep -nP '^.{101}' "${pages[@]}"
+    ! LC_ALL=C.UTF-8 grep -nP '^(?!\|).{101}' "${pages[@]}"
 }
 
 finish() {
@@ -76,6 +76,8 @@ check "cppcheck" cppcheck --quiet --error-exitcode=1 --inline-suppr --std=c11 --
     --suppress=missingIncludeSystem --suppress=unusedFunction --suppress=normalCheckLevelMaxBranches \
     --enable=warning,performance,portability -I src "${sources[@]}"
 check "Python (pyflakes)" pyflakes3 "${pythons[@]}"
+# flake8 honors the noqa on imported fixtures. F811 is reported for every test that uses one.
+check "Python tests (flake8)" flake8 --select=E9,F --extend-ignore=F811 --extend-exclude=node_modules tests
 check "Python (mypy)" types "${pythons[@]}"
 check "manual pages" manuals
 check "generated documents" meson test -C build-lint --no-rebuild --suite lint --quiet

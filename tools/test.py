@@ -1,35 +1,36 @@
 #!/usr/bin/python3
-"""Builds what is to be tested and runs the tests; the last line is `N passed, N failed, N skipped`.
+"""Builds the project and runs its tests. The last line is `N passed, N failed, N skipped`.
 
-    tools/test.py                    the optimised build and all of its tests but the long ones; layout, include directions, documents
-    tools/test.py --all              everything: also the long tests, chaos, ASan+UBSan and TSan builds, clang-tidy and cppcheck
-    tools/test.py --rest             what CI runs behind the first line: all but what that has run, and but the longest rounds of chaos
-    tools/test.py --only release     everything of one build (release, asan, tsan), or lint
+    tools/test.py                    the release build without the thorough tests, and the quick lint checks
+    tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
+    tools/test.py --rest             --all without the first line's tests and the longest chaos rounds
+    tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
+    tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
-Builds follow each other, then lint; the tests of a build run while the next one is built. C tests run under `meson test`; every cmocka
-function counts as a test. Integration tests and chaos run under pytest; tests/conftest.py knows which of them a build needs. Of a test
-that fails the whole output is printed; of one that passes, nothing.
+Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then chaos.
+Nothing is compiled or linted during a pass. A test that fails is never retried. Randomized tests derive their seeds from
+EA_TEST_SEED, which is printed at the start.
 """
 import argparse
 import concurrent.futures
 import json
 import os
+import random
 import re
 import signal
 import sys
-import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 from steps import ROOT, interrupt, run
 
 PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
-UNIT_JOBS = str(2 * CORES)  # some wait for servers
-JOBS_MAX = 18  # each has ports of its own: harness/agent.py
-INTEGRATION_JOBS = {"quick": 4, "rest": 2, "all": 3}  # for each core; nearly all wait: for terms, for what must not happen
-SANITIZED_JOBS = 3  # they wait less: for a processor
+JOBS_MAX = 18
+# Ordinary Python tests spend most of their time waiting, so several share a core.
+JOBS_PER_CORE = {"release": 4, "asan": 3, "tsan": 2}
 
 BUILDS: dict[str, dict[str, Any]] = {
     "release": {"dir": "build", "cc": "cc", "options": ["-Dbuildtype=release", "-Ddebug=true"]},
@@ -56,26 +57,14 @@ SANITIZERS = {
     "TSAN_OPTIONS": "halt_on_error=1:abort_on_error=1:second_deadlock_stack=1",
 }
 
-# What is built and linted while tests run gives way to them.
-BEHIND = ["nice", "-n", "10"]
-
 OK = re.compile(r"^\[       OK \] ", re.M)
 FAILED = re.compile(r"^\[  FAILED  \] (?!tests?:|\d+ test)(\S+)", re.M)  # once where it fails, once in the summary
 SKIPPED = re.compile(r"^\[  SKIPPED \] (?!\d+ test)(\S+)", re.M)
 
-AGAIN_MAX = JOBS_MAX  # all that run when the machine stands still for some seconds
-PYTEST_FAILED = re.compile(r"^(?:FAILED|ERROR) (\S+)", re.M)
-LOG_LINE = re.compile(r'\{"time":.*')  # the words of a program under test, not of its judge
-# Of a judge's findings (tests/integration/harness/history.py) all but that an answer was late.
-FOUND = re.compile(r"Sanitizer|runtime error:|violations': [1-9]|ended with -(?!15)|^E +found: .*(two leaders|token \d+|given up|validity)", re.M)
-
 
 class Tally:
-    """again: what runs once more those that failed, and gives the names of those that fail still; nothing if they have no second chance."""
-
     def __init__(self):
         self.passed = self.failed = self.skipped = 0
-        self.again = None
 
     def add(self, passed, failed, skipped):
         self.passed += passed
@@ -100,7 +89,7 @@ def tests_of(name):
 
 def build(name):
     spec = BUILDS[name]
-    command, env = [*BEHIND, "tools/build.sh", spec["dir"], *spec["options"]], {**os.environ, "CC": spec["cc"]}
+    command, env = ["tools/build.sh", spec["dir"], "-Dwerror=true", *spec["options"]], {**os.environ, "CC": spec["cc"]}
     result = None
     if "programs" in spec:
         result = run(command, env={**env, "BUILD_TARGETS": "build.ninja"})
@@ -141,7 +130,7 @@ def meson_test(name, arguments):
 
 def run_units(name, pattern, part):
     """Unit tests, conformance, simulation, short fuzzing of one build, by meson."""
-    arguments = ["--num-processes", UNIT_JOBS]
+    arguments = ["--num-processes", str(CORES)]
     if part != "all":
         arguments += ["--no-suite" if part == "quick" else "--suite", "long"]
     names = []
@@ -149,24 +138,12 @@ def run_units(name, pattern, part):
         names = [test for test in tests_of(name) if (pattern or "") in test]
         if not names:
             return Tally()
-    tally, bad = Tally(), {}
+    tally = Tally()
     for test, good, output in meson_test(name, [*arguments, *names]):
         passed, failed, skipped = count(output, good)
         tally.add(passed, failed, skipped)
         if failed:
-            bad[test] = output
             say(f"--- {name}: {test}\n{output}\n---")
-
-    def again():
-        left = []
-        for test, good, output in meson_test(name, ["--num-processes", "1", *bad]):
-            if count(output, good)[1]:
-                left.append(test)
-                say(f"--- {name}: {test}, once more\n{output}\n---")
-        return left
-
-    if has_second_chance(tally, "".join(bad.values())):
-        tally.again = again
     return tally
 
 
@@ -178,59 +155,49 @@ def count_pytest(result):
     return tally
 
 
-def run_pytest(name, pattern, what, *arguments, ports=20, part="all"):
-    """`ports`: see port_range() in tests/integration/harness/agent.py; what runs at the same time has different ones."""
+def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Tally:
     directory = ROOT / BUILDS[name]["dir"]
-    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-o", f"cache_dir={directory}/pytest-{what}"]
+    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={directory}/pytest-{what}-{part}.xml"]
     if pattern:
         command += ["-k", pattern]
-    env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(directory), "EA_TEST_VARIANT": name, "EA_TEST_PORTS": str(ports),
+    env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(directory), "EA_TEST_VARIANT": name,
            "EA_TEST_PART": "" if part == "all" or pattern else part, "PYTHONDONTWRITEBYTECODE": "1"}
     result = run(command, env=env)
     tally = count_pytest(result)
-    if result.returncode == 0 or (result.returncode == 5 and pattern):  # 5: nothing has that name
-        return tally
-    say(f"--- {name}: {what}\n{result.stdout}\n---")
-    tally.failed = max(tally.failed, 1)
-
-    def again():
-        second = run([*command, "-n", "0", "--last-failed", "--last-failed-no-failures", "none"], env=env)
-        if second.returncode == 0 and count_pytest(second).passed > 0:
-            return []
-        say(f"--- {name}: {what}, once more\n{second.stdout}\n---")
-        return PYTEST_FAILED.findall(second.stdout) or [what]
-
-    if "-n" in arguments and has_second_chance(tally, result.stdout):
-        tally.again = again
+    if result.returncode != 0 and not (result.returncode == 5 and pattern):  # 5: no test has that name
+        say(f"--- {name}: {what}\n{result.stdout}\n---")
+        tally.failed = max(tally.failed, 1)
     return tally
 
 
-def has_second_chance(tally, output):
-    """Real servers, clients and clocks may be kept waiting for longer than a test bears. So the few that fail run once more, when nothing
-    else is tested; both runs are told. What a judge or a sanitizer found has no second chance."""
-    return 0 < tally.failed <= AGAIN_MAX and not FOUND.search(LOG_LINE.sub("", output))
+def passes(name: str, pattern: str | None, part: str, chaos: bool) -> dict[str, list[Callable[[], Tally]]]:
+    """The passes of one build, in order. The jobs of a pass run concurrently."""
+    def python(what: str, *arguments: str, part: str = part) -> Callable[[], Tally]:
+        return lambda: run_pytest(name, pattern, what, *arguments, part=part)
+
+    suites = ["tests", "--ignore=tests/chaos"]
+    jobs = min(JOBS_MAX, CORES * JOBS_PER_CORE[name])
+    result: dict[str, list[Callable[[], Tally]]] = {
+        "parallel": [lambda: run_units(name, pattern, part), python("parallel", *suites, "-m", "not timed", "-n", str(jobs))],
+        "timed": [python("timed", *suites, "-m", "timed", "-n", str(min(JOBS_MAX, CORES)))],
+    }
+    if chaos:
+        result["chaos"] = [python("chaos", "tests/chaos", "--ignore=tests/chaos/test_crowd.py", part="all" if part == "all" else "quick"),
+                           python("crowd", "tests/chaos/test_crowd.py", part="all")]
+    return result
 
 
-def run_tests(name, pattern, part, chaos):
-    with concurrent.futures.ThreadPoolExecutor(4) as beside:
-        jobs = str(min(JOBS_MAX, CORES * (INTEGRATION_JOBS[part] if name == "release" else SANITIZED_JOBS)))
-        parts = [beside.submit(run_units, name, pattern, part),
-                 beside.submit(run_pytest, name, pattern, "integration", "tests/integration", "tests/kube", "-n", jobs, part=part)]
-        concurrent.futures.wait(parts)
-        for tally in [part.result() for part in parts]:
-            if tally.again:
-                left = tally.again()
-                say(f"{name}: {tally.failed} failed beside others; alone, {', '.join(left) or 'none'} did")
-                tally.passed, tally.failed = tally.passed + max(0, tally.failed - len(left)), len(left)
-        if chaos:  # its judges allow for being kept waiting, and there is little to judge then
-            long = "all" if part == "all" else "quick"
-            parts.append(beside.submit(run_pytest, name, pattern, "chaos", "tests/chaos", "--ignore=tests/chaos/test_crowd.py", part=long))
-            parts.append(beside.submit(run_pytest, name, pattern, "crowd", "tests/chaos/test_crowd.py", ports=19))
-        return [part.result() for part in parts]
+def run_pass(title: str, jobs: list[Callable[[], Tally]], total: Tally) -> None:
+    start, tally = time.monotonic(), Tally()
+    with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
+        for result in pool.map(lambda job: job(), jobs):
+            tally.add(result.passed, result.failed, result.skipped)
+    say(f"{title}: {tally} ({time.monotonic() - start:.0f} s)")
+    total.add(tally.passed, tally.failed, tally.skipped)
 
 
 def lint(quick):
-    result = run([*BEHIND, "tools/lint.sh", *(["quick"] if quick else [])], env={"TIDY_NODES": "40000", **os.environ})  # `make lint` looks deeper
+    result = run(["tools/lint.sh", *(["quick"] if quick else [])], env={"TIDY_NODES": "40000", **os.environ})  # `make lint` looks deeper
     last = result.stdout.strip().splitlines()[-1] if result.stdout.strip() else ""
     match = re.match(r"lint: (\d+) passed, (\d+) failed", last)
     tally = Tally()
@@ -241,26 +208,13 @@ def lint(quick):
     return tally
 
 
-def prepare(wanted, built, linted, quick):
-    """Builds one after the other, then lints: each core is busy with this while tests wait for what they wait for."""
-    try:
-        for name in BUILDS:
-            if name in wanted:
-                built[name].set_result(build(name))
-        if "lint" in wanted:
-            linted.set_result(lint(quick))
-    except BaseException as error:  # whoever waits for it must hear of it
-        for future in (*built.values(), linted):
-            if not future.done():
-                future.set_exception(error)
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
     parser.add_argument("--only", action="append", choices=[*BUILDS, "lint"])
     parser.add_argument("-k", dest="pattern")
+    parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
     wanted = options.only or (["lint", *BUILDS] if options.all or options.rest else ["lint", "release"])
     quick = not options.all and not options.rest and not options.only
@@ -272,29 +226,20 @@ def main():
 
     total = Tally()
     began = time.monotonic()
-
-    def report(name, tally, start):
-        say(f"{name}: {tally} ({time.monotonic() - start:.0f} s)")
-        total.add(tally.passed, tally.failed, tally.skipped)
-
-    built = {name: concurrent.futures.Future() for name in BUILDS}
-    linted = concurrent.futures.Future()
-    threading.Thread(target=prepare, args=(wanted, built, linted, quick), daemon=True).start()
+    say(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
     for name in BUILDS:
-        if name in wanted:
-            good = built[name].result()
-            start = time.monotonic()
-            tally = Tally()
-            if not good:
-                tally.add(0, 1, 0)
-            else:
-                # What is thorough shows a sanitizer little more, and takes long.
-                part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
-                for result in run_tests(name, options.pattern, part, not quick):
-                    tally.add(result.passed, result.failed, result.skipped)
-            report(name, tally, start)
+        if name not in wanted:
+            continue
+        if not build(name):
+            total.add(0, 1, 0)
+            continue
+        # Thorough tests are slow under a sanitizer and cover little more code. Those marked `sanitized` run anyway.
+        part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
+        for _ in range(options.repeat):
+            for title, jobs in passes(name, options.pattern, part, chaos=not quick).items():
+                run_pass(f"{name}, {title}", jobs, total)
     if "lint" in wanted:
-        report("lint", linted.result(), began)
+        run_pass("lint", [lambda: lint(quick)], total)
     if total.passed + total.failed == 0:
         say("no test ran")
         total.failed = 1

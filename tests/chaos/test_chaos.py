@@ -1,6 +1,5 @@
 """A round of chaos in every test run, and the proof that the judge of it bites."""
 import itertools
-import os
 
 import pytest
 
@@ -8,13 +7,14 @@ import run
 import week
 from harness.agent import VARIANT
 from weather import Plan, Weather
+from harness.program import SEED
 
 SECONDS = 60 if VARIANT == "release" else 15
 
 
 def test_a_round_of_chaos_breaks_no_promise():
     """A round with little calm, or on a busy machine, leaves little to judge: then the next one follows."""
-    seed = int(os.environ.get("CHAOS_SEED", 0)) or int.from_bytes(os.urandom(3), "big")
+    seed = SEED
     seeds = (one for one in itertools.count(seed) if len(Plan(one, SECONDS).faults) >= SECONDS // 3)  # a short plan may be all calm
     for seed in itertools.islice(seeds, 3):
         outcome = run.run_round(seed, SECONDS)
@@ -28,7 +28,7 @@ def test_a_round_of_chaos_breaks_no_promise():
 
 
 def check_week(seconds, faults):
-    outcome = run.run_week(int(os.environ.get("CHAOS_SEED", 0)) or int.from_bytes(os.urandom(3), "big"), seconds, faults)
+    outcome = run.run_week(SEED, seconds, faults)
     print(outcome.figures())
     assert not outcome.found, outcome.report()
     assert len(outcome.log) >= faults and outcome.count("extend", "ok") > seconds, outcome.figures()

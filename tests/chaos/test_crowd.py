@@ -1,16 +1,16 @@
 """A crowd in every test run, and the proof that its judges bite."""
-import os
 
 import pytest
 
 import crowd
 from harness.agent import VARIANT, wait_for
+from harness.program import SEED
 
 SECONDS = 60 if VARIANT == "release" else 20
 
 
 def test_a_crowd_under_faults_has_one_leader_and_its_tokens_never_go_down():
-    seed = int(os.environ.get("CROWD_SEED", 0)) or int.from_bytes(os.urandom(3), "big")
+    seed = SEED
     while len(crowd.CrowdPlan(seed, SECONDS).faults) < SECONDS // 3:  # a short plan may be all calm
         seed += 1
     outcome = crowd.run_round(seed, SECONDS)

@@ -1,14 +1,13 @@
 """A thousand failovers of `electctl run`, and the proof that two commands at once would be noticed."""
-import os
 
 import failovers
 import pytest
-from harness.program import wait_for
+from harness.program import SEED, wait_for
 
 
 @pytest.mark.parametrize("count", [100, pytest.param(1000, marks=pytest.mark.thorough)])
 def test_no_two_commands_run_at_once(count):
-    seed = int.from_bytes(os.urandom(3), "big")
+    seed = SEED
     causes, waits, wrong = failovers.play(count, seed)
     assert not wrong, (seed, wrong)
     assert set(causes) == {fault.__name__ for fault in failovers.Election.FAULTS}, causes

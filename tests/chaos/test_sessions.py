@@ -1,5 +1,4 @@
 """Streams under faults: holders, waiters and observers beside ordinary candidates, and a judge over what all of them saw."""
-import os
 import random
 import signal
 import subprocess
@@ -12,14 +11,11 @@ import run
 from harness.agent import SANITIZER, SLOW, Agent, wait_for
 from nodes import all_led
 from weather import Watcher, Weather, now
+from harness.program import SEED
 
 SECONDS = 12
 TIMEOUT_S = 3.0
 ELECTIONS = 4
-
-
-def seed_of_today():
-    return int(os.environ.get("CHAOS_SEED", 0)) or int.from_bytes(os.urandom(3), "big")
 
 
 def check(outcome, seconds):
@@ -50,7 +46,7 @@ def kill_and_pause(agent, outcome, seconds):
 @pytest.mark.parametrize("seconds", [SECONDS, pytest.param(120, marks=pytest.mark.thorough)])
 def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, seconds):
     """With a file of its own: what it has promised outlives it."""
-    seed = seed_of_today()
+    seed = SEED
     outcome = run.Outcome(seed)
     weather = outcome.weather = Weather()
     agent = Agent(tmp_path / "agent", DRIVER="embedded", THREADS=2, LEASE_MIN_TERM="300ms", LEASE_MAX_TERM="2s").start()
@@ -87,5 +83,5 @@ def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, second
 
 @pytest.mark.parametrize("seconds", [SECONDS, pytest.param(180, marks=pytest.mark.thorough)])
 def test_two_agents_on_redis_that_are_killed_and_paused_keep_their_promises(seconds):
-    outcome = run.run_round(seed_of_today(), seconds, plan=run.AgentPlan)
+    outcome = run.run_round(SEED, seconds, plan=run.AgentPlan)
     check(outcome, seconds)

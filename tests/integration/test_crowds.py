@@ -53,6 +53,7 @@ def hold(number, **more):
     return pb.HoldRequest(election=f"held-{number}", candidate="a", term=TERM_MS, **more).SerializeToString()
 
 
+@pytest.mark.timed
 @MANY
 def test_observers_that_do_not_read_cost_little_and_delay_nobody(agents, crowd, events, count):  # noqa: F811
     """Who reads is told everything, and who begins to read again what is true now."""
@@ -94,6 +95,7 @@ def test_an_idle_connection_uses_at_most_13_kib(agent, crowd):
     assert (connect(1200) - before) / 1000 <= 13 * 1024
 
 
+@pytest.mark.timed
 def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agent, crowd, events):  # noqa: F811
     count, candidate = 500, "c" * 250
     plain = events(agent, "/elections/default/events").wait("complete")
@@ -112,6 +114,7 @@ def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agent, crow
         assert actions.count("elected") == actions.count("expired") == count
 
 
+@pytest.mark.timed
 @MANY
 def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, servers, crowd, count):  # noqa: F811
     nodes = servers(3)
@@ -148,6 +151,7 @@ def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, serv
     again.close()
 
 
+@pytest.mark.timed
 def test_a_holder_over_http_that_vanishes_is_replaced_after_its_validity(agent):
     """It can send no heartbeats, and its connection looks open."""
     term, body = 1500, b'{"candidate":"a","term":1500}'

@@ -85,6 +85,7 @@ def test_who_leaves_before_it_was_told_anything_leaves_well(agents, servers):  #
     assert (holder.stream.code(), holder.told) == (grpc.StatusCode.OK, [])
 
 
+@pytest.mark.timed
 def test_the_second_shell_leads_when_the_first_is_interrupted(pair):  # noqa: F811
     here, there = pair
     first, second = Shell(here, "a"), None
@@ -173,6 +174,7 @@ def test_a_late_drained_ends_no_newer_tenure(agent):
     a.end()
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("fast", [True, False])
 def test_a_client_that_dies_is_replaced_at_once_only_if_it_promised_to_stop(agent, fast):
     first = Holder(agent, term=2000, fast_release=fast)

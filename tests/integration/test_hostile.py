@@ -85,6 +85,7 @@ def test_a_client_that_sends_only_empty_lines_is_closed_like_an_idle_one(agents)
     assert talk(agent, b"\r\n" * 20000) == b""
 
 
+@pytest.mark.timed
 def test_a_slow_head_is_told_408_after_two_seconds(bystander):
     began = time.monotonic()
     answer = talk(bystander, b"GET /livez HTTP/1.1\r\nHost: x\r\n")
@@ -92,6 +93,7 @@ def test_a_slow_head_is_told_408_after_two_seconds(bystander):
     assert 1.5 < time.monotonic() - began < 4 * SLOW
 
 
+@pytest.mark.timed
 def test_a_head_that_drips_does_not_live_longer(bystander):
     with socket.create_connection(("127.0.0.1", bystander.http_port), 10 * SLOW) as s:
         began = time.monotonic()
@@ -132,6 +134,7 @@ def test_connections_that_vanish_at_any_moment_are_forgotten(bystander):
     wait_for(lambda: bystander.metric("process_open_fds") <= before + 3, "the connections to be gone")
 
 
+@pytest.mark.timed
 def test_a_client_that_never_reads_is_cut_off_and_costs_little(bystander):
     before = bystander.memory()
     with socket.create_connection(("127.0.0.1", bystander.http_port), 5) as s:
@@ -181,6 +184,7 @@ def test_rapid_reset_ends_the_connection(bystander):
     assert flood(bystander, open_and_reset, 20000) in (h2.ENHANCE_YOUR_CALM, None)
 
 
+@pytest.mark.timed
 def test_an_endless_header_block_ends_the_connection(bystander):
     connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)
     connection.send(h2.frame(h2.HEADERS, 0, 1, h2.request()))
@@ -207,6 +211,7 @@ def test_empty_data_frames_without_end_are_cut_off(bystander):
     connection.close()
 
 
+@pytest.mark.timed
 def test_answers_that_nobody_reads_do_not_pile_up(bystander):
     """A window of zero, and a thousand requests whose answers cannot be sent."""
     connection = h2.Connection(bystander.grpc_port, settings=b"\0\4\0\0\0\0", timeout=20 * SLOW)
@@ -218,6 +223,7 @@ def test_answers_that_nobody_reads_do_not_pile_up(bystander):
     connection.close()
 
 
+@pytest.mark.timed
 @pytest.mark.thorough
 def test_bodies_cost_no_multiple_of_what_was_sent(bystander):
     """JSON of empty lists, a value for three bytes, in requests whose answers cannot be sent."""
@@ -236,6 +242,7 @@ def test_bodies_cost_no_multiple_of_what_was_sent(bystander):
     connection.close()
 
 
+@pytest.mark.timed
 def test_header_fields_out_of_the_table_do_not_pile_up(bystander):
     """A large field in HPACK's table, and requests that name it eight times, a byte each, and never end."""
     connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)

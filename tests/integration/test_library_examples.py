@@ -50,6 +50,7 @@ def the_leader(terminals):
     return found[0]
 
 
+@pytest.mark.timed
 def test_leadership_moves_at_once_on_ctrl_c_and_within_the_lease_on_kill_9(redis, start):
     nodes = [start("minimal", name, redis.url) for name in ("a", "b", "c")]
     first = the_leader(nodes)

@@ -155,6 +155,7 @@ def unready(agent, *words):
     return status == 503 and all(word in why for word in words)
 
 
+@pytest.mark.timed
 def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, servers):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes)).start()
@@ -236,6 +237,7 @@ def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, serve
     assert states == [1, 0]
 
 
+@pytest.mark.timed
 def test_a_server_that_accepts_and_never_answers_holds_nobody_up(agents, servers, fakes):  # noqa: F811
     fake = fakes(lambda words: None)
     agent = agents(**on([*servers(2), fake])).start()

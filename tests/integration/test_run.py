@@ -9,7 +9,7 @@ import time
 import pytest
 
 from harness import certificates
-from harness.program import SLOW, wait_for
+from harness.program import SEED, SLOW, wait_for
 from harness.run import ELECTCTL, Run, children, environment, is_alive, keeper_of, stat_of
 from harness.terminal import Terminal
 from test_redis_tls import TlsServer
@@ -142,6 +142,7 @@ def test_its_guards_go_before_others_only_while_they_guard(redis, policy, guardi
 # --- failover ---
 
 
+@pytest.mark.timed
 @both_ways
 def test_another_starts_when_electctl_is_killed_and_nothing_is_left_of_the_first(start):
     first = start(command="trap '' TERM; echo leads; sleep 1000 | cat | timeout 1000 sleep 1000")
@@ -176,6 +177,7 @@ def test_the_command_ends_when_both_of_its_guards_are_killed(start):
     wait_for(lambda: not any(map(is_alive, group)), "their end")
 
 
+@pytest.mark.timed
 @both_ways
 def test_a_command_that_ignores_term_is_dead_before_the_term_is_over(start, store):
     run = start(command="trap 'echo asked' TERM; echo leads; while :; do sleep 0.05; done")
@@ -221,11 +223,12 @@ def test_who_is_stopped_while_it_waits_is_passed_over(start):
     assert "leads" not in stopped.output
 
 
+@pytest.mark.timed
 def test_no_two_commands_run_at_once_whatever_breaks(monkeypatch):
     """Briefly what tests/chaos/failovers.py does a thousand times."""
     monkeypatch.syspath_prepend(str(ROOT / "tests/chaos"))
     import failovers
-    _, waits, wrong = failovers.play(16, int.from_bytes(os.urandom(3), "big"), elections=4)
+    _, waits, wrong = failovers.play(16, SEED, elections=4)
     assert len(waits) == 16 and not wrong, wrong
 
 

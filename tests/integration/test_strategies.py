@@ -55,6 +55,7 @@ def test_the_preferred_candidate_takes_over_itself(pair):  # noqa: F811
         one.end()
 
 
+@pytest.mark.timed
 def test_a_shell_answers_by_closing(agent):
     shell = Shell(agent, "shell", path="/election/default/job/hold")
     wait_for(shell.leads, "the shell to lead")
@@ -86,6 +87,7 @@ def test_a_handover_waits_for_the_leader(pair):  # noqa: F811
         one.end()
 
 
+@pytest.mark.timed
 def test_a_handover_replaces_who_does_not_answer_when_its_validity_is_over(pair):  # noqa: F811
     here, there = pair
     a = Beating(here, "a", obeys=False, term=2000)

@@ -229,6 +229,7 @@ def candidate(request, tmp_path):
             program.kill()
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("candidate", HERE, indirect=True)
 def test_a_candidate_works_while_it_leads_and_the_next_one_as_soon_as_it_is_told_to_end(agent, candidate):
     path = "/election/the%20tour%2F1"

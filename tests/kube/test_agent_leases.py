@@ -158,6 +158,7 @@ def test_connections_wait_for_the_next_requests(agents, kube):
     assert kube.opened < 70, "64 may be open at a time"
 
 
+@pytest.mark.timed
 def test_a_killed_agent_loses_no_lease_and_its_rival_waits_for_the_term(agents, kube):
     one, two = agents(kube).start(), agents(kube).start()
     won = campaign(one, "job", "a", 3000)[1]
@@ -229,6 +230,7 @@ def test_faults_that_pass_are_waited_out(agents, kube, fault):
     assert leader_of(agent, "job") == "a"
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("fault", [{"hang": True}, {"status": 500}, {"body": "[]"}, {"body": "{"}, {"cut_after": 40}, {"status": 429, "retry_after": 60}])
 def test_what_cannot_be_decided_is_said_in_time(agents, kube, fault):
     agent = agents(kube).start()

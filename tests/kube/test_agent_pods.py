@@ -236,6 +236,7 @@ def test_an_api_server_that_is_gone_is_told_and_comes_back(kube, agents):
     assert agent.json("GET", "/kube/default/web/pods")[0] == 200
 
 
+@pytest.mark.timed
 @pytest.mark.thorough
 def test_thousands_of_pods_come_in_pages_and_hold_nothing_up(kube, agents):
     number = 5000 if VARIANT == "release" else 1500  # within the time of a request

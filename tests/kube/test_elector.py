@@ -62,6 +62,7 @@ class Witness:
 
 # --- owner ---
 
+@pytest.mark.timed
 def test_when_the_leaders_pod_is_deleted_another_leads_within_a_second_and_every_subscriber_hears_it_once(kube, electors):
     three = [electors(kube, f"pod-{i}") for i in range(3)]
     leader = one_leads(three)
@@ -150,6 +151,7 @@ def test_a_restarted_owner_leads_on(kube, electors):
 
 # --- renew ---
 
+@pytest.mark.timed
 def test_a_renewing_leader_that_dies_is_replaced_after_the_duration(kube, electors):
     two = [electors(kube, f"pod-{i}", strategy="renew", lease_duration="3s") for i in range(2)]
     leader = one_leads(two)
@@ -163,6 +165,7 @@ def test_a_renewing_leader_that_dies_is_replaced_after_the_duration(kube, electo
     assert lease(kube)["spec"]["leaseTransitions"] == 2
 
 
+@pytest.mark.timed
 def test_a_terminated_leader_releases_at_once(kube, electors):
     two = [electors(kube, f"pod-{i}", strategy="renew", lease_duration="60s") for i in range(2)]
     leader = one_leads(two)
@@ -177,6 +180,7 @@ def test_a_terminated_leader_releases_at_once(kube, electors):
     leader.stop()
 
 
+@pytest.mark.timed
 @pytest.mark.thorough
 def test_a_renewer_stops_claiming_before_the_lease_can_be_anothers_when_the_api_server_is_away(kube, electors):
     two = [electors(kube, f"pod-{i}", strategy="renew", lease_duration="3s") for i in range(2)]

@@ -46,6 +46,7 @@ def pair(programs, tmp_path):
     return [programs(Agent(tmp_path / f"agent-{i}", DRIVER="redis", REDIS_URLS=redis.url).start()) for i in range(2)]
 
 
+@pytest.mark.timed
 def test_the_next_one_leads_when_the_leader_stops(agent, stand):
     first = stand("Host_A", agent)
     wait_for(first.leads, "the first to lead")

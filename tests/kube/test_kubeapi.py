@@ -11,6 +11,8 @@ import pathlib
 
 import pytest
 
+pytestmark = pytest.mark.thorough
+
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 PODS = "/api/v1/namespaces/default/pods"
 
@@ -247,6 +249,7 @@ def test_a_watch_without_version_begins_with_what_is_there(ask):
     assert [e["type"] for e in ask.watch(LEASES, timeoutSeconds=1)] == ["ADDED"]
 
 
+@pytest.mark.timed
 def test_a_watch_wakes_at_once(ask, kube):
     threading.Timer(0.1, lambda: kube.put(lease("x"))).start()
     began = time.monotonic()

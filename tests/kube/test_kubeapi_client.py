@@ -6,6 +6,8 @@ import pytest
 from kubernetes import client, config, watch
 from kubernetes.client.exceptions import ApiException
 
+pytestmark = pytest.mark.thorough
+
 
 @pytest.fixture
 def real(kube):

@@ -12,6 +12,7 @@ VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 # Sanitizers make everything slower; bounds that tests put on time are stretched by this.
 SLOW = {"release": 1, "asan": 4, "tsan": 8}.get(VARIANT, 1)
 PATIENCE = max(SLOW, 4)  # to wait costs nothing where it comes, and a machine may be busy
+SEED = int(os.environ.get("EA_TEST_SEED", 1))  # tools/test.py draws one per run
 
 SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|UndefinedBehaviorSanitizer|runtime error:|Assertion .* failed)")
 
@@ -92,7 +93,8 @@ class Program:
             self.signal(signal.SIGABRT)
             self.process.wait()
             raise AssertionError(f"{self.name} did not end:\n" + "\n".join(self.log[-50:])) from None
-        self.reader.join()
+        self.reader.join(10 * SLOW)
+        assert not self.reader.is_alive(), f"{self.name} exited, but a child process still holds its output open"
         return code
 
     def stop(self, seconds=20):
