@@ -227,7 +227,7 @@ static uint64_t draw_token(const struct decision *d)
     uint64_t last = d->book->hlc.last;
     uint64_t token = hlc_next(&d->book->hlc, d->now.wall);
     if (token == 0) {
-        refuse(d->request, "the range of fencing tokens is used up");
+        refuse(d->request, "the range of fencing tokens is exhausted");
         return 0;
     }
     assert(token > last && token < HLC_LIMIT);           /* T1, T5 */

@@ -2,7 +2,6 @@
 import base64
 import json
 import os
-import pathlib
 import shutil
 
 import pytest

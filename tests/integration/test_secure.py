@@ -186,7 +186,6 @@ def test_files_that_are_of_no_use_end_the_start(secure, change, words):
     environment = {**agent.environment(), "PATH": os.environ["PATH"]}
     agent.directory.mkdir(exist_ok=True)
     for args in (["--check-config"], []):
-        from harness.program import BUILD
         result = subprocess.run([BUILD / "election-agent", *args], env=environment, capture_output=True, text=True, timeout=60, cwd=agent.directory)
         assert result.returncode == 78
         assert all(word in result.stderr for word in words), result.stderr

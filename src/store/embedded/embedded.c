@@ -37,11 +37,10 @@ void embedded_answer(struct embedded *store, struct election_request *request)
     if (request->err != EA_UNAVAILABLE) {
         struct mono now = loop_now(store->lanes[request->lane].loop);
         if (!mono_before(now, request->deadline)) {
-            embedded_refuse(
-                request,
-                STR("decided too late to be answered; if this made a leader, its term ends by itself"));
+            embedded_refuse(request, STR("the request completed too late; if it granted a lease, that lease "
+                                         "expires after its term"));
         } else if (embedded_promises(request) && !mono_before(now, request->tenure.expires)) {
-            embedded_refuse(request, STR("the term was over before it could be answered"));
+            embedded_refuse(request, STR("the lease expired before the response could be sent"));
         }
     }
     request->done(request);
@@ -75,9 +74,11 @@ void embedded_lane_state(struct lane *lane, const char *why)
     }
     uv_mutex_unlock(&self->status_lock);
     if (why != NULL) {
-        log_error("store", "cannot write", LOG_UINT("lane", lane->index), LOG_TEXT("why", why));
+        log_error("store",
+                  "cannot write the database; existing leases are renewed, but no new leader is elected",
+                  LOG_UINT("lane", lane->index), LOG_TEXT("why", why));
     } else {
-        log_info("store", "can write again", LOG_UINT("lane", lane->index));
+        log_info("store", "the database is writable again", LOG_UINT("lane", lane->index));
     }
     if (lane->index == 0) {
         tell_status(self);
@@ -98,7 +99,7 @@ static void status(struct store *store, struct store_status *out)
     } else if (left_us > 0) {
         out->state = STORE_STARTING;
         (void)snprintf(out->why, sizeof out->why,
-                       "after a restart of the machine nothing is granted for another %" PRId64 " s",
+                       "host restarted after an unclean shutdown; elections resume in %" PRId64 " s",
                        left_us / 1000000 + 1);
     }
     uv_mutex_unlock(&self->status_lock);
@@ -107,7 +108,7 @@ static void status(struct store *store, struct store_status *out)
 static void on_quarantine_over(struct loop *loop, struct loop_timer *timer)
 {
     struct embedded *self = CONTAINER_OF(timer, struct embedded, quarantine);
-    log_info("store", "every term from before the restart of the machine is over");
+    log_info("store", "leases from before the host restart have expired; elections resume");
     writer_settle(self->writer);
     tell_status(self);
 }
@@ -138,7 +139,7 @@ static void submit(struct store *store, unsigned index, struct election_request 
     if (self->closing) { /* the last turns of the loops: nothing new comes in, or they would never be the last
                           */
         request->decided = request->start;
-        embedded_refuse(request, STR("the agent ends"));
+        embedded_refuse(request, STR("the agent is shutting down"));
         request->done(request);
         return;
     }
@@ -206,12 +207,14 @@ static enum err resume(struct embedded *self, struct error *error)
         self->quarantine_until = mono_add_ms(clock_mono(self->options.clock), self->startup.quarantine_ms);
         self->quarantine.fire = on_quarantine_over;
         loop_timer_start(self->lanes[0].loop, &self->quarantine, self->quarantine_until);
-        log_warning("store", "the machine was restarted: nothing is granted until every old term is over",
-                    LOG_INT("ms", self->startup.quarantine_ms));
+        log_warning(
+            "store",
+            "host restarted after an unclean shutdown; elections are paused until earlier leases expire",
+            LOG_INT("ms", self->startup.quarantine_ms));
     }
     if (self->startup.lacks[0] != '\0') {
         /* Ready all the same: whoever leads must reach us to go on. */
-        log_error("store", "there is no room to write: leaders go on, nobody else is elected",
+        log_error("store", "disk is full; existing leases are renewed, but no new leader is elected",
                   LOG_TEXT("why", self->startup.lacks));
     }
     log_info("store", "opened", LOG_TEXT("path", self->startup.path),
@@ -305,7 +308,7 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     int failed = uv_mutex_init(&self->status_lock);
     if (failed != 0) {
         mem_free(self);
-        return error_set(error, EA_IO, "cannot make a mutex: %s", uv_strerror(failed));
+        return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
     }
     if (!keeps_nothing(&self->own)) {
         err = open_file(self, seams, error);

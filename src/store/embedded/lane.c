@@ -28,7 +28,7 @@ static void on_keep(void *arg, const struct book_record *record)
     if (lane->store->writer != NULL) {
         batch_keep(lane->filling, record, begins);
         if (lane->flying != NULL && !lane->down && lane->filling->changes.n >= EMBEDDED_BEHIND_BYTES) {
-            book_freeze(lane->book, "the disk does not keep up");
+            book_freeze(lane->book, "the disk cannot keep up with writes; retry later");
         }
     }
 }
@@ -205,8 +205,9 @@ static void refuse_late(struct lane *lane, struct batch *batch, struct mono now)
             batch->waiting_end = &request->next;
             arm_deadline(lane, request->deadline);
         } else {
-            embedded_refuse(request,
-                            STR("the disk was too slow; if this made a leader, its term ends by itself"));
+            embedded_refuse(
+                request,
+                STR("the disk was too slow; if it granted a lease, that lease expires after its term"));
             lane_answer(lane, request);
         }
     }
@@ -336,17 +337,17 @@ static bool changes_or_confirms(enum election_op op)
 static bool admit(struct lane *lane, struct election_request *request, struct mono now)
 {
     if (lane->store->closing) {
-        embedded_refuse(request, STR("the agent ends"));
+        embedded_refuse(request, STR("the agent is shutting down"));
         return false;
     }
     if (!mono_before(now, request->deadline)) {
-        embedded_refuse(request, STR("the request came after its deadline"));
+        embedded_refuse(request, STR("the request reached the store after its deadline"));
         return false;
     }
     if (changes_or_confirms(request->op) && mono_before(now, lane->store->quarantine_until)) {
         embedded_refuse(request,
-                        STR("the machine was restarted and may have lost the last writes: nothing is granted "
-                            "or confirmed until every term that may still run is over"));
+                        STR("the host restarted and may have lost recent writes; campaigns and renewals "
+                            "are rejected until earlier leases expire"));
         return false;
     }
     return true;
@@ -466,7 +467,7 @@ void lane_abandon(struct lane *lane)
     while (waiting != NULL) {
         struct election_request *request = waiting;
         waiting = request->next;
-        embedded_refuse(request, STR("the agent ends"));
+        embedded_refuse(request, STR("the agent is shutting down"));
         embedded_answer(lane->store, request);
     }
 }
@@ -480,7 +481,7 @@ bool lane_write_last(struct lane *lane)
     }
     enum err err = writer_write(lane->store->writer, lane->filling, &error);
     if (err != EA_OK) {
-        log_error("store", "the last changes are not written", LOG_TEXT("why", error.text));
+        log_error("store", "cannot write the last changes before shutdown", LOG_TEXT("why", error.text));
     }
     return err == EA_OK;
 }

@@ -71,5 +71,5 @@ enum err last_note(struct last_token *last, uint64_t token, uint64_t ceiling, st
         last->off = true;
         return EA_OK;
     }
-    return error_set_errno(error, EA_IO, errno, "cannot note the last token in leases.lock");
+    return error_set_errno(error, EA_IO, errno, "cannot record the last fencing token in leases.lock");
 }

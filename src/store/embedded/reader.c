@@ -31,13 +31,13 @@
 #define WAIT_FACTOR 6
 
 /* How the child ends; the words are the parent's. */
-#define CHILD_ENDS(END)                                           \
-    END(DONE, "")                                                 \
-    END(META, "its two meta pages do not fit together")           \
-    END(OPEN, "LMDB does not take it for a database")             \
-    END(READ, "LMDB cannot walk through it")                      \
-    END(COUNT, "it holds another number of records than it says") \
-    END(PIPE, "the reader could not hand over what it read")
+#define CHILD_ENDS(END)                          \
+    END(DONE, "")                                \
+    END(META, "its meta pages are inconsistent") \
+    END(OPEN, "it is not an LMDB database")      \
+    END(READ, "LMDB cannot iterate over it")     \
+    END(COUNT, "its record count is incorrect")  \
+    END(PIPE, "the reader process cannot write to its pipe")
 
 enum child_end {
 #define END(name, words) CHILD_##name,
@@ -223,7 +223,7 @@ static enum err receive(struct reading *reading, struct record_stream *stream, s
         }
         if (ready <= 0) {
             return error_set(error, EA_TIMEOUT,
-                             "reading it takes too long: is the disk slow, or was the machine paused?");
+                             "read timed out; the disk may be slow, or the host may have been paused");
         }
         ssize_t n = read(reading->fd, chunk, sizeof chunk);
         if (n < 0 && errno == EINTR) {
@@ -236,7 +236,7 @@ static enum err receive(struct reading *reading, struct record_stream *stream, s
             return EA_OK;
         }
         if ((size_t)n > reading->bytes_left) {
-            return error_set(error, EA_CORRUPT, "it yields more than it holds");
+            return error_set(error, EA_CORRUPT, "its records exceed the file size");
         }
         reading->bytes_left -= (size_t)n;
         enum err err = record_stream_feed(stream, chunk, (size_t)n, error);
@@ -269,7 +269,7 @@ static enum err judge(int status, enum err err, const struct record_stream *stre
     }
     if (WIFSIGNALED(status)) {
         return error_set(error, EA_IO,
-                         "the process that reads it was killed (signal %d), as happens when memory is short",
+                         "the reader process was killed (signal %d), possibly for lack of memory",
                          WTERMSIG(status));
     }
     int end = WIFEXITED(status) ? WEXITSTATUS(status) : CHILD_READ;
@@ -291,7 +291,7 @@ static enum err run_child(const char *path, int file, size_t bytes, struct recor
     int ends[2];
     int status = 0;
     if (pipe2(ends, O_CLOEXEC) != 0) {
-        return error_set_errno(error, EA_IO, errno, "cannot make a pipe");
+        return error_set_errno(error, EA_IO, errno, "cannot create a pipe");
     }
     pid_t child = fork();
     if (child == 0) {
@@ -334,7 +334,7 @@ enum err reader_run(const char *path, struct record_stream *stream, struct error
         return error_set_errno(error, lacks ? EA_IO : EA_CONFIG, errno, "cannot read %s", path);
     }
     if (fstat(file, &stat) != 0) {
-        err = error_set_errno(error, EA_IO, errno, "cannot look at %s", path);
+        err = error_set_errno(error, EA_IO, errno, "cannot access %s", path);
     } else if (!S_ISREG(stat.st_mode)) {
         err = error_set(error, EA_CONFIG, "%s is not a file", path);
     } else {
@@ -345,7 +345,7 @@ enum err reader_run(const char *path, struct record_stream *stream, struct error
                             "%s is damaged (%s): move it away to start empty, or restore a copy", path,
                             cause.text);
         } else if (err != EA_OK) {
-            err = error_set(error, EA_IO, "%s: %s. It was not touched; try again", path, cause.text);
+            err = error_set(error, EA_IO, "%s: %s; the file is unchanged, try again", path, cause.text);
         }
     }
     (void)close(file);

@@ -104,7 +104,7 @@ enum err record_read(struct str key, struct str value, struct book_record *out, 
     }
     if (value.n < RECORD_FIXED_BYTES + 1 + CHECK_BYTES || value.p[0] != RECORD_VERSION ||
         value.n != RECORD_FIXED_BYTES + (size_t)(uint8_t)value.p[1] + CHECK_BYTES) {
-        return corrupt(error, "a lease has a wrong length or an unknown version");
+        return corrupt(error, "a lease has an invalid length or an unknown version");
     }
     size_t n = value.n - CHECK_BYTES;
     if (get(value.p + n, 8) != check_of(key, value.p, n)) {
@@ -140,7 +140,7 @@ enum err header_read(struct str value, struct database_header *out, struct error
 {
     size_t n = HEADER_VALUE_BYTES - CHECK_BYTES;
     if (value.n != HEADER_VALUE_BYTES || value.p[0] != RECORD_VERSION) {
-        return corrupt(error, "its header has a wrong length or an unknown version");
+        return corrupt(error, "its header has an invalid length or an unknown version");
     }
     if (get(value.p + n, 8) != check_of(header_key, value.p, n)) {
         return corrupt(error, "its header does not match its checksum");
@@ -192,13 +192,13 @@ static enum err stream_frame(struct record_stream *stream, struct str key, struc
                              struct error *error)
 {
     if (stream->ended) {
-        return corrupt(error, "something follows its end");
+        return corrupt(error, "it has trailing data");
     }
     if (key.n == 0) {
         stream->ended = true;
         return get(value.p, 8) == stream->leases && stream->has_header
                    ? EA_OK
-                   : corrupt(error, "it has another number of leases than it says");
+                   : corrupt(error, "its lease count is incorrect");
     }
     if (!str_eq(key, header_key)) {
         return stream_lease(stream, key, value, error);
@@ -227,7 +227,7 @@ static enum err stream_take(struct record_stream *stream, bool *taken, struct er
     size_t value_bytes = (size_t)get(p + 2, 2);
     if (key_bytes > RECORD_KEY_BYTES_MAX || value_bytes > RECORD_VALUE_BYTES_MAX ||
         (key_bytes == 0 && value_bytes != 8)) {
-        return corrupt(error, "a lease is longer than any can be");
+        return corrupt(error, "a lease exceeds the maximum size");
     }
     if (left < FRAME_HEAD_BYTES + key_bytes + value_bytes) {
         return EA_OK;
@@ -254,7 +254,7 @@ enum err record_stream_feed(struct record_stream *stream, const void *p, size_t 
 
 enum err record_stream_end(const struct record_stream *stream, struct error *error)
 {
-    return stream->ended && stream->bytes.n == 0 ? EA_OK : corrupt(error, "it ends too early");
+    return stream->ended && stream->bytes.n == 0 ? EA_OK : corrupt(error, "it is truncated");
 }
 
 void record_stream_fini(struct record_stream *stream)

@@ -37,15 +37,14 @@ static enum err directory_error(struct error *error, int errnum, const char *doi
         break;
     case EACCES:
     case EPERM:
-        cure =
-            "; give it to the user that runs the agent, or set embedded.path to a directory of that user's";
+        cure = "; make it writable by the agent's user, or set embedded.path to another directory";
         break;
     case EROFS:
-        cure = "; set embedded.path to a directory that can be written, such as a mounted volume";
+        cure = "; set embedded.path to a writable directory, such as a mounted volume";
         break;
     case ENOENT:
     case ENOTDIR:
-        cure = "; the directory above it has to be there";
+        cure = "; create its parent directory first";
         break;
     default:
         break;
@@ -109,13 +108,14 @@ static enum err take_lock(struct startup *s, const char *directory, struct error
     if ((errnum == EACCES || errnum == EAGAIN) && fcntl(s->lock_fd, F_GETLK, &lock) == 0 &&
         lock.l_type != F_UNLCK) {
         if (lock.l_pid <= 0) { /* it is in another container */
-            return error_set(error, EA_BUSY,
-                             "%s is in use by a process that cannot be seen from here: one agent "
-                             "a directory",
-                             directory);
+            return error_set(
+                error, EA_BUSY,
+                "%s is in use by a process in another container or on another host; give each agent "
+                "its own embedded.path",
+                directory);
         }
-        return error_set(error, EA_BUSY, "%s is in use by process %ld: one agent a directory", directory,
-                         (long)lock.l_pid);
+        return error_set(error, EA_BUSY, "%s is in use by process %ld; give each agent its own embedded.path",
+                         directory, (long)lock.l_pid);
     }
     return error_set_errno(error, EA_IO, errnum, "cannot lock %s", path);
 }
@@ -385,7 +385,7 @@ enum err startup_make(struct startup *s, struct error *error)
     char made[sizeof s->path + 16];
     path_of_new(s, made);
     if (!has_room(s)) {
-        return error_set(error, EA_FULL, "no room for %s: %s", made, strerrordesc_np(ENOSPC));
+        return error_set(error, EA_FULL, "cannot create %s: %s", made, strerrordesc_np(ENOSPC));
     }
     enum err err = database_new(&s->db, made, s->kept.n * MAP_FACTOR, false, error);
     if (err == EA_OK) {
@@ -423,7 +423,7 @@ enum err startup_run(struct startup *out, const struct startup_options *options,
     last_open(&out->last, out->lock_fd, out->boot_id);
     bool there = stat(out->path, &stat_of) == 0;
     if (!there && errno != ENOENT) { /* what cannot be seen is not taken for absent */
-        err = error_set_errno(error, EA_CONFIG, errno, "cannot look at %s", out->path);
+        err = error_set_errno(error, EA_CONFIG, errno, "cannot access %s", out->path);
         goto out;
     }
     err = build(out, there, there ? (size_t)stat_of.st_size : 0, &full);

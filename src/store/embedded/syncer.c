@@ -44,7 +44,8 @@ static void run(void *arg)
     for (uint64_t number; (number = take_work(syncer, failed)) != 0;) {
         failed = fdatasync(syncer->fd) != 0;
         if (failed) {
-            log_warning("store", "sync failed", LOG_TEXT("why", uv_strerror(uv_translate_sys_error(errno))));
+            log_warning("store", "database sync failed; a power failure may lose recent changes",
+                        LOG_TEXT("why", uv_strerror(uv_translate_sys_error(errno))));
             continue;
         }
         uv_mutex_lock(&syncer->lock);

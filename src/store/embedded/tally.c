@@ -19,7 +19,7 @@ enum err tally_init(struct tally *tally, struct error *error)
 {
     tally->rows = NULL;
     int failed = uv_mutex_init(&tally->lock);
-    return failed == 0 ? EA_OK : error_set(error, EA_IO, "cannot make a mutex: %s", uv_strerror(failed));
+    return failed == 0 ? EA_OK : error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
 }
 
 void tally_fini(struct tally *tally)

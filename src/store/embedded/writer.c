@@ -317,7 +317,9 @@ static void raise_ceiling(struct writer *writer, uint64_t ceiling)
         writer->dirty = false;
     }
     if (err != EA_OK) {
-        log_warning("store", "the ceiling of tokens could not be raised ahead", LOG_TEXT("why", error.text));
+        log_warning("store",
+                    "cannot reserve fencing tokens in advance; a later campaign may wait for the disk",
+                    LOG_TEXT("why", error.text));
     }
 }
 
@@ -359,7 +361,7 @@ static void settle(struct writer *writer)
     struct error error = ERROR_NONE;
     writer->quarantined = false;
     if (commit(writer, &t, &error) != EA_OK) {
-        log_warning("store", "the end of the quarantine is not recorded: a restart begins it anew",
+        log_warning("store", "cannot record the end of the recovery wait; a restart repeats it",
                     LOG_TEXT("why", error.text));
     }
 }
@@ -420,7 +422,8 @@ static void close_in_order(struct writer *writer)
         err = commit(writer, &t, &error);
     }
     if (err != EA_OK) {
-        log_warning("store", "not closed in order", LOG_TEXT("why", error.text));
+        log_warning("store", "cannot close the database cleanly; elections will pause after a host restart",
+                    LOG_TEXT("why", error.text));
     }
 }
 

@@ -374,7 +374,7 @@ static uint64_t next_token(const struct question *q)
 {
     uint64_t token = hlc_next(&q->ledger->tokens, q->wall);
     if (token == 0) {
-        q->request->why = STR("there are no more tokens");
+        q->request->why = STR("the range of fencing tokens is exhausted");
     }
     return token;
 }

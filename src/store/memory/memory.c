@@ -55,7 +55,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     int failed = pthread_mutex_init(&self->lock, NULL);
     if (failed != 0) {
         mem_free(self);
-        return error_set_errno(error, EA_IO, failed, "cannot make a mutex");
+        return error_set_errno(error, EA_IO, failed, "cannot create a mutex");
     }
     self->ledger = ledger_new(
         &(struct ledger_options){.vacant_kept = MEMORY_VACANT_KEPT, .event = tell_event, .arg = self});
@@ -94,7 +94,7 @@ static void submit(struct store *store, unsigned lane, struct election_request *
         }
     } else { /* S5 */
         request->err = EA_UNAVAILABLE;
-        request->why = STR("the request came after its deadline");
+        request->why = STR("the request reached the store after its deadline");
     }
     request->decided = now;
     unlock(self);

@@ -383,7 +383,7 @@ static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(
     rig_boot(rig, "22222222-2222-2222-2222-222222222222");
     assert_int_equal(rig_open(rig, NULL), EA_OK);
     assert_int_equal(state_of(rig, why), STORE_STARTING);
-    assert_non_null(strstr(why, "restart of the machine"));
+    assert_non_null(strstr(why, "host restarted"));
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "x")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "e", "a")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_EXTEND, "e", "a")->err, EA_UNAVAILABLE);
@@ -502,7 +502,7 @@ static void what_is_no_directory_of_ours_is_named(void **state)
                                       .boot_id_file = rig->boot_id_file};
     assert_int_equal(startup_run(&startup, &options, &error), EA_CONFIG);
     assert_non_null(strstr(error.text, "/proc/self/nothing/here"));
-    assert_non_null(strstr(error.text, "the directory above it has to be there"));
+    assert_non_null(strstr(error.text, "create its parent directory first"));
     options.directory = rig->file;
     assert_int_equal(startup_run(&startup, &options, &error), EA_CONFIG);
     assert_non_null(strstr(error.text, "is not a directory"));
@@ -615,8 +615,8 @@ static void throng_done(struct election_request *request)
 {
     struct throng *throng = request->user;
     throng->granted += request->elected;
-    throng->refused +=
-        request->err == EA_UNAVAILABLE && str_eq(request->why, STR("the disk does not keep up"));
+    throng->refused += request->err == EA_UNAVAILABLE &&
+                       str_eq(request->why, STR("the disk cannot keep up with writes; retry later"));
 }
 
 static void throng_ask(struct throng *throng, size_t i)
