@@ -13,7 +13,7 @@
 #include "api/services.h"
 #include "api/transport/rest.h"
 #include "base/mem.h"
-#include "scheduler/waiter.h"
+#include "scheduler/scheduler.h"
 
 /* --- readiness --- */
 
@@ -25,7 +25,7 @@ static void readiness_deliver(struct loop *loop, struct loop_message *message)
     health_notify(lane);
     if (atomic_load(&lane->api->draining)) {
         observe_drain(lane->api->observe, lane);
-        election_wait_drain(lane);
+        wait_drain(lane);
         hold_drain(lane);
     }
 }
@@ -67,12 +67,12 @@ bool api_ready(const struct api *api, char why[API_WHY_BYTES])
 void api_event(struct api *api, const struct election_event *event)
 {
     observe_event(api->observe, event);
-    stands_event(api->stands, event);
+    scheduler_event(api->scheduler, event);
 }
 
 void api_said(struct api *api, struct str text)
 {
-    stands_said(api->stands, text);
+    scheduler_message(api->scheduler, text);
 }
 
 /* --- life --- */
@@ -148,6 +148,11 @@ static void lane_init(struct api *api, unsigned index)
     atomic_init(&lane->readiness_posted, false);
 }
 
+static bool is_active(void *api)
+{
+    return control_state(api) == CONTROL_ACTIVE;
+}
+
 struct api *api_new(const struct api_options *options)
 {
     body_setup();
@@ -166,7 +171,14 @@ struct api *api_new(const struct api_options *options)
         lane_init(api, i);
     }
     api->observe = observe_new(api);
-    api->stands = stands_new(api);
+    api->scheduler = scheduler_new(&(struct scheduler_options){
+        .store = options->store,
+        .loops = api->options.loops,
+        .n_lanes = options->n_lanes,
+        .operation_timeout_ms = api->options.operation_timeout_ms,
+        .is_active = is_active,
+        .user = api,
+    });
     api->control = control_new(api);
     return api;
 }
@@ -182,7 +194,7 @@ static void settle(struct api *api)
     for (unsigned i = 0; i < api->options.n_lanes; i++) {
         struct api_lane *lane = &api->lanes[i];
         while (atomic_load(&lane->readiness_posted) || observe_is_busy(api->observe, lane) ||
-               stands_are_busy(api->stands, lane)) {
+               scheduler_is_busy(api->scheduler, i)) {
             (void)loop_step(lane->loop);
         }
     }
@@ -193,7 +205,7 @@ void api_free(struct api *api)
     settle(api);
     control_free(api->control);
     observe_free(api->observe);
-    stands_free(api->stands);
+    scheduler_free(api->scheduler);
     for (unsigned i = 0; i < api->options.n_lanes; i++) {
         grpc_server_free(api->lanes[i].grpc);
         auth_release(api->lanes[i].auth);

@@ -78,11 +78,6 @@ embedded_web = custom_target(
 api_lib = static_library(
   'api',
   files(
-    '../scheduler/queue.c',
-    '../scheduler/queue_back.c',
-    '../scheduler/remote_handover.c',
-    '../scheduler/succession.c',
-    '../scheduler/waiter.c',
     'access/authorize.c',
     'access/connection_limit.c',
     'access/election_limit.c',
@@ -105,9 +100,8 @@ api_lib = static_library(
     'service/election.c',
     'service/health.c',
     'service/hold.c',
+    'service/hold_events.c',
     'service/hold_session.c',
-    'service/hold_tell.c',
-    'service/hold_time.c',
     'service/info.c',
     'service/pages.c',
     'service/path_alias.c',
@@ -126,6 +120,7 @@ api_lib = static_library(
   include_directories: src_inc,
   dependencies: [
     messages_dep,
+    scheduler_dep,
     store_dep,
     kube_dep,
     auth_dep,
@@ -143,6 +138,7 @@ api_dep = declare_dependency(
   include_directories: src_inc,
   dependencies: [
     messages_dep,
+    scheduler_dep,
     store_dep,
     kube_dep,
     auth_dep,

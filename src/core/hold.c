@@ -12,9 +12,14 @@ static int64_t part_us(const struct hold *hold, int64_t parts)
     return hold->term_ms * US_PER_MS / parts;
 }
 
-static bool is_silent(const struct hold *hold, struct mono now)
+static int64_t together_us(const struct hold *hold)
 {
-    return hold->beats && !mono_before(now, mono_add_ms(hold->heard, hold->term_ms));
+    return part_us(hold, 30) < TOGETHER_US ? part_us(hold, 30) : TOGETHER_US;
+}
+
+bool hold_is_silent(const struct hold *hold, struct mono now)
+{
+    return hold->watched && !mono_before(now, mono_add_ms(hold->heard, hold->term_ms));
 }
 
 /* A third of the term, up to the next moment at which others renew, too. Who is to finish is renewed for as long as that, and no
@@ -22,9 +27,10 @@ static bool is_silent(const struct hold *hold, struct mono now)
  * it: that is over then, too. */
 static void plan(struct hold *hold)
 {
-    int64_t together = part_us(hold, 30) < TOGETHER_US ? part_us(hold, 30) : TOGETHER_US;
-    int64_t at = hold->start.us + part_us(hold, 3);
-    hold->renew.us = at - at % together;
+    /* Heartbeats trigger their own renewals; the timer only bridges a late one. */
+    bool follows_beats = hold->beats && hold->finish.us == MONO_NEVER.us;
+    int64_t at = hold->start.us + part_us(hold, follows_beats ? 2 : 3);
+    hold->renew.us = at - at % together_us(hold);
     if (hold->finish.us != MONO_NEVER.us) {
         int64_t valid_us = mono_sub(lease_valid_until(hold->start, hold->term_ms), hold->start);
         struct mono last = mono_add_us(hold->beats ? hold->finish : hold->stopped, -valid_us);
@@ -34,17 +40,32 @@ static void plan(struct hold *hold)
 
 void hold_init(struct hold *hold, int32_t term_ms, bool beats, struct mono now)
 {
-    *hold = (struct hold){.term_ms = term_ms, .beats = beats, .heard = now, .finish = MONO_NEVER};
+    *hold = (struct hold){
+        .term_ms = term_ms, .beats = beats, .watched = beats, .heard = now, .finish = MONO_NEVER};
 }
 
 void hold_heard(struct hold *hold, struct mono now)
 {
+    hold->watched = true;
     hold->heard = now;
+}
+
+bool hold_heartbeat(struct hold *hold, struct mono now)
+{
+    int64_t age_at_next_us = mono_sub(now, hold->start) + mono_sub(now, hold->heard);
+    hold_heard(hold, now);
+    if (hold->token == 0 || hold->finish.us != MONO_NEVER.us || age_at_next_us <= 2 * part_us(hold, 5)) {
+        return false;
+    }
+    int64_t at = now.us + together_us(hold) - 1;
+    hold->renew = mono_min(hold->renew, (struct mono){at - at % together_us(hold)});
+    return true;
 }
 
 void hold_elected(struct hold *hold, uint64_t token, struct mono start)
 {
     hold->token = token;
+    hold->heard = hold->beats ? hold->heard : start;
     hold_renewed(hold, start);
 }
 
@@ -83,9 +104,9 @@ bool hold_is_over(const struct hold *hold, struct mono now)
 
 enum hold_due hold_due(struct hold *hold, struct mono now)
 {
-    bool silent = is_silent(hold, now);
+    bool silent = hold_is_silent(hold, now);
     if (hold->token == 0) {
-        return silent ? HOLD_SILENT : HOLD_NOTHING;
+        return silent && hold->beats ? HOLD_SILENT : HOLD_NOTHING;
     }
     if (hold_is_over(hold, now)) {
         return HOLD_LOSE;
@@ -99,7 +120,9 @@ enum hold_due hold_due(struct hold *hold, struct mono now)
 
 struct mono hold_next(const struct hold *hold)
 {
-    struct mono silent = hold->beats ? mono_add_ms(hold->heard, hold->term_ms) : MONO_NEVER;
+    struct mono silent = hold->beats || (hold->watched && hold->token != 0)
+                             ? mono_add_ms(hold->heard, hold->term_ms)
+                             : MONO_NEVER;
     if (hold->token == 0) {
         return silent;
     }

@@ -19,7 +19,8 @@
 
 struct hold {
     int32_t term_ms;
-    bool beats; /* its client sends heartbeats */
+    bool beats;   /* its client sends heartbeats */
+    bool watched; /* it is renewed only while its client shows signs of life */
     bool renewing;
     struct mono heard;   /* the last one was received */
     uint64_t token;      /* 0: it stands */
@@ -38,8 +39,12 @@ enum hold_due {
 
 void hold_init(struct hold *hold, int32_t term_ms, bool beats, struct mono now);
 
-/* A heartbeat came. */
+/* The client showed a sign of life. From now on, a term without one stops the renewals. */
 void hold_heard(struct hold *hold, struct mono now);
+/* The same for a heartbeat. Returns true, and schedules a renewal for the reply to wait for, if the lease would otherwise be
+ * more than two fifths used by the next heartbeat. */
+bool hold_heartbeat(struct hold *hold, struct mono now);
+bool hold_is_silent(const struct hold *hold, struct mono now);
 
 /* The store elected it, or goes on with a tenure of it, asked at `start`. */
 void hold_elected(struct hold *hold, uint64_t token, struct mono start);

@@ -92,3 +92,8 @@ struct line_place *line_first(const struct lines *lines, struct str kind, struct
     const struct line *line = find(lines, kind, election);
     return line != NULL ? place_of(line->places.next) : NULL;
 }
+
+struct line_place *line_next(const struct line_place *place)
+{
+    return place->link.next != &place->line->places ? place_of(place->link.next) : NULL;
+}

@@ -48,6 +48,9 @@ struct line_place *line_leave(struct lines *lines, struct line_place *place);
 /* NULL: nobody waits for this election. */
 struct line_place *line_first(const struct lines *lines, struct str kind, struct str election);
 
+/* NULL: it is the last. */
+struct line_place *line_next(const struct line_place *place);
+
 static inline bool line_is_first(const struct line_place *place)
 {
     return place->line != NULL && place->line->places.next == &place->link;

@@ -9,8 +9,8 @@
 #define PARTS 10
 
 static const char *const words[] = {
-    [PLEA_MOVE] = "move", [PLEA_WHO] = "who",   [PLEA_TAKE] = "take",
-    [PLEA_GIVE] = "give", [PLEA_HERE] = "here", [PLEA_DONE] = "done",
+    [PLEA_MOVE] = "move", [PLEA_WHO] = "who",   [PLEA_TAKE] = "take", [PLEA_GIVE] = "give",
+    [PLEA_HERE] = "here", [PLEA_DONE] = "done", [PLEA_WAIT] = "wait", [PLEA_GONE] = "gone",
 };
 
 void plea_write(const struct plea *plea, struct buf *out)

@@ -20,6 +20,8 @@ enum plea_what {
     PLEA_GIVE, /* it stands nowhere: whoever hands over takes it for the candidate */
     PLEA_HERE, /* the leader goes on with another stream, whose number is `priority`: an older one is over */
     PLEA_DONE, /* the handover to `candidate` has come to its end */
+    PLEA_WAIT, /* `candidate` waits with this priority, but does not ask the leader to step down */
+    PLEA_GONE, /* `candidate` no longer waits */
 };
 
 struct plea {

@@ -1,296 +1,293 @@
 #include "scheduler/queue.h"
 
-#include <assert.h>
-#include <limits.h>
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/mem.h"
 
-#define SHOWN_MAX 64 /* of those who stand here */
+/* How long a vacancy is left to a better waiter at another agent, and to the target of a handover whose agent has gone silent.
+ * The second covers the interval at which a handover repeats its announcement. */
+#define YIELD_MS          250
+#define YIELD_HANDOVER_MS 1500
 
-static struct stand *stand_at(struct list *link)
+static struct waiter *waiter_at(struct line_place *place)
 {
-    struct line_place *place = CONTAINER_OF(link, struct line_place, link);
-    return CONTAINER_OF(place, struct stand, place);
+    return place != NULL ? CONTAINER_OF(place, struct waiter, place) : NULL;
 }
 
-struct stand *stands_behind(const struct stand *stand)
+struct waiter *queue_first(const struct lines *lines, struct str kind, struct str election)
 {
-    struct list *next = stand->place.link.next;
-    return next != &stand->place.line->places ? stand_at(next) : NULL;
+    return waiter_at(line_first(lines, kind, election));
 }
 
-struct stand *stands_first(const struct lines *lines, struct str kind, struct str election)
+struct waiter *queue_next(const struct waiter *waiter)
 {
-    struct line_place *place = line_first(lines, kind, election);
-    return place != NULL ? CONTAINER_OF(place, struct stand, place) : NULL;
+    return waiter_at(line_next(&waiter->place));
 }
 
-/* --- calling: behind the lock --- */
-
-void stands_call(struct stands *stands, struct stand *stand)
+struct waiter *queue_find(struct waiter *from, struct str candidate)
 {
-    struct stand_lane *lane = &stands->lanes[stand->lane->index];
-    if (list_is_empty(&stand->called)) {
-        list_insert(&lane->called, &stand->called);
+    while (from != NULL && (from->hands_over || !str_eq(from->bid.candidate, candidate))) {
+        from = queue_next(from);
+    }
+    return from;
+}
+
+struct waiter *queue_target(struct waiter *handover)
+{
+    struct waiter *target = queue_find(handover, handover->bid.candidate);
+    return target != NULL ? target : handover;
+}
+
+/* Who was named by a handover makes no place for those who stood then. */
+bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since)
+{
+    return leader->leaves ||
+           (priority < leader->bid.priority && !(leader->named && !mono_before(leader->since, since)));
+}
+
+struct waiter *queue_rival(const struct scheduler *scheduler, const struct waiter *leader)
+{
+    struct waiter *at = queue_first(&scheduler->lines, leader->bid.kind, leader->bid.election);
+    for (; at != NULL; at = queue_next(at)) {
+        bool spares = at->spares || at->spared == leader->token;
+        bool moves = at->drain_ms > 0 && !str_eq(at->bid.candidate, leader->bid.candidate);
+        if (at->hands_over ? moves : queue_outranks(leader, at->bid.priority, at->since) && !spares) {
+            return at;
+        }
+    }
+    return NULL;
+}
+
+/* --- Wake-ups --- */
+
+void queue_wake(struct waiter *waiter)
+{
+    struct scheduler_lane *lane = waiter->lane;
+    if (list_is_empty(&waiter->called)) {
+        list_insert(&lane->called, &waiter->called);
     }
     if (!lane->posted) {
         lane->posted = true;
-        loop_post(lane->lane->loop, &lane->message);
+        loop_post(lane->loop, &lane->message);
     }
 }
 
-void stands_want(struct stands *stands, struct stand *leader)
+void queue_notify(struct waiter *leader, enum waiter_notice notice)
 {
-    leader->is_wanted = true;
-    stands_call(stands, leader);
+    leader->notices |= (uint8_t)(1U << notice);
+    queue_wake(leader);
 }
 
-void stands_withdraw(struct stands *stands, const struct stand_bid *bid, uint64_t token, struct str candidate)
+void queue_withdraw(struct scheduler *scheduler, const struct waiter_bid *bid, uint64_t token,
+                    struct str candidate)
 {
-    struct stand *at = stands_first(&stands->lines, bid->kind, bid->election);
-    for (; at != NULL; at = stands_behind(at)) {
+    struct waiter *at = queue_first(&scheduler->lines, bid->kind, bid->election);
+    for (; at != NULL; at = queue_next(at)) {
         if (at->offer == token && !str_eq(at->bid.candidate, candidate)) {
             at->offer = 0;
         }
     }
 }
 
-void stands_offer(struct stands *stands, struct stand *heir, uint64_t token, bool named,
-                  struct tenure_version version)
+void queue_offer(struct scheduler *scheduler, struct waiter *heir, uint64_t token, bool named,
+                 struct tenure_version version)
 {
-    stands_withdraw(stands, &heir->bid, token, heir->bid.candidate);
+    queue_withdraw(scheduler, &heir->bid, token, heir->bid.candidate);
     heir->offer = token;
     heir->work->offered = version;
     heir->named = named;
-    stands_call(stands, heir);
+    queue_wake(heir);
 }
 
-struct stand_news stands_hear(struct stands *stands, struct stand_lane *lane)
+/* --- Joining and leaving --- */
+
+void queue_join(struct waiter *waiter)
 {
-    struct stand_news news = {.stand = NULL};
-    uv_mutex_lock(&stands->lock);
-    if (!list_is_empty(&lane->called)) {
-        struct stand *stand = CONTAINER_OF(lane->called.next, struct stand, called);
-        news.stand = stand;
-        news.shaken = stand->is_shaken;
-        news.moved = !news.shaken && stand->is_moved;
-        news.wanted = !news.shaken && !news.moved && stand->is_wanted;
-        stand->is_shaken = false;
-        stand->is_moved = stand->is_moved && !news.moved;
-        stand->is_wanted = stand->is_wanted && !news.wanted;
-        if (!stand->is_moved && !stand->is_wanted) {
-            list_remove(&stand->called);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    const struct election_request *request = waiter->request;
+    uv_mutex_lock(&scheduler->lock);
+    line_join(&scheduler->lines, &waiter->place, request->kind, request->election,
+              waiter->hands_over ? INT32_MIN : request->priority);
+    list_insert(&waiter->lane->waiters, &waiter->work->of_lane);
+    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
+    struct waiter *leader = queue_first(&scheduler->leaders, request->kind, request->election);
+    for (; leader != NULL; leader = queue_next(leader)) {
+        if (queue_rival(scheduler, leader) == waiter) {
+            queue_notify(leader, WAITER_CHALLENGED);
         }
     }
-    uv_mutex_unlock(&stands->lock);
-    return news;
-}
-
-/* --- changes --- */
-
-/* Tells those whose tenure that ended, or who were replaced. */
-static void shake(struct stands *stands, const struct election_event *event, bool over)
-{
-    struct stand *at = stands_first(&stands->leaders, event->kind, event->election);
-    for (; at != NULL; at = stands_behind(at)) {
-        if (event->token > at->token || (event->token == at->token && over)) {
-            bool made_place =
-                event->action == ACTION_HANDED_OVER && str_eq(event->previous, at->bid.candidate);
-            at->spared = made_place ? event->token : at->spared;
-            at->is_shaken = true;
-            stands_call(stands, at);
-        }
-    }
-}
-
-void stands_event(struct stands *stands, const struct election_event *event)
-{
-    bool over = event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER;
-    if (atomic_load_explicit(&stands->waiting, memory_order_relaxed) == 0) {
-        return;
-    }
-    uv_mutex_lock(&stands->lock);
-    struct stand *first = stands_first(&stands->lines, event->kind, event->election);
-    if (first != NULL && (over || first->hands_over)) {
-        first->free = first->free || over;
-        stands_call(stands, first);
-    }
-    shake(stands, event, over);
-    uv_mutex_unlock(&stands->lock);
-}
-
-/* --- the line --- */
-
-void stands_line_up(struct stand *stand)
-{
-    struct stands *stands = stands_of(stand);
-    const struct election_request *request = stand->request;
-    uv_mutex_lock(&stands->lock);
-    line_join(&stands->lines, &stand->place, request->kind, request->election,
-              stand->hands_over ? INT32_MIN : request->priority);
-    atomic_fetch_add_explicit(&stands->waiting, 1, memory_order_relaxed);
-    atomic_fetch_add_explicit(&stands->moving, stand->hands_over, memory_order_relaxed);
-    struct stand *leader = stands_first(&stands->leaders, request->kind, request->election);
-    for (; leader != NULL; leader = stands_behind(leader)) {
-        if (stands_rival_of(stands, leader) == stand) {
-            stands_want(stands, leader);
-        }
-    }
-    uv_mutex_unlock(&stands->lock);
+    uv_mutex_unlock(&scheduler->lock);
 }
 
 /* Nobody takes what was left to it: its leader looks for another. */
-static void decline(struct stands *stands, struct stand *stand)
+static void decline(struct scheduler *scheduler, struct waiter *waiter)
 {
-    struct stand *leader = stands_first(&stands->leaders, stand->bid.kind, stand->bid.election);
-    for (; leader != NULL; leader = stands_behind(leader)) {
-        if (leader->token == stand->offer) {
-            stands_want(stands, leader);
+    struct waiter *leader = queue_first(&scheduler->leaders, waiter->bid.kind, waiter->bid.election);
+    for (; leader != NULL; leader = queue_next(leader)) {
+        if (leader->token == waiter->offer) {
+            queue_notify(leader, WAITER_CHALLENGED);
         }
     }
-    stand->offer = 0;
+    waiter->offer = 0;
 }
 
-void stands_step_out(struct stand *stand)
+void queue_leave(struct waiter *waiter)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    if (stand->place.line != NULL) {
-        struct line_place *next = line_leave(&stands->lines, &stand->place);
-        atomic_fetch_sub_explicit(&stands->waiting, 1, memory_order_relaxed);
-        atomic_fetch_sub_explicit(&stands->moving, stand->hands_over, memory_order_relaxed);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    if (waiter->place.line != NULL) {
+        struct line_place *next = line_leave(&scheduler->lines, &waiter->place);
+        list_remove(&waiter->work->of_lane);
+        atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
         if (next != NULL) {
-            stands_call(stands, CONTAINER_OF(next, struct stand, place));
+            queue_wake(CONTAINER_OF(next, struct waiter, place));
         }
-        if (stand->offer != 0) {
-            decline(stands, stand);
+        if (waiter->offer != 0) {
+            decline(scheduler, waiter);
         }
     }
-    list_remove(&stand->called);
-    uv_mutex_unlock(&stands->lock);
+    list_remove(&waiter->called);
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-void stand_lead(struct stand *stand, uint64_t token)
+void queue_spare(struct waiter *waiter, uint64_t token)
 {
-    struct stands *stands = stands_of(stand);
-    list_init(&stand->called);
-    stand->state = STAND_LEADING;
-    stand->since = loop_now(stand->lane->loop);
-    stand->spares = false;
-    stand->is_shaken = false;
-    stand->is_moved = false;
-    stand->is_wanted = false;
-    uv_mutex_lock(&stands->lock);
-    stand->token = token;
-    line_join(&stands->leaders, &stand->place, stand->bid.kind, stand->bid.election, 0);
-    atomic_fetch_add_explicit(&stands->waiting, 1, memory_order_relaxed);
-    uv_mutex_unlock(&stands->lock);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    waiter->spared = token;
+    waiter->spares = false;
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-void stand_rest(struct stand *stand)
-{
-    struct stands *stands = stands_of(stand);
-    assert(stand->state == STAND_LEADING);
-    stand->state = STAND_OVER;
-    uv_mutex_lock(&stands->lock);
-    (void)line_leave(&stands->leaders, &stand->place);
-    atomic_fetch_sub_explicit(&stands->waiting, 1, memory_order_relaxed);
-    atomic_fetch_sub_explicit(&stands->moving, stand->finish.us != 0, memory_order_relaxed);
-    stand->finish.us = 0;
-    list_remove(&stand->called);
-    mem_free(stand->asked);
-    stand->asked = NULL;
-    uv_mutex_unlock(&stands->lock);
-}
+/* --- Turns --- */
 
-void stands_spare(struct stand *stand, uint64_t token)
+/* The target of a handover campaigns for itself if it waits here. That also completes a handover whose agent has gone silent.
+ * Returns whether the turn went to another waiter. */
+static bool choose(struct scheduler *scheduler, struct waiter *first)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    stand->spared = token;
-    stand->spares = false;
-    uv_mutex_unlock(&stands->lock);
-}
-
-/* --- turns --- */
-
-/* Behind the lock: the candidate of a handover campaigns itself, where it stands. */
-static bool choose(struct stands *stands, struct stand *handover)
-{
-    struct stand *heir = handover->hands_over ? stands_heir_of(handover) : handover;
-    if (heir == handover) {
+    const struct remote *handover =
+        remote_first(&scheduler->remote_handovers, first->bid.kind, first->bid.election);
+    struct waiter *target = first->hands_over ? queue_target(first) : NULL;
+    if (target == NULL && handover != NULL && !remote_is_live(handover, loop_now(first->lane->loop))) {
+        target = queue_find(first, handover->candidate);
+    }
+    if (target == NULL || target->hands_over) {
         return false;
     }
-    heir->free = true;
-    heir->chosen = true;
-    stands_call(stands, heir);
-    return true;
+    target->free = true;
+    target->chosen = true;
+    if (target != first) {
+        queue_wake(target);
+    }
+    return target != first;
+}
+
+/* The candidate at another agent that should fill a vacancy before this waiter. */
+static struct remote *preferred(const struct waiter *waiter)
+{
+    const struct scheduler *scheduler = scheduler_of(waiter);
+    const struct waiter_bid *bid = &waiter->bid;
+    if (waiter->hands_over || waiter->chosen) {
+        return NULL;
+    }
+    struct remote *remote = remote_first(&scheduler->remote_handovers, bid->kind, bid->election);
+    if (remote != NULL) {
+        return str_eq(remote->candidate, bid->candidate) ? NULL : remote;
+    }
+    remote = remote_first(&scheduler->remote_waiters, bid->kind, bid->election);
+    return remote != NULL && remote->place.priority < bid->priority ? remote : NULL;
+}
+
+struct mono queue_yields_until(const struct waiter *waiter)
+{
+    const struct remote *remote = preferred(waiter);
+    return remote != NULL ? remote->reserved : (struct mono){0};
 }
 
 /* Behind the lock: another agent hands the election over to somebody else. */
-static bool is_barred(const struct stands *stands, const struct stand *stand)
+static bool is_barred(const struct scheduler *scheduler, const struct waiter *waiter)
 {
-    return !stand->hands_over && stands_is_moving(stands, stand->request, loop_now(stand->lane->loop));
+    return !waiter->hands_over &&
+           remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->lane->loop));
 }
 
-struct stand_turn stands_take_turn(struct stand *stand, bool active)
+struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
 {
-    struct stands *stands = stands_of(stand);
-    struct stand_turn turn = {.campaigns = false};
-    uv_mutex_lock(&stands->lock);
-    bool may = stand->chosen || line_is_first(&stand->place);
-    turn.named = stand->chosen || stand->hands_over;
-    if (active && stand->place.line != NULL) {
-        turn.offer = stand->offer;
-        turn.version = stand->offer != 0 ? stand->work->offered : turn.version;
-        turn.campaigns =
-            may && (stand->free || !stand->fresh) && !is_barred(stands, stand) && !choose(stands, stand);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    struct queue_turn turn = {.campaigns = false};
+    uv_mutex_lock(&scheduler->lock);
+    bool may = waiter->chosen || line_is_first(&waiter->place);
+    if (active && waiter->place.line != NULL) {
+        turn.offer = waiter->offer;
+        turn.version = waiter->offer != 0 ? waiter->work->offered : turn.version;
+        turn.campaigns = may && (waiter->free || !waiter->exclusive) &&
+                         !mono_before(loop_now(waiter->lane->loop), queue_yields_until(waiter)) &&
+                         !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
     }
-    stand->offer = active ? 0 : stand->offer;
-    stand->named = stand->named && turn.offer != 0;
-    stand->free = false;
-    stand->chosen = false;
-    uv_mutex_unlock(&stands->lock);
+    turn.named = waiter->chosen || waiter->hands_over;
+    waiter->offer = 0;
+    waiter->named = turn.offer != 0 ? waiter->named : waiter->chosen;
+    waiter->free = false;
+    waiter->chosen = false;
+    uv_mutex_unlock(&scheduler->lock);
     return turn;
 }
 
-void stands_found_nobody(struct stand *stand, bool active)
+struct mono queue_vacant(struct waiter *waiter, bool active)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    stand->free = active && (stand->free || line_is_first(&stand->place)) && !is_barred(stands, stand) &&
-                  !choose(stands, stand);
-    uv_mutex_unlock(&stands->lock);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    struct mono now = loop_now(waiter->lane->loop);
+    uv_mutex_lock(&scheduler->lock);
+    bool is_next = active && (waiter->free || line_is_first(&waiter->place)) &&
+                   !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
+    struct remote *remote = is_next ? preferred(waiter) : NULL;
+    if (remote != NULL && remote->reserved.us == MONO_NEVER.us) {
+        remote->reserved = mono_add_ms(now, remote->named ? YIELD_HANDOVER_MS : YIELD_MS);
+    }
+    bool yields = remote != NULL && mono_before(now, remote->reserved);
+    struct mono until = yields ? remote->reserved : MONO_NEVER;
+    waiter->free = is_next && !yields;
+    uv_mutex_unlock(&scheduler->lock);
+    return until;
 }
 
-void stands_take(struct stand *handover, uint64_t token)
+void queue_locked(struct waiter *waiter, struct mono until)
 {
-    struct stands *stands = stands_of(handover);
-    uv_mutex_lock(&stands->lock);
-    stands_offer(stands, stands_heir_of(handover), token, true, (struct tenure_version){0});
-    uv_mutex_unlock(&stands->lock);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    struct remote *remote = preferred(waiter);
+    if (remote != NULL) {
+        remote->reserved = mono_add_ms(until, YIELD_MS);
+    }
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-struct stand_patience stands_patience(struct stand *stand)
+void queue_override(struct waiter *handover, uint64_t token)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    bool first = line_is_first(&stand->place);
-    struct stand_patience patience = {
+    struct scheduler *scheduler = scheduler_of(handover);
+    uv_mutex_lock(&scheduler->lock);
+    queue_offer(scheduler, queue_target(handover), token, true, (struct tenure_version){0});
+    uv_mutex_unlock(&scheduler->lock);
+}
+
+struct queue_outlook queue_outlook(struct waiter *waiter)
+{
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool first = line_is_first(&waiter->place);
+    struct queue_outlook patience = {
         .looks = first,
-        .hurries = stand->offer != 0 || (stand->free && (first || stand->chosen)),
+        .hurries = waiter->offer != 0 || (waiter->free && (first || waiter->chosen)),
     };
-    uv_mutex_unlock(&stands->lock);
+    uv_mutex_unlock(&scheduler->lock);
     return patience;
 }
 
 /* Behind the lock: who has come first of those that name options; NULL: nobody does. */
-static const struct stand *first_with_options(const struct stand *first)
+static const struct waiter *first_with_options(const struct waiter *first)
 {
-    const struct stand *found = NULL;
-    for (const struct stand *at = first; at != NULL; at = stands_behind(at)) {
+    const struct waiter *found = NULL;
+    for (const struct waiter *at = first; at != NULL; at = queue_next(at)) {
         bool is_earlier = found == NULL || at->place.arrival < found->place.arrival;
         found = strategy_is_set(&at->bid.options) && is_earlier ? at : found;
     }
@@ -298,155 +295,60 @@ static const struct stand *first_with_options(const struct stand *first)
 }
 
 /* Only the first may campaign. */
-bool stands_tell_options(struct stand *stand)
+bool queue_propose_options(struct waiter *waiter)
 {
-    struct stands *stands = stands_of(stand);
-    struct election_request *request = stand->request;
-    const struct stand *names = NULL;
-    if (strategy_is_set(&request->tenure.options) || stand->has_told || stand->hands_over) {
+    struct scheduler *scheduler = scheduler_of(waiter);
+    struct election_request *request = waiter->request;
+    const struct waiter *names = NULL;
+    /* Options that an operator clears later must stay cleared. */
+    waiter->work->proposed_options |= strategy_is_set(&request->tenure.options);
+    if (waiter->work->proposed_options || waiter->hands_over) {
         return false;
     }
-    uv_mutex_lock(&stands->lock);
-    if (line_is_first(&stand->place)) {
-        names = is_barred(stands, stand) ? NULL : first_with_options(stand);
-    } else if (stand->place.line != NULL && strategy_is_set(&request->options)) {
-        stands_call(stands, stands_first(&stands->lines, request->kind, request->election));
+    uv_mutex_lock(&scheduler->lock);
+    if (line_is_first(&waiter->place)) {
+        names = is_barred(scheduler, waiter) ? NULL : first_with_options(waiter);
+    } else if (waiter->place.line != NULL && strategy_is_set(&request->options)) {
+        queue_wake(queue_first(&scheduler->lines, request->kind, request->election));
     }
     if (names != NULL) {
-        stand->has_told = true;
-        stand->bid.options = names->bid.options;
+        waiter->work->proposed_options = true;
+        waiter->bid.options = names->bid.options;
         request->options = names->bid.options;
     }
-    uv_mutex_unlock(&stands->lock);
+    uv_mutex_unlock(&scheduler->lock);
     return names != NULL;
 }
 
-/* --- what others ask --- */
+/* --- Abandoned campaigns --- */
 
-void stand_finish(struct stand *stand, struct mono by)
+void queue_abandon(struct waiter *waiter)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    atomic_fetch_add_explicit(&stands->moving, stand->finish.us == 0, memory_order_relaxed);
-    stand->finish = by;
-    uv_mutex_unlock(&stands->lock);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    const struct election_request *request = waiter->request;
+    uv_mutex_lock(&scheduler->lock);
+    line_join(&scheduler->gone, &waiter->work->gone, request->kind, request->election, 0);
+    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-struct mono stands_allow(struct stands *stands, const struct election_request *request, struct mono now)
+void queue_forget(struct waiter *waiter)
 {
-    if (atomic_load_explicit(&stands->moving, memory_order_relaxed) == 0) {
-        return MONO_NEVER;
+    struct scheduler *scheduler = scheduler_of(waiter);
+    if (waiter->work->gone.line != NULL) { /* only its own lane changes that */
+        uv_mutex_lock(&scheduler->lock);
+        (void)line_leave(&scheduler->gone, &waiter->work->gone);
+        atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+        uv_mutex_unlock(&scheduler->lock);
     }
-    uv_mutex_lock(&stands->lock);
-    struct mono until = MONO_NEVER;
-    stands_forget_moving(stands, now);
-    const struct stand *first = stands_first(&stands->lines, request->kind, request->election);
-    bool moves = first != NULL && first->hands_over && !str_eq(first->bid.candidate, request->candidate);
-    bool moves_elsewhere = stands_is_moving(stands, request, now);
-    const struct stand *leader = stands_first(&stands->leaders, request->kind, request->election);
-    while (leader != NULL && !str_eq(leader->bid.candidate, request->candidate)) {
-        leader = stands_behind(leader);
-    }
-    if (leader != NULL && leader->finish.us != 0) {
-        until = leader->finish;
-    } else if (moves) { /* who holds a stream is just being told how long it has */
-        until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
-    } else if (moves_elsewhere && leader == NULL) {
-        until = now;
-    }
-    uv_mutex_unlock(&stands->lock);
-    return until;
 }
 
-bool stands_know(struct stands *stands, const struct election_request *request)
+bool queue_return_grant(struct waiter *waiter, uint64_t token)
 {
-    if (atomic_load_explicit(&stands->waiting, memory_order_relaxed) == 0) {
-        return false;
-    }
-    uv_mutex_lock(&stands->lock);
-    struct stand *at = stands_first(&stands->lines, request->kind, request->election);
-    while (at != NULL && !stands_is_named(at, request->candidate)) {
-        at = stands_behind(at);
-    }
-    uv_mutex_unlock(&stands->lock);
-    return at != NULL;
-}
-
-/* Its row, or a new one behind the others. */
-static struct election_candidate *row_of(struct election_info *info, struct str name)
-{
-    for (size_t i = 0; i < info->n_candidates; i++) {
-        if (str_eq(info->candidates[i].name, name)) {
-            return &info->candidates[i];
-        }
-    }
-    info->candidates[info->n_candidates].leading = false;
-    return &info->candidates[info->n_candidates++];
-}
-
-void stands_show(struct stands *stands, struct election_request *request, struct wall now)
-{
-    struct election_info *info = &request->info;
-    if (atomic_load_explicit(&stands->waiting, memory_order_relaxed) == 0) {
-        return;
-    }
-    struct election_candidate *old = info->candidates;
-    size_t n = info->n_candidates;
-    info->candidates = arena_alloc(request->arena, (n + SHOWN_MAX) * sizeof *old);
-    if (n > 0) {
-        memcpy(info->candidates, old, n * sizeof *old);
-    }
-    uv_mutex_lock(&stands->lock);
-    const struct stand *at = stands_first(&stands->lines, request->kind, request->election);
-    for (; at != NULL && info->n_candidates < n + SHOWN_MAX; at = stands_behind(at)) {
-        if (!at->hands_over) {
-            struct election_candidate *row = row_of(info, at->bid.candidate);
-            row->name = arena_str(request->arena, at->bid.candidate);
-            row->priority = at->bid.priority;
-            row->last_seen = now;
-        }
-    }
-    uv_mutex_unlock(&stands->lock);
-}
-
-/* --- life --- */
-
-struct stands *stands_new(struct api *api)
-{
-    unsigned n = api->options.n_lanes;
-    struct stands *stands = mem_zalloc(sizeof *stands + n * sizeof stands->lanes[0]);
-    if (uv_mutex_init(&stands->lock) != 0) {
-        abort(); /* out of memory */
-    }
-    stands->api = api;
-    lines_init(&stands->lines, rng_next(loop_rng(api->lanes[0].loop)));
-    lines_init(&stands->leaders, stands->lines.seed);
-    lines_init(&stands->gone, stands->lines.seed);
-    lines_init(&stands->elsewhere, stands->lines.seed);
-    list_init(&stands->heard);
-    for (unsigned i = 0; i < n; i++) {
-        stands->lanes[i].lane = &api->lanes[i];
-        stand_lane_init(&stands->lanes[i]);
-    }
-    return stands;
-}
-
-bool stands_are_busy(struct stands *stands, const struct api_lane *lane)
-{
-    struct stand_lane *own = &stands->lanes[lane->index];
-    uv_mutex_lock(&stands->lock);
-    bool posted = own->posted;
-    uv_mutex_unlock(&stands->lock);
-    return posted || own->next.queued;
-}
-
-void stands_free(struct stands *stands)
-{
-    stands_forget_moving(stands, MONO_NEVER);
-    lines_fini(&stands->elsewhere);
-    lines_fini(&stands->gone);
-    lines_fini(&stands->lines);
-    lines_fini(&stands->leaders);
-    uv_mutex_destroy(&stands->lock);
-    mem_free(stands);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool is_free = waiter->work->counted != token;
+    waiter->work->returned = is_free ? token : 0;
+    uv_mutex_unlock(&scheduler->lock);
+    return is_free;
 }

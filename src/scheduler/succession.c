@@ -1,414 +1,222 @@
-/*
- * Who follows whom: which candidate a leader makes place for, here or at another agent, and how its tenure gets there.
- * Agents that share a store speak of it by pleas (core/plea.h):
- *
- *     the candidate's agent          the leader's agent
- *     ── MOVE: it stands ──────────► `drain`, if it should lead instead; else WHO: the leader has this priority
- *     ◄─ TAKE: the leader has stopped ──
- *     takes the tenure in the store, under a token of its own
- *
- * A handover says MOVE to all agents until it is DONE: see stands_moving.c. One that waits for nobody says TAKE at once; where the
- * candidate's agent did not hear that, it sees that somebody of that name leads, and asks by MOVE whether that is meant for it.
- */
-#include "base/mem.h"
-#include "core/plea.h"
-#include "scheduler/queue.h"
+#include "scheduler/succession.h"
 
-/* Somebody at another agent wants the place of a leader here. */
-struct stand_asked {
-    struct plea plea;
-    struct mono since;
-    struct mono heard;
-    unsigned doubts;
-    char candidate[];
-};
+#include "scheduler/peers.h"
 
-/* Who was not heard of for longer may be gone, and is asked for so often. */
-#define SURE_MS    1000
-#define DOUBTS_MAX 5
+/* A rival at another agent that has been silent for longer is polled before a leader steps down for it. */
+#define SURE_MS   1000
+#define POLLS_MAX 5
 
-bool stands_is_named(const struct stand *stand, struct str candidate)
+/* --- Rivals; the lock is held --- */
+
+static bool challenges(const struct remote *remote, const struct waiter *leader)
 {
-    return !stand->hands_over && str_eq(stand->bid.candidate, candidate);
+    return remote->token == leader->token && remote->claimed.us != 0 && remote->polls <= POLLS_MAX &&
+           !str_eq(remote->candidate, leader->bid.candidate) &&
+           (remote->named || queue_outranks(leader, remote->place.priority, remote->since));
 }
 
-struct stand *stands_heir_of(struct stand *handover)
+/* The rival at another agent, if it goes before the `local` one: handovers first, then by priority. */
+static struct remote *remote_rival(const struct waiter *leader, const struct waiter *local)
 {
-    for (struct stand *at = handover; at != NULL; at = stands_behind(at)) {
-        if (stands_is_named(at, handover->bid.candidate)) {
-            return at;
-        }
+    const struct scheduler *scheduler = scheduler_of(leader);
+    if (local != NULL && local->hands_over) {
+        return NULL;
     }
-    return handover;
-}
-
-/* Who was named by a handover makes no place for those who stood then. */
-static bool goes_before(const struct stand *leader, int32_t priority, struct mono since)
-{
-    return leader->leaves ||
-           (priority < leader->bid.priority && !(leader->named && !mono_before(leader->since, since)));
-}
-
-struct stand *stands_rival_of(const struct stands *stands, const struct stand *leader)
-{
-    struct stand *at = stands_first(&stands->lines, leader->bid.kind, leader->bid.election);
-    for (; at != NULL; at = stands_behind(at)) {
-        bool spares = at->spares || at->spared == leader->token;
-        bool moves = at->drain_ms > 0 && !str_eq(at->bid.candidate, leader->bid.candidate);
-        if (at->hands_over ? moves : goes_before(leader, at->bid.priority, at->since) && !spares) {
-            return at;
-        }
+    struct remote *at = remote_first(&scheduler->remote_handovers, leader->bid.kind, leader->bid.election);
+    if (at != NULL && challenges(at, leader)) {
+        return at;
     }
-    return NULL;
-}
-
-/* Of a rival here and one at another agent: a handover goes first, then the lower number. */
-static bool prefers_other(const struct stand *leader, const struct stand *rival)
-{
-    const struct stand_asked *asked = leader->asked;
-    if (asked == NULL || (!asked->plea.named && !goes_before(leader, asked->plea.priority, asked->since))) {
-        return false;
+    at = remote_first(&scheduler->remote_waiters, leader->bid.kind, leader->bid.election);
+    while (at != NULL && !challenges(at, leader)) {
+        at = remote_next(at);
     }
-    return rival == NULL ||
-           (!rival->hands_over && (asked->plea.named || asked->plea.priority < rival->bid.priority));
+    return at != NULL && (local == NULL || at->place.priority < local->bid.priority) ? at : NULL;
 }
 
-/* Whether it is still there; else who was asked for in vain is forgotten. */
-static bool is_sure(struct stand *leader)
+/* Returns the rival's name, or empty. A remote rival is `sure` if it was announced within `sure_ms`. */
+static struct str find_rival(const struct waiter *leader, int64_t sure_ms, struct succession_rival *out)
 {
-    struct stand_asked *asked = leader->asked;
-    bool sure =
-        asked != NULL && mono_before(loop_now(leader->lane->loop), mono_add_ms(asked->heard, SURE_MS));
-    if (asked != NULL && !sure && ++asked->doubts > DOUBTS_MAX) {
-        mem_free(asked);
-        leader->asked = NULL;
-    }
-    return sure;
-}
-
-bool stand_rival(struct stand *stand, struct stand_rival *out)
-{
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    const struct stand *rival = stands_rival_of(stands, stand);
-    bool sure = is_sure(stand);
-    const struct stand_asked *asked = stand->asked;
-    bool is_any = true;
-    if (prefers_other(stand, rival)) {
-        *out = (struct stand_rival){
-            .claim = {asked->plea.priority, asked->since},
-            .named = asked->plea.named,
-            .sure = sure,
-            .drain_ms = asked->plea.drain_ms,
+    const struct waiter *local = queue_rival(scheduler_of(leader), leader);
+    const struct remote *remote = remote_rival(leader, local);
+    if (remote != NULL) {
+        *out = (struct succession_rival){
+            .claim = {remote->place.priority, remote->since},
+            .named = remote->named,
+            .sure = mono_before(loop_now(leader->lane->loop), mono_add_ms(remote->claimed, sure_ms)),
+            .drain_ms = remote->drain_ms,
         };
-    } else if (rival != NULL) {
-        *out = (struct stand_rival){
-            .claim = {rival->bid.priority, rival->since},
-            .named = rival->hands_over,
+        return remote->candidate;
+    }
+    if (local != NULL) {
+        *out = (struct succession_rival){
+            .claim = {local->bid.priority, local->since},
+            .named = local->hands_over,
             .sure = true,
-            .drain_ms = rival->drain_ms,
+            .drain_ms = local->drain_ms,
         };
-    } else {
-        is_any = false;
+        return local->bid.candidate;
     }
-    uv_mutex_unlock(&stands->lock);
-    return is_any;
+    return STR("");
 }
 
-/* --- pleas --- */
+/* --- Leaders with a stream --- */
 
-static bool is_shared(const struct stands *stands)
+void succession_lead(struct waiter *waiter, uint64_t token)
 {
-    return store_is_shared(stands->api->options.store);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    sm_move(&waiter->state, WAITER_LEADING);
+    waiter->since = loop_now(waiter->lane->loop);
+    waiter->spares = false;
+
+    waiter->client_renewed = false;
+    uv_mutex_lock(&scheduler->lock);
+    waiter->token = token;
+    scheduler->guarded += waiter->tracks_renewals;
+    line_join(&scheduler->leaders, &waiter->place, waiter->bid.kind, waiter->bid.election, 0);
+    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-bool stand_is_shared(const struct stand *stand)
+void succession_end(struct waiter *waiter)
 {
-    return is_shared(stands_of(stand));
+    struct scheduler *scheduler = scheduler_of(waiter);
+    sm_move(&waiter->state, WAITER_IDLE);
+    uv_mutex_lock(&scheduler->lock);
+    (void)line_leave(&scheduler->leaders, &waiter->place);
+    atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&scheduler->guarded, waiter->finish.us != 0, memory_order_relaxed);
+    waiter->finish.us = 0;
+    waiter->notices = 0;
+    list_remove(&waiter->called);
+    scheduler->guarded -= waiter->tracks_renewals;
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-static void say(const struct api_lane *lane, const struct plea *plea)
+void succession_resume(struct waiter *waiter, uint64_t token)
 {
-    struct buf text = BUF_EMPTY;
-    plea_write(plea, &text);
-    store_publish(lane->store, lane->index, plea->kind, plea->election, buf_str(&text));
-    buf_fini(&text);
+    struct plea plea = peers_plea(&waiter->bid, PLEA_HERE, token);
+    waiter->number = (int32_t)rng_range(loop_rng(waiter->lane->loop), 1, INT32_MAX);
+    plea.priority = waiter->number;
+    store_subscribe(waiter->lane->store, STORE_EVENTS | STORE_MESSAGES);
+    peers_receive(waiter->lane, &plea);
+    peers_send(waiter->lane, &plea);
 }
 
-static struct plea plea_of(const struct stand_bid *bid, enum plea_what what, uint64_t token)
+bool succession_client_renewed(struct waiter *waiter)
 {
-    return (struct plea){
-        .what = what,
-        .kind = bid->kind,
-        .election = bid->election,
-        .token = token,
-        .candidate = bid->candidate,
-        .priority = bid->priority,
-    };
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool renewed = waiter->client_renewed;
+    uv_mutex_unlock(&scheduler->lock);
+    return renewed;
 }
 
-void stand_ask_who(struct stand *stand)
+bool succession_rival(struct waiter *waiter, struct succession_rival *out)
 {
-    if (is_shared(stands_of(stand))) {
-        struct plea plea = plea_of(&stand->bid, PLEA_WHO, stand->token);
-        plea.candidate = str_from(NULL, 0);
-        plea.priority = stand->leaves ? INT32_MAX : plea.priority;
-        say(stand->lane, &plea);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool found = find_rival(waiter, SURE_MS, out).n > 0;
+    uv_mutex_unlock(&scheduler->lock);
+    return found;
+}
+
+void succession_poll(struct waiter *waiter)
+{
+    struct scheduler *scheduler = scheduler_of(waiter);
+    struct plea plea = peers_plea(&waiter->bid, PLEA_WHO, waiter->token);
+    plea.candidate = str_from(NULL, 0);
+    plea.priority = waiter->leaves ? INT32_MAX : plea.priority;
+    uv_mutex_lock(&scheduler->lock);
+    struct remote *remote = remote_rival(waiter, NULL);
+    if (remote != NULL) {
+        remote->polls++;
     }
+    uv_mutex_unlock(&scheduler->lock);
+    peers_send(waiter->lane, &plea);
 }
 
-void stand_make_room(struct stand *stand)
+void succession_drain(struct waiter *waiter, struct mono by)
 {
-    struct stands *stands = stands_of(stand);
-    uv_mutex_lock(&stands->lock);
-    stand->leaves = true;
-    uv_mutex_unlock(&stands->lock);
-    stand_ask_who(stand);
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    atomic_fetch_add_explicit(&scheduler->guarded, waiter->finish.us == 0, memory_order_relaxed);
+    waiter->finish = by;
+    uv_mutex_unlock(&scheduler->lock);
 }
 
-static int32_t alive_ms(const struct stand *stand, struct mono now)
+void succession_shutdown(struct waiter *waiter)
 {
-    int64_t ms = mono_sub(now, stand->since) / 1000;
-    return ms < 0 ? 0 : ms < INT32_MAX ? (int32_t)ms : INT32_MAX;
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    waiter->leaves = true;
+    uv_mutex_unlock(&scheduler->lock);
+    succession_poll(waiter);
 }
 
-/* A handover is for everybody to hear, whoever leads: its leader may extend at any agent. */
-static bool pleads(const struct stand *stand, const struct stand *leader, uint64_t token)
+bool succession_pass(struct waiter *waiter, bool again, struct tenure_version version)
 {
-    if (stand->hands_over) {
-        return stand->drain_ms > 0;
-    }
-    return leader == NULL && !stand->spares && stand->spared != token && stand->calm != token &&
-           line_is_first(&stand->place);
-}
-
-void stand_plead(struct stand *stand, const struct election_tenure *tenure)
-{
-    struct stands *stands = stands_of(stand);
-    if (!is_shared(stands) || tenure->token == 0) {
-        return;
-    }
-    struct mono now = loop_now(stand->lane->loop);
-    struct plea plea = plea_of(&stand->bid, PLEA_MOVE, tenure->token);
-    struct plea asks = plea; /* for who stands here, and has the leader's name */
-    plea.alive_ms = alive_ms(stand, now);
-    plea.named = stand->hands_over;
-    plea.drain_ms = stand->drain_ms;
-    asks.candidate = tenure->leader;
-    uv_mutex_lock(&stands->lock);
-    const struct stand *leader = stands_first(&stands->leaders, plea.kind, plea.election);
-    while (leader != NULL && leader->token != tenure->token) {
-        leader = stands_behind(leader);
-    }
-    const struct stand *heir = stand; /* who is not the first asks for itself alone */
-    while (heir != NULL && !stands_is_named(heir, tenure->leader)) {
-        heir = line_is_first(&stand->place) ? stands_behind(heir) : NULL;
-    }
-    bool is_asking = leader == NULL && heir != NULL && !stand->hands_over;
-    asks.alive_ms = is_asking ? alive_ms(heir, now) : 0;
-    bool is_pleading = heir != stand && pleads(stand, leader, tenure->token);
-    uv_mutex_unlock(&stands->lock);
-    if (is_asking) {
-        say(stand->lane, &asks);
-    }
-    if (is_pleading) {
-        say(stand->lane, &plea);
-    }
-}
-
-void stand_tell_done(struct stand *handover)
-{
-    if (is_shared(stands_of(handover))) {
-        struct plea plea = plea_of(&handover->bid, PLEA_DONE, 1); /* whichever tenure that was */
-        say(handover->lane, &plea);
-    }
-}
-
-bool stand_pass(struct stand *stand, bool again, struct tenure_version version)
-{
-    struct stands *stands = stands_of(stand);
+    struct scheduler *scheduler = scheduler_of(waiter);
     struct buf name = BUF_EMPTY;
-    struct plea plea = plea_of(&stand->bid, PLEA_TAKE, stand->token);
+    struct plea plea = peers_plea(&waiter->bid, PLEA_TAKE, waiter->token);
     plea.version = version;
-    uv_mutex_lock(&stands->lock);
-    struct stand *rival = stands_rival_of(stands, stand);
-    struct stand *heir = rival != NULL ? stands_heir_of(rival) : NULL;
-    bool other = prefers_other(stand, rival);
-    bool is_found = other || heir != NULL;
-    if (other) {
-        buf_add_str(&name, stand->asked->plea.candidate);
-        stands_withdraw(stands, &stand->bid, stand->token, buf_str(&name));
-        plea.named = stand->asked->plea.named;
+    uv_mutex_lock(&scheduler->lock);
+    struct waiter *rival = queue_rival(scheduler, waiter);
+    struct waiter *heir = rival != NULL ? queue_target(rival) : NULL;
+    const struct remote *remote = remote_rival(waiter, rival);
+    bool is_found = remote != NULL || heir != NULL;
+    if (remote != NULL) {
+        buf_add_str(&name, remote->candidate);
+        queue_withdraw(scheduler, &waiter->bid, waiter->token, buf_str(&name));
+        plea.named = remote->named;
         plea.what = again && plea.named ? PLEA_GIVE : PLEA_TAKE;
-    } else if (is_found && heir->hands_over && !again && is_shared(stands)) { /* it may stand elsewhere */
+    } else if (is_found && heir->hands_over && !again &&
+               store_is_shared(waiter->lane->store)) { /* it may stand elsewhere */
         buf_add_str(&name, heir->bid.candidate);
         plea.named = true;
     } else if (is_found) {
-        stands_offer(stands, heir, stand->token, rival->hands_over, version);
+        queue_offer(scheduler, heir, waiter->token, rival->hands_over, version);
     }
-    uv_mutex_unlock(&stands->lock);
+    uv_mutex_unlock(&scheduler->lock);
     if (name.n > 0) {
         plea.candidate = buf_str(&name);
-        say(stand->lane, &plea);
+        peers_send(waiter->lane, &plea);
     }
     buf_fini(&name);
     return is_found;
 }
 
-void stands_tell_heir(const struct api_lane *lane, const struct election_request *request)
+/* --- Leaders without a stream --- */
+
+struct str succession_successor(struct scheduler_lane *lane, const struct election_request *request,
+                                const struct strategy *options)
 {
-    struct stands *stands = lane->api->stands;
-    if (is_shared(stands)) {
-        const struct stand_bid bid = stand_bid_of(request);
-        struct plea plea = plea_of(&bid, PLEA_TAKE, request->tenure.token);
-        plea.named = true;
-        store_subscribe(lane->store, STORE_MESSAGES); /* who asks for it */
-        uv_mutex_lock(&stands->lock);
-        stands_note_given(stands, &plea, loop_now(lane->loop));
-        uv_mutex_unlock(&stands->lock);
-        say(lane, &plea);
+    struct scheduler *scheduler = lane->scheduler;
+    const struct election_tenure *tenure = &request->tenure;
+    if (scheduler->waiting == 0 && scheduler->remote_waiters.n == 0) {
+        return STR("");
     }
+    struct mono now = loop_now(lane->loop);
+    int64_t led_us = loop_wall(lane->loop).us - tenure->elected_at.us;
+    struct claim claim = {request->priority, mono_add_us(now, led_us > 0 ? -led_us : 0)};
+    struct waiter leader = {.lane = lane, .bid = waiter_bid_of(request), .token = tenure->token};
+    struct succession_rival rival = {.named = false};
+    uv_mutex_lock(&scheduler->lock);
+    /* The reply to a poll must still count at the next renewal, which is up to a term away. */
+    struct str name = find_rival(&leader, request->term_ms, &rival);
+    bool is_due = name.n > 0 && !rival.named && !str_eq(name, request->candidate) &&
+                  !mono_before(now, strategy_due(options, &claim, &rival.claim));
+    name = is_due && rival.sure ? arena_str(request->arena, name) : STR("");
+    uv_mutex_unlock(&scheduler->lock);
+    if (is_due && !rival.sure) {
+        succession_poll(&leader);
+    }
+    return name;
 }
 
-/* --- hearing: behind the lock --- */
-
-static void remember(struct stand *leader, const struct plea *plea, struct mono now)
+void succession_handed_over(struct scheduler_lane *lane, const struct election_request *request)
 {
-    const struct stand_asked *old = leader->asked;
-    bool keeps = old != NULL && !str_eq(old->plea.candidate, plea->candidate) &&
-                 (old->plea.named || (!plea->named && old->plea.priority < plea->priority)) &&
-                 mono_before(now, mono_add_ms(old->heard, SURE_MS));
-    if (keeps) {
-        return;
-    }
-    struct stand_asked *asked = mem_zalloc(sizeof *asked + plea->candidate.n);
-    memcpy(asked->candidate, plea->candidate.p, plea->candidate.n);
-    asked->plea = *plea;
-    asked->plea.candidate = str_from(asked->candidate, plea->candidate.n);
-    asked->plea.kind = leader->bid.kind;
-    asked->plea.election = leader->bid.election;
-    asked->since = mono_add_ms(now, -(int64_t)plea->alive_ms);
-    asked->heard = now;
-    mem_free(leader->asked);
-    leader->asked = asked;
-}
-
-/* Whether there is something to answer: the leader's priority, if it makes no place; or that the tenure is the candidate's. */
-static bool hear_move(struct stands *stands, const struct plea *plea, struct mono now, struct plea *answer)
-{
-    struct stand *leader = stands_first(&stands->leaders, plea->kind, plea->election);
-    while (leader != NULL && leader->token != plea->token) {
-        leader = stands_behind(leader);
-    }
-    *answer = *plea;
-    if (plea->named && !stands_hear_moving(stands, plea, now)) {
-        return false;
-    }
-    if (!plea->named && leader == NULL && stands_have_given(stands, plea, now)) {
-        answer->what = PLEA_TAKE;
-        answer->named = true;
-        return true;
-    }
-    if (leader == NULL || str_eq(leader->bid.candidate, plea->candidate)) {
-        return false;
-    }
-    if (!plea->named && !leader->leaves && plea->priority >= leader->bid.priority) {
-        answer->what = PLEA_WHO;
-        answer->candidate = str_from(NULL, 0);
-        answer->priority = leader->bid.priority;
-        return true;
-    }
-    remember(leader, plea, now);
-    stands_want(stands, leader);
-    return false;
-}
-
-static void hear_who(struct stands *stands, const struct plea *plea)
-{
-    struct stand *first = stands_first(&stands->lines, plea->kind, plea->election);
-    if (first == NULL) {
-        return;
-    }
-    bool is_calm = !first->hands_over && first->bid.priority >= plea->priority;
-    first->calm = is_calm ? plea->token : 0;
-    if (!is_calm) {
-        stands_call(stands, first);
-    }
-}
-
-static void hear_take(struct stands *stands, const struct plea *plea)
-{
-    const struct stand_bid bid = {.kind = plea->kind, .election = plea->election};
-    stands_withdraw(stands, &bid, plea->token, plea->candidate);
-    struct stand *at = stands_first(&stands->lines, plea->kind, plea->election);
-    for (; at != NULL; at = stands_behind(at)) {
-        if (str_eq(at->bid.candidate, plea->candidate) && at->hands_over == (plea->what == PLEA_GIVE)) {
-            stands_offer(stands, at, plea->token, plea->named, plea->version);
-            return;
-        }
-    }
-}
-
-/* A tenure goes on with the stream of that number. */
-static void hear_here(struct stands *stands, const struct plea *plea)
-{
-    struct stand *leader = stands_first(&stands->leaders, plea->kind, plea->election);
-    for (; leader != NULL; leader = stands_behind(leader)) {
-        if (leader->token == plea->token && leader->number != plea->priority &&
-            str_eq(leader->bid.candidate, plea->candidate)) {
-            leader->is_moved = true;
-            stands_call(stands, leader);
-        }
-    }
-}
-
-/* --- both --- */
-
-void stand_take_along(struct stand *stand, uint64_t token)
-{
-    struct stands *stands = stands_of(stand);
-    struct plea plea = plea_of(&stand->bid, PLEA_HERE, token);
-    stand->number = (int32_t)rng_range(loop_rng(stand->lane->loop), 1, INT32_MAX);
-    plea.priority = stand->number;
-    store_subscribe(stand->lane->store, STORE_EVENTS | STORE_MESSAGES);
-    uv_mutex_lock(&stands->lock);
-    hear_here(stands, &plea);
-    uv_mutex_unlock(&stands->lock);
-    if (is_shared(stands)) {
-        say(stand->lane, &plea);
-    }
-}
-
-void stands_said(struct stands *stands, struct str text)
-{
-    struct plea plea;
-    const struct api_lane *lane = &stands->api->lanes[0];
-    if (!plea_read(text, &plea)) {
-        return;
-    }
-    struct plea reply;
-    bool replies = false;
-    uv_mutex_lock(&stands->lock);
-    switch (plea.what) {
-    case PLEA_MOVE:
-        replies = hear_move(stands, &plea, loop_now(lane->loop), &reply);
-        break;
-    case PLEA_WHO:
-        hear_who(stands, &plea);
-        break;
-    case PLEA_TAKE:
-    case PLEA_GIVE:
-        hear_take(stands, &plea);
-        break;
-    case PLEA_HERE:
-        hear_here(stands, &plea);
-        break;
-    case PLEA_DONE:
-        stands_hear_moved(stands, &plea);
-        break;
-    }
-    uv_mutex_unlock(&stands->lock);
-    if (replies) {
-        say(lane, &reply);
-    }
+    const struct waiter_bid bid = waiter_bid_of(request);
+    struct plea plea = peers_plea(&bid, PLEA_TAKE, request->tenure.token);
+    plea.named = true;
+    peers_give(lane, &plea);
 }

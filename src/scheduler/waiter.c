@@ -2,9 +2,8 @@
 
 #include <assert.h>
 
-#include "api/service/control.h"
 #include "base/mem.h"
-#include "scheduler/queue.h"
+#include "scheduler/peers.h"
 
 /* The store cannot decide, or does not say until when the leader leads. */
 #define AGAIN_MS 1000
@@ -19,307 +18,382 @@
  * is more would only make all answers late, those to leaders among them. */
 #define ASKING_MAX 64
 
-static struct stand_lane *lane_of(const struct stand *stand)
-{
-    return &stands_of(stand)->lanes[stand->lane->index];
-}
+/* Waiters fail once the store has been down for 3 s, so that their clients can fail over to another agent. */
+#define HEALTH_MS     500
+#define OUTAGE_CHECKS 7
+
+static const struct sm_state states[WAITER_STATES] = {
+    [WAITER_IDLE] = {"idle", SM_TO(WAITER_QUEUED) | SM_TO(WAITER_LEADING), false},
+    [WAITER_QUEUED] = {"queued", SM_TO(WAITER_REQUESTING) | SM_TO(WAITER_IDLE), false},
+    [WAITER_REQUESTING] = {"requesting",
+                           SM_TO(WAITER_REQUESTING) | SM_TO(WAITER_QUEUED) | SM_TO(WAITER_SETTLING) |
+                               SM_TO(WAITER_IDLE),
+                           false},
+    [WAITER_SETTLING] = {"settling", SM_TO(WAITER_RETURNING) | SM_TO(WAITER_IDLE), false},
+    [WAITER_RETURNING] = {"returning", SM_TO(WAITER_IDLE), false},
+    [WAITER_LEADING] = {"leading", SM_TO(WAITER_IDLE), false},
+};
 
 /* --- the end --- */
 
-static void over(struct stand *stand, void (*tell)(struct stand *stand))
+static void over(struct waiter *waiter, void (*tell)(struct waiter *waiter))
 {
-    if (stand->hands_over && stand->drain_ms > 0) {
-        stand_tell_done(stand);
+    loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
+    list_remove(&waiter->work->queued);
+    queue_leave(waiter);
+    queue_forget(waiter);
+    peers_retract(waiter, waiter_is(waiter, WAITER_SETTLING) && !waiter->leaving);
+    if (list_is_empty(&waiter->lane->waiters)) {
+        loop_timer_stop(waiter->lane->loop, &waiter->lane->health);
     }
-    loop_timer_stop(stand->lane->loop, &stand->work->timer);
-    list_remove(&stand->work->queued);
-    stands_step_out(stand);
-    stands_forget_gone(stand);
-    stand->state = STAND_OVER;
-    tell(stand); /* may free it */
+    sm_move(&waiter->state, WAITER_IDLE);
+    tell(waiter); /* may free it */
 }
 
 /* --- asking the store --- */
 
 static void asked(struct election_request *request);
 
-static void submit(struct stand *stand, enum election_op op, void (*done)(struct election_request *request))
+static void submit(struct waiter *waiter, enum election_op op, void (*done)(struct election_request *request))
 {
-    struct api_lane *lane = stand->lane;
-    struct election_request *request = stand->request;
-    if (stand->scratch != NULL) {
-        arena_reset(stand->scratch);
+    struct scheduler_lane *lane = waiter->lane;
+    struct election_request *request = waiter->request;
+    if (waiter->scratch != NULL) {
+        arena_reset(waiter->scratch);
     }
-    stand->state = STAND_ASKING;
-    lane_of(stand)->asking++;
+    sm_move(&waiter->state, op == OP_RESIGN ? WAITER_RETURNING : WAITER_REQUESTING);
+    lane->asking++;
     request->op = op;
     request->start = loop_now(lane->loop);
-    request->deadline = mono_add_ms(request->start, lane->api->options.operation_timeout_ms);
+    request->deadline = mono_add_ms(request->start, lane->scheduler->options.operation_timeout_ms);
     request->why = STR("");
     request->done = done;
-    request->user = stand;
+    request->user = waiter;
     store_submit(lane->store, lane->index, request);
 }
 
 /* A standby elects nobody: who waits there looks on. */
-static bool is_active(const struct stand *stand)
+static bool is_active(const struct waiter *waiter)
 {
-    return control_state(stand->lane->api) == CONTROL_ACTIVE;
+    const struct scheduler_options *options = &scheduler_of(waiter)->options;
+    return options->is_active(options->user);
 }
 
 /* The store has answered one: others may ask. */
-static void answered(const struct stand *stand)
+static void answered(const struct waiter *waiter)
 {
-    struct stand_lane *lane = lane_of(stand);
+    struct scheduler_lane *lane = waiter->lane;
     lane->asking--;
     if (!list_is_empty(&lane->queue)) {
-        loop_at_end(lane->lane->loop, LOOP_STAGE_STORE, &lane->next);
+        loop_at_end(lane->loop, LOOP_STAGE_STORE, &lane->next);
     }
 }
 
 /* Takes what was left to it, campaigns if it may, else looks who leads. */
-static void ask(struct stand *stand)
+static void ask(struct waiter *waiter)
 {
-    struct stand_lane *lane = lane_of(stand);
-    list_remove(&stand->work->queued);
+    struct scheduler_lane *lane = waiter->lane;
+    list_remove(&waiter->work->queued);
     if (lane->asking >= ASKING_MAX) {
-        loop_timer_stop(stand->lane->loop, &stand->work->timer);
-        list_insert(&lane->queue, &stand->work->queued);
+        loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
+        list_insert(&lane->queue, &waiter->work->queued);
         return;
     }
-    struct stand_turn turn = stands_take_turn(stand, is_active(stand));
-    loop_timer_stop(stand->lane->loop, &stand->work->timer);
-    stand->request->token = turn.offer;
-    stand->request->version = turn.version;
-    stand->request->named = turn.named;
-    submit(stand, turn.offer != 0 ? OP_HANDOVER : turn.campaigns ? OP_CAMPAIGN : OP_GET, asked);
+    struct queue_turn turn = queue_take_turn(waiter, is_active(waiter));
+    loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
+    waiter->request->token = turn.offer;
+    waiter->request->version = turn.version;
+    waiter->request->named = turn.named;
+    submit(waiter, turn.offer != 0 ? OP_HANDOVER : turn.campaigns ? OP_CAMPAIGN : OP_GET, asked);
 }
 
 static void ask_next(struct loop *loop, struct loop_task *task)
 {
-    struct stand_lane *lane = CONTAINER_OF(task, struct stand_lane, next);
+    struct scheduler_lane *lane = CONTAINER_OF(task, struct scheduler_lane, next);
     while (lane->asking < ASKING_MAX && !list_is_empty(&lane->queue)) {
-        ask(CONTAINER_OF(lane->queue.next, struct stand_work, queued)->stand);
+        ask(CONTAINER_OF(lane->queue.next, struct waiter_work, queued)->waiter);
     }
 }
 
 static void timer_fire(struct loop *loop, struct loop_timer *timer)
 {
-    ask(CONTAINER_OF(timer, struct stand_work, timer)->stand);
+    ask(CONTAINER_OF(timer, struct waiter_work, timer)->waiter);
 }
 
 /* Until it is called, or the leader's time is over. */
-static void wait(struct stand *stand, struct mono until)
+static void wait(struct waiter *waiter, struct mono until)
 {
-    stand->state = STAND_WAITING;
-    struct stand_patience patience = stands_patience(stand);
+    sm_move(&waiter->state, WAITER_QUEUED);
+    struct queue_outlook patience = queue_outlook(waiter);
     if (patience.hurries) { /* told while the store was asked */
-        ask(stand);
+        ask(waiter);
     } else if (patience.looks) {
-        loop_timer_start(stand->lane->loop, &stand->work->timer, until);
+        loop_timer_start(waiter->lane->loop, &waiter->work->timer, until);
     }
 }
 
-static struct mono soon(const struct stand *stand, int64_t ms)
+static struct mono soon(const struct waiter *waiter, int64_t ms)
 {
-    return mono_add_ms(loop_now(stand->lane->loop), ms);
+    return mono_add_ms(loop_now(waiter->lane->loop), ms);
 }
 
 /* --- what came of it --- */
 
 static void given_back(struct election_request *request)
 {
-    struct stand *stand = request->user;
-    answered(stand);
-    over(stand, stand->hears->left);
+    struct waiter *waiter = request->user;
+    answered(waiter);
+    over(waiter, waiter->callbacks->left);
 }
 
 /* Nobody is there to hear of it. What the candidate had before stays: somebody else may rely on it. And what was handed
  * over is its candidate's, whoever asked for it. */
-static void give_back(struct stand *stand)
+static void give_back(struct waiter *waiter)
 {
-    struct election_request *request = stand->request;
-    if (request->renewed || stand->hands_over || !stands_give_back(stand, request->tenure.token)) {
-        over(stand, stand->hears->left);
+    struct election_request *request = waiter->request;
+    if (request->renewed || waiter->hands_over || !queue_return_grant(waiter, request->tenure.token)) {
+        over(waiter, waiter->callbacks->left);
         return;
     }
     request->token = request->tenure.token;
     request->version = request->tenure.version; /* another agent may have told the candidate that it leads */
-    submit(stand, OP_RESIGN, given_back);
+    submit(waiter, OP_RESIGN, given_back);
 }
 
 static void settle(struct loop *loop, struct loop_task *task)
 {
-    struct stand *stand = CONTAINER_OF(task, struct stand_work, task)->stand;
-    if (stand->work->turns++ == 0) {
+    struct waiter *waiter = CONTAINER_OF(task, struct waiter_work, task)->waiter;
+    if (waiter->work->turns++ == 0) {
         loop_at_end(loop, LOOP_STAGE_STORE, task); /* when everything that has come by now is read */
-    } else if (stand->leaving) {
-        give_back(stand);
+    } else if (waiter->leaving) {
+        give_back(waiter);
     } else {
-        over(stand, stand->hears->elected);
+        over(waiter, waiter->callbacks->elected);
     }
 }
 
 /* Its candidate leads already, by what an old call of it is giving back. */
-static bool is_returned(const struct stand *stand)
+static bool is_returned(const struct waiter *waiter)
 {
-    const struct election_request *request = stand->request;
-    return request->renewed && !stand->leaving && !stands_count_on(stands_of(stand), request);
+    const struct election_request *request = waiter->request;
+    return request->renewed && !waiter->leaving && !scheduler_keep_grant(scheduler_of(waiter), request);
 }
 
-static void won(struct stand *stand)
+static void won(struct waiter *waiter)
 {
-    struct election_request *request = stand->request;
+    struct election_request *request = waiter->request;
     request->tenure.leader = request->candidate; /* the store's own text ends with its callback */
     request->renewed = request->op == OP_GET || (request->op == OP_CAMPAIGN && request->renewed);
     request->elected = true;
-    request->op = stand->hands_over ? OP_HANDOVER : OP_CAMPAIGN;
-    stand->work->turns = 0;
-    loop_at_start(stand->lane->loop, &stand->work->task);
+    request->op = waiter->hands_over ? OP_HANDOVER : OP_CAMPAIGN;
+    sm_move(&waiter->state, WAITER_SETTLING);
+    waiter->work->turns = 0;
+    loop_at_start(waiter->lane->loop, &waiter->work->task);
 }
 
-static int64_t look_after_ms(const struct stand *stand)
+static int64_t look_after_ms(const struct waiter *waiter)
 {
-    int64_t age_ms = mono_sub(loop_now(stand->lane->loop), lane_of(stand)->since) / 1000;
+    int64_t age_ms = mono_sub(loop_now(waiter->lane->loop), waiter->lane->since) / 1000;
     if (age_ms >= LOOK_MS) {
         return LOOK_MS;
     }
     return age_ms < SOON_MS ? SOON_MS : age_ms < AGAIN_MS ? age_ms : AGAIN_MS;
 }
 
-static void lost(struct stand *stand)
+static void lost(struct waiter *waiter)
 {
-    struct mono expires = stand->request->tenure.expires;
-    struct mono until = expires.us != 0 ? mono_add_ms(expires, LATE_MS) : soon(stand, AGAIN_MS);
-    if (stand->spares) {
-        stands_spare(stand, stand->request->tenure.token);
+    struct mono expires = waiter->request->tenure.expires;
+    struct mono until = expires.us != 0 ? mono_add_ms(expires, LATE_MS) : soon(waiter, AGAIN_MS);
+    if (waiter->spares) {
+        queue_spare(waiter, waiter->request->tenure.token);
     }
-    if (stand->hears->lost != NULL) {
-        stand->hears->lost(stand);
+    if (waiter->callbacks->lost != NULL) {
+        waiter->callbacks->lost(waiter);
     }
-    if (stand->leaving) {
-        over(stand, stand->hears->left);
+    if (waiter->leaving) {
+        over(waiter, waiter->callbacks->left);
         return;
     }
-    if (stand->hands_over && stand->drain_ms == 0) {
-        stands_take(stand, stand->request->tenure.token);
+    if (waiter->hands_over && waiter->drain_ms == 0) {
+        queue_override(waiter, waiter->request->tenure.token);
     }
-    if (is_active(stand) && !str_eq(stand->request->tenure.leader, stand->request->candidate) &&
-        stands_tell_options(stand)) {
-        submit(stand, OP_CAMPAIGN, asked);
+    if (is_active(waiter) && !str_eq(waiter->request->tenure.leader, waiter->request->candidate) &&
+        queue_propose_options(waiter)) {
+        submit(waiter, OP_CAMPAIGN, asked);
         return;
     }
-    stand_plead(stand, &stand->request->tenure);
-    wait(stand, mono_min(until, soon(stand, stand->hands_over ? AGAIN_MS : look_after_ms(stand))));
+    if (is_active(waiter)) {
+        peers_announce(waiter, &waiter->request->tenure);
+    }
+    bool is_locked = waiter->request->tenure.leader.n == 0 && expires.us != 0;
+    if (is_locked) { /* by lock_delay, which an operator may shorten */
+        queue_locked(waiter, expires);
+    }
+    wait(waiter,
+         mono_min(until, soon(waiter, waiter->hands_over || is_locked ? AGAIN_MS : look_after_ms(waiter))));
 }
 
-static void found_nobody(struct stand *stand)
+static void found_nobody(struct waiter *waiter)
 {
-    if (stand->hands_over) { /* which may have conditions */
-        stand->hears->lost(stand);
+    if (waiter->hands_over) { /* which may have conditions */
+        waiter->callbacks->lost(waiter);
     }
-    if (stand->leaving) {
-        over(stand, stand->hears->left);
+    if (waiter->leaving) {
+        over(waiter, waiter->callbacks->left);
         return;
     }
-    stands_found_nobody(stand, is_active(stand));
-    wait(stand, soon(stand, AGAIN_MS));
+    wait(waiter, mono_min(queue_vacant(waiter, is_active(waiter)), soon(waiter, AGAIN_MS)));
+}
+
+/* A leader that campaigns again renews its lease out of turn, unless it has been asked to step down. */
+static bool may_renew(const struct waiter *waiter)
+{
+    return !waiter->exclusive && is_active(waiter) &&
+           scheduler_allow(scheduler_of(waiter), waiter->request, loop_now(waiter->lane->loop)).us ==
+               MONO_NEVER.us;
 }
 
 static void asked(struct election_request *request)
 {
-    struct stand *stand = request->user;
+    struct waiter *waiter = request->user;
     bool campaigned = request->op == OP_CAMPAIGN;
     bool took = request->op == OP_HANDOVER;
     bool is_ours = request->err == EA_OK && str_eq(request->tenure.leader, request->candidate);
-    answered(stand);
-    if (request->err == EA_OK && campaigned && request->elected && !(stand->fresh && request->renewed)) {
-        if (is_returned(stand)) {
+    answered(waiter);
+    if (request->err == EA_OK && campaigned && request->elected && !(waiter->exclusive && request->renewed)) {
+        if (is_returned(waiter)) {
             request->past = request->tenure.token;
-            submit(stand, OP_CAMPAIGN, asked);
+            submit(waiter, OP_CAMPAIGN, asked);
         } else {
-            won(stand);
+            won(waiter);
         }
-    } else if (is_ours && (took || stand->hands_over)) {
-        won(stand);
-    } else if (stand->leaving) {
-        over(stand, stand->hears->left);
-    } else if (is_ours && !campaigned && !stand->fresh && is_active(stand)) {
-        submit(stand, OP_CAMPAIGN, asked); /* it leads already, and passes nobody */
+    } else if (is_ours && (took || waiter->hands_over)) {
+        won(waiter);
+    } else if (waiter->leaving) {
+        over(waiter, waiter->callbacks->left);
+    } else if (is_ours && !campaigned && may_renew(waiter)) {
+        submit(waiter, OP_CAMPAIGN, asked); /* it leads already, and passes nobody */
     } else if (request->err == EA_OK) {
-        lost(stand);
+        lost(waiter);
     } else if (request->err == EA_HELD && took) {
-        ask(stand); /* somebody was quicker */
+        sm_move(&waiter->state, WAITER_QUEUED);
+        ask(waiter); /* somebody was quicker */
     } else if (request->err == EA_NOT_FOUND && !campaigned) {
-        found_nobody(stand);
-    } else if (request->err == EA_UNAVAILABLE) {
-        wait(stand, soon(stand, AGAIN_MS));
+        found_nobody(waiter);
+    } else if (request->err == EA_UNAVAILABLE && waiter->lane->down_checks < OUTAGE_CHECKS) {
+        wait(waiter, soon(waiter, AGAIN_MS));
     } else {
-        over(stand, stand->hears->failed);
+        over(waiter, waiter->callbacks->failed);
     }
 }
 
 /* --- the lane --- */
 
+/* Delivers one notice at a time, because a callback may free the waiter. */
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct stand_lane *lane = CONTAINER_OF(message, struct stand_lane, message);
-    struct stands *stands = lane->lane->api->stands;
-    uv_mutex_lock(&stands->lock);
-    lane->posted = false; /* from here on it may be under way again */
-    uv_mutex_unlock(&stands->lock);
-    for (struct stand_news news; (news = stands_hear(stands, lane)).stand != NULL;) {
-        struct stand *stand = news.stand;
-        if (stand->state == STAND_WAITING && list_is_empty(&stand->work->queued)) {
-            ask(stand);
-        } else if (stand->state == STAND_LEADING && news.shaken) {
-            stand->hears->shaken(stand);
-        } else if (stand->state == STAND_LEADING && news.moved) {
-            stand->hears->moved(stand);
-        } else if (stand->state == STAND_LEADING && news.wanted) {
-            stand->hears->wanted(stand);
+    struct scheduler_lane *lane = CONTAINER_OF(message, struct scheduler_lane, message);
+    uv_mutex_lock(&lane->scheduler->lock);
+    lane->posted = false;
+    while (!list_is_empty(&lane->called)) {
+        struct waiter *waiter = CONTAINER_OF(lane->called.next, struct waiter, called);
+        unsigned notices = waiter->notices;
+        waiter->notices = (uint8_t)(notices & (notices - 1));
+        if (waiter->notices == 0) {
+            list_remove(&waiter->called);
+        }
+        uv_mutex_unlock(&lane->scheduler->lock);
+        if (notices != 0) {
+            waiter->callbacks->notify(waiter, (enum waiter_notice)__builtin_ctz(notices));
+        } else if (waiter_is(waiter, WAITER_QUEUED) && list_is_empty(&waiter->work->queued)) {
+            ask(waiter);
+        }
+        uv_mutex_lock(&lane->scheduler->lock);
+    }
+    uv_mutex_unlock(&lane->scheduler->lock);
+}
+
+static void check_health(struct loop *loop, struct loop_timer *timer)
+{
+    struct scheduler_lane *lane = CONTAINER_OF(timer, struct scheduler_lane, health);
+    struct store_status status;
+    store_status(lane->store, &status);
+    lane->down_checks = status.state == STORE_DOWN ? lane->down_checks + 1 : 0;
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HEALTH_MS));
+    /* Only this lane changes its list. A waiter with an operation in flight fails when that does. */
+    for (struct list *at = lane->waiters.next; at != &lane->waiters && lane->down_checks >= OUTAGE_CHECKS;) {
+        struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_lane)->waiter;
+        at = at->next;
+        if (waiter_is(waiter, WAITER_QUEUED)) {
+            election_request_clear(waiter->request, EA_UNAVAILABLE, str_of(status.why));
+            over(waiter, waiter->callbacks->failed);
         }
     }
 }
 
-void stand_lane_init(struct stand_lane *lane)
+void waiter_lane_init(struct scheduler_lane *lane)
 {
     lane->message.deliver = deliver;
     lane->next.run = ask_next;
+    lane->health.fire = check_health;
+    list_init(&lane->waiters);
     list_init(&lane->called);
     list_init(&lane->queue);
 }
 
 /* --- coming and going --- */
 
-void stand_begin(struct stand *stand)
+void waiter_init(struct waiter *waiter, struct scheduler_lane *lane, const struct waiter_callbacks *callbacks,
+                 const struct waiter_bid *bid)
 {
-    *stand->work = (struct stand_work){.stand = stand, .timer.fire = timer_fire, .task.run = settle};
-    stand->free = false;
-    stand->chosen = false;
-    stand->offer = 0;
-    stand->calm = 0;
-    stand->has_told = false;
-    stand->since = loop_now(stand->lane->loop);
-    list_init(&stand->called);
-    list_init(&stand->work->queued);
-    stand->state = STAND_WAITING;
-    if (lane_of(stand)->since.us == 0) {
-        lane_of(stand)->since = stand->since;
-    }
-    store_subscribe(stand->lane->store, STORE_EVENTS | STORE_MESSAGES);
-    stands_line_up(stand);
-    ask(stand);
+    *waiter = (struct waiter){.lane = lane, .callbacks = callbacks, .bid = *bid};
+    sm_init(&waiter->state, states, WAITER_STATES, WAITER_IDLE);
+    list_init(&waiter->called);
 }
 
-void stand_leave(struct stand *stand)
+void waiter_begin(struct waiter *waiter, int64_t waited_ms)
 {
-    assert(stand->state != STAND_OVER);
-    stand->leaving = true;
-    if (stand->state == STAND_WAITING) {
-        over(stand, stand->hears->left);
-    } else {
-        stands_go(stand);
-        stands_step_out(stand); /* the next one need not wait for the answer */
+    struct scheduler_lane *lane = waiter->lane;
+    *waiter->work = (struct waiter_work){.waiter = waiter, .timer.fire = timer_fire, .task.run = settle};
+    waiter->free = false;
+    waiter->chosen = false;
+    waiter->offer = 0;
+    waiter->calm = 0;
+    waiter->leaving = false;
+    waiter->since = soon(waiter, -waited_ms);
+    list_init(&waiter->work->queued);
+    sm_move(&waiter->state, WAITER_QUEUED);
+    if (lane->since.us == 0) {
+        lane->since = loop_now(lane->loop);
     }
+    if (list_is_empty(&lane->waiters)) {
+        lane->down_checks = 0;
+        loop_timer_start(lane->loop, &lane->health, soon(waiter, HEALTH_MS));
+    }
+    store_subscribe(waiter->lane->store, STORE_EVENTS | STORE_MESSAGES);
+    queue_join(waiter);
+    ask(waiter);
+}
+
+void waiter_leave(struct waiter *waiter)
+{
+    assert(!waiter_is(waiter, WAITER_IDLE) && !waiter_is(waiter, WAITER_LEADING));
+    waiter->leaving = true;
+    if (waiter_is(waiter, WAITER_QUEUED)) {
+        over(waiter, waiter->callbacks->left);
+    } else {
+        queue_abandon(waiter);
+        queue_leave(waiter); /* the next one need not wait for the answer */
+    }
+}
+
+bool waiter_may_campaign(struct waiter *waiter)
+{
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool may = line_is_first(&waiter->place) &&
+               !mono_before(loop_now(waiter->lane->loop), queue_yields_until(waiter)) &&
+               !remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->lane->loop));
+    uv_mutex_unlock(&scheduler->lock);
+    return may;
 }

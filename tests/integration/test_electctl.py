@@ -35,7 +35,7 @@ def test_an_election_from_its_first_campaign_to_its_last_resignation(ctl):
     assert ctl.run("elect", "resign", "job", "carol", "--token", token)[0] == NO  # that was alice's
     assert ctl.run("elect", "resign", "job", "carol")[:2] == (YES, "carol has resigned\n")
     code, out, err = ctl.run("elect", "leader", "job")
-    assert (code, out, err) == (NO, "", "electctl: nobody holds the election\n")
+    assert (code, out, err) == (NO, "", "electctl: the election has no leader\n")
 
 
 def test_a_campaign_may_wait_for_its_turn(ctl, agent):
@@ -55,7 +55,7 @@ def test_programs_get_the_answers_of_the_api(ctl):
     assert ctl.json("elect", "leaders") == (YES, {"kind": "default", "leaders": []})
     code, info = ctl.json("elect", "info", "job", "-k", "batch")
     assert code == YES and info["leader"] == "alice" and {c["name"] for c in info["candidates"]} == {"alice", "bob"}
-    assert ctl.json("elect", "leader", "job") == (NO, {"leader": "", "code": "NOT_FOUND", "message": "nobody holds the election"})
+    assert ctl.json("elect", "leader", "job") == (NO, {"leader": "", "code": "NOT_FOUND", "message": "the election has no leader"})
     assert ctl.json("control", "status") == (YES, {"state": "active", "mode": "normal", "active_zone": "", "zc_connected": False, "peer_connected": False})
 
 

@@ -138,7 +138,7 @@ def test_a_shell_goes_on_elsewhere_with_its_token(pair):  # noqa: F811
         wait_for(lambda: again.actions()[:1] == ["renewed"], "it to go on")
         assert again.told[0]["token"] == token
         first.process.wait(10 * SLOW)  # its agent ends it, and nothing is resigned by that
-        wait_for(lambda: first.told[-1]["reason"] == "it goes on with another stream", "what it said last to be read")
+        wait_for(lambda: first.told[-1]["reason"] == "the lease moved to another stream", "what it said last to be read")
         assert there.json("GET", "/election/demo")[1]["token"] == token
         again.close()
         heir.wait("elected")

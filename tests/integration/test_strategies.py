@@ -44,7 +44,7 @@ def test_the_preferred_candidate_takes_over_itself(pair):  # noqa: F811
     first = Beating(there, "first", priority=0)
     token = first.wait("elected").token
     assert second.wait("lost").token < token
-    assert second.wait("drain").reason == "a preferred candidate stands"
+    assert second.wait("drain").reason == "a preferred candidate is waiting"
     assert "elected" not in third.actions()
     changes = [(event["action"], event["leader"]) for event in here.json("GET", "/elections/default/job")[1]["events"]]
     assert changes == [("elected", "second"), ("handed_over", "first")]  # no third party, and nobody for a while
@@ -78,7 +78,7 @@ def test_a_handover_waits_for_the_leader(pair):  # noqa: F811
     status, answer = there.json("PUT", "/election/job", {"leader": "c", "term": 3000, "from": "a", "drain": 2000})
     assert status == 200
     assert int(answer["token"]) == c.wait("elected").token
-    assert a.wait("drain").reason == "the election is handed over" and a.wait("lost")
+    assert a.wait("drain").reason == "a handover was requested" and a.wait("lost")
     assert "elected" not in b.actions()
     assert there.json("PUT", "/election/job", {"leader": "b", "term": 3000, "from": "a", "drain": 2000})[0] == 409
     time.sleep(1)
@@ -95,7 +95,7 @@ def test_a_handover_replaces_who_does_not_answer_when_its_validity_is_over(pair)
     start = time.monotonic()
     status, answer = there.json("PUT", "/election/job", {"leader": "x", "term": 60000, "drain": 1000})
     assert status == 200 and 1 <= time.monotonic() - start < 4 * SLOW
-    assert a.wait("lost").reason == "it did not finish in time"
+    assert a.wait("lost").reason == "the drain timed out"
     assert here.json("GET", "/election/job")[1]["leader"] == "x"
     a.end()
 
@@ -112,7 +112,7 @@ def test_who_does_not_finish_is_told_so_by_an_agent_that_was_kept_waiting(pair):
     time.sleep(2.2)
     here.go_on()
     asks.join()
-    assert a.wait("lost").reason == "it did not finish in time"
+    assert a.wait("lost").reason == "the drain timed out"
     a.end()
 
 

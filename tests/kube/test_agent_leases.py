@@ -241,7 +241,7 @@ def test_what_cannot_be_decided_is_said_in_time(agents, kube, fault):
     answers = at_once(lambda: campaign(agent, "job", "b"), lambda: extend(agent, "job", "a"), lambda: agent.json("GET", "/election/job"))
     assert time.monotonic() - began < 3.5 * SLOW
     for status, answer in answers:
-        assert status == 412 and "cannot decide" in answer["message"], answer
+        assert status == 412 and answer["code"] == "UNAVAILABLE", answer
     kube.heal()
     assert extend(agent, "job", "a", 60000)[0] == 200
 

@@ -113,7 +113,7 @@ struct str guard_text(const ProtobufCMessage *request, struct str name)
 static struct auth_wish wish_of(const struct call *call)
 {
     const ProtobufCMessage *request = call->request;
-    const struct stand_bid *bid = call->bid;
+    const struct waiter_bid *bid = call->bid;
     if (bid != NULL) {
         return (struct auth_wish){call->method->role, bid->kind, bid->election, bid->candidate};
     }

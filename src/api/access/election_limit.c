@@ -3,7 +3,7 @@
 #include "api/access/authorize.h"
 #include "api/codec/pb.h"
 #include "core/names.h"
-#include "scheduler/queue.h"
+#include "scheduler/scheduler.h"
 
 /* Far from the limit, elections are counted so often. */
 #define COUNT_US INT64_C(50000)
@@ -63,14 +63,6 @@ static void on_message(struct call *call, const ProtobufCMessage *message)
     }
 }
 
-static bool somebody_stands(struct stands *stands, const struct election_request *request)
-{
-    uv_mutex_lock(&stands->lock);
-    bool found = stands_first(&stands->lines, request->kind, request->election) != NULL;
-    uv_mutex_unlock(&stands->lock);
-    return found;
-}
-
 static void told(struct election_request *request)
 {
     const struct question *question = request->user;
@@ -81,7 +73,7 @@ static void told(struct election_request *request)
     call->on_end = NULL;
     if (call->gone || question->left) {
         call_fail(call, EA_CANCELLED, STR(""));
-    } else if (request->err != EA_NOT_FOUND || somebody_stands(api->stands, request) ||
+    } else if (request->err != EA_NOT_FOUND || scheduler_is_waiting(api->scheduler, request) ||
                take_room(api, loop_now(call->lane->loop))) {
         call->method->handle(call);
     } else {

@@ -175,7 +175,7 @@ static void drop_first(struct call *call)
     }
 }
 
-void call_forget_request(struct call *call, const struct stand_bid *bid)
+void call_forget_request(struct call *call, const struct waiter_bid *bid)
 {
     call->request = NULL;
     call->bid = bid;

@@ -17,7 +17,7 @@
 #include "base/error.h"
 
 struct call;
-struct stand_bid;
+struct waiter_bid;
 
 /* What a protocol (rest.c, grpc_bind.c) does for a call. */
 struct call_protocol {
@@ -47,7 +47,7 @@ struct call {
     struct arena *arena;             /* the exchange's */
     const ProtobufCMessage *request; /* of the type method->request; NULL: not read yet, or forgotten */
     struct call_message *first;      /* a dialog's: its memory; NULL: there is none */
-    const struct stand_bid *bid;     /* what a forgotten request was for */
+    const struct waiter_bid *bid;    /* what a forgotten request was for */
     struct mono arrived;             /* validity counts from here */
     struct mono deadline;            /* the client's; MONO_NEVER if it named none */
     uint64_t who;                    /* the caller, for its limits */
@@ -88,7 +88,7 @@ void call_run(struct call *call);
 void call_lost(struct call *call);
 
 /* The call goes on for long, and needs nothing of its request any more but for whom it stands. `bid` lives as long as the call. */
-void call_forget_request(struct call *call, const struct stand_bid *bid);
+void call_forget_request(struct call *call, const struct waiter_bid *bid);
 
 /*
  * A method that answers with a stream (ANSWER_EVENTS) tells as many messages as it likes before call_fail() ends the

@@ -15,7 +15,7 @@ struct observe;
 struct pods_call;
 struct rest;
 struct quotas;
-struct stands;
+struct scheduler;
 
 struct api_lane {
     struct api *api;
@@ -53,7 +53,7 @@ struct api {
     struct rest *rest;          /* immutable */
     struct rest *admin;         /* the admin handler's; immutable */
     struct observe *observe;
-    struct stands *stands;
+    struct scheduler *scheduler;
     struct control *control;
     atomic_bool draining;
     atomic_uint_fast64_t rate; /* calls a second for each lane; 0: no limit */

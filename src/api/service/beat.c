@@ -1,7 +1,4 @@
-/*
- * The method Beat: who stands for an election and lives. The store keeps it, so that candidates at other agents and on the
- * servers themselves are told of, too; for a store that does not, this agent does.
- */
+/* The Beat method: records a candidate's heartbeat in the store and returns the candidates that are alive. */
 #include <assert.h>
 #include <string.h>
 
@@ -11,9 +8,7 @@
 #include "core/alive.h"
 #include "core/names.h"
 
-#define LIVE_MAX_MS      60000
-#define PRIORITY_DEFAULT 1
-#define PRIORITY_MAX     1000000
+#define LIVE_MAX_MS 60000
 
 /* A server that does not answer keeps nobody waiting for longer. */
 #define PATIENCE_MS 250

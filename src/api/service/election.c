@@ -1,7 +1,6 @@
 /*
- * The service Election: what clients sent is checked here, the store decides, and its answer becomes the
- * API's (docs/api.md, docs/errors.md). The checks are in election_check.c, the
- * long answers in election_view.c, and election_twin.c looks after names with a slash.
+ * The unary methods of the Election service: submits a validated request (validate.c) to the store or the scheduler (wait.c), and
+ * turns the result into a response.
  *
  * A request's way:  check ──► submit ──► decided ──► answer
  *                               ▲           │ extend only: the store could not decide, tries are left
@@ -18,7 +17,7 @@
 #include "api/services.h"
 #include "base/mem.h"
 #include "core/lease.h"
-#include "scheduler/waiter.h"
+#include "scheduler/succession.h"
 
 /* What is left of the validity that a grant gives, at this very moment. */
 static int64_t validity_left_ms(const struct election_call *state)
@@ -40,7 +39,9 @@ static int64_t lease_shown_ms(const struct election_call *state)
 /* A grant that comes too late is none (promise 3). */
 static void fail_late(struct call *call)
 {
-    call_fail(call, EA_UNAVAILABLE, STR("the store decided too late: nothing is left of the term"));
+    call_fail(
+        call, EA_UNAVAILABLE,
+        STR("store unavailable: the lease expired before the store responded; retry, or use a longer term"));
 }
 
 /* --- failures --- */
@@ -57,14 +58,13 @@ static struct str held_message(const struct call *call, const struct election_re
 {
     const char *leader = quoted(call, request->tenure.leader);
     if (request->op == OP_HANDOVER) {
-        return request->tenure.leader.n == 0
-                   ? STR("nobody holds the election, and the request names its holder")
-                   : arena_format(call->arena, "held by %s with token %" PRIu64, leader,
-                                  request->tenure.token);
+        return request->tenure.leader.n == 0 ? STR("handover condition not met: the election has no leader")
+                                             : arena_format(call->arena, "held by %s with token %" PRIu64,
+                                                            leader, request->tenure.token);
     }
     if (str_eq(request->tenure.leader, request->candidate)) {
         return arena_format(call->arena,
-                            "the tenure with token %" PRIu64 " is over: %s leads with token %" PRIu64,
+                            "the lease with token %" PRIu64 " has ended: %s leads with token %" PRIu64,
                             request->token, leader, request->tenure.token);
     }
     return arena_format(call->arena, "held by %s", leader);
@@ -74,21 +74,29 @@ static struct str missing_message(const struct election_request *request)
 {
     switch (request->op) {
     case OP_RESIGN:
-        return STR("this candidate does not hold the election, or not with this token");
+        return STR("cannot resign: the candidate is not the leader, or the fencing token does not match");
     case OP_EXTEND:
-        return STR("nobody holds the election: campaign again");
+        return STR("the election has no leader; campaign again");
     case OP_INFO:
-        return STR("nothing is known about the election");
+        return STR("election not found");
     default:
-        return STR("nobody holds the election");
+        return STR("the election has no leader");
     }
+}
+
+struct str election_store_error(const struct call *call, const struct election_request *request)
+{
+    if (request->why.n == 0) {
+        return request->err == EA_FULL ? STR("the store is full") : str_of(err_text(request->err));
+    }
+    return arena_format(call->arena, "%s%.*s", request->err == EA_UNAVAILABLE ? "store unavailable: " : "",
+                        STR_ARG(request->why));
 }
 
 static void fail(struct election_call *state)
 {
     struct call *call = state->call;
     const struct election_request *request = &state->request;
-    struct str why = request->why;
     switch (request->err) {
     case EA_HELD:
         call_fail(call, EA_HELD, held_message(call, request));
@@ -96,16 +104,9 @@ static void fail(struct election_call *state)
     case EA_NOT_FOUND:
         call_fail(call, EA_NOT_FOUND, missing_message(request));
         break;
-    case EA_UNAVAILABLE:
-        call_fail(call, EA_UNAVAILABLE,
-                  why.n > 0 ? arena_format(call->arena, "the store cannot decide: %.*s", STR_ARG(why))
-                            : STR("the store cannot decide"));
-        break;
-    case EA_FULL:
-        call_fail(call, EA_EXHAUSTED, why.n > 0 ? why : STR("the store is at its limit"));
-        break;
     default:
-        call_fail(call, request->err, why.n > 0 ? why : str_of(err_text(request->err)));
+        call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err,
+                  election_store_error(call, request));
         break;
     }
 }
@@ -125,6 +126,11 @@ static void answer_campaigned(struct election_call *state)
     result.leader = election_text(state->call, request->tenure.leader);
     result.kind = election_text(state->call, request->kind);
     result.token = request->tenure.token;
+    result.metadata =
+        election_text(state->call, request->elected ? request->metadata : request->tenure.metadata);
+    result.fail_back_delay = request->tenure.options.fail_back_delay_ms;
+    result.min_tenure = request->tenure.options.min_tenure_ms;
+    result.lock_delay = request->tenure.options.lock_delay_ms;
     call_answer(state->call, &result.base);
 }
 
@@ -134,6 +140,9 @@ static void answer_granted(struct election_call *state)
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
     value.token = state->request.tenure.token;
+    if (state->successor.n > 0) {
+        value.successor = election_text(state->call, state->successor);
+    }
     bool is_seen =
         state->request.op == OP_HANDOVER && state->request.renewed; /* its candidate took it itself */
     value.expires_in = is_seen ? lease_shown_ms(state) : validity_left_ms(state);
@@ -162,6 +171,7 @@ static void answer_got(struct election_call *state)
         return;
     }
     value.value = election_text(state->call, state->request.tenure.leader);
+    value.metadata = election_text(state->call, state->request.tenure.metadata);
     value.token = state->request.tenure.token;
     call_answer(state->call, &value.base);
 }
@@ -183,7 +193,8 @@ static void answer(struct election_call *state)
         answer_got(state);
         break;
     case OP_INFO:
-        stands_show(state->call->lane->api->stands, &state->request, loop_wall(state->call->ex->loop));
+        scheduler_add_waiters(state->call->lane->api->scheduler, &state->request,
+                              loop_wall(state->call->ex->loop));
         election_view_info(state, lease_shown_ms(state));
         break;
     case OP_LIST:
@@ -242,13 +253,56 @@ static bool is_grant(const struct election_request *request)
     return (request->op == OP_CAMPAIGN && request->elected) || request->op == OP_HANDOVER;
 }
 
-/* Its candidate leads already, by what an old call of it, whose client has gone, is giving back: see stands_count_on(). */
+/* Its candidate leads already, by what an old call of it, whose client has gone, is giving back: see scheduler_keep_grant(). */
 static bool is_returned(const struct election_call *state)
 {
     const struct election_request *request = &state->request;
     bool counts = (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
                   (request->op == OP_EXTEND && request->token == 0); /* else it knew of the tenure before */
-    return request->err == EA_OK && counts && !stands_count_on(state->call->lane->api->stands, request);
+    return request->err == EA_OK && counts &&
+           !scheduler_keep_grant(state->call->lane->api->scheduler, request);
+}
+
+static struct scheduler_lane *scheduler_lane_of(const struct election_call *state)
+{
+    return scheduler_lane(state->call->lane->api->scheduler, state->call->lane->index);
+}
+
+static void on_options(struct election_request *read)
+{
+    struct election_call *state = read->user;
+    if (read->err == EA_OK) {
+        state->successor =
+            succession_successor(scheduler_lane_of(state), &state->request, &read->tenure.options);
+    }
+    answer_granted(state);
+}
+
+/* If a better candidate is waiting, completes a renewal with `successor`. Renewals do not return the current options on every
+ * store, so this takes a read. */
+static bool find_successor(struct election_call *state)
+{
+    const struct election_request *request = &state->request;
+    const struct api_lane *lane = state->call->lane;
+    if (!state->preemptible ||
+        succession_successor(scheduler_lane_of(state), request, &(struct strategy){0}).n == 0) {
+        return false;
+    }
+    struct mono now = loop_now(lane->loop);
+    struct election_request *read = arena_alloc(request->arena, sizeof *read);
+    *read = (struct election_request){
+        .op = OP_GET,
+        .kind = request->kind,
+        .election = request->election,
+        .start = now,
+        .deadline = mono_min(request->deadline,
+                             mono_add_ms(now, request->term_ms / 10)), /* the renewal matters more */
+        .arena = request->arena,
+        .done = on_options,
+        .user = state,
+    };
+    store_submit(lane->store, lane->index, read);
+    return true;
 }
 
 static void decided(struct election_request *request)
@@ -265,13 +319,13 @@ static void decided(struct election_request *request)
     if (request->err == EA_OK) {
         bool is_seen = state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
         if (request->op == OP_HANDOVER && !is_seen) {
-            stands_tell_heir(state->call->lane, request);
+            succession_handed_over(scheduler_lane_of(state), request);
         }
         if (request->op == OP_EXTEND ||
             request->renewed) { /* a leader without a stream: it may have to stop */
             store_subscribe(state->call->lane->store, STORE_MESSAGES);
         }
-        if (!is_grant(request) || !election_twin_look(state, answer)) {
+        if (!(is_grant(request) ? election_twin_look(state, answer) : find_successor(state))) {
             answer(state);
         }
     } else if (!retry(state)) {
@@ -287,7 +341,7 @@ static void refuse_moving(struct election_call *state)
         lost.kind = election_text(state->call, state->request.kind);
         call_answer(state->call, &lost.base);
     } else {
-        call_fail(state->call, EA_HELD, STR("the election moves to another candidate: stop leading"));
+        call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
     }
 }
 
@@ -312,16 +366,17 @@ static void run(struct call *call, enum election_op op,
     if (decides && control_refuses(call)) {
         return;
     }
-    struct stands *stands = call->lane->api->stands;
+    struct scheduler *scheduler = call->lane->api->scheduler;
     state->allowed = MONO_NEVER;
     if (state->wait_ms == 0 && (op == OP_CAMPAIGN || op == OP_EXTEND)) {
-        state->allowed = stands_allow(stands, &state->request, call->arrived);
+        state->allowed = scheduler_allow(scheduler, &state->request, call->arrived);
     }
     if (!mono_before(call->arrived, state->allowed)) {
         refuse_moving(state);
     } else if (state->wait_ms > 0 ||
-               (op == OP_HANDOVER && (state->drain_ms > 0 || stands_know(stands, &state->request)))) {
-        election_wait(state, decided);
+               (op == OP_HANDOVER &&
+                (state->drain_ms > 0 || scheduler_is_waiting(scheduler, &state->request)))) {
+        wait_begin(state, decided);
     } else {
         submit(state, call->arrived);
     }

@@ -18,6 +18,10 @@ struct election_call {
     int32_t wait_ms;     /* campaign: for how long to wait for the election */
     int32_t drain_ms;    /* handover: how long the leader may take to stop; 0: it is not asked */
     struct mono allowed; /* until then its candidate may be told that it leads */
+    int64_t waited_ms;   /* campaign: the candidacy's age before this call */
+    bool exclusive;      /* campaign: see waiter.exclusive */
+    bool preemptible;    /* extend: the request has a priority */
+    struct str successor;
     struct waiting *waiting;
 };
 
@@ -34,6 +38,11 @@ enum err election_check_get(struct election_call *state, struct error *error) EA
 /* The options of an election, as both kinds of candidacies name them. */
 enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
                                 struct strategy *out, struct error *error) EA_MUST_CHECK;
+
+enum err election_check_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;
+
+/* The message for a request that the store could not carry out; in the call's arena. */
+struct str election_store_error(const struct call *call, const struct election_request *request);
 
 /* Answers the call with what the store knows. `left_ms`: of the leader's lease. */
 void election_view_info(struct election_call *state, int64_t left_ms);

@@ -1,66 +1,36 @@
+/* The Hold method: validates the request and translates what the client does into inputs of its session. */
+#include "api/codec/pb.h"
 #include "api/service/election.h"
 #include "api/service/hold_session.h"
 #include "api/services.h"
 #include "base/hlc.h"
+#include "base/mem.h"
 #include "core/names.h"
-
-#define PRIORITY_DEFAULT 1
-#define PRIORITY_MAX     1000000
-
-/* An agent that shuts down gives its leaders so long to finish, or to go on elsewhere. */
-#define DRAIN_MS 2000
-
-/* --- the client --- */
 
 static void on_gone(struct call *call)
 {
-    struct session *session = call->state;
-    /* A stream over gRPC that was cancelled may be the doing of a proxy that has lost the client. */
+    struct hold_session *session = call->state;
+    /* A canceled gRPC stream may only mean that a proxy has lost the client. */
     bool closed = !call->dialog && call->ex->left;
-    session_close(session, closed || session->fast_release ? RESIGNS : BREAKS);
-}
-
-/* That alone may be a proxy's word for a client that it has lost. */
-static void on_end(struct call *call)
-{
-    struct session *session = call->state;
-    session_close(session, session->fast_release ? RESIGNS : BREAKS);
-}
-
-/* What is said of an earlier tenure came late. */
-static bool has_stopped(const struct session *session, const PB(HoldRequest) * in)
-{
-    bool leads = session->place == LEADING || session->place == MOVING;
-    return leads && in->drained && (in->drained_token == 0 || in->drained_token == session->hold.token);
+    hold_session_stop(session, closed || session->fast_release ? ENDING_RELEASE : ENDING_DETACH);
 }
 
 static void on_message(struct call *call, const ProtobufCMessage *message)
 {
-    struct session *session = call->state;
+    struct hold_session *session = call->state;
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)message;
-    if (session->ending != GOES_ON) {
-        return;
-    }
-    session->heartbeat = in->heartbeat;
-    hold_heard(&session->hold, loop_now(session->lane->loop));
-    if (in->leaving) {
-        session_close(session, RESIGNS);
-    } else if (has_stopped(session, in)) {
-        session->ending = STANDS_AGAIN;
-        if (!session->asks) {
-            session_resign(session, "resigned");
-        }
-    } else if (session->place == LEADING) {
-        session_tell_leading(session, "renewed");
-        session_arm(session);
-    } else if (session->place == SILENT) {
-        session_begin_standing(session);
+    uint64_t token = session->hold.token;
+    bool drained = in->drained && token != 0 && (in->drained_token == 0 || in->drained_token == token);
+    if (in->leaving || drained) {
+        session->heartbeat = in->heartbeat;
+        hold_heard(&session->hold, loop_now(call->lane->loop));
+        hold_session_stop(session, in->leaving ? ENDING_RESIGN : ENDING_STEP_DOWN);
+    } else if (session->ending == ENDING_NONE) {
+        hold_session_heartbeat(session, in->heartbeat);
     }
 }
 
-/* --- beginning --- */
-
-static enum err check(const struct api *api, const PB(HoldRequest) * in, struct stand_bid *bid,
+static enum err check(const struct api *api, const PB(HoldRequest) * in, struct waiter_bid *bid,
                       struct error *error)
 {
     const struct api_options *options = &api->options;
@@ -80,11 +50,13 @@ static enum err check(const struct api *api, const PB(HoldRequest) * in, struct 
         err =
             election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);
     }
+    err = err == EA_OK ? election_check_metadata(in->metadata, error) : err;
     if (err == EA_OK && in->token >= HLC_LIMIT) {
-        err = error_set(error, EA_INVALID, "token: must be below 2^53");
+        err = error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
+                        (unsigned long long)in->token);
     }
     if (err == EA_OK && atomic_load(&api->draining)) {
-        err = error_set(error, EA_LEAVING, "the agent shuts down");
+        err = error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     }
     return err;
 }
@@ -98,16 +70,16 @@ static char *keep(struct str *text, char *to)
     return to + text->n + 1;
 }
 
-static struct session *session_new(struct call *call, struct stand_bid bid)
+static struct hold_session *session_new(struct call *call, struct waiter_bid *bid, struct str metadata)
 {
-    size_t n = sizeof(struct session) + bid.kind.n + bid.election.n + bid.candidate.n + 3;
-    struct session *session = arena_zalloc(call->arena, n);
+    size_t n = bid->kind.n + bid->election.n + bid->candidate.n + metadata.n + 4;
+    struct hold_session *session = arena_zalloc(call->arena, sizeof *session + n);
     session->call = call;
-    session->lane = call->lane;
-    char *at = keep(&bid.kind, session->texts);
-    at = keep(&bid.election, at);
-    (void)keep(&bid.candidate, at);
-    session_init_stand(session, &bid);
+    session->metadata = metadata;
+    char *at = keep(&bid->kind, session->texts);
+    at = keep(&bid->election, at);
+    at = keep(&bid->candidate, at);
+    (void)keep(&session->metadata, at);
     return session;
 }
 
@@ -115,55 +87,34 @@ void hold_election(struct call *call)
 {
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)call->request;
     struct error error = ERROR_NONE;
-    struct stand_bid bid = {.priority = 0};
+    struct waiter_bid bid = {.priority = 0};
     enum err err = check(call->lane->api, in, &bid, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
-    struct session *session = session_new(call, bid);
+    struct hold_session *session = session_new(call, &bid, str_of(in->metadata));
     hold_init(&session->hold, in->term, call->dialog, loop_now(call->lane->loop));
-    session->drain = MONO_NEVER;
-    session->consider = MONO_NEVER;
-    session->timer.fire = session_fire;
     session->heartbeat = in->heartbeat;
     session->fast_release = in->fast_release;
     call->state = session;
     call->on_gone = on_gone;
     call->on_message = on_message;
-    call->on_end = on_end;
+    call->on_end = on_gone;
     call->ex->lasts = true;
     if (!call->dialog) { /* no heartbeats: that events arrive has to do */
         exchange_patience(call->ex, in->term < CALL_PATIENCE_MS ? in->term : CALL_PATIENCE_MS);
     }
-    list_insert(&call->lane->holds, &session->of_lane);
     uint64_t token = in->token;
-    call_forget_request(call, &session->stand.bid);
-    if (token != 0 && !session->fast_release) {
-        session->place = MOVING;
-        stand_take_along(&session->stand, token);
-        hold_elected(&session->hold, token, loop_now(call->lane->loop));
-        session_renew(session);
-        return;
-    }
-    session->past = token; /* its old agent may be resigning it at this moment */
-    session_begin_standing(session);
+    call_forget_request(call, &session->waiter.bid);
+    hold_session_begin(session, &bid, token);
 }
 
 void hold_drain(struct api_lane *lane)
 {
     for (struct list *at = lane->holds.next; at != &lane->holds;) {
-        struct session *session = CONTAINER_OF(at, struct session, of_lane);
+        struct hold_session *session = CONTAINER_OF(at, struct hold_session, of_lane);
         at = at->next;
-        bool drains = session->drain.us != MONO_NEVER.us && !session->moves;
-        if (session->place == LEADING && session->ending == GOES_ON && !drains) {
-            session->moves = false;
-            session->drain = mono_add_ms(loop_now(lane->loop), DRAIN_MS);
-            session_tell_tenure(session, "drain", "the agent shuts down", DRAIN_MS);
-            stand_make_room(&session->stand);
-            session_arm(session);
-        } else if (session->place != LEADING && session->place != PASSING && session->ending == GOES_ON) {
-            session_close(session, BREAKS);
-        }
+        hold_session_shutdown(session);
     }
 }

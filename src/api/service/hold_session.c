@@ -1,352 +1,619 @@
 #include "api/service/hold_session.h"
 
-/* Who has stopped, and stays, lets others go first for so long. */
-#define YIELD_MS 1000
+#include "api/service/control.h"
+#include "api/service/election.h"
+#include "base/flight.h"
+#include "base/mem.h"
+#include "scheduler/succession.h"
 
-/* --- the end --- */
+#define PASS_MS     250  /* for a successor to take the lease */
+#define POLL_MS     250  /* for another agent to confirm a rival */
+#define YIELD_MS    1000 /* for others to campaign before a leader that has stepped down */
+#define SHUTDOWN_MS 2000 /* for a leader to finish or move when the agent shuts down */
+#define OPTIONS_MS  2000 /* between reads of the options while they delay a rival */
 
-static void end(struct session *session, enum err err, struct str message)
+#define TO(state)  SM_TO(SESSION_##state)
+#define TO_STOPPED (TO(STANDING) | TO(RESIGNING))
+#define LEADS      (TO(LEADING) | TO(DRAINING) | TO(CLOSING))
+
+static const struct sm_state states[SESSION_STATES] = {
+    [SESSION_SILENT] = {"hold silent", TO(STANDING) | TO(RESUMING), false},
+    [SESSION_STANDING] = {"hold standing", TO(SILENT) | TO(LEADING), false},
+    [SESSION_RESUMING] = {"hold resuming", TO_STOPPED | TO(LEADING), false},
+    [SESSION_LEADING] = {"hold leading", TO_STOPPED | TO(DRAINING) | TO(CLOSING), false},
+    [SESSION_DRAINING] = {"hold draining", TO_STOPPED | TO(CLOSING) | TO(PASSING) | TO(YIELDING), false},
+    [SESSION_CLOSING] = {"hold closing", TO(RESIGNING) | TO(PASSING), false},
+    [SESSION_PASSING] = {"hold passing", TO_STOPPED | TO(PASSING), false},
+    [SESSION_RESIGNING] = {"hold resigning", TO(YIELDING), false},
+    [SESSION_YIELDING] = {"hold yielding", TO(STANDING), false},
+};
+
+struct session_operation {
+    struct election_request request;
+    struct waiter_work work;
+    struct arena arena;
+};
+
+/* --- State and timer --- */
+
+static bool is_in(const struct hold_session *session, uint32_t set)
+{
+    return (SM_TO(sm_now(&session->state)) & set) != 0;
+}
+
+static struct mono now_of(const struct hold_session *session)
+{
+    return loop_now(session->call->lane->loop);
+}
+
+static void enter(struct hold_session *session, enum session_state state, struct mono deadline)
+{
+    flight_note(now_of(session), states[state].name, session->hold.token, session->ending);
+    sm_move(&session->state, state);
+    session->deadline = deadline;
+    session->consider = MONO_NEVER;
+}
+
+static void arm(struct hold_session *session)
+{
+    struct loop *loop = session->call->lane->loop;
+    struct mono at = mono_min(session->deadline, session->consider);
+    if (session->hold.token != 0 || (is_in(session, TO(STANDING)) && !session->waiter.leaving)) {
+        at = mono_min(at, hold_next(&session->hold));
+    }
+    if (at.us == MONO_NEVER.us || session->busy) { /* the store's result arms it again */
+        loop_timer_stop(loop, &session->timer);
+    } else {
+        loop_timer_start(loop, &session->timer, mono_max(at, mono_add_ms(loop_now(loop), 1)));
+    }
+}
+
+/* --- Store operations --- */
+
+static struct election_request *begin_operation(struct hold_session *session)
+{
+    const struct waiter_bid *bid = &session->waiter.bid;
+    struct session_operation *operation = mem_alloc(sizeof *operation);
+    session->operation = operation;
+    arena_init_exact(&operation->arena, NULL, 0); /* few results need any */
+    operation->request = (struct election_request){
+        .kind = bid->kind,
+        .election = bid->election,
+        .candidate = bid->candidate,
+        .priority = bid->priority,
+        .options = bid->options,
+        .metadata = is_in(session, TO(STANDING) | TO(RESUMING)) ? session->metadata : STR(""),
+        .term_ms = session->hold.term_ms,
+        .past = session->past,
+        .arena = &operation->arena,
+    };
+    return &operation->request;
+}
+
+static void end_operation(struct hold_session *session)
+{
+    if (session->operation != NULL) {
+        arena_reset(&session->operation->arena);
+        mem_free(session->operation);
+    }
+    session->operation = NULL;
+    session->busy = false;
+}
+
+static void submit(struct hold_session *session, enum election_op op, uint64_t token,
+                   void (*done)(struct election_request *request))
+{
+    const struct api_lane *lane = session->call->lane;
+    const struct api_options *options = &lane->api->options;
+    struct election_request *request = begin_operation(session);
+    request->op = op;
+    request->token = token;
+    request->start = now_of(session);
+    request->deadline = mono_add_ms(request->start, options->operation_timeout_ms);
+    if (op == OP_RESIGN) {
+        request->version = session->version;
+    } else if (op == OP_GET) { /* it must not hold up a renewal for long */
+        request->deadline = mono_min(request->deadline, mono_add_ms(request->start, request->term_ms / 6));
+    } else if (is_in(session, TO(DRAINING)) && !session->call->dialog && !session->promised) {
+        int64_t term_ms =
+            (int64_t)request->term_ms + PASS_MS + PASS_MS; /* the lease must outlast the drain to be passed */
+        request->term_ms = (int32_t)(term_ms < options->max_term_ms ? term_ms : options->max_term_ms);
+    }
+    request->done = done;
+    request->user = session;
+    session->busy = true;
+    arm(session);
+    store_submit(lane->store, lane->index, request);
+}
+
+/* --- Ending a leadership or the session --- */
+
+static bool is_shutting_down(const struct hold_session *session)
+{
+    return atomic_load(&session->call->lane->api->draining);
+}
+
+static void unregister(struct hold_session *session)
+{
+    if (waiter_is(&session->waiter, WAITER_LEADING)) {
+        succession_end(&session->waiter);
+    }
+}
+
+static void end(struct hold_session *session, enum err err, struct str message)
 {
     struct call *call = session->call;
-    loop_timer_stop(session->lane->loop, &session->timer);
+    unregister(session);
+    loop_timer_stop(call->lane->loop, &session->timer);
     list_remove(&session->of_lane);
-    session_end_question(session);
+    end_operation(session);
     call->on_gone = NULL;
     call->on_message = NULL;
     call->on_end = NULL;
-    if (err == EA_OK && (call->streams || call->dialog)) {
+    if (err == EA_OK && is_shutting_down(session)) {
+        call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
+    } else if (err == EA_OK && (call->streams || call->dialog)) {
         call_finish(call);
     } else {
         call_fail(call, err != EA_OK ? err : EA_CANCELLED, message);
     }
 }
 
-static void end_quietly(struct session *session)
+static void stand(struct hold_session *session)
 {
-    if (atomic_load(&session->lane->api->draining)) {
-        end(session, EA_LEAVING, STR("the agent shuts down"));
-    } else {
-        end(session, EA_OK, STR(""));
-    }
+    enter(session, SESSION_STANDING, MONO_NEVER);
+    session->reported = UINT64_MAX;
+    session->waiter.leaving = false;
+    session->waiter.request = begin_operation(session);
+    session->waiter.work = &session->operation->work;
+    session->waiter.scratch = &session->operation->arena;
+    arm(session);
+    waiter_begin(&session->waiter, 0);
 }
 
-/* --- a tenure --- */
-
-void session_begin_question(struct session *session)
+/* Continues as a candidate after a leadership, if the client is still there. */
+static void return_to_queue(struct hold_session *session, bool yields)
 {
-    if (session->question != NULL) {
+    if (session->ending > ENDING_STEP_DOWN || is_shutting_down(session)) {
+        end(session, EA_OK, STR(""));
         return;
     }
-    struct stand *stand = &session->stand;
-    struct question *question = mem_alloc(sizeof *question);
-    session->question = question;
-    stand->request = &question->request;
-    stand->work = &question->work;
-    stand->scratch = &question->arena;
-    question->request = (struct election_request){
-        .kind = stand->bid.kind,
-        .election = stand->bid.election,
-        .candidate = stand->bid.candidate,
-        .priority = stand->bid.priority,
-        .options = stand->bid.options,
-        .term_ms = session->hold.term_ms,
-        .past = session->past,
-        .arena = &question->arena,
-    };
-    arena_init_exact(&question->arena, NULL, 0); /* few answers need any */
-}
-
-void session_end_question(struct session *session)
-{
-    struct question *question = session->question;
-    if (question != NULL) {
-        session->past = question->request.past;
-        session->question = NULL;
-        session->stand.request = NULL;
-        session->stand.work = NULL;
-        session->stand.scratch = NULL;
-        arena_reset(&question->arena);
-        mem_free(question);
+    unregister(session);
+    session->waiter.spares = yields || is_in(session, TO(PASSING));
+    session->ending = ENDING_NONE;
+    if (yields) {
+        enter(session, SESSION_YIELDING, mono_add_ms(now_of(session), YIELD_MS));
+        arm(session);
+    } else {
+        stand(session);
     }
 }
 
-void session_submit(struct session *session, enum election_op op, uint64_t token,
-                    void (*done)(struct election_request *request))
+/* An HTTP client whose token is no longer valid gets `standing` without `lost`. */
+static void give_up(struct hold_session *session, enum hold_code code)
 {
-    struct api_lane *lane = session->lane;
-    session_begin_question(session);
-    struct election_request *request = &session->question->request;
-    session->asks = true;
-    request->op = op;
-    request->token = token;
-    request->version = op == OP_RESIGN ? session->version : (struct tenure_version){0};
-    request->term_ms = session->hold.term_ms;
-    if (op == OP_EXTEND && session->moves &&
-        !session->call->dialog) { /* it is passed on when all of its term is over */
-        int64_t longest_ms = lane->api->options.max_term_ms;
-        int64_t term_ms = (int64_t)request->term_ms + PASS_MS + PASS_MS;
-        request->term_ms = (int32_t)(term_ms < longest_ms ? term_ms : longest_ms);
-    }
-    request->start = loop_now(lane->loop);
-    request->deadline = mono_add_ms(request->start, lane->api->options.operation_timeout_ms);
-    request->why = STR("");
-    request->done = done;
-    request->user = session;
-    store_submit(lane->store, lane->index, request);
-}
-
-/* The tenure is over for the client; `past` sees to it that it is never led again. Over HTTP that of another stream may be one
- * that the client has resigned: it stands like everybody, and hears who leads. */
-static void give_up(struct session *session, const char *reason)
-{
-    if (session->place != MOVING || session->call->dialog) {
-        session_tell_tenure(session, "lost", reason, 0);
+    if (!is_in(session, TO(RESUMING)) || session->call->dialog) {
+        hold_event_lost(session, code);
     }
     session->past = session->hold.token > session->past ? session->hold.token : session->past;
+    session->owes_reply = false;
     hold_lost(&session->hold);
-    session->drain = MONO_NEVER;
-    session->consider = MONO_NEVER;
 }
 
-static void rest(struct session *session)
+/* Leaves the lease alone: it has ended, or expires unless the client renews it elsewhere. */
+static void lose(struct hold_session *session, enum hold_code code)
 {
-    if (session->stand.state == STAND_LEADING) {
-        stand_rest(&session->stand);
+    bool is_over = hold_is_over(&session->hold, now_of(session));
+    if (is_over && is_in(session, TO(DRAINING)) && session->call->dialog) {
+        code =
+            HOLD_CODE_DRAIN_TIMEOUT; /* also if a late loop reads the store's result before its own timer */
+    } else if (is_over && hold_is_silent(&session->hold, now_of(session))) {
+        code = HOLD_CODE_HEARTBEAT_TIMEOUT;
+        /* An HTTP client cannot signal that it has recovered, and must not be elected again. */
+        session->ending = session->call->dialog ? session->ending : ENDING_DETACH;
     }
+    give_up(session, code);
+    return_to_queue(session, code == HOLD_CODE_DRAIN_TIMEOUT);
 }
 
-static void yield(struct session *session)
+static void on_resigned(struct election_request *request)
 {
-    session->stand.spares = true;
-    session->place = YIELDING;
-    session->drain = mono_add_ms(loop_now(session->lane->loop), YIELD_MS);
-    session_arm(session);
+    struct hold_session *session = request->user;
+    end_operation(session);
+    return_to_queue(session, true);
 }
 
-/* The election has moved. */
-static void go_on_after(struct session *session)
+/* The session stays registered meanwhile, so that scheduler_allow() keeps limiting the client's own renewals. */
+static void resign(struct hold_session *session, uint64_t token)
 {
-    bool moved = session->place == PASSING;
-    rest(session);
-    session->moves = false;
-    session->version = (struct tenure_version){0};
-    session->drain = MONO_NEVER;
-    if (session->ending != STANDS_AGAIN || atomic_load(&session->lane->api->draining)) {
-        end_quietly(session);
-        return;
+    enter(session, SESSION_RESIGNING, MONO_NEVER);
+    submit(session, OP_RESIGN, token, on_resigned);
+}
+
+static bool pass(struct hold_session *session, bool again)
+{
+    if (!succession_pass(&session->waiter, again, session->version)) {
+        return false;
     }
-    session->ending = GOES_ON;
-    if (moved) {
-        session->stand.spares = true;
-        session_begin_standing(session);
-    } else {
-        yield(session);
-    }
+    session->passed_again = again;
+    enter(session, SESSION_PASSING, mono_add_ms(now_of(session), PASS_MS));
+    arm(session);
+    return true;
 }
 
-static void resigned(struct election_request *request)
-{
-    struct session *session = request->user;
-    session->asks = false;
-    session_end_question(session);
-    go_on_after(session);
-}
-
-/* Until the store has answered, a client that had to stop extends nothing by calls of its own: see stands_allow(). */
-void session_resign_tenure(struct session *session, uint64_t token)
-{
-    session->place = RESIGNING;
-    session_submit(session, OP_RESIGN, token, resigned);
-}
-
-void session_resign(struct session *session, const char *reason)
+static void release(struct hold_session *session, enum hold_code code)
 {
     uint64_t token = session->hold.token;
-    give_up(session, reason);
-    bool leaves = session->place == LEADING && session->stand.leaves;
-    if ((session->moves || leaves) && stand_pass(&session->stand, false, session->version)) {
-        session->place = PASSING;
-        session->again = false;
-        session->drain = mono_add_ms(loop_now(session->lane->loop), PASS_MS);
-        session_arm(session);
-    } else {
-        session_resign_tenure(session, token);
+    give_up(session, code);
+    if (!is_in(session, TO(DRAINING) | TO(CLOSING)) || !pass(session, false)) {
+        resign(session, token);
     }
 }
 
-void session_go_on_ending(struct session *session)
+/* A renewal that the session has not noticed yet changes the version, and the store then rejects the release. */
+static bool may_lead_elsewhere(struct hold_session *session)
 {
-    if (session->place == PASSING) {
-        return; /* from there */
-    }
-    if (session->ending == BREAKS) {
-        if (session->is_elsewhere) {
-            session_tell_tenure(session, "lost", "it goes on with another stream", 0);
+    return session->promised || succession_client_renewed(&session->waiter);
+}
+
+/* The next step of a session that holds a lease and has no operation in flight. */
+static void proceed(struct hold_session *session)
+{
+    enum session_ending ending = session->ending;
+    if (ending == ENDING_NONE) {
+        arm(session);
+    } else if (ending >= ENDING_DETACH || (ending == ENDING_RELEASE && may_lead_elsewhere(session))) {
+        if (ending == ENDING_MOVED) {
+            hold_event_lost(session, HOLD_CODE_MOVED);
         }
-        rest(session);
-        end_quietly(session);
-    } else if (session->ending == RESIGNS && hold_is_over(&session->hold, loop_now(session->lane->loop))) {
-        session_lose(session, "it could not be renewed in time"); /* who knows where it goes on */
+        end(session, EA_OK, STR(""));
+    } else if (ending != ENDING_STEP_DOWN && hold_is_over(&session->hold, now_of(session))) {
+        lose(session, HOLD_CODE_RENEWAL_FAILED);
     } else {
-        session_resign(session, "resigned");
+        session->version = ending == ENDING_RELEASE ? session->version : (struct tenure_version){0};
+        release(session, HOLD_CODE_RESIGNED);
     }
 }
 
-void session_lose(struct session *session, const char *reason)
+/* --- Rivals --- */
+
+static void drain(struct hold_session *session, enum hold_code code, int64_t drain_ms)
 {
-    give_up(session, reason);
-    rest(session);
-    session->moves = false;
-    if (session->ending != GOES_ON || atomic_load(&session->lane->api->draining)) {
-        end_quietly(session);
-    } else {
-        session_begin_standing(session);
-    }
+    struct mono now = now_of(session);
+    enter(session, SESSION_DRAINING, hold_finish(&session->hold, mono_add_ms(now, drain_ms), now));
+    succession_drain(&session->waiter, session->hold.finish);
+    hold_event_drain(session, code, drain_ms);
 }
 
-void session_run_out(struct session *session)
+static void on_options(struct election_request *request);
+
+/* Drains the leader if a rival is due, then proceeds. `options`: just read; NULL: they are read if they matter, because an
+ * operator can change them at any agent. */
+static void consider(struct hold_session *session, const struct strategy *options)
 {
-    if (session->ending != GOES_ON || atomic_load(&session->lane->api->draining)) {
-        session_lose(session, "it did not finish in time");
+    struct mono now = now_of(session);
+    struct succession_rival rival;
+    session->consider = MONO_NEVER;
+    if (!is_in(session, TO(LEADING)) || session->ending != ENDING_NONE ||
+        !succession_rival(&session->waiter, &rival)) {
+        proceed(session);
         return;
     }
-    give_up(session, "it did not finish in time");
-    rest(session);
-    session->moves = false;
-    yield(session);
+    if (!rival.named && options == NULL) {
+        submit(session, OP_GET, 0, on_options);
+        return;
+    }
+    struct claim self = {session->waiter.bid.priority, session->waiter.since};
+    struct mono due = rival.named ? now : strategy_due(options, &self, &rival.claim);
+    if (mono_before(now, due)) {
+        session->consider = mono_min(due, mono_add_ms(now, OPTIONS_MS));
+    } else if (!rival.sure) {
+        succession_poll(&session->waiter);
+        session->consider = mono_add_ms(now, POLL_MS);
+    } else if (rival.named) {
+        drain(session, HOLD_CODE_HANDOVER, rival.drain_ms);
+    } else {
+        drain(session, HOLD_CODE_PREEMPTED, session->hold.term_ms);
+    }
+    arm(session);
 }
 
-void session_close(struct session *session, enum ending ending)
+static void on_options(struct election_request *request)
 {
-    if (session->ending == RESIGNS || session->ending == BREAKS) {
+    struct hold_session *session = request->user;
+    struct strategy options = request->tenure.options;
+    bool is_known = request->err == EA_OK;
+    end_operation(session);
+    if (is_known) {
+        consider(session, &options);
+    } else {
+        session->consider = mono_add_ms(now_of(session), POLL_MS);
+        proceed(session);
+    }
+}
+
+/* --- Renewals --- */
+
+/* Detects renewals by the client at other agents. They count as heartbeats once there were two in a row: a single one may come
+ * from the client's previous stream, or from a process with the same name. */
+static void note_version(struct hold_session *session, const struct election_tenure *tenure)
+{
+    bool changed = !tenure_version_is(tenure->replaced, session->version);
+    session->version = tenure->version;
+    session->promised = session->promised || changed;
+    session->foreign = changed && !session->uncertain ? (uint8_t)(session->foreign + 1) : 0;
+    if (!session->call->dialog && session->foreign >= (session->hold.watched ? 1 : 2)) {
+        hold_heard(&session->hold, now_of(session));
+    }
+}
+
+static void on_renewed(struct election_request *request)
+{
+    struct hold_session *session = request->user;
+    enum err err = request->err;
+    bool resumed = err == EA_OK && is_in(session, TO(RESUMING));
+    if (err == EA_OK) {
+        hold_renewed(&session->hold, request->start);
+        note_version(session, &request->tenure);
+    } else {
+        hold_failed(&session->hold, now_of(session));
+    }
+    session->uncertain = err != EA_OK;
+    end_operation(session);
+    if (err == EA_HELD || err == EA_NOT_FOUND) {
+        lose(session, err == EA_HELD ? HOLD_CODE_REPLACED : HOLD_CODE_LEASE_ENDED);
+        return;
+    }
+    if (resumed || session->owes_reply || (err == EA_OK && !session->call->dialog)) {
+        hold_event_renewed(session);
+    }
+    if (resumed) {
+        enter(session, SESSION_LEADING, MONO_NEVER);
+        succession_lead(&session->waiter, session->hold.token);
+        consider(session, NULL);
+    } else {
+        proceed(session);
+    }
+}
+
+static void renew(struct hold_session *session)
+{
+    session->hold.renewing = true;
+    submit(session, OP_EXTEND, session->hold.token, on_renewed);
+}
+
+/* --- Time --- */
+
+static void on_deadline(struct hold_session *session)
+{
+    if (is_in(session, TO(YIELDING))) {
+        stand(session);
+    } else if (is_in(session, TO(PASSING))) {
+        if (session->passed_again || !pass(session, true)) {
+            resign(session, session->waiter.token);
+        }
+    } else if (is_in(session, TO(CLOSING))) {
+        if (!session->call->dialog) {
+            hold_event_lost(session, HOLD_CODE_SHUTDOWN);
+        }
+        end(session, EA_OK, STR(""));
+    } else if (session->call->dialog || may_lead_elsewhere(session)) {
+        lose(session, HOLD_CODE_DRAIN_TIMEOUT);
+    } else {
+        release(session, HOLD_CODE_DRAIN_TIMEOUT);
+    }
+}
+
+static void on_timer(struct loop *loop, struct loop_timer *timer)
+{
+    struct hold_session *session = CONTAINER_OF(timer, struct hold_session, timer);
+    struct mono now = loop_now(loop);
+    if (!mono_before(now, session->deadline)) {
+        on_deadline(session);
+        return;
+    }
+    enum hold_due due = hold_due(&session->hold, now);
+    if (due == HOLD_RENEW && control_state(session->call->lane->api) == CONTROL_STANDBY) {
+        hold_failed(&session->hold, now); /* a standby agent lets the lease expire */
+        arm(session);
+    } else if (due == HOLD_RENEW) {
+        renew(session);
+    } else if (due == HOLD_LOSE) {
+        lose(session, HOLD_CODE_RENEWAL_FAILED);
+    } else if (due == HOLD_SILENT && is_in(session, TO(STANDING)) && !session->waiter.leaving) {
+        waiter_leave(&session->waiter);
+    } else if (!mono_before(now, session->consider)) {
+        consider(session, NULL);
+    } else {
+        arm(session);
+    }
+}
+
+/* --- Inputs from the scheduler --- */
+
+static struct hold_session *session_of(struct waiter *waiter)
+{
+    return CONTAINER_OF(waiter, struct hold_session, waiter);
+}
+
+static void on_elected(struct waiter *waiter)
+{
+    struct hold_session *session = session_of(waiter);
+    const struct election_tenure tenure = waiter->request->tenure;
+    hold_elected(&session->hold, tenure.token, waiter->request->start);
+    enter(session, SESSION_LEADING, MONO_NEVER);
+    end_operation(session);
+    session->version = tenure.version;
+    session->promised =
+        tenure.version.by == 0 && tenure.version.at != 0; /* the store reported the grant to others too */
+    session->uncertain = false;
+    session->foreign = 0;
+    succession_lead(waiter, tenure.token);
+    hold_event_elected(session, &tenure.options);
+    consider(session, &tenure.options);
+}
+
+static void on_lost(struct waiter *waiter)
+{
+    struct hold_session *session = session_of(waiter);
+    if (session->reported != waiter->request->tenure.token) {
+        session->reported = waiter->request->tenure.token;
+        hold_event_standing(session, &waiter->request->tenure);
+    }
+}
+
+static void on_failed(struct waiter *waiter)
+{
+    struct hold_session *session = session_of(waiter);
+    enum err err = waiter->request->err;
+    end(session, err == EA_FULL ? EA_EXHAUSTED : err, election_store_error(session->call, waiter->request));
+}
+
+static void on_left(struct waiter *waiter)
+{
+    struct hold_session *session = session_of(waiter);
+    end_operation(session);
+    enter(session, SESSION_SILENT, MONO_NEVER);
+    if (session->ending != ENDING_NONE) {
+        end(session, EA_OK, STR(""));
+    } else if (!hold_is_silent(&session->hold, now_of(session))) {
+        stand(session);
+    }
+}
+
+static void on_notice(struct waiter *waiter, enum waiter_notice notice)
+{
+    struct hold_session *session = session_of(waiter);
+    bool leads_over_http = is_in(session, LEADS) && !session->call->dialog;
+    if (is_in(session, TO(PASSING))) {
+        if (notice == WAITER_LEASE_CHANGED) {
+            return_to_queue(session, false);
+        } else if (notice == WAITER_CHALLENGED &&
+                   !succession_pass(waiter, session->passed_again, session->version)) {
+            resign(session, waiter->token); /* the successor has left */
+        }
+    } else if (notice == WAITER_LEASE_CHANGED && !session->busy) {
+        renew(session); /* only the store knows */
+    } else if (notice == WAITER_CHALLENGED && !session->busy) {
+        consider(session, NULL);
+    } else if (notice == WAITER_CHALLENGED) {
+        session->consider = now_of(session);
+    } else if (notice == WAITER_MOVED && leads_over_http) { /* a gRPC client ends the old stream itself */
+        hold_session_stop(session, ENDING_MOVED);
+    } else if (notice == WAITER_RENEWED && leads_over_http) {
+        hold_heard(&session->hold, now_of(session));
+        session->uncertain = true; /* counted: the new version is not another heartbeat */
+        arm(session);
+    }
+}
+
+/* --- Inputs from the client and the agent --- */
+
+void hold_session_begin(struct hold_session *session, const struct waiter_bid *bid, uint64_t token)
+{
+    static const struct waiter_callbacks callbacks = {
+        .elected = on_elected, .lost = on_lost, .failed = on_failed, .left = on_left, .notify = on_notice};
+    struct api_lane *lane = session->call->lane;
+    sm_init(&session->state, states, SESSION_STATES, SESSION_SILENT);
+    waiter_init(&session->waiter, scheduler_lane(lane->api->scheduler, lane->index), &callbacks, bid);
+    session->waiter.exclusive = true;
+    session->waiter.tracks_renewals = !session->call->dialog || session->fast_release;
+    session->timer.fire = on_timer;
+    list_insert(&lane->holds, &session->of_lane);
+    if (token == 0 || session->fast_release) {
+        session->past = token; /* the previous agent may be resigning it right now */
+        stand(session);
+        return;
+    }
+    hold_elected(&session->hold, token, now_of(session));
+    enter(session, SESSION_RESUMING, MONO_NEVER);
+    session->promised = true;
+    session->uncertain = true;
+    succession_resume(&session->waiter, token);
+    renew(session);
+}
+
+void hold_session_heartbeat(struct hold_session *session, uint64_t number)
+{
+    if (session->owes_reply) {
+        hold_event_renewed(session);
+    }
+    session->heartbeat = number;
+    bool renews = hold_heartbeat(&session->hold, now_of(session));
+    if (is_in(session, LEADS)) {
+        session->owes_reply = renews;
+        if (!renews) {
+            hold_event_renewed(session);
+        }
+        arm(session);
+    } else if (is_in(session, TO(SILENT))) {
+        stand(session);
+    }
+}
+
+void hold_session_stop(struct hold_session *session, enum session_ending ending)
+{
+    if (session->ending > ENDING_STEP_DOWN) {
         return;
     }
     session->ending = ending;
-    if (session->place == LEADING) { /* it extends nowhere any more */
-        session->version = (struct tenure_version){0};
+    if (session->busy || is_in(session, TO(PASSING))) {
+        return;
     }
-    if (session->asks || session->place == PASSING) {
-        return; /* goes on from there */
-    }
-    if (session->place == STANDING) {
-        if (!session->stand.leaving) {
-            stand_leave(&session->stand);
-        }
-    } else if (session->place == SILENT || session->place == YIELDING) {
-        end_quietly(session);
-    } else {
-        session_go_on_ending(session);
+    if (session->hold.token != 0) {
+        proceed(session);
+    } else if (!is_in(session, TO(STANDING))) {
+        end(session, EA_OK, STR(""));
+    } else if (!session->waiter.leaving) {
+        waiter_leave(&session->waiter);
     }
 }
 
-/* --- standing --- */
-
-void session_take_options(struct session *session, const struct election_request *request)
+void hold_session_shutdown(struct hold_session *session)
 {
-    session->strategy =
-        strategy_is_set(&request->tenure.options) ? request->tenure.options : request->options;
-}
-
-void session_begin_standing(struct session *session)
-{
-    session->place = STANDING;
-    session->told = UINT64_MAX;
-    session->stand.leaving = false;
-    session_begin_question(session);
-    session_arm(session);
-    stand_begin(&session->stand);
-}
-
-static void on_elected(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    const struct election_request *request = stand->request;
-    session->place = LEADING;
-    hold_elected(&session->hold, request->tenure.token, request->start);
-    session_take_options(session, request);
-    session_end_question(session);
-    stand_lead(stand, session->hold.token);
-    session_tell_leading(session, "elected");
-    session_consider(session);
-    session_arm(session);
-}
-
-/* Another leads: told when that is news. */
-static void on_lost(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    const struct election_tenure *tenure = &stand->request->tenure;
-    if (session->told != tenure->token) {
-        session->told = tenure->token;
-        session_tell_standing(session, tenure);
+    if (session->ending != ENDING_NONE || is_in(session, TO(CLOSING))) {
+        return;
     }
-}
-
-static void on_failed(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    struct str why = stand->request->why;
-    enum err err = stand->request->err == EA_FULL ? EA_EXHAUSTED : stand->request->err;
-    end(session, err, arena_str(session->call->arena, why.n > 0 ? why : str_of(err_text(err))));
-}
-
-/* It stands no more, as was asked for. */
-static void on_left(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    if (session->ending != GOES_ON) {
-        end_quietly(session);
-    } else if (hold_due(&session->hold, loop_now(session->lane->loop)) == HOLD_SILENT) {
-        session->place = SILENT; /* until it is heard of */
-        session_end_question(session);
-    } else {
-        session_begin_standing(session);
+    if (!is_in(session, LEADS)) {
+        hold_session_stop(session, ENDING_DETACH);
+        return;
     }
+    enter(session, SESSION_CLOSING, mono_add_ms(now_of(session), SHUTDOWN_MS));
+    hold_event_drain(session, HOLD_CODE_SHUTDOWN, SHUTDOWN_MS);
+    succession_shutdown(&session->waiter);
+    arm(session);
 }
 
-static void on_wanted(struct stand *stand)
+const char *hold_session_check(const struct hold_session *session)
 {
-    struct session *session = session_of(stand);
-    if (session->place == LEADING) {
-        session_consider(session);
-        session_arm(session);
-    } else if (session->place == PASSING && !stand_pass(stand, session->again, session->version)) {
-        session_resign_tenure(session, stand->token); /* who was to take it has left */
-    }
-}
-
-/* Others say that the tenure is over: the store knows. */
-static void on_shaken(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    if (session->place == PASSING) {
-        go_on_after(session);
-    } else if (!session->asks) {
-        session_renew(session);
-    }
-}
-
-/* Over gRPC the client ends the old stream as it likes: that is no resignation. */
-static void on_moved(struct stand *stand)
-{
-    struct session *session = session_of(stand);
-    if (session->place == LEADING && !session->call->dialog) {
-        session->is_elsewhere = true;
-        session->ending = GOES_ON; /* it may have been closed */
-        session_close(session, BREAKS);
-    }
-}
-
-void session_init_stand(struct session *session, const struct stand_bid *bid)
-{
-    static const struct stand_hears hears = {
-        .elected = on_elected,
-        .lost = on_lost,
-        .failed = on_failed,
-        .left = on_left,
-        .shaken = on_shaken,
-        .wanted = on_wanted,
-        .moved = on_moved,
+    bool stands = is_in(session, TO(STANDING));
+    bool registered = waiter_is(&session->waiter, WAITER_LEADING);
+    bool armed = wheel_started(&session->timer.entry);
+    const struct {
+        bool holds;
+        const char *violation;
+    } invariants[] = {
+        {(session->hold.token != 0) == is_in(session, LEADS | TO(RESUMING)),
+         "the fencing token does not match the state"},
+        {(session->deadline.us != MONO_NEVER.us) ==
+             is_in(session, TO(DRAINING) | TO(CLOSING) | TO(PASSING) | TO(YIELDING)),
+         "the deadline does not match the state"},
+        {stands == (!registered && !waiter_is(&session->waiter, WAITER_IDLE)),
+         "the waiter does not match the state"},
+        {registered == is_in(session, LEADS | TO(PASSING)) || is_in(session, TO(RESIGNING)),
+         "the registration as leader does not match the state"},
+        {(session->operation != NULL) == (stands || session->busy), "a store operation is leaked or missing"},
+        {armed != session->busy || is_in(session, TO(STANDING) | TO(SILENT)),
+         "not exactly one of the timer and a store operation is pending"},
+        {session->ending == ENDING_NONE || session->busy || is_in(session, TO(PASSING)) ||
+             (stands && session->waiter.leaving),
+         "the client's ending is not being carried out"},
+        {!session->owes_reply || is_in(session, LEADS), "a reply is owed without a lease"},
     };
-    session->stand = (struct stand){.lane = session->lane, .hears = &hears, .fresh = true, .bid = *bid};
+    for (size_t i = 0; i < ARRAY_LENGTH(invariants); i++) {
+        if (!invariants[i].holds) {
+            return invariants[i].violation;
+        }
+    }
+    return NULL;
 }

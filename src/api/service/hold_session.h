@@ -1,123 +1,105 @@
 /*
- * The method Hold: a session for each stream. core/hold.h decides when to renew and what is lost; stand.h gets it
- * elected; here it is carried out, and told. Internal to hold*.c.
+ * The state machine behind one Hold stream. hold.c feeds it the client's messages, and hold_events.c writes its events. The
+ * scheduler gets it elected, and core/hold.h times its renewals.
  *
- *     STANDING ──elected──► LEADING ──lost──► STANDING ...
- *        │  ▲ heartbeat        │
- *        │  │                  ├── it is to make place, and has stopped ──► PASSING: who it was for takes the tenure ──► STANDING
- *        │  │                  ├── the same, and it does not answer: its validity is waited for ──► YIELDING ──► STANDING
- *        ▼  │                  ├── the client says that it leaves (HTTP: closes the connection): resigned ──► the end
- *      SILENT                  └── the stream ends or breaks: its validity is waited for, with `fast_release` it is resigned
+ *     SILENT ◄──► STANDING ──► LEADING ◄── RESUMING
+ *                  ▲  ▲          │ └──► DRAINING, CLOSING
+ *                  │  └── lost ──┤             │ the client has stopped
+ *               YIELDING ◄── RESIGNING ◄── PASSING ──taken──► STANDING
  *
- * A candidate's tenure belongs to the session that won it. Another session under the same name, or what the name had
- * before, is somebody else's: it is waited for.
- *
- *     hold.c        the method: how a session begins, and what its client does
- *     hold_tell.c   what the client is told
- *     hold_moves.c  from one place to the next
- *     hold_time.c   renewals, when to make place for whom, and what is over by time
+ * A session can end in any state. A lease belongs to the session that won it: another session with the same name waits.
  */
 #ifndef EA_API_SERVICE_HOLD_SESSION_H
 #define EA_API_SERVICE_HOLD_SESSION_H
 
 #include "api/call/call.h"
-#include "api/codec/pb.h"
-#include "base/mem.h"
 #include "core/hold.h"
 #include "scheduler/waiter.h"
 
-/* So long a candidate may take to take what was left to it. */
-#define PASS_MS 250
-
-enum place { STANDING, SILENT, LEADING, MOVING, PASSING, RESIGNING, YIELDING };
-
-/* What happens when the store has answered. */
-enum ending {
-    GOES_ON,
-    STANDS_AGAIN, /* the client has stopped, and stays */
-    RESIGNS,      /* the client has closed the stream */
-    BREAKS,       /* the client may lead on: its tenure is left alone */
+enum session_state {
+    SESSION_SILENT, /* not in the queue: new, or no heartbeat for a term */
+    SESSION_STANDING,
+    SESSION_RESUMING, /* renewing a lease that the client brought from another stream */
+    SESSION_LEADING,
+    SESSION_DRAINING, /* leading until `deadline`, when a rival takes over */
+    SESSION_CLOSING,  /* leading until `deadline`, when the agent shuts down */
+    SESSION_PASSING,  /* the successor has until `deadline` to take the lease */
+    SESSION_RESIGNING,
+    SESSION_YIELDING, /* lets others campaign first until `deadline` */
+    SESSION_STATES
 };
 
-/* To the store. It is much larger than the rest, and a leader asks for moments only. */
-struct question {
-    struct election_request request;
-    struct stand_work work;
-    struct arena arena;
+/* How the client has ended its leadership. It takes effect when no store operation is in flight. */
+enum session_ending {
+    ENDING_NONE,
+    ENDING_STEP_DOWN, /* it has stopped, and remains a candidate */
+    ENDING_RESIGN,    /* it has stopped, and leaves */
+    ENDING_RELEASE, /* it has disconnected, which implies that it has stopped unless it has a deadline from elsewhere */
+    ENDING_DETACH, /* it may still be leading: the lease is left alone */
+    ENDING_MOVED,  /* the same, on a newer stream */
 };
 
-struct session {
-    struct list of_lane; /* api_lane.holds */
+/* The `code` and `reason` of `drain` and `lost`. Clients that predate `code` match the reason of SHUTDOWN. */
+#define HOLD_CODES(CODE)                                            \
+    CODE(PREEMPTED, "a preferred candidate is waiting")             \
+    CODE(HANDOVER, "a handover was requested")                      \
+    CODE(SHUTDOWN, "the agent shuts down")                          \
+    CODE(RESIGNED, "resigned")                                      \
+    CODE(REPLACED, "another candidate leads")                       \
+    CODE(LEASE_ENDED, "the lease has ended")                        \
+    CODE(RENEWAL_FAILED, "the lease could not be renewed in time")  \
+    CODE(HEARTBEAT_TIMEOUT, "no heartbeat or renewal for one term") \
+    CODE(DRAIN_TIMEOUT, "the drain timed out")                      \
+    CODE(MOVED, "the lease moved to another stream")
+
+enum hold_code {
+#define CODE(name, reason) HOLD_CODE_##name,
+    HOLD_CODES(CODE)
+#undef CODE
+};
+
+struct hold_session {
+    struct list of_lane; /* in api_lane.holds */
     struct call *call;
-    struct api_lane *lane;
+    struct sm state;
+    enum session_ending ending;
     struct hold hold;
-    struct stand stand;
-    struct question *question; /* while it stands or asks; else NULL */
-    uint64_t past;             /* as in the request */
-    struct strategy strategy;  /* the election's options */
+    struct waiter waiter;
+    struct str metadata;
+    struct session_operation *operation; /* allocated only while STANDING or `busy`, because it is large */
     struct loop_timer timer;
-    struct mono drain;    /* until then it has to finish; MONO_NEVER: it has not */
-    struct mono consider; /* when a rival is due */
-    enum place place;
-    enum ending ending;
-    bool asks;         /* the store */
-    bool moves;        /* it makes place for somebody */
-    bool again;        /* nobody has taken its tenure at first */
-    bool is_elsewhere; /* its client has gone on with its tenure on another stream */
+    struct mono deadline; /* of the state; MONO_NEVER if it has none */
+    struct mono consider; /* when to look for a rival again */
+    struct tenure_version
+        version;        /* of the session's last grant or renewal: the condition for releasing the lease */
+    uint64_t past;      /* the highest fencing token that the client has given up */
+    uint64_t heartbeat; /* the number of the last one */
+    uint64_t reported;  /* the fencing token in the last `standing` */
+    uint8_t foreign;    /* consecutive renewals that found the lease renewed by someone else */
+    bool promised;      /* the client may have a lease deadline that did not come from this stream */
+    bool uncertain;     /* a changed version is expected, and is no sign of life */
+    bool busy;          /* a store operation of the session itself is in flight */
+    bool owes_reply;    /* the last heartbeat waits for a renewal */
+    bool passed_again;
     bool fast_release;
-    /* A leader without heartbeats makes place: of its last renewal since; none: there was none, or it has said that it has stopped. */
-    struct tenure_version version;
-    uint64_t heartbeat;
-    uint64_t told; /* whose leadership: its token */
-    char texts[];  /* of stand.bid, terminated */
+    char texts[]; /* the terminated strings of waiter.bid and metadata */
 };
 
-static inline struct session *session_of(struct stand *stand)
-{
-    return CONTAINER_OF(stand, struct session, stand);
-}
+/* Each of these may end and free the session. */
 
-/* --- hold_tell.c --- */
+/* `call`, `hold`, `metadata`, `heartbeat` and `fast_release` are set. `token`: from the request. */
+void hold_session_begin(struct hold_session *session, const struct waiter_bid *bid, uint64_t token);
+void hold_session_heartbeat(struct hold_session *session, uint64_t number);
+void hold_session_stop(struct hold_session *session, enum session_ending ending);
+void hold_session_shutdown(struct hold_session *session);
 
-/* Of the session's own tenure. */
-void session_tell_tenure(struct session *session, const char *action, const char *reason, int64_t left_ms);
-void session_tell_leading(struct session *session, const char *action);
-void session_tell_standing(struct session *session, const struct election_tenure *leader);
+/* For tests: describes the first violated invariant, or returns NULL. */
+const char *hold_session_check(const struct hold_session *session);
 
-/* --- hold_moves.c: the session may have ended when they return --- */
-
-/* The caller's fields of session->stand. */
-void session_init_stand(struct session *session, const struct stand_bid *bid);
-/* What the session asks the store is made ready, and let go: its answer, too. */
-void session_begin_question(struct session *session);
-void session_end_question(struct session *session);
-void session_begin_standing(struct session *session);
-/* The client has stopped: the election moves at once. */
-void session_resign(struct session *session, const char *reason);
-/* Whoever comes first has that tenure next. */
-void session_resign_tenure(struct session *session, uint64_t token);
-void session_lose(struct session *session, const char *reason);
-/* It was to make place, and nobody has answered. Its client may have gone on with the tenure elsewhere, which this session may
- * not have heard: so it leaves it to nobody. The store ends it now, unless it is renewed there. */
-void session_run_out(struct session *session);
-/* What was asked for while the store was being asked. */
-void session_go_on_ending(struct session *session);
-/* The stream is over, or the client does not want it any more. */
-void session_close(struct session *session, enum ending ending);
-
-/* Those of the election, as the store has just said; where it keeps none, the candidate's own. */
-void session_take_options(struct session *session, const struct election_request *request);
-/* Of the tenure with that token. */
-void session_submit(struct session *session, enum election_op op, uint64_t token,
-                    void (*done)(struct election_request *request));
-
-/* --- hold_time.c --- */
-
-/* The timer, for whatever comes next. */
-void session_arm(struct session *session);
-void session_fire(struct loop *loop, struct loop_timer *timer);
-void session_renew(struct session *session);
-/* Whether somebody else should lead, now or later. */
-void session_consider(struct session *session);
+void hold_event_standing(struct hold_session *session, const struct election_tenure *leader);
+void hold_event_elected(struct hold_session *session, const struct strategy *options);
+void hold_event_renewed(struct hold_session *session);
+void hold_event_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms);
+void hold_event_lost(struct hold_session *session, enum hold_code code);
 
 #endif

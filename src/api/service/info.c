@@ -76,6 +76,7 @@ void election_view_info(struct election_call *state, int64_t left_ms)
     if (tenure->leader.n > 0 && left_ms > 0) { /* nobody is shown as leader past the end of the term */
         out.leader = election_text(call, tenure->leader);
         out.token = tenure->token;
+        out.metadata = election_text(call, tenure->metadata);
         out.expires_in = left_ms;
         out.term = tenure->term_ms;
         out.elected_at = time_text(call, tenure->elected_at);
@@ -101,6 +102,7 @@ void election_view_list(struct election_call *state)
         leaders[i].election = election_text(call, list->leaders[i].election);
         leaders[i].name = election_text(call, list->leaders[i].leader);
         leaders[i].token = list->leaders[i].token;
+        leaders[i].metadata = election_text(call, list->leaders[i].metadata);
     }
     if (list->more && list->n > 0) {
         out.next_page_token = (char *)page_token_of(list->leaders[list->n - 1].election, call->arena).p;

@@ -69,6 +69,21 @@ enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_m
     return err == EA_OK ? range_check("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
 }
 
+enum err election_check_metadata(const char *metadata, struct error *error)
+{
+    size_t n = strlen(metadata);
+    return n <= METADATA_BYTES_MAX
+               ? EA_OK
+               : error_set(error, EA_INVALID, "metadata: must be at most %d bytes, got %zu",
+                           METADATA_BYTES_MAX, n);
+}
+
+static enum err check_metadata(struct election_call *state, const char *metadata, struct error *error)
+{
+    state->request.metadata = str_of(metadata);
+    return election_check_metadata(metadata, error);
+}
+
 static enum err check_candidacy(struct election_call *state, const PB(CampaignRequest) * in,
                                 struct error *error)
 {
@@ -79,11 +94,6 @@ static enum err check_candidacy(struct election_call *state, const PB(CampaignRe
     enum err err = range_check("priority", state->request.priority, 0, PRIORITY_MAX, error);
     if (err != EA_OK) {
         return err;
-    }
-    size_t n = strlen(in->metadata);
-    if (n > METADATA_BYTES_MAX) {
-        return error_set(error, EA_INVALID, "metadata: must be at most %d bytes, is %zu", METADATA_BYTES_MAX,
-                         n);
     }
     return election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay,
                                   &state->request.options, error);
@@ -109,7 +119,15 @@ enum err election_check_campaign(struct election_call *state, struct error *erro
         state->wait_ms = in->wait;
         err = range_check("wait", in->wait, 0, WAIT_MAX_MS, error);
     }
-    return err;
+    if (err == EA_OK) {
+        state->waited_ms = in->waited < INT32_MAX ? in->waited : INT32_MAX; /* longer than any delay */
+        err = range_check("waited", in->waited, 0, INT64_MAX, error);
+    }
+    state->exclusive = in->exclusive;
+    if (err == EA_OK && in->exclusive && in->wait == 0) {
+        err = error_set(error, EA_INVALID, "exclusive: requires wait to be greater than 0");
+    }
+    return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
 enum err election_check_extend(struct election_call *state, struct error *error)
@@ -133,7 +151,13 @@ enum err election_check_extend(struct election_call *state, struct error *error)
         state->retry_interval_ms = in->retry_interval;
         err = range_check("retry_interval", in->retry_interval, 0, RETRY_INTERVAL_MAX_MS, error);
     }
-    return err;
+    if (err == EA_OK && in->priority_given_case ==
+                            GRPC__ELECTION_AGENT__V1__EXTEND_ELECTED_TERM_REQUEST__PRIORITY_GIVEN_PRIORITY) {
+        state->preemptible = true;
+        state->request.priority = in->priority;
+        err = range_check("priority", in->priority, 0, PRIORITY_MAX, error);
+    }
+    return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
 enum err election_check_resign(struct election_call *state, struct error *error)
@@ -170,7 +194,7 @@ enum err election_check_handover(struct election_call *state, struct error *erro
         state->drain_ms = in->drain;
         err = range_check("drain", in->drain, 0, state->call->lane->api->options.max_term_ms, error);
     }
-    return err;
+    return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
 enum err election_check_get_leader(struct election_call *state, struct error *error)

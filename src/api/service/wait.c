@@ -10,26 +10,33 @@
 /* A leader that has had its time, and all of its term, has had enough: its agent cannot be told. */
 #define LATE_MS 2000
 
+/* A handover reads the leader every second. A longer gap means that the agent was paused or the store was unreachable. */
+#define GAP_MS   1500
+#define GAPS_MAX 3
+
 enum leaving { STAYS, TIME_OVER, CLIENT_GONE, AGENT_GOES, HELD };
 
 struct waiting {
-    struct stand stand;
-    struct stand_work work;
+    struct waiter waiter;
+    struct waiter_work work;
     struct list of_lane; /* api_lane.waiting */
     struct election_call *state;
     void (*decided)(struct election_request *request);
     struct loop_timer until;
     enum leaving leaving;
-    bool may_campaign; /* at the end of its time: nobody is before it */
-    uint64_t token;    /* a handover: of the tenure that it began with; 0: that is not known yet */
-    uint64_t named;    /* the one that it is asked for; 0: any */
+    bool may_campaign;  /* at the end of its time: nobody is before it */
+    uint64_t token;     /* a handover: of the tenure that it began with; 0: that is not known yet */
+    struct mono looked; /* a handover: when it last read the leader */
+    unsigned gaps;
+    bool resumed;   /* it was given more time after a gap */
+    uint64_t named; /* the one that it is asked for; 0: any */
     struct mono
         patient; /* a handover: until then it waits also for what an agent has extended that did not know of it */
 };
 
-static struct waiting *waiting_of(struct stand *stand)
+static struct waiting *waiting_of(struct waiter *waiter)
 {
-    return CONTAINER_OF(stand, struct waiting, stand);
+    return CONTAINER_OF(waiter, struct waiting, waiter);
 }
 
 /* It waits no more; the call goes on as one that never did. */
@@ -45,9 +52,9 @@ static struct election_call *end(struct waiting *waiting)
     return state;
 }
 
-static void decided(struct stand *stand)
+static void decided(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(stand);
+    struct waiting *waiting = waiting_of(waiter);
     waiting->decided(&end(waiting)->request);
 }
 
@@ -67,13 +74,16 @@ static void looked(struct election_request *request)
 {
     struct election_call *state = request->user;
     request->op = OP_CAMPAIGN;
-    if (request->err == EA_OK && str_eq(request->tenure.leader, request->candidate)) {
+    const struct api_lane *lane = state->call->lane;
+    if (request->err == EA_OK && str_eq(request->tenure.leader, request->candidate) && !state->exclusive &&
+        scheduler_allow(lane->api->scheduler, request, loop_now(lane->loop)).us == MONO_NEVER.us) {
         ask_last(state, OP_CAMPAIGN, state->waiting->decided); /* it leads already, and passes nobody */
         return;
     }
     if (request->err == EA_NOT_FOUND) { /* those before it are about to lead */
         election_request_clear(request, EA_OK, STR(""));
     }
+    request->elected = false;
     state->waiting->decided(request);
 }
 
@@ -86,23 +96,23 @@ static void told_leader(struct election_request *request)
     waiting->decided(request);
 }
 
-static void left(struct stand *stand)
+static void left(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(stand);
+    struct waiting *waiting = waiting_of(waiter);
     struct election_call *state = end(waiting);
     switch (waiting->leaving) {
     case CLIENT_GONE:
         call_fail(state->call, EA_CANCELLED, STR(""));
         break;
     case AGENT_GOES:
-        call_fail(state->call, EA_LEAVING, STR("the agent shuts down"));
+        call_fail(state->call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         break;
     case STAYS:
     case TIME_OVER: /* a last campaign tells who leads now */
         if (control_refuses(state->call)) {
             break;
         }
-        if (stand->hands_over) {
+        if (waiter->hands_over) {
             ask_last(state, OP_GET, told_leader);
         } else if (waiting->may_campaign) {
             ask_last(state, OP_CAMPAIGN, waiting->decided);
@@ -122,17 +132,21 @@ static void leave(struct waiting *waiting, enum leaving why)
 {
     if (waiting->leaving == STAYS) {
         waiting->leaving = why;
-        stand_leave(&waiting->stand);
+        waiter_leave(&waiting->waiter);
     }
 }
 
 static void until_fire(struct loop *loop, struct loop_timer *timer)
 {
     struct waiting *waiting = CONTAINER_OF(timer, struct waiting, until);
-    if (waiting->stand.state == STAND_ASKING) {
+    if (!waiter_is(&waiting->waiter, WAITER_QUEUED)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), ASKED_MS));
+    } else if (waiting->looked.us != 0 && !waiting->resumed &&
+               mono_before(mono_add_ms(waiting->looked, GAP_MS), loop_now(loop))) {
+        waiting->resumed = true; /* do not give up on stale information */
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LATE_MS));
     } else {
-        waiting->may_campaign = stands_may_campaign(&waiting->stand);
+        waiting->may_campaign = !waiting->state->exclusive && waiter_may_campaign(&waiting->waiter);
         leave(waiting, TIME_OVER);
     }
 }
@@ -144,10 +158,10 @@ static void gone(struct call *call)
 }
 
 /* A handover looks who leads: whom it is asked to replace, at first. */
-static void look(struct stand *stand)
+static void look(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(stand);
-    const struct election_request *request = stand->request;
+    struct waiting *waiting = waiting_of(waiter);
+    const struct election_request *request = waiter->request;
     const struct election_tenure *tenure = &request->tenure;
     bool is_bound = request->from.n > 0 || waiting->named != 0;
     bool is_first = waiting->token == 0;
@@ -156,53 +170,56 @@ static void look(struct stand *stand)
     bool goes_on = tenure->token == waiting->token || tenure->token == 0;
     if (is_bound && !(is_first ? fits : goes_on)) {
         waiting->leaving = HELD;
-        stand->leaving = true;
+        waiter->leaving = true;
         return;
     }
-    struct mono now = loop_now(stand->lane->loop);
+    struct mono now = loop_now(waiting->state->call->lane->loop);
     struct mono enough = mono_add_ms(mono_max(now, tenure->expires), LATE_MS);
     if (is_first) {
         waiting->token = tenure->token;
     }
-    if (waiting->patient.us == 0) {
-        waiting->patient = mono_add_ms(enough, stand->drain_ms);
+    /* During a gap, other agents stop enforcing the handover and the leader may have renewed. */
+    if (waiting->patient.us == 0 ||
+        (mono_before(mono_add_ms(waiting->looked, GAP_MS), now) && waiting->gaps++ < GAPS_MAX)) {
+        waiting->patient = mono_add_ms(enough, waiter->drain_ms);
     }
+    waiting->looked = now;
     if (mono_before(now, waiting->patient)) {
-        loop_timer_start(stand->lane->loop, &waiting->until, mono_max(waiting->patient, enough));
+        loop_timer_start(waiting->state->call->lane->loop, &waiting->until,
+                         mono_max(waiting->patient, enough));
     }
 }
 
-static const struct stand_hears candidate_hears = {.elected = decided, .failed = decided, .left = left};
-static const struct stand_hears handover_hears = {
+static const struct waiter_callbacks campaign_callbacks = {
+    .elected = decided, .failed = decided, .left = left};
+static const struct waiter_callbacks handover_callbacks = {
     .elected = decided, .lost = look, .failed = decided, .left = left};
 
-void election_wait(struct election_call *state, void (*on_decided)(struct election_request *request))
+void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request))
 {
     struct call *call = state->call;
     struct api_lane *lane = call->lane;
     if (atomic_load(&lane->api->draining)) {
-        call_fail(call, EA_LEAVING, STR("the agent shuts down"));
+        call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         return;
     }
     struct waiting *waiting = arena_zalloc(call->arena, sizeof *waiting);
     waiting->state = state;
     waiting->decided = on_decided;
-    waiting->stand = (struct stand){
-        .lane = lane,
-        .hears = &candidate_hears,
-        .bid = stand_bid_of(&state->request),
-        .request = &state->request,
-        .work = &waiting->work,
-    };
+    const struct waiter_bid bid = waiter_bid_of(&state->request);
+    bool hands_over = state->request.op == OP_HANDOVER;
+    waiter_init(&waiting->waiter, scheduler_lane(lane->api->scheduler, lane->index),
+                hands_over ? &handover_callbacks : &campaign_callbacks, &bid);
+    waiting->waiter.request = &state->request;
+    waiting->waiter.work = &waiting->work;
+    waiting->waiter.exclusive = hands_over || state->exclusive;
     state->waiting = waiting;
     call->ex->lasts = true;
     list_insert(&lane->waiting, &waiting->of_lane);
     waiting->until.fire = until_fire;
-    if (state->request.op == OP_HANDOVER) { /* what was begun goes on without the one who asked for it */
-        waiting->stand.hands_over = true;
-        waiting->stand.fresh = true;
-        waiting->stand.drain_ms = state->drain_ms;
-        waiting->stand.hears = &handover_hears;
+    if (hands_over) { /* what was begun goes on without the one who asked for it */
+        waiting->waiter.hands_over = true;
+        waiting->waiter.drain_ms = state->drain_ms;
         waiting->named = state->request.token;
         loop_timer_start(lane->loop, &waiting->until, /* unless the store says who leads */
                          mono_add_ms(call->arrived, lane->api->options.operation_timeout_ms));
@@ -210,10 +227,10 @@ void election_wait(struct election_call *state, void (*on_decided)(struct electi
         call->on_gone = gone;
         loop_timer_start(lane->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
     }
-    stand_begin(&waiting->stand);
+    waiter_begin(&waiting->waiter, state->waited_ms);
 }
 
-void election_wait_drain(struct api_lane *lane)
+void wait_drain(struct api_lane *lane)
 {
     for (struct list *at = lane->waiting.next; at != &lane->waiting;) {
         struct waiting *waiting = CONTAINER_OF(at, struct waiting, of_lane);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "api/service/hold_session.h"
 #include "ssim.h"
 
 #define FAIL(world, ...) trace_fail((world)->trace, __func__, __VA_ARGS__)
@@ -84,6 +85,10 @@ static void check_alternates(const struct client *client, const struct news *new
 
 void check_told(struct client *client, const struct news *news)
 {
+    if (client->resumes && news->what != TOLD_RENEWED) { /* over HTTP, a stale token gets no `lost` */
+        client->told = false;
+    }
+    client->resumes = false;
     bool is_own = client->told && news->token == client->told_token;
     switch (news->what) {
     case TOLD_STANDING:
@@ -210,7 +215,7 @@ void check_drain(const struct talk *stream, const struct news *news)
 {
     struct world *world = stream->world;
     const struct strategy *options = &world->facts[stream->client->election].options;
-    if (strcmp(news->reason, "a preferred candidate stands") != 0) {
+    if (strcmp(news->code, "PREEMPTED") != 0) {
         return;
     }
     world->counters->rivals_checked++;
@@ -227,6 +232,21 @@ void check_drain(const struct talk *stream, const struct news *news)
     }
     if (!found) {
         check_fail_back_delay(stream);
+    }
+}
+
+void check_successor(const struct client *leader, const struct news *news)
+{
+    struct world *world = client_world(leader);
+    bool outranks = false;
+    world->counters->successors++;
+    for (unsigned i = 0; i < world->n_clients; i++) {
+        const struct client *other = &world->clients[i];
+        outranks = outranks || (strcmp(other->name, news->successor) == 0 &&
+                                other->election == leader->election && other->priority < leader->priority);
+    }
+    if (!outranks) {
+        FAIL(world, "%s is to step down for %s, which does not outrank it", leader->name, news->successor);
     }
 }
 
@@ -340,6 +360,23 @@ static void check_answers_come(struct world *world)
                 FAIL(world, "agent %u does not answer %s, who asked at %" PRId64 " ms", i, at->client->name,
                      at->opened / US_PER_MS);
             }
+        }
+    }
+}
+
+void check_invariants(struct world *world)
+{
+    for (unsigned i = 0; i < world->n_agents; i++) {
+        const struct agent *agent = &world->agents[i];
+        const char *violation = agent->up ? scheduler_check(agent->api->scheduler) : NULL;
+        for (unsigned lane = 0; agent->up && lane < agent->n_lanes; lane++) {
+            const struct list *all = &api_lane(agent->api, lane)->holds;
+            for (struct list *at = all->next; at != all && violation == NULL; at = at->next) {
+                violation = hold_session_check(CONTAINER_OF(at, struct hold_session, of_lane));
+            }
+        }
+        if (violation != NULL) {
+            FAIL(world, "agent %u: %s", i, violation);
         }
     }
 }

@@ -49,7 +49,7 @@ void client_lose_stream(struct client *client)
     struct world *world = client_world(client);
     client->stream = NULL;
     client->finish_at = NEVER;
-    if (client->way == WAY_HTTP || (client->fast && world->mutation != MUTATION_FAST_CLIENT_GOES_ON)) {
+    if (client->fast && world->mutation != MUTATION_FAST_CLIENT_GOES_ON) {
         client_stop(client);
     }
 }
@@ -105,6 +105,11 @@ void client_extend(struct client *client)
     request.election = election;
     request.leader = client->name;
     request.term = client->term_ms;
+    if (client->way == WAY_WAITS) {
+        request.priority_given_case =
+            GRPC__ELECTION_AGENT__V1__EXTEND_ELECTED_TERM_REQUEST__PRIORITY_GIVEN_PRIORITY;
+        request.priority = client->priority;
+    }
     request.token = client->token;
     client->asked_at = world->now;
     client->question = talk_open(client, client_pick_agent(client), ASK_EXTEND, &request.base);
@@ -133,7 +138,11 @@ static void hear_answer(struct client *client, const struct talk *stream, const 
     if (news->what == TOLD_ANSWER) {
         if (stream->ask == ASK_EXTEND && !client->stopped) {
             world->counters->extensions++;
-            client_believe(client, client->token, client->asked_at, news->expires_in);
+            client_believe(client, news->token, client->asked_at, news->expires_in);
+            if (news->successor[0] != '\0') {
+                check_successor(client, news);
+                client_resign(client);
+            }
         } else if (stream->ask == ASK_RESIGN || stream->ask == ASK_HANDOVER) {
             client->quiet_until = world->now + world_range_us(world, 0, 2000);
         }

@@ -11,7 +11,7 @@ static void open_stream(struct client *client)
     struct world *world = client_world(client);
     PB(HoldRequest) first = GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__INIT;
     char election[] = {'e', (char)('0' + client->election), '\0'};
-    bool goes_on = client_believes(client) && client->way == WAY_HOLD;
+    bool goes_on = client_believes(client);
     first.election = election;
     CLIENT_STANDS(client, first, GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY);
     first.fast_release = client->fast;
@@ -21,6 +21,7 @@ static void open_stream(struct client *client)
     client->beat_at = world->now + client->term_ms * US_PER_MS / 3;
     client->told = goes_on && !client->fast;
     client->told_token = client->token;
+    client->resumes = goes_on && client->way == WAY_HTTP;
     client->stopped = false;
     client->finish_at = NEVER;
     client->moves = false;
@@ -60,6 +61,8 @@ static void finish(struct client *client, bool leaves)
     }
     if (client->way == WAY_HOLD) {
         say(client, !leaves, leaves);
+    } else if (client->told) { /* it has renewed, so closing the stream is not enough */
+        client_resign(client);
     }
     if (client->way == WAY_HTTP || leaves) {
         talk_close(client->stream);
@@ -91,7 +94,7 @@ static void lose_connection(struct client *client)
 static void meet_trouble(struct client *client)
 {
     struct world *world = client_world(client);
-    switch (rng_below(&world->rng, 5)) {
+    switch (rng_below(&world->rng, 6)) {
     case 0:
         client->hung_until = (world->now + world_range_us(world, 10, 3 * client->term_ms)) | 1;
         NOTE(world, "%s hangs until %" PRId64 " ms", client->name, client->hung_until / US_PER_MS);
@@ -106,6 +109,14 @@ static void meet_trouble(struct client *client)
         break;
     case 3:
         lose_connection(client);
+        break;
+    case 4:
+        if (client->way == WAY_HTTP) { /* the agent sees an orderly close, and the client keeps working */
+            NOTE(world, "the proxy of %s dies", client->name);
+            world->counters->proxy_deaths++;
+            talk_close(client->stream);
+            client_lose_stream(client);
+        }
         break;
     default:
         if (client->told && client->way == WAY_HOLD) {
@@ -161,11 +172,11 @@ static void lead(struct client *client, const struct news *news)
 static void drain(struct client *client, const struct news *news)
 {
     struct world *world = client_world(client);
-    bool leaves = strcmp(news->reason, "the agent shuts down") == 0;
+    bool leaves = strcmp(news->code, "SHUTDOWN") == 0;
     world->counters->told_drain++;
     if (world_chance(world, 800)) { /* else it does not listen */
         client->finish_at = world->now + world_range_us(world, 0, news->expires_in + 200);
-        client->moves = leaves && client->way == WAY_HOLD && world_chance(world, 500);
+        client->moves = leaves && world_chance(world, 500);
     }
 }
 

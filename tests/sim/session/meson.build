@@ -14,7 +14,6 @@ ssim_exe = executable(
   'operator.c',
   'store.c',
   'talk.c',
-  'talk.c',
   'waiter.c',
   'world.c',
   '../front.c',

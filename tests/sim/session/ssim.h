@@ -1,7 +1,7 @@
 /*
  * Candidates that wait, hold and hand over, on virtual time: agents that are the product's own API (src/api) on loops
  * whose clocks the simulation turns (agent.c), a store that they share, at the end of a network that delays and loses
- * (store.c), connections that do the same, break, and are closed (talk.c), candidates that do what docs/use.md says,
+ * (store.c), connections that do the same, break, and are closed (talk.c), candidates that do what docs/clients/protocol.md says,
  * and hang, vanish and move while they do it (client.c, holder.c, waiter.c), handovers (operator.c), and checks that are
  * named by what they hold (checks.c).
  *
@@ -94,7 +94,8 @@ struct news {
     uint64_t token;
     int64_t expires_in;
     uint64_t heartbeat;
-    char reason[48];
+    char code[24];
+    char successor[8]; /* ASK_EXTEND */
 };
 
 struct client;
@@ -161,6 +162,7 @@ struct client {
     /* As it was told on this stream, or with the token that it came with: */
     bool told;
     uint64_t told_token;
+    bool resumes; /* over HTTP, and no event has arrived yet */
     /* What it believes: */
     bool works;
     uint64_t token;
@@ -210,6 +212,8 @@ struct facts {
     COUNTER(moves)             \
     COUNTER(fast_releases)     \
     COUNTER(closes)            \
+    COUNTER(proxy_deaths)      \
+    COUNTER(successors)        \
     COUNTER(handovers)         \
     COUNTER(overrides)         \
     COUNTER(agent_crashes)     \
@@ -360,6 +364,8 @@ void check_resignation(struct world *world, const struct election_event *event);
 void check_told(struct client *client, const struct news *news);
 void check_turn(struct talk *stream, const struct news *news);
 void check_drain(const struct talk *stream, const struct news *news);
+void check_invariants(struct world *world);
+void check_successor(const struct client *leader, const struct news *news);
 void check_time(struct world *world);
 
 #endif

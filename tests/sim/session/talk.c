@@ -57,7 +57,7 @@ static void tell_session(struct talk *stream, struct news *news)
 {
     struct world *world = stream->world;
     NOTE(world, "agent %u tells %s: %s t=%" PRIu64 " %" PRId64 " ms %s", stream->agent->index,
-         stream->client->name, tellings[news->what], news->token, news->expires_in, news->reason);
+         stream->client->name, tellings[news->what], news->token, news->expires_in, news->code);
     switch (news->what) {
     case TOLD_STANDING:
         stream->stands = stream->stands != 0 ? stream->stands : world->now;
@@ -76,8 +76,8 @@ static void tell_session(struct talk *stream, struct news *news)
     case TOLD_LOST:
         stream->leads = 0;
         stream->earliest = world->now;
-        stream->made_place = stream->made_place || strcmp(news->reason, "resigned") == 0 ||
-                             strcmp(news->reason, "it did not finish in time") == 0;
+        stream->made_place = stream->made_place || strcmp(news->code, "RESIGNED") == 0 ||
+                             strcmp(news->code, "DRAIN_TIMEOUT") == 0;
         if (world->mutation == MUTATION_LOST_UNTOLD) {
             return;
         }
@@ -122,7 +122,7 @@ static void take_message(struct talk *stream, struct str bytes)
                              .token = response->token,
                              .expires_in = response->expires_in,
                              .heartbeat = response->heartbeat};
-        (void)snprintf(news.reason, sizeof news.reason, "%s", response->reason);
+        (void)snprintf(news.code, sizeof news.code, "%s", response->code);
         tell_session(stream, &news);
         return;
     }
@@ -138,6 +138,7 @@ static void take_message(struct talk *stream, struct str bytes)
         const PB(BoolValue) *value = unpack(stream, EA_PB(bool_value), bytes);
         news.token = value->token;
         news.expires_in = value->expires_in;
+        (void)snprintf(news.successor, sizeof news.successor, "%s", value->successor);
     }
     tell(stream, &news);
 }
@@ -165,7 +166,7 @@ static void take_event(struct talk *stream, const char *data)
     char action[16];
     struct news news = {0};
     const char *token = strstr(data, "\"token\"");
-    const char *reason = strstr(data, "\"reason\"");
+    const char *code = strstr(data, "\"code\"");
     if (sscanf(data, "data: {\"action\":\"%15[a-z]\"", action) != 1 || token == NULL ||
         sscanf(token, "\"token\":\"%" SCNu64 "\",\"expires_in\":%" SCNd64, &news.token, &news.expires_in) !=
             2) {
@@ -175,8 +176,8 @@ static void take_event(struct talk *stream, const char *data)
     if (strcmp(action, "error") == 0) {
         return; /* the end of the stream follows */
     }
-    if (reason != NULL) {
-        (void)sscanf(reason, "\"reason\":\"%47[^\"]", news.reason);
+    if (code != NULL) {
+        (void)sscanf(code, "\"code\":\"%23[^\"]", news.code);
     }
     news.what = telling_of(action);
     tell_session(stream, &news);
@@ -379,9 +380,9 @@ static void send_http(struct talk *stream, const PB(HoldRequest) * first)
 {
     struct str body = arena_format(&stream->world->arena,
                                    "{\"candidate\":\"%s\",\"term\":%d,\"priority\":%d,\"fail_back_delay\":%d,"
-                                   "\"min_tenure\":%d,\"lock_delay\":%d}",
+                                   "\"min_tenure\":%d,\"lock_delay\":%d,\"token\":\"%" PRIu64 "\"}",
                                    first->candidate, first->term, first->priority, first->fail_back_delay,
-                                   first->min_tenure, first->lock_delay);
+                                   first->min_tenure, first->lock_delay, first->token);
     send_bytes(stream, body, true);
 }
 

@@ -101,7 +101,7 @@ void waiter_think(struct client *client)
         if (client->question == NULL && is_due) {
             client_extend(client);
         }
-        /* Nobody asks it to make place: it resigns, now and then. */
+        /* It also resigns unprompted, now and then. */
         if (client->question == NULL && world_chance(world, 5)) {
             client_resign(client);
         }

@@ -61,6 +61,7 @@ static void run_until(struct world *world, int64_t at)
         assert(event.at >= world->now);
         world->now = event.at;
         event.run(world, event.what, event.number);
+        check_invariants(world);
     }
     world->now = at;
 }

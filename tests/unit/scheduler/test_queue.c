@@ -80,11 +80,12 @@ static void a_leader_makes_place_for_a_preferred_candidate(void **state)
     struct fake_exchange *b = hold_with(fx, "b", 5);
     struct fake_exchange *c = hold_with(fx, "c", 3);
     struct fake_exchange *a = hold_with(fx, "a", 0);
-    assert_string_equal(actions(b), "elected; drain: a preferred candidate stands");
+    assert_string_equal(actions(b), "elected; drain: a preferred candidate is waiting");
     assert_string_equal(actions(a), "standing");
     beat(b, 1, true);
     fixture_advance_ms(fx, 0);
-    assert_string_equal(actions(b), "elected; drain: a preferred candidate stands; lost: resigned; standing");
+    assert_string_equal(actions(b),
+                        "elected; drain: a preferred candidate is waiting; lost: resigned; standing");
     assert_string_equal(actions(a), "standing; elected"); /* and not c, who came before */
     assert_string_equal(actions(c), "standing; standing");
     assert_true(last_token(a) == last_token(b)); /* b was told who leads */
@@ -146,7 +147,7 @@ static void who_does_not_answer_is_replaced_when_its_validity_is_over(void **sta
     assert_string_equal(actions(a), "standing");
     pass_ms(fx, store, 200);
     assert_string_equal(actions(a), "standing; elected");
-    assert_non_null(strstr(actions(b), "lost: it did not finish in time"));
+    assert_non_null(strstr(actions(b), "lost: the drain timed out"));
     END(fx, store, b, a);
 }
 
@@ -165,8 +166,8 @@ static void who_goes_on_with_another_stream_is_not_replaced_by_the_old_one(void 
     beat(a, 1, false);
     struct fake_exchange *again = hold_grpc(fx, &first);
     pass_ms(fx, store, 1000);
-    assert_non_null(strstr(actions(b), "lost: it did not finish in time"));
-    assert_string_equal(actions(again), "drain: a preferred candidate stands; renewed");
+    assert_non_null(strstr(actions(b), "lost: the drain timed out"));
+    assert_string_equal(actions(again), "renewed; drain: a preferred candidate is waiting");
     assert_string_equal(actions(a), "standing");
     beat(again, 1, true);
     fixture_advance_ms(fx, 0);
@@ -184,7 +185,7 @@ static void a_handover_lets_the_leader_finish(void **state)
     struct fake_exchange *wrong = hand_over(fx, "c", ",\"from\":\"b\",\"drain\":2000");
     assert_int_equal(wrong->status, 409);
     struct fake_exchange *answer = hand_over(fx, "c", ",\"from\":\"a\",\"drain\":2000");
-    assert_string_equal(actions(a), "elected; drain: the election is handed over");
+    assert_string_equal(actions(a), "elected; drain: a handover was requested");
     assert_false(answer->finished);
     beat(a, 1, true);
     fixture_advance_ms(fx, 0);
@@ -198,7 +199,7 @@ static void a_handover_lets_the_leader_finish(void **state)
     assert_string_equal(actions(b), "standing; standing");
     assert_string_equal(actions(c), "standing; elected");
     struct fake_exchange *d = hold_with(fx, "d", 1);
-    assert_non_null(strstr(actions(c), "drain: a preferred candidate stands"));
+    assert_non_null(strstr(actions(c), "drain: a preferred candidate is waiting"));
     END(fx, store, d, b, a, c);
 }
 
@@ -216,7 +217,7 @@ static void who_has_made_place_does_not_ask_for_it_back(void **state)
     assert_string_equal(actions(a), "elected; lost: resigned; standing");
     assert_null(strstr(actions(b), "drain"));
     struct fake_exchange *again = hold_with(fx, "a2", 1); /* who begins anew does */
-    assert_non_null(strstr(actions(b), "drain: a preferred candidate stands"));
+    assert_non_null(strstr(actions(b), "drain: a preferred candidate is waiting"));
     END(fx, store, again, a, b);
 }
 
@@ -244,9 +245,8 @@ static void a_leader_without_a_stream_learns_it_at_its_next_extension(void **sta
     struct fake_exchange *answer = hand_over(fx, "c", ",\"from\":\"x\",\"drain\":1000");
     struct fake_exchange *extension =
         rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}");
-    assert_answer(
-        extension, 409,
-        "{\"code\":\"HELD\",\"message\":\"the election moves to another candidate: stop leading\"}");
+    assert_answer(extension, 409,
+                  "{\"code\":\"HELD\",\"message\":\"handover in progress; stop leading, then resign\"}");
     struct fake_exchange *campaign =
         rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     assert_int_equal(campaign->status, 200);
@@ -298,7 +298,7 @@ static void a_preferred_candidate_waits_as_the_election_says(void **state)
     beat(b, ++beats, false);
     assert_null(strstr(actions(b), "drain"));
     pass_ms(fx, store, 200);
-    assert_non_null(strstr(actions(b), "drain: a preferred candidate stands"));
+    assert_non_null(strstr(actions(b), "drain: a preferred candidate is waiting"));
     struct fake_exchange *info = rest_call(fx, HTTP_GET, "/elections/default/e", NULL);
     buf_add(&info->body, "", 1);
     assert_non_null(strstr(info->body.p, "\"fail_back_delay\":2000,\"min_tenure\":5000,\"lock_delay\":0"));

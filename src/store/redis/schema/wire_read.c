@@ -127,9 +127,11 @@ static enum err take_extended(const struct resp_value *value, struct quorum_owne
 {
     reply->answer = QUORUM_OK;
     if (!resp_to_u64(&value->items[0], &reply->token) || reply->token == 0 || reply->token >= HLC_LIMIT ||
-        !resp_to_i64(&value->items[1], &reply->expires_ms) || value->items[2].type != RESP_STRING ||
-        !wire_owner_read(value->items[2].str, &reply->replaced)) {
+        !resp_to_i64(&value->items[1], &reply->expires_ms)) {
         return EA_PROTOCOL;
+    }
+    if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
+        reply->replaced = asked; /* unreadable: it matches no earlier version */
     }
     reply->fence = reply->token;
     reply->owner = asked;

@@ -120,7 +120,9 @@ static void a_grant_is_never_late(void **state)
     /* The turn's time stands still; only a fresh look at the clock can tell. */
     clock_fake_advance_us(&fx->clock, 1000);
     fixture_decide(requests[1], EA_OK);
-    assert_grpc(late, GRPC_FAILED_PRECONDITION, "the store decided too late: nothing is left of the term");
+    assert_grpc(
+        late, GRPC_FAILED_PRECONDITION,
+        "store unavailable: the lease expired before the store responded; retry, or use a longer term");
 }
 
 static void a_loser_learns_who_leads_and_for_how_long(void **state)
@@ -223,8 +225,7 @@ static void an_extension_that_cannot_be_decided_is_retried_as_often_as_asked(voi
     assert_true(mono_sub(request->deadline, request->start) == 3000 * 1000);
     request->why = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
-    assert_answer(answer, 412,
-                  "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
+    assert_answer(answer, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable: no quorum\"}");
 }
 
 static void a_retry_that_succeeds_is_a_success(void **state)
@@ -253,7 +254,7 @@ static void what_another_try_cannot_cure_is_not_retried(void **state)
     answer = rest_call(fx, HTTP_PATCH, "/election/e", body);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
-                  "{\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election: campaign again\"}");
+                  "{\"code\":\"NOT_FOUND\",\"message\":\"the election has no leader; campaign again\"}");
     fixture_advance_ms(fx, 1000);
     assert_int_equal(fx->store.n, 0);
 }
@@ -304,8 +305,8 @@ static void a_resignation_ends_the_tenure_it_names(void **state)
     answer = rest_call(fx, HTTP_DELETE, "/election/e", "{\"leader\":\"b\"}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
-                  "{\"code\":\"NOT_FOUND\",\"message\":\"this candidate does not hold the election, or not "
-                  "with this token\"}");
+                  "{\"code\":\"NOT_FOUND\",\"message\":\"cannot resign: the candidate is not the leader, or "
+                  "the fencing token does not match\"}");
 }
 
 static void a_handover_gives_the_new_leader_its_token(void **state)
@@ -333,7 +334,7 @@ static void a_handover_gives_the_new_leader_its_token(void **state)
     fixture_decide(fixture_take(fx), EA_HELD);
     assert_answer(
         answer, 409,
-        "{\"code\":\"HELD\",\"message\":\"nobody holds the election, and the request names its holder\"}");
+        "{\"code\":\"HELD\",\"message\":\"handover condition not met: the election has no leader\"}");
 }
 
 /* --- looking --- */
@@ -367,12 +368,12 @@ static void without_a_leader_the_body_still_has_an_empty_one(void **state)
     struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/k/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
-                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election\"}");
+                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"the election has no leader\"}");
     PB(GetLeaderRequest) in = GRPC__ELECTION_AGENT__V1__GET_LEADER_REQUEST__INIT;
     in.election = (char *)"e";
     answer = grpc_unary(fx, GET, &in.base, NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    assert_grpc(answer, GRPC_NOT_FOUND, "nobody holds the election");
+    assert_grpc(answer, GRPC_NOT_FOUND, "the election has no leader");
 }
 
 static void nobody_is_shown_as_leader_past_the_end_of_the_term(void **state)
@@ -384,7 +385,7 @@ static void nobody_is_shown_as_leader_past_the_end_of_the_term(void **state)
     fixture_advance_ms(fx, 50);
     fixture_decide(request, EA_OK);
     assert_answer(answer, 404,
-                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"nobody holds the election\"}");
+                  "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"the election has no leader\"}");
 }
 
 static void leaders_come_page_by_page(void **state)
@@ -483,7 +484,7 @@ static void an_election_without_a_leader_is_told_by_its_past(void **state)
     assert_string_equal(info->elected_at, "");
     request = ask_info(fx, &answer);
     fixture_decide(request, EA_NOT_FOUND);
-    assert_grpc(answer, GRPC_NOT_FOUND, "nothing is known about the election");
+    assert_grpc(answer, GRPC_NOT_FOUND, "election not found");
 }
 
 /* --- failures --- */
@@ -495,12 +496,11 @@ static const struct {
     int http;
     const char *message;
 } failures[] = {
-    {EA_NOT_FOUND, "", GRPC_NOT_FOUND, 404, "nobody holds the election: campaign again"},
+    {EA_NOT_FOUND, "", GRPC_NOT_FOUND, 404, "the election has no leader; campaign again"},
     {EA_HELD, "", GRPC_ALREADY_EXISTS, 409, "held by z"},
     {EA_UNAVAILABLE, "", GRPC_FAILED_PRECONDITION, 412, "the store cannot decide"},
-    {EA_UNAVAILABLE, "it is starting", GRPC_FAILED_PRECONDITION, 412,
-     "the store cannot decide: it is starting"},
-    {EA_FULL, "", GRPC_RESOURCE_EXHAUSTED, 429, "the store is at its limit"},
+    {EA_UNAVAILABLE, "it is starting", GRPC_FAILED_PRECONDITION, 412, "store unavailable: it is starting"},
+    {EA_FULL, "", GRPC_RESOURCE_EXHAUSTED, 429, "the store is full"},
     {EA_FULL, "1000000 elections", GRPC_RESOURCE_EXHAUSTED, 429, "1000000 elections"},
     {EA_INTERNAL, "", GRPC_INTERNAL, 500, "internal error"},
 };
@@ -543,7 +543,7 @@ static void an_old_token_of_the_same_leader_is_told_apart(void **state)
     lead(fx, request, "a", 5000);
     fixture_decide(request, EA_HELD);
     assert_answer(answer, 409,
-                  "{\"code\":\"HELD\",\"message\":\"the tenure with token 5 is over: \\\"a\\\" leads with "
+                  "{\"code\":\"HELD\",\"message\":\"the lease with token 5 has ended: \\\"a\\\" leads with "
                   "token 1790000000000001\"}");
 }
 

@@ -75,7 +75,7 @@ static void a_namesake_is_waited_for(void **state)
 
 static bool looks_at_the_time(const struct fixture *fx)
 {
-    const struct session *session = CONTAINER_OF(fx->lane->holds.next, struct session, of_lane);
+    const struct hold_session *session = CONTAINER_OF(fx->lane->holds.next, struct hold_session, of_lane);
     return wheel_started(&session->timer.entry);
 }
 
@@ -86,15 +86,17 @@ static void what_is_overdue_waits_for_the_store_in_peace(void **state)
     struct fake_exchange *leads = hold_grpc(fx, &first);
     decide(fx, OP_GET, EA_NOT_FOUND, "", 0);
     decide(fx, OP_CAMPAIGN, EA_OK, "a", 2);
-    fixture_advance_ms(fx, TERM / 2);
+    fixture_advance_ms(fx, TERM / 3);
     beat(leads, 1, false);
     assert_true(looks_at_the_time(fx));
-    fixture_advance_ms(fx, TERM); /* its validity is over, and its renewal not answered */
+    fixture_advance_ms(fx, 100);
+    fixture_advance_ms(fx, 2 * TERM / 3); /* its validity is over, and its renewal not answered */
     fixture_advance_ms(fx, 1);
     assert_false(looks_at_the_time(fx));
     decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
     fixture_advance_ms(fx, 1);
-    assert_string_equal(told(leads), "elected a 2; renewed a 2; lost a 2: it could not be renewed in time");
+    assert_string_equal(told(leads),
+                        "elected a 2; renewed a 2; lost a 2: the lease could not be renewed in time");
     fixture_advance_ms(fx, TERM); /* and it is silent while it stands */
     fixture_advance_ms(fx, 1);
     assert_false(looks_at_the_time(fx));
@@ -122,7 +124,10 @@ static void what_is_left_to_a_better_one_is_left_to_nobody_else(void **state)
     struct fake_exchange *a = stand_with(fx, "a", 5);
     lead(fx, 2);
     struct fake_exchange *c = stand_with(fx, "c", 3);
-    assert_string_equal(told(a), "elected a 2; drain a 2: a preferred candidate stands");
+    struct election_request *slow = fixture_take(fx);
+    decide(fx, OP_GET, EA_OK, "a", 2); /* the leader reads the options */
+    fx->store.pending[fx->store.n++] = slow;
+    assert_string_equal(told(a), "elected a 2; drain a 2: a preferred candidate is waiting");
     beat(a, 1, true);
     fixture_advance_ms(fx, 0); /* it is c's, which the store has not answered yet */
     struct fake_exchange *b = stand_with(fx, "b", 0);
@@ -206,7 +211,7 @@ static void a_tenure_moves_here_with_its_token(void **state)
     assert_int_equal(fx->store.n, 0);
     struct fake_exchange *late = hold_grpc(fx, &first);
     decide(fx, OP_EXTEND, EA_NOT_FOUND, "", 0);
-    assert_string_equal(told(late), "lost a 9: the tenure has ended");
+    assert_string_equal(told(late), "lost a 9: the lease has ended");
     decide(fx, OP_GET, EA_OK, "b", 10);
     exchange_leave(late);
     /* With fast_release the old agent may be resigning it at this moment. */
@@ -286,7 +291,7 @@ static void a_tenure_moves_over_http_too(void **state)
     assert_int_equal(fx->store.n, 0);
     a->ex.left = true;
     exchange_leave(a);
-    decide(fx, OP_RESIGN, EA_OK, "", 0);
+    assert_int_equal(fx->store.n, 0); /* it may have a deadline from the first stream */
     /* Who has resigned it stands like everybody, and never leads it again. */
     struct fake_exchange *late = go_on_rest(fx, "9");
     decide(fx, OP_EXTEND, EA_NOT_FOUND, "", 0);

@@ -112,7 +112,7 @@ static void metadata_may_have_1024_bytes_and_no_more(void **state)
         if (n == 1025) {
             assert_answer(
                 answer, 400,
-                "{\"code\":\"INVALID\",\"message\":\"metadata: must be at most 1024 bytes, is 1025\"}");
+                "{\"code\":\"INVALID\",\"message\":\"metadata: must be at most 1024 bytes, got 1025\"}");
         } else {
             fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
         }

@@ -1,0 +1,8 @@
+scheduler_deps = [store_dep, net_dep, core_dep, base_dep]
+scheduler_lib = static_library(
+  'scheduler',
+  files('peers.c', 'queue.c', 'remote.c', 'scheduler.c', 'succession.c', 'waiter.c'),
+  include_directories: src_inc,
+  dependencies: scheduler_deps,
+)
+scheduler_dep = declare_dependency(link_with: scheduler_lib, include_directories: src_inc, dependencies: scheduler_deps)

@@ -1,0 +1,52 @@
+/*
+ * A bounded table of the waiters or handovers that other agents have announced. Entries can be stale or missing, so they
+ * affect only order and timing, never safety. Private to src/scheduler; protected by its lock.
+ */
+#ifndef EA_SCHEDULER_REMOTE_H
+#define EA_SCHEDULER_REMOTE_H
+
+#include <stdatomic.h>
+
+#include "core/line.h"
+#include "core/plea.h"
+
+struct remote {
+    struct line_place place; /* ordered by priority */
+    struct list by_time;
+    uint64_t token;       /* of the lease that it was announced under */
+    struct mono since;    /* start of its candidacy */
+    struct mono claimed;  /* when it last asked the leader to step down; 0: it does not */
+    struct mono reserved; /* the current vacancy is left to it until then; MONO_NEVER: none was seen */
+    int32_t drain_ms;
+    unsigned polls; /* unanswered */
+    bool named;     /* a handover */
+    struct str candidate;
+    char bytes[];
+};
+
+struct remotes {
+    struct lines lines;
+    struct list by_time; /* least recently announced first */
+    atomic_size_t n;     /* may be read without the lock */
+};
+
+void remote_init(struct remotes *table, uint64_t seed);
+void remote_fini(struct remotes *table);
+
+struct remote *remote_first(const struct remotes *table, struct str kind, struct str election);
+struct remote *remote_next(const struct remote *remote);
+
+/* Adds or updates the entry of a PLEA_MOVE or PLEA_WAIT. */
+void remote_put(struct remotes *table, const struct plea *plea, struct mono now);
+/* Removes the election's entry for `candidate`, and those announced under a token less than `token`. Returns whether any matched. */
+bool remote_remove(struct remotes *table, struct str kind, struct str election, struct str candidate,
+                   uint64_t token);
+
+/* Removes handovers whose agent has been silent for long. */
+void remote_expire(struct remotes *handovers, struct mono now);
+/* Whether the handover's agent is still repeating its announcement. */
+bool remote_is_live(const struct remote *handover, struct mono now);
+/* Whether a live handover to another candidate blocks this campaign or renewal. */
+bool remote_blocks(const struct remotes *handovers, const struct election_request *request, struct mono now);
+
+#endif

@@ -1,0 +1,55 @@
+/*
+ * The scheduler decides who leads next. It queues the candidates that wait at this agent (waiter.h), asks leaders to step
+ * down (succession.h), and coordinates both with other agents on the same store. Only the store grants leases.
+ *
+ * Functions that take a `struct scheduler` may be called on any thread, unless noted.
+ */
+#ifndef EA_SCHEDULER_SCHEDULER_H
+#define EA_SCHEDULER_SCHEDULER_H
+
+#include "core/request.h"
+#include "net/loop.h"
+#include "store/store.h"
+
+struct scheduler;
+struct scheduler_lane;
+
+struct scheduler_options {
+    struct store *store;
+    struct loop *const *loops;
+    unsigned n_lanes;
+    int64_t operation_timeout_ms;
+    bool (*is_active)(void *user); /* false on a standby agent, which elects nobody */
+    void *user;
+};
+
+struct scheduler *scheduler_new(const struct scheduler_options *options);
+void scheduler_free(struct scheduler *scheduler);
+struct scheduler_lane *scheduler_lane(struct scheduler *scheduler, unsigned index);
+/* Whether that lane's loop must run again before scheduler_free(). */
+bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
+
+/* Inputs from the store: a leader change, and (on lane 0) a message from an agent. */
+void scheduler_event(struct scheduler *scheduler, const struct election_event *event);
+void scheduler_message(struct scheduler *scheduler, struct str text);
+
+/* Call before submitting a client's campaign or renewal. Returns the latest lease deadline that the client may be given:
+ * MONO_NEVER, unless it is being drained or a handover to another candidate is in progress. */
+struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
+                            struct mono now);
+/* Call before reporting an existing lease (request->tenure) to its holder. False: an abandoned call of the same candidate is
+ * already resigning that lease. */
+bool scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
+
+/* Whether request->candidate waits at this agent or, if that is empty, whether anyone does. */
+bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request);
+/* Adds the local waiters to the candidates in the result of an OP_INFO. */
+void scheduler_add_waiters(struct scheduler *scheduler, struct election_request *request, struct wall now);
+/* Visits each election that has a local waiter. `visit` must not call the scheduler. */
+void scheduler_each_waiting(struct scheduler *scheduler,
+                            void (*visit)(void *user, struct str kind, struct str election), void *user);
+
+/* For tests: describes the first violated invariant, or returns NULL. No lane may be running. */
+const char *scheduler_check(const struct scheduler *scheduler);
+
+#endif
