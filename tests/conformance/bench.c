@@ -525,8 +525,10 @@ void expect_left(const struct bench *bench, const struct answer *answer, struct 
 
 void expect_wall(const struct bench *bench, struct wall told, struct wall expected)
 {
-    if (!bench->row->lean || told.us != 0) {
+    if (!bench->row->lean) {
         assert_int_equal(told.us, expected.us);
+    } else if (told.us != 0) { /* estimated from the fencing token, which can run ahead of the clock */
+        assert_in_range(told.us, expected.us, expected.us + 1000000);
     }
 }
 

@@ -108,12 +108,26 @@ static void another_tenure_of_the_same_name_is_held(void **state)
     expect_leader(&answer, EA_OK, "A", second.tenure.token);
 }
 
+static void a_renewal_reports_the_version_that_it_replaced(void **state)
+{
+    struct bench *b = *state;
+    struct tenure_version last = bench_campaign(b, "e", "A", 5000).tenure.version;
+    for (int i = 0; i < 3; i++) {
+        bench_advance_ms(b, 1000);
+        struct answer answer = bench_extend(b, "e", "A", 5000, 0);
+        assert_true(tenure_version_is(answer.tenure.replaced, last));
+        assert_false(tenure_version_is(answer.tenure.version, last));
+        last = answer.tenure.version;
+    }
+}
+
 struct suite suite_extend(void)
 {
     static const struct CMUnitTest tests[] = {
         BENCH_TEST(the_holder_keeps_its_token_and_gets_its_term_anew),
         BENCH_TEST(a_shorter_term_does_not_shorten_what_was_promised),
         BENCH_TEST(a_longer_term_counts_at_once),
+        BENCH_TEST(a_renewal_reports_the_version_that_it_replaced),
         BENCH_TEST(who_extends_in_time_stays_the_leader),
         BENCH_TEST(an_election_never_held_is_not_found),
         BENCH_TEST(an_expired_tenure_is_not_found_and_not_revived),

@@ -78,7 +78,7 @@ static void who_sends_no_heartbeat_is_not_renewed_and_not_elected(void **state)
     assert_int_equal(hold_due(&hold, at_ms(1000)), HOLD_SILENT);
     hold_heard(&hold, at_ms(1500));
     assert_int_equal(hold_due(&hold, at_ms(1600)), HOLD_NOTHING);
-    hold_elected(&hold, 7, at_ms(2000));
+    hold_elected(&hold, 7, at_ms(1900));
     assert_int_equal(hold_due(&hold, at_ms(2400)), HOLD_RENEW);
     hold_renewed(&hold, at_ms(2400));
     assert_int_equal(hold_due(&hold, at_ms(2800)), HOLD_NOTHING);
