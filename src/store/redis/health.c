@@ -146,25 +146,10 @@ void health_message(struct loop *loop, struct loop_message *message)
     }
 }
 
-static bool all_up(const struct redis_lane *lane)
-{
-    const struct redis_store *store = lane->store;
-    bool cluster = store->redis.mode == REDIS_CLUSTER;
-    unsigned always = cluster ? 1 : store->groups;
-    for (unsigned i = 0; i < always; i++) {
-        if (lane->groups[i] == NULL || !lane->groups[i]->is_up) {
-            return false;
-        }
-    }
-    /* The first slot is decided by one server of each cluster; the first request may be about any other. */
-    bool starting = cluster && !lane->was_up && cluster_is_coming(lane);
-    return lane->groups_waited_for == 0 && !starting;
-}
-
 void health_lane(struct redis_lane *lane)
 {
     struct redis_store *store = lane->store;
-    bool up = all_up(lane);
+    bool up = lane->groups_waited_for == 0 && store->topology->is_up(lane);
     if (up == lane->is_up) {
         return;
     }

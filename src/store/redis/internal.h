@@ -26,6 +26,7 @@
 #include "store/redis/redis.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/topology/run_ids.h"
+#include "store/redis/topology/topology.h"
 
 struct redis_lane;
 struct redis_group;
@@ -190,6 +191,7 @@ struct redis_store {
     struct store store;
     struct redis_options redis;
     struct store_options options;
+    const struct redis_topology_ops *topology;
     struct redis_url urls[REDIS_NODES_MAX];
     size_t n_nodes;
     unsigned shards; /* single and cluster: 1 */
@@ -312,25 +314,18 @@ void redirect_recall(struct redis_seat *seat);
 
 void redirect_init(struct redis_seat *seat);
 
-/* --- cluster.c --- */
+/* --- topology.h --- */
 
-void cluster_init(struct redis_lane *lane);
-void cluster_fini(struct redis_lane *lane);
-void cluster_server_up(struct redis_server *server);
-void cluster_moved(struct redis_server *server); /* MOVED was answered */
-void cluster_down(struct redis_server *server);  /* CLUSTERDOWN: it may be cut off from its cluster */
-/* While it is down, slots are. False of a replica, and of one that left its cluster; outside of clusters always true. */
-bool cluster_needs(const struct redis_server *server);
-/* Some slot will have a majority of nodes as soon as connections are there that are made for the first time. Looks at every
- * slot: for the start. */
-bool cluster_is_coming(const struct redis_lane *lane);
-/* The server of that name in the same cluster; a new one begins to connect. NULL: that is no name. */
-struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port);
-void cluster_set_owner(struct redis_server *owner, unsigned slot);
-/* The server that is this node for the shard or slot. NULL: not known (cluster). */
-struct redis_server *lane_server(const struct redis_lane *lane, unsigned node, unsigned group);
-/* All servers of the lane, one after the other: NULL begins and ends. */
-struct redis_server *lane_next_server(const struct redis_lane *lane, const struct redis_server *server);
+static inline struct redis_server *lane_server(const struct redis_lane *lane, unsigned node, unsigned group)
+{
+    return lane->store->topology->server_for(lane, node, group);
+}
+
+static inline struct redis_server *lane_next_server(const struct redis_lane *lane,
+                                                    const struct redis_server *server)
+{
+    return lane->open ? lane->store->topology->next_server(lane, server) : NULL;
+}
 
 /* --- memo.c --- */
 

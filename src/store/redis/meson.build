@@ -72,6 +72,7 @@ store_redis_lib = static_library(
     'topology/layout_probe.c',
     'topology/redirect.c',
     'topology/run_ids.c',
+    'topology/static.c',
     'write_probe.c',
   ),
   redis_scripts,

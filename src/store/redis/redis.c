@@ -255,6 +255,7 @@ static enum err configure(struct redis_store *self, struct error *error)
     if (err != EA_OK) {
         return err;
     }
+    self->topology = redis->mode == REDIS_CLUSTER ? &redis_topology_cluster : &redis_topology_static;
     self->shards = redis->mode == REDIS_SHARDING ? (unsigned)self->urls[0].n_servers : 1;
     self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->shards;
     self->prefix = join(redis->prefix, "");
@@ -294,26 +295,8 @@ static void prepare_lane(struct redis_store *self, unsigned index)
 
 static void open_lane(struct redis_lane *lane)
 {
-    struct redis_store *self = lane->store;
     lane->open = true;
-    if (self->redis.mode == REDIS_CLUSTER) {
-        cluster_init(lane);
-        lane->groups[0] = group_new(lane, 0); /* tells whether a quorum can be had at all */
-        return;
-    }
-    lane->servers = mem_zalloc(self->n_nodes * self->shards * sizeof(struct redis_server *));
-    for (unsigned shard = 0; shard < self->shards; shard++) {
-        lane->groups[shard] = group_new(lane, shard);
-    }
-    for (unsigned i = 0; i < self->n_nodes * self->shards; i++) {
-        unsigned node = i / self->shards;
-        unsigned shard = i % self->shards;
-        lane->servers[i] = server_new(lane, node, shard, &self->urls[node].servers[shard]);
-        seat_move(&lane->groups[shard]->seats[node], lane->servers[i]);
-    }
-    if (lane->index == 0) {
-        redis_identity_scouts_open(lane);
-    }
+    lane->store->topology->open(lane);
 }
 
 static void start_lane(struct loop *loop, struct loop_message *message)
@@ -509,7 +492,6 @@ static void close_lane(struct redis_lane *lane)
 {
     struct redis_store *self = lane->store;
     struct redis_server *next;
-    redis_identity_scouts_free(lane);
     for (unsigned j = 0; j < self->groups; j++) {
         if (lane->groups[j] != NULL) {
             group_free(lane->groups[j]);
@@ -519,12 +501,11 @@ static void close_lane(struct redis_lane *lane)
         next = lane_next_server(lane, server);
         server_free(server);
     }
-    cluster_fini(lane);
+    self->topology->close(lane);
     redis_counts_fini(&lane->tally);
     mem_free(lane->losers);
     mem_free(lane->strategies);
     leader_metadata_fini(lane);
-    mem_free(lane->servers);
     mem_free(lane->groups);
 }
 

@@ -95,12 +95,7 @@ static void look_at_failure(struct redis_server *server, enum quorum_verb verb,
         write_probe_took(server, quorum_verb_word(verb));
         return;
     }
-    if (redis_error_is(failure, "MOVED")) {
-        cluster_moved(server);
-    }
-    if (redis_error_is(failure, "CLUSTERDOWN")) {
-        cluster_down(server);
-    }
+    server->lane->store->topology->on_error(server, failure);
     if (redis_error_is(failure, "READONLY") || redis_error_is(failure, "MASTERDOWN")) {
         conn_recheck(&server->conn);
     }
@@ -132,9 +127,7 @@ static bool went_on(struct work *work, struct item *item, const struct quorum_re
         return false;
     }
     item->command = NULL;
-    if (redis_error_is(failure, "MOVED")) {
-        cluster_moved(work->server);
-    }
+    work->server->lane->store->topology->on_error(work->server, failure);
     return true;
 }
 
@@ -568,7 +561,7 @@ static void up(struct redis_conn *conn)
             seat_up(seat);
         }
     }
-    cluster_server_up(server);
+    server->lane->store->topology->on_up(server);
 }
 
 static void renewed(struct redis_conn *conn)
@@ -586,7 +579,7 @@ static void down(struct redis_conn *conn, const char *why)
     while (server->queue.first != NULL) {
         drop(server, true); /* an answer may make the quorum send more, until it knows */
     }
-    if (cluster_needs(server)) {
+    if (server->lane->store->topology->is_needed(server)) {
         health_node(server, QUORUM_NODE_DOWN, why);
     }
     for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {

@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/topology/cluster.h"
 
 #define REFRESH_MS     INT64_C(10000) /* a failover is noticed by the broken connection; a planned one by MOVED */
 #define REFRESH_MIN_MS INT64_C(100)
@@ -240,25 +240,19 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
     plan_refresh(cluster, whole ? REFRESH_MS : 5 * REFRESH_MIN_MS);
 }
 
-void cluster_down(struct redis_server *server)
+static void on_error(struct redis_server *server, const struct redis_error *error)
 {
     struct redis_lane *lane = server->lane;
-    if (lane->clusters != NULL && lane->clusters[server->node].asked == server) {
-        lane->clusters[server->node].doubted = true;
+    struct redis_cluster *cluster = &lane->clusters[server->node];
+    bool down = redis_error_is(error, "CLUSTERDOWN"); /* it may be partitioned from its cluster */
+    if ((!down && !redis_error_is(error, "MOVED")) || lane->store->closing) {
+        return;
     }
-    cluster_moved(server);
-}
-
-void cluster_moved(struct redis_server *server)
-{
-    struct redis_lane *lane = server->lane;
-    if (lane->clusters != NULL && !lane->store->closing) {
-        conn_recheck(&server->conn); /* it may have become a replica */
-        struct redis_cluster *cluster = &lane->clusters[server->node];
-        struct mono soon = mono_add_ms(loop_now(lane->loop), REFRESH_MIN_MS);
-        if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
-            plan_refresh(cluster, REFRESH_MIN_MS);
-        }
+    cluster->doubted = cluster->doubted || (down && cluster->asked == server);
+    conn_recheck(&server->conn); /* it may have become a replica */
+    struct mono soon = mono_add_ms(loop_now(lane->loop), REFRESH_MIN_MS);
+    if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
+        plan_refresh(cluster, REFRESH_MIN_MS);
     }
 }
 
@@ -287,38 +281,33 @@ void cluster_set_owner(struct redis_server *owner, unsigned slot)
     }
 }
 
-void cluster_server_up(struct redis_server *server)
+static void on_up(struct redis_server *server)
 {
-    if (server->lane->clusters != NULL) {
-        struct redis_cluster *cluster = &server->lane->clusters[server->node];
-        const struct redis_group *first = server->lane->groups[0];
-        if (!cluster->known) {
-            ask(cluster);
-        }
-        if (server->seats == NULL && first != NULL && first->seats[server->node].state == QUORUM_NODE_READY) {
-            health_node(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
-        }
-        health_lane(server->lane);
+    struct redis_cluster *cluster = &server->lane->clusters[server->node];
+    const struct redis_group *first = server->lane->groups[0];
+    if (!cluster->known) {
+        ask(cluster);
     }
+    if (server->seats == NULL && first != NULL && first->seats[server->node].state == QUORUM_NODE_READY) {
+        health_node(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
+    }
+    health_lane(server->lane);
 }
 
-bool cluster_needs(const struct redis_server *server)
+static bool is_needed(const struct redis_server *server)
 {
-    const struct redis_lane *lane = server->lane;
-    const struct redis_cluster *cluster = lane->clusters != NULL ? &lane->clusters[server->node] : NULL;
-    return cluster == NULL || !cluster->known || server->seats != NULL || owns_a_slot(cluster, server);
+    const struct redis_cluster *cluster = &server->lane->clusters[server->node];
+    return !cluster->known || server->seats != NULL || owns_a_slot(cluster, server);
 }
 
-struct redis_server *lane_server(const struct redis_lane *lane, unsigned node, unsigned group)
+static struct redis_server *server_for(const struct redis_lane *lane, unsigned node, unsigned group)
 {
-    if (lane->clusters == NULL) {
-        return lane->servers[node * lane->store->shards + group];
-    }
     const struct redis_cluster *cluster = &lane->clusters[node];
     return cluster->owners != NULL ? cluster->owners[group] : NULL;
 }
 
-bool cluster_is_coming(const struct redis_lane *lane)
+/* Some slot will have a quorum once the first connections are established. */
+static bool is_coming(const struct redis_lane *lane)
 {
     unsigned n = (unsigned)lane->store->n_nodes;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
@@ -336,9 +325,15 @@ bool cluster_is_coming(const struct redis_lane *lane)
     return false;
 }
 
+/* Slot 0 involves only one server per cluster, but the first request may be for any slot. */
+static bool is_up(const struct redis_lane *lane)
+{
+    return lane->groups[0] != NULL && lane->groups[0]->is_up && (lane->was_up || !is_coming(lane));
+}
+
 /* --- life --- */
 
-void cluster_init(struct redis_lane *lane)
+static void open_lane(struct redis_lane *lane)
 {
     struct redis_store *store = lane->store;
     lane->clusters = mem_zalloc(store->n_nodes * sizeof *lane->clusters);
@@ -354,9 +349,10 @@ void cluster_init(struct redis_lane *lane)
         }
         plan_refresh(cluster, 5 * REFRESH_MIN_MS);
     }
+    lane->groups[0] = group_new(lane, 0); /* shows whether there is a quorum at all */
 }
 
-void cluster_fini(struct redis_lane *lane)
+static void close_lane(struct redis_lane *lane)
 {
     for (unsigned i = 0; lane->clusters != NULL && i < lane->store->n_nodes; i++) {
         loop_timer_stop(lane->loop, &lane->clusters[i].refresh);
@@ -365,19 +361,23 @@ void cluster_fini(struct redis_lane *lane)
     mem_free(lane->clusters);
 }
 
-struct redis_server *lane_next_server(const struct redis_lane *lane, const struct redis_server *server)
+static struct redis_server *next_server(const struct redis_lane *lane, const struct redis_server *server)
 {
     const struct redis_store *store = lane->store;
-    if (!lane->open) {
-        return NULL;
-    }
-    if (lane->clusters == NULL) {
-        unsigned next = server == NULL ? 0 : server->node * store->shards + server->position + 1;
-        return next < store->n_nodes * store->shards ? lane->servers[next] : NULL;
-    }
     if (server != NULL && server->next != NULL) {
         return server->next;
     }
     unsigned next = server == NULL ? 0 : server->node + 1;
     return next < store->n_nodes ? lane->clusters[next].servers : NULL;
 }
+
+const struct redis_topology_ops redis_topology_cluster = {
+    .open = open_lane,
+    .close = close_lane,
+    .server_for = server_for,
+    .next_server = next_server,
+    .is_up = is_up,
+    .is_needed = is_needed,
+    .on_up = on_up,
+    .on_error = on_error,
+};

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/topology/cluster.h"
 
 #define REDIRECTS_MAX \
     200 /* of one command; those without a deadline are tried again with the node's next look */

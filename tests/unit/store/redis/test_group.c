@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/topology/cluster.h"
 
 #define NODES 3
 
