@@ -38,6 +38,8 @@ enum store_state { STORE_STARTING, STORE_UP, STORE_DOWN, STORE_CLOSING };
 struct store_status {
     enum store_state state;
     char why[STORE_WHY_BYTES]; /* printable; empty when up */
+    bool permanent;   /* not up, and retrying cannot help: credentials, permissions or configuration */
+    bool readmitting; /* a connected node rejoins the quorum only if a process keeps running */
 };
 
 struct store_options {

@@ -17,6 +17,7 @@
 #include "core/quorum/internal.h"
 
 #define LATER_US          1000 /* and a little longer each time */
+#define STALL_MS          50 /* a node that is this far behind the majority is reported as lacking the lease */
 #define SMALL_NAMES_BYTES 192
 #define LARGE_NAMES_BYTES (KIND_BYTES_MAX + 3 * NAME_BYTES_MAX)
 
@@ -168,7 +169,7 @@ static void forget_oldest_undo(struct quorum *q)
     }
 }
 
-/* Everything is answered: which nodes hold what was won. */
+/* Records which nodes have confirmed what was won. */
 static void note_standing(struct quorum *q, const struct attempt *a)
 {
     uint32_t lacking = 0;
@@ -341,6 +342,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct slot *s, const st
 void attempt_timer(struct quorum *q, struct attempt *a)
 {
     if (a->request == NULL) {
+        note_standing(q, a); /* a node has stalled */
         return;
     }
     if (!mono_before(q->now.mono, a->deadline)) {
@@ -417,10 +419,19 @@ static void share_answer(struct election_request *first)
     }
 }
 
+/* Without a quorum, a timeout or a split vote is only the symptom. */
+static const char *root_cause(const struct quorum *q, const char *why)
+{
+    bool no_quorum = q->rejecting || node_count(q, QUORUM_NODE_READY) < q->majority;
+    const char *cause = no_quorum && q->hooks.explain != NULL ? q->hooks.explain(q->hooks.arg) : NULL;
+    return cause != NULL ? cause : why;
+}
+
 void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const char *why)
 {
     struct election_request *request = a->request;
     HOLDS(q, I25, request != NULL);
+    why = err == EA_UNAVAILABLE && why != NULL ? root_cause(q, why) : why;
     join_close(q, a);
     share_answer(request);
     a->request = NULL;
@@ -431,7 +442,7 @@ void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const cha
     while (request != NULL) { /* and those that joined */
         struct election_request *next = request->next;
         request->err = err;
-        request->why = str_of(err == EA_UNAVAILABLE && q->refusal != NULL ? q->refusal : why);
+        request->why = str_of(why);
         request->decided = q->now.mono;
         request->next = NULL;
         *q->answered_end = request;
@@ -499,4 +510,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
     };
     running_put(q, &a->names, a->claim, a->valid_until);
     attempt_answer(q, a, EA_OK, NULL);
+    if (attempt_pending(q, a) > 0) {
+        wheel_start(&q->wheel, &a->timer, mono_add_ms(q->now.mono, STALL_MS));
+    }
 }

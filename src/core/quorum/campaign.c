@@ -324,7 +324,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
 
 static void wait_and_retry(struct quorum *q, struct attempt *a)
 {
-    if (!mono_before(q->now.mono, a->valid_until) || q->refusal != NULL) {
+    if (!mono_before(q->now.mono, a->valid_until) || q->rejecting) {
         answer(q, a, EA_UNAVAILABLE, why_split);
         return;
     }

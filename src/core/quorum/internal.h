@@ -297,7 +297,7 @@ struct quorum {
     bool memory_was_lost;
     bool was_ready;       /* a node, since this object was made: then nothing is fresh any more */
     bool proving;         /* see below */
-    const char *refusal;  /* quorum_explain() */
+    bool rejecting;       /* quorum_set_rejecting() */
     int64_t seen_term_ms; /* the longest that any node ever remembered */
     /* Raising ahead: what is wanted; what is being proven, by reads sent after `proof_seq`; what stands. */
     uint64_t want_ceiling;

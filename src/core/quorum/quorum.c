@@ -283,9 +283,9 @@ void quorum_node_down(struct quorum *q, struct quorum_now now, unsigned index)
 
 /* --- Time --- */
 
-void quorum_explain(struct quorum *q, const char *why)
+void quorum_set_rejecting(struct quorum *q, bool rejecting)
 {
-    q->refusal = why;
+    q->rejecting = rejecting;
 }
 
 void quorum_timer(struct quorum *q, struct quorum_now now)

@@ -87,6 +87,8 @@ struct quorum_hooks {
     void (*lost)(void *arg, const struct quorum_names *names, int32_t priority);
     /* A node's state changed. `why` is printable and valid during the call. NULL: not wanted. */
     void (*node)(void *arg, unsigned node, enum quorum_node_state state, const char *why);
+    /* Why there is no quorum, for requests that fail meanwhile. The hook and its result may be NULL. */
+    const char *(*explain)(void *arg);
     void *arg;
 };
 
@@ -145,9 +147,8 @@ void quorum_node_renewed(struct quorum *quorum, struct quorum_now now, unsigned 
 /* The connection ended; all its commands were handed back before. */
 void quorum_node_down(struct quorum *quorum, struct quorum_now now, unsigned index);
 
-/* Why nothing can be decided, where only who sends knows it: a majority refuses writes. Requests that can't be decided are told
- * so, campaigns without another try. NULL: it is over. The text stays until then. */
-void quorum_explain(struct quorum *quorum, const char *why);
+/* While a majority rejects writes, campaigns fail without retrying, with the reason from hooks.explain. */
+void quorum_set_rejecting(struct quorum *quorum, bool rejecting);
 
 /* Until when a tenure is valid that was granted or extended through here last; 0: that is not known, or over. Nobody is asked. */
 struct mono quorum_runs(const struct quorum *quorum, struct str kind, struct str election, uint64_t token);

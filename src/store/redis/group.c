@@ -54,6 +54,12 @@ static void node(void *arg, unsigned index, enum quorum_node_state state, const 
     health_group_node(group, index, state, why);
 }
 
+static const char *explain(void *arg)
+{
+    const struct redis_group *group = arg;
+    return health_explain(group->lane);
+}
+
 /* --- calls into the quorum --- */
 
 void group_touch(struct redis_group *group)
@@ -241,14 +247,7 @@ static bool weigh(struct redis_group *group, const struct quorum_status *status)
         refusing += seat->state == QUORUM_NODE_READY && seat->server != NULL && seat->server->refuses;
     }
     bool up = status->ready >= status->quorum + refusing;
-    bool refused = !up && status->ready >= status->quorum;
-    if (refused != group->refused) {
-        group->refused = refused;
-        if (refused) {
-            health_explain(lane->store, lane->refusal, sizeof lane->refusal);
-        }
-        quorum_explain(group->quorum, refused ? lane->refusal : NULL);
-    }
+    quorum_set_rejecting(group->quorum, !up && status->ready >= status->quorum);
     return up;
 }
 
@@ -377,6 +376,7 @@ struct redis_group *group_new(struct redis_lane *lane, unsigned index)
                   .event = event,
                   .lost = lane->losers != NULL ? lost : NULL,
                   .node = node,
+                  .explain = explain,
                   .arg = group},
     };
     group->quorum = quorum_new(&options, redis_now(lane));

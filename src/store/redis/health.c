@@ -28,12 +28,16 @@ static bool note(struct redis_health *health, enum quorum_node_state state, cons
     return news;
 }
 
-static void tell(struct redis_store *store, struct redis_health *health, const char *name,
+static void tell(struct redis_store *store, struct redis_health *health, const struct redis_conn *conn,
                  enum quorum_node_state state, const char *why)
 {
+    const char *name = conn->options.address->text;
     uv_mutex_lock(&store->lock);
     enum quorum_node_state before = health->state;
     bool news = note(health, state, why);
+    /* A replica may be promoted. */
+    health->permanent =
+        state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
     bool starting = store->lanes_started < store->n_lanes;
     bool refuses = health->refuses;
     uv_mutex_unlock(&store->lock);
@@ -59,15 +63,15 @@ static void tell(struct redis_store *store, struct redis_health *health, const c
     }
 }
 
-void health_address(struct redis_store *store, unsigned node, unsigned position, const char *name,
-                    enum quorum_node_state state, const char *why)
+void health_address(struct redis_store *store, unsigned node, unsigned position,
+                    const struct redis_conn *conn, enum quorum_node_state state, const char *why)
 {
-    tell(store, health_of(store, node, position), name, state, why);
+    tell(store, health_of(store, node, position), conn, state, why);
 }
 
 void health_node(struct redis_server *server, enum quorum_node_state state, const char *why)
 {
-    health_address(server->lane->store, server->node, server->position, server->address->text, state, why);
+    health_address(server->lane->store, server->node, server->position, &server->conn, state, why);
 }
 
 void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
@@ -83,7 +87,7 @@ void health_group_node(struct redis_group *group, unsigned node, enum quorum_nod
         return;
     }
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
-    tell(store, health_of(store, node, position), server->address->text, state, why);
+    tell(store, health_of(store, node, position), &server->conn, state, why);
 }
 
 /* The server's words say what happened, the cure what helps. Of errors without a word of their own each is news. */
@@ -171,7 +175,8 @@ static bool counts(const struct redis_health *health)
     return health->state == QUORUM_NODE_READY && !health->refuses;
 }
 
-static void explain(const struct redis_store *store, char *out, size_t cap)
+/* Returns the number of servers that are not ready. */
+static size_t explain(const struct redis_store *store, char *out, size_t cap)
 {
     size_t n = store->n_nodes * store->shards;
     size_t bad = 0;
@@ -192,13 +197,36 @@ static void explain(const struct redis_store *store, char *out, size_t cap)
                            health->state == QUORUM_NODE_READY ? ";" : ",", joint, health->trouble);
         }
     }
+    return bad;
 }
 
-void health_explain(struct redis_store *store, char *out, size_t cap)
+const char *health_explain(struct redis_lane *lane)
 {
-    uv_mutex_lock(&store->lock);
-    explain(store, out, cap);
-    uv_mutex_unlock(&store->lock);
+    if (lane->explained_at.us != loop_now(lane->loop).us) {
+        lane->explained_at = loop_now(lane->loop);
+        uv_mutex_lock(&lane->store->lock);
+        if (explain(lane->store, lane->explanation, sizeof lane->explanation) == 0) {
+            lane->explanation[0] = '\0';
+        }
+        uv_mutex_unlock(&lane->store->lock);
+    }
+    return lane->explanation[0] != '\0' ? lane->explanation : NULL;
+}
+
+/* Sets `permanent` and `readmitting`. With the lock. */
+static void classify(struct redis_store *store, struct store_status *out)
+{
+    for (unsigned shard = 0; shard < store->shards; shard++) {
+        size_t rejected = 0;
+        for (unsigned node = 0; node < store->n_nodes; node++) {
+            const struct redis_health *health = health_of(store, node, shard);
+            bool denied = health->failure != NULL && redis_error_is_permanent(health->failure);
+            bool joining = health->state == QUORUM_NODE_CHECKING || health->state == QUORUM_NODE_RECOVERING;
+            rejected += health->permanent || (denied && !counts(health));
+            out->readmitting |= store->n_nodes > 1 && joining && health->failure == NULL;
+        }
+        out->permanent |= out->state != STORE_UP && rejected > store->n_nodes / 2;
+    }
 }
 
 void health_status(struct redis_store *store, struct store_status *out)
@@ -211,5 +239,6 @@ void health_status(struct redis_store *store, struct store_status *out)
         out->state = store->lanes_started < store->n_lanes ? STORE_STARTING : STORE_DOWN;
         explain(store, out->why, sizeof out->why);
     }
+    classify(store, out);
     uv_mutex_unlock(&store->lock);
 }

@@ -88,7 +88,6 @@ struct redis_group {
     struct redis_queue homeless;
     bool was_up;
     bool is_up;
-    bool refused;             /* a majority is there, and refuses what elections need */
     uint64_t told_claims_low; /* what of its quorum is in the store's counts */
     uint64_t told_undos;
     uint64_t told_thin;
@@ -146,7 +145,12 @@ struct redis_lane {
     atomic_int_least64_t
         counts_at; /* when the last node that recovers will count, in mono's us; 0: none does */
     const struct redis_group *recovering; /* whose node that is */
-    char refusal[STORE_WHY_BYTES];        /* what requests are told while a majority refuses */
+    char explanation[STORE_WHY_BYTES];    /* health_explain() */
+    struct mono explained_at;
+    struct election_request *deferred; /* pubsub_defer(), linked by `next` */
+    struct election_request **deferred_end;
+    struct mono deferred_until;
+    struct loop_timer deferred_timer;
     struct loop_message start;
     struct redis_counts tally;
     struct throttle *losers;          /* candidates.c; NULL: they tell of themselves */
@@ -164,7 +168,8 @@ struct redis_health {
     char why[sizeof((struct error *)0)->text];
     const struct redis_error *failure; /* what it refuses commands for, if it does; and in words */
     char trouble[sizeof((struct error *)0)->text];
-    bool refuses; /* what elections need */
+    bool refuses;   /* what elections need */
+    bool permanent; /* it is down for a reason that retrying cannot fix */
     struct run_ids twins;
 };
 
@@ -219,10 +224,11 @@ struct redis_store {
     atomic_bool status_posted;
     struct loop_message watch_message; /* to lane 0 */
     atomic_bool watch_posted;
-    atomic_bool watched;                     /* events are told by `listen`, all of them on lane 0 */
-    atomic_bool hears;                       /* there is a `listen`, or will be */
-    atomic_uint lessons;                     /* on their way to lane 0 */
-    struct redis_pubsub *pubsub;             /* of lane 0; NULL until it hears */
+    atomic_bool watched;         /* events are told by `listen`, all of them on lane 0 */
+    atomic_bool hears;           /* there is a `listen`, or will be */
+    atomic_bool subscribed;      /* the first subscription is established, or was waited for long enough */
+    atomic_uint lessons;         /* on their way to lane 0 */
+    struct redis_pubsub *pubsub; /* of lane 0; NULL until it hears */
     struct redis_layout_probe *layout_probe; /* of lane 0; NULL: not needed */
     atomic_uint starts;                      /* of lanes, on their way */
     struct redis_catalog *catalog;
@@ -293,6 +299,9 @@ void server_ask(struct redis_server *server, struct quorum_command *command);
 /* A call beside the quorum's: written to the returned output. Only while conn_is_ready(). */
 struct buf *server_call(struct redis_server *server, struct redis_call *call);
 
+/* Like server_call(), for one command whose reply is ignored. NULL if the server is not connected. */
+struct buf *server_send(struct redis_server *server);
+
 /* --- redirect.c --- */
 
 /* "MOVED 3999 127.0.0.1:6381", "ASK 3999 ::1:6381"; without a host it is the one that answers. */
@@ -331,6 +340,11 @@ static inline struct redis_server *lane_next_server(const struct redis_lane *lan
 
 void redis_memo(struct store *store, struct store_memo *memo);
 
+/* --- layout_guard.c --- */
+
+/* Keeps older versions with another key layout from winning this election. */
+void layout_guard_write(struct redis_server *server, const struct quorum_command *command);
+
 /* --- layout_probe.c --- */
 
 struct redis_layout_probe *layout_probe_new(struct redis_store *store);
@@ -342,8 +356,8 @@ void layout_probe_free(struct redis_layout_probe *survey);
 
 /* --- health.c --- */
 
-void health_address(struct redis_store *store, unsigned node, unsigned position, const char *name,
-                    enum quorum_node_state state, const char *why);
+void health_address(struct redis_store *store, unsigned node, unsigned position,
+                    const struct redis_conn *conn, enum quorum_node_state state, const char *why);
 /* NULL: it takes commands. */
 void health_refusal(struct redis_store *store, unsigned node, unsigned position, const char *name,
                     const char *what, const struct redis_error *failure, const char *words);
@@ -355,8 +369,8 @@ void health_trouble(struct redis_server *server, const char *what, const struct 
                     const char *words);
 void health_refuses(struct redis_server *server, bool refuses);
 void health_lane(struct redis_lane *lane);
-/* "2 of 3 nodes ready; 127.0.0.1:7003 down: it closed the connection; ..." */
-void health_explain(struct redis_store *store, char *out, size_t cap);
+/* Why there is no quorum, node by node; NULL if all nodes are ready. Valid for this loop iteration. */
+const char *health_explain(struct redis_lane *lane);
 void health_status(struct redis_store *store, struct store_status *out);
 void health_message(struct loop *loop, struct loop_message *message);
 
@@ -401,6 +415,11 @@ struct redis_pubsub *pubsub_new(struct redis_store *store);
 void pubsub_close(struct redis_pubsub *listen);
 bool pubsub_is_closed(const struct redis_pubsub *listen);
 void pubsub_free(struct redis_pubsub *listen);
+
+/* Queues a request while the first subscription is being established. Otherwise an observer could read the state and miss a change that follows it. */
+bool pubsub_defer(struct redis_lane *lane, struct election_request *request);
+/* Submits the queued requests again. */
+void pubsub_release(struct redis_lane *lane);
 
 /* Any lane was answered who leads: how that goes on is to be told. */
 void pubsub_learnt(struct redis_store *store, const struct election_request *request);

@@ -69,6 +69,7 @@ store_redis_lib = static_library(
     'settings.c',
     'topology/cluster.c',
     'topology/identity.c',
+    'topology/layout_guard.c',
     'topology/layout_probe.c',
     'topology/redirect.c',
     'topology/run_ids.c',

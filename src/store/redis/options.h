@@ -12,7 +12,7 @@ enum redis_mode { REDIS_SINGLE, REDIS_SHARDING, REDIS_CLUSTER };
 /* Where the lease of the default kind lies: see store/redis/schema/keys.h. */
 enum redis_layout {
     REDIS_FLAT,
-    REDIS_KIND,
+    REDIS_KIND,   /* only in deployments older than SHARED; a user who sets `kind` gets SHARED */
     REDIS_SHARED, /* as KIND, and shared with other election agents in every mode */
     REDIS_AUTO, /* what the deployment has; a fresh one takes SHARED beside other agents' leases, else FLAT */
 };
@@ -27,6 +27,8 @@ struct redis_options {
     size_t n_urls;
     const char *prefix;
     int64_t operation_timeout_ms;
+    int64_t
+        holdoff_ms; /* store.holdoff: with one node, the shortest term assumed for a lease that may be lost */
     bool allow_eviction;
     bool beats; /* every candidate tells of itself by store_beat(): who loses need not be told of besides */
     bool old_servers;   /* treat every server as one before 7.0; for tests */

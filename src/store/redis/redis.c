@@ -44,8 +44,6 @@ struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsi
 
 /* --- requests --- */
 
-static const char why_not_open[] = "the agent has not reached a majority of the store's nodes yet";
-
 void redis_refuse(struct election_request *request, enum err err, struct str why)
 {
     election_request_clear(request, err, why);
@@ -63,7 +61,10 @@ void redis_submit(struct redis_lane *lane, struct election_request *request)
         return;
     }
     if (!lane->open) {
-        redis_refuse(request, EA_UNAVAILABLE, STR(why_not_open));
+        redis_refuse(request, EA_UNAVAILABLE, str_of(health_explain(lane)));
+        return;
+    }
+    if (pubsub_defer(lane, request)) {
         return;
     }
     if (election_op_is_paged(request->op)) {
@@ -380,7 +381,9 @@ static enum err check_options(const struct store_options *options, struct error 
 
 static void find_layout(struct redis_store *self)
 {
-    if (self->redis.layout == REDIS_FLAT || self->redis.layout == REDIS_KIND) {
+    /* Outside cluster mode, every handshake verifies the flat layout. */
+    if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
+        self->redis.layout == REDIS_KIND) {
         self->keys.layout = self->redis.layout;
         name_places(self);
         for (unsigned i = 0; i < self->n_lanes; i++) {
@@ -517,6 +520,7 @@ static void close_store(struct store *store)
     self->closing = true;
     uv_mutex_unlock(&self->lock);
     for (unsigned i = 0; i < self->n_lanes; i++) {
+        pubsub_release(&self->lanes[i]);
         redis_lists_close(&self->lanes[i]);
     }
     stop_quorums(self);

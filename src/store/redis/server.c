@@ -404,6 +404,9 @@ void server_queue(struct redis_server *server, struct quorum_command *command)
     if (server->queue.first == NULL) {
         server->queued = loop_now(server->lane->loop);
     }
+    if (command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER) {
+        layout_guard_write(server, command);
+    }
     queue_put(&server->queue, command);
     loop_at_end(server->lane->loop, LOOP_STAGE_STORE, &server->flush);
 }
@@ -526,6 +529,30 @@ struct buf *server_call(struct redis_server *server, struct redis_call *call)
     conn_sent(&server->conn, call);
     loop_at_end(server->lane->loop, LOOP_STAGE_STORE, &server->flush);
     return &server->conn.output;
+}
+
+static enum err ignore_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+{
+    if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
+        conn_load_scripts(conn); /* for the next call */
+    }
+    mem_free(call);
+    return EA_OK;
+}
+
+static void ignore_loss(struct redis_conn *conn, struct redis_call *call)
+{
+    mem_free(call);
+}
+
+struct buf *server_send(struct redis_server *server)
+{
+    if (server == NULL || !conn_is_ready(&server->conn)) {
+        return NULL;
+    }
+    struct redis_call *call = mem_zalloc(sizeof *call);
+    *call = (struct redis_call){.replies = 1, .reply = ignore_reply, .lost = ignore_loss};
+    return server_call(server, call);
 }
 
 bool server_forget(struct redis_server *server, struct redis_seat *seat)

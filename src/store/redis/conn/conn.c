@@ -106,6 +106,7 @@ static void note_end(struct redis_conn *conn, const struct stream *stream, enum 
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
     const char *how = why == EA_CLOSED ? "it closed the connection" : err_text(why);
     if (tls[0] != '\0') {
+        conn->permanent = why == EA_UNAUTHENTICATED;
         (void)snprintf(
             conn->why, sizeof conn->why,
             "TLS: %s (redis.tls.ca and redis.tls.server_name say whom to trust, redis.tls.cert who "
@@ -350,6 +351,7 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
     enum err err = greeted ? handshake_take_fact(conn, call->replies, value, &error)
                            : handshake_take_preparation(conn, call->replies, value, &error);
     if (err != EA_OK) {
+        conn->permanent = err == EA_CONFIG;
         drop(conn, error.text);
         return EA_OK;
     }
@@ -398,6 +400,7 @@ static void open_connection(struct redis_conn *conn)
     struct loop *loop = conn->options.loop;
     struct tls_context *tls = conn->options.tls != NULL ? identity_now(conn->options.tls) : NULL;
     sm_move(&conn->sm, CONNECTING);
+    conn->permanent = false;
     conn->connect = connect_open(loop, &(struct connect_options){
                                            .host = str_of(conn->options.address->host),
                                            .port = conn->options.address->port,

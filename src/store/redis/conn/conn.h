@@ -89,6 +89,7 @@ struct redis_conn {
     bool ping_sent;
     bool recheck_sent;
     bool over;
+    bool permanent; /* retrying cannot fix the failure that `down` reports */
     char why[sizeof((struct error *)0)->text];
 
     /* Of the server, valid from PREPARING on. */

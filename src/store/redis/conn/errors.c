@@ -93,6 +93,13 @@ bool redis_error_is(const struct redis_error *failure, const char *word)
     return str_eq(failure->word, str_of(word));
 }
 
+bool redis_error_is_permanent(const struct redis_error *failure)
+{
+    bool known = failure->word.n > 0 || failure->says.n > 0;
+    return known && !failure->passes && !redis_error_is(failure, "OOM") &&
+           !redis_error_is(failure, "MISCONF") && !redis_error_is(failure, "NOREPLICAS");
+}
+
 /* Where what is added begins: "... script: <its SHA-1>, on @user_script:3.", or else the end. */
 static size_t own_words(struct str words)
 {

@@ -19,6 +19,9 @@ const struct redis_error *redis_error_of(struct str error);
 
 bool redis_error_is(const struct redis_error *failure, const char *word);
 
+/* True for errors that last until credentials, permissions or the configuration change. */
+bool redis_error_is_permanent(const struct redis_error *failure);
+
 /* The server's own words, printable, without what it adds about scripts and arguments. */
 #define REDIS_WORDS_BYTES 120
 void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES]);

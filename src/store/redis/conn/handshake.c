@@ -12,7 +12,8 @@ static enum err refuse(struct error *error, const char *what, const struct resp_
     char shown[REDIS_WORDS_BYTES];
     const struct redis_error *failure = redis_error_of(value->str);
     redis_error_words(value->str, shown);
-    return error_set(error, EA_UNAVAILABLE, "%s: %s (%s)", what, shown, failure->cure);
+    return error_set(error, redis_error_is_permanent(failure) ? EA_CONFIG : EA_UNAVAILABLE, "%s: %s (%s)",
+                     what, shown, failure->cure);
 }
 
 /* --- hello --- */
@@ -56,7 +57,7 @@ static enum err take_hello(struct redis_conn *conn, const struct resp_value *val
         }
     }
     if (conn->greeted_id == 0) {
-        return error_set(error, EA_UNAVAILABLE, "what it answers to HELLO is no answer of a Redis");
+        return error_set(error, EA_CONFIG, "what it answers to HELLO is no answer of a Redis");
     }
     return EA_OK;
 }
@@ -101,10 +102,10 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
     bool fits = str_split(&rest, '.', &part) && str_to_u64(part, &major) && str_split(&rest, '.', &part) &&
                 str_to_u64(part, &minor);
     if (!fits) {
-        return error_set_str(error, EA_UNAVAILABLE, "its INFO names no redis_version", version);
+        return error_set_str(error, EA_CONFIG, "its INFO names no redis_version", version);
     }
     if (major < 6 || (major == 6 && minor < 2)) {
-        return error_set_str(error, EA_UNAVAILABLE, "it is too old: Redis 6.2 or later is needed", version);
+        return error_set_str(error, EA_CONFIG, "it is too old: Redis 6.2 or later is needed", version);
     }
     conn->edition = major >= 7 && !conn->options.old ? REDIS_EDITION_7 : REDIS_EDITION_6;
     return EA_OK;
@@ -113,13 +114,13 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
 static enum err check_kind(const struct redis_conn *conn, struct str mode, struct error *error)
 {
     if (str_eq(mode, STR("sentinel"))) {
-        return error_set(error, EA_UNAVAILABLE, "it is a Sentinel, which keeps no data");
+        return error_set(error, EA_CONFIG, "it is a Sentinel, which keeps no data");
     }
     if (str_eq(mode, STR("cluster")) && !conn->options.cluster) {
-        return error_set(error, EA_UNAVAILABLE, "it is part of a Redis Cluster: set redis.mode to cluster");
+        return error_set(error, EA_CONFIG, "it is part of a Redis Cluster: set redis.mode to cluster");
     }
     if (!str_eq(mode, STR("cluster")) && conn->options.cluster) {
-        return error_set(error, EA_UNAVAILABLE,
+        return error_set(error, EA_CONFIG,
                          "it is not part of a Redis Cluster: set redis.mode to single or sharding");
     }
     return EA_OK;
@@ -155,7 +156,7 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
         return refuse(error, "INFO", value);
     }
     if (value->type != RESP_STRING) {
-        return error_set(error, EA_UNAVAILABLE, "what it answers to INFO is no answer of a Redis");
+        return error_set(error, EA_CONFIG, "what it answers to INFO is no answer of a Redis");
     }
     struct str run_id = handshake_fact(value->str, "run_id");
     struct str replication_id = handshake_fact(value->str, "master_replid");
@@ -164,7 +165,7 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
         err = check_kind(conn, mode_of(value->str), error);
     }
     if (err == EA_OK && (!is_id(run_id) || !is_id(replication_id))) {
-        err = error_set(error, EA_UNAVAILABLE, "its INFO names no run_id and master_replid");
+        err = error_set(error, EA_CONFIG, "its INFO names no run_id and master_replid");
     }
     if (err != EA_OK) {
         return err;
@@ -291,6 +292,15 @@ static bool is_kind(struct str place)
     return place.n > 5 && str_eq((struct str){place.p + place.n - 5, 5}, STR(" kind"));
 }
 
+enum err handshake_layout_error(bool stored_is_kind, struct error *error)
+{
+    const char *stored = stored_is_kind ? "kind" : "flat";
+    return error_set(error, EA_CONFIG,
+                     "key layout mismatch: the server uses %s and this process uses %s, which would allow "
+                     "two leaders; set redis.key_layout to %s",
+                     stored, stored_is_kind ? "flat" : "kind", stored);
+}
+
 static enum err check_shards(const struct redis_conn *conn, const struct resp_value *value,
                              struct error *error)
 {
@@ -301,14 +311,10 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
         char stored[40];
         bool kind = is_kind(value->str);
         if (kind != is_kind(conn->options.shards)) {
-            return error_set(
-                error, EA_UNAVAILABLE,
-                "its keys have the layout %s, and this agent's %s: two leaders would be possible. Leave out "
-                "redis.key_layout, and restart this agent",
-                kind ? "kind" : "flat", kind ? "flat" : "kind");
+            return handshake_layout_error(kind, error);
         }
         (void)str_escape(value->str, stored, sizeof stored);
-        return error_set(error, EA_UNAVAILABLE,
+        return error_set(error, EA_CONFIG,
                          "it was shard %s of its group and would now be %.*s: elections would move. Restore "
                          "redis.urls, or stop every agent for the longest term and delete %.*s",
                          stored, STR_ARG(conn->options.shards), STR_ARG(conn->options.shards_key));

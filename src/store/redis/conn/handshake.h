@@ -18,6 +18,9 @@ enum err handshake_take_fact(struct redis_conn *conn, unsigned left, const struc
 enum err handshake_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
                                     struct error *error) EA_MUST_CHECK;
 
+/* The error for a process whose key layout differs from the stored one. */
+enum err handshake_layout_error(bool stored_is_kind, struct error *error);
+
 /* The value of "name:value\r\n" in what INFO answers; empty if there is none. */
 struct str handshake_fact(struct str info, const char *name);
 

@@ -10,10 +10,10 @@
 #include "base/mem.h"
 #include "store/redis/events/merge.h"
 #include "store/redis/internal.h"
-#include "store/redis/metadata/broadcast.h"
 #include "store/redis/metadata/leader.h"
 
 #define QUESTIONS_MAX 256 /* to the quorum at once */
+#define DEFER_MAX_MS  1000
 
 struct listener {
     struct redis_pubsub *listen;
@@ -159,6 +159,21 @@ static void on_message(struct redis_conn *conn, struct str text)
     }
 }
 
+/* Requests stop waiting once a majority of every shard is subscribed, or every server has been tried. */
+static void note_progress(struct redis_pubsub *listen)
+{
+    size_t missing = 0;
+    size_t untried = 0;
+    for (size_t i = 0; i < listen->n_listeners; i++) {
+        bool ready = conn_is_ready(&listen->listeners[i].conn);
+        missing += !ready;
+        untried += !ready && !listen->listeners[i].deaf;
+    }
+    if (untried == 0 || missing <= listen->store->n_nodes / 2) {
+        atomic_store_explicit(&listen->store->subscribed, true, memory_order_release);
+    }
+}
+
 static void up(struct redis_conn *conn)
 {
     struct listener *listener = conn->options.user;
@@ -166,6 +181,7 @@ static void up(struct redis_conn *conn)
         listener->deaf = false;
         log_info("redis", "notices are heard again", LOG_TEXT("server", conn->options.address->text));
     }
+    note_progress(listener->listen);
     merge_listening(&listener->listen->news, merge_now_of(listener->listen));
     touch(listener->listen);
 }
@@ -179,6 +195,7 @@ static void down(struct redis_conn *conn, const char *why)
         log_info("redis", "notices are not heard: news come late",
                  LOG_TEXT("server", conn->options.address->text), LOG_TEXT("why", why));
     }
+    note_progress(listener->listen);
     if (store->redis.mode == REDIS_CLUSTER) { /* any server of it will do */
         const struct redis_url *url = &store->urls[listener->node];
         listener->address = (listener->address + 1) % url->n_servers;
@@ -199,6 +216,53 @@ static void open_listener(struct redis_pubsub *listen, size_t index, unsigned no
     options.down = down;
     options.user = listener;
     conn_init(&listener->conn, &options);
+}
+
+/* --- requests that wait for the subscription --- */
+
+void pubsub_release(struct redis_lane *lane)
+{
+    struct election_request *request = lane->deferred;
+    lane->deferred = NULL;
+    loop_timer_stop(lane->loop, &lane->deferred_timer);
+    while (request != NULL) {
+        struct election_request *next = request->next;
+        request->next = NULL;
+        redis_submit(lane, request);
+        request = next;
+    }
+}
+
+static void poll_deferred(struct loop *loop, struct loop_timer *timer)
+{
+    struct redis_lane *lane = CONTAINER_OF(timer, struct redis_lane, deferred_timer);
+    if (!mono_before(loop_now(loop), lane->deferred_until)) {
+        atomic_store_explicit(&lane->store->subscribed, true, memory_order_release);
+    }
+    pubsub_release(lane);
+}
+
+bool pubsub_defer(struct redis_lane *lane, struct election_request *request)
+{
+    struct mono now = loop_now(lane->loop);
+    bool subscribing = atomic_load_explicit(&lane->store->watched, memory_order_relaxed) &&
+                       !atomic_load_explicit(&lane->store->subscribed, memory_order_acquire);
+    if ((!subscribing && lane->deferred == NULL) || request->op == OP_EXTEND ||
+        !mono_before(now, request->deadline)) {
+        return false;
+    }
+    if (lane->deferred_until.us == 0) {
+        lane->deferred_until = mono_add_ms(now, DEFER_MAX_MS);
+    }
+    if (lane->deferred == NULL) {
+        lane->deferred_end = &lane->deferred;
+        lane->deferred_timer.fire = poll_deferred;
+        loop_timer_start(lane->loop, &lane->deferred_timer, mono_add_ms(now, 1));
+    }
+    request->next = NULL;
+    *lane->deferred_end = request;
+    lane->deferred_end = &request->next;
+    return true;
 }
 
 /* --- life --- */
@@ -305,11 +369,13 @@ void pubsub_free(struct redis_pubsub *listen)
 void pubsub_publish(struct redis_group *group, struct str text)
 {
     for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
-        struct redis_server *server = group->seats[i].server;
-        if (server == NULL || !conn_is_ready(&server->conn)) {
+        struct buf *out = server_send(group->seats[i].server);
+        if (out == NULL) {
             continue;
         }
-        const struct str command[] = {STR("PUBLISH"), str_of(group->lane->store->channel), text};
-        broadcast_post(server, command, ARRAY_LENGTH(command));
+        resp_begin(out, 3);
+        resp_add(out, STR("PUBLISH"));
+        resp_add(out, str_of(group->lane->store->channel));
+        resp_add(out, text);
     }
 }

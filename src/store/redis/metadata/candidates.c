@@ -16,31 +16,10 @@
 #define QUARTER_MS  INT64_C(21600000)   /* of a day */
 #define WEEK_MS     INT64_C(604800000)
 
-/* --- calls that nobody waits for --- */
-
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
-        conn_load_scripts(conn); /* the cache was flushed; the next call finds it again */
-    }
-    mem_free(call);
-    return EA_OK;
-}
-
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    mem_free(call);
-}
-
 /* NULL: not now. */
 static struct buf *begin(struct redis_server *server)
 {
-    if (server == NULL || !conn_is_ready(&server->conn) || conn_backlog(&server->conn) > BACKLOG_MAX) {
-        return NULL;
-    }
-    struct redis_call *call = mem_zalloc(sizeof *call);
-    *call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    return server_call(server, call);
+    return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX ? server_send(server) : NULL;
 }
 
 /* --- those that lost --- */
@@ -98,6 +77,7 @@ void redis_meta_renew(struct redis_server *server, const struct quorum_command *
         resp_add(out, STR("PEXPIRE"));
         resp_add(out, (struct str){key, n});
         resp_add_i64(out, WEEK_MS + command->term_ms);
+        layout_guard_write(server, command);
     }
 }
 

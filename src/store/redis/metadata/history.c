@@ -8,13 +8,12 @@
 
 #define CANDIDATES_KEPT   64 /* besides the leader */
 #define CANDIDATE_KEPT_US INT64_C(60000000)
-#define PRIORITY          1                     /* of a candidate that never said one */
 #define WEEK_US           INT64_C(604800000000) /* the fence outlives the lease by so much: scripts/common.lua */
 
 void redis_history_init(struct redis_history *recall, unsigned nodes, struct arena *arena)
 {
-    *recall =
-        (struct redis_history){.nodes = nodes, .quorum = nodes / 2 + 1, .arena = arena, .priority = PRIORITY};
+    *recall = (struct redis_history){
+        .nodes = nodes, .quorum = nodes / 2 + 1, .arena = arena, .priority = PRIORITY_DEFAULT};
     recall->events = arena_alloc(arena, (size_t)nodes * ELECTION_EVENTS_KEPT * sizeof recall->events[0]);
     recall->candidates =
         arena_alloc(arena, ((size_t)nodes * REDIS_HISTORY_CANDIDATES_MAX + 2) * sizeof recall->candidates[0]);
@@ -111,7 +110,7 @@ enum err redis_history_take_meta(struct redis_history *recall, unsigned node, co
 {
     struct wall elected_at = {0};
     int32_t term_ms = 0;
-    int32_t priority = PRIORITY;
+    int32_t priority = PRIORITY_DEFAULT;
     unsigned events = 0;
     struct kept_strategy kept = {.since = 0};
     if (value->type == RESP_ERROR) {
@@ -172,7 +171,7 @@ static void take_candidate(struct redis_history *recall, struct str text, struct
 {
     struct str name;
     struct str digits;
-    int32_t priority = PRIORITY;
+    int32_t priority = PRIORITY_DEFAULT;
     if (str_split(&text, '\t', &name) && is_name(name) && str_split(&text, '\t', &digits) &&
         take_i32(digits, &priority)) {
         add_candidate(recall, name, priority, seen);
@@ -366,7 +365,7 @@ static void mark_leader(struct redis_history *recall, const struct election_tenu
 {
     struct wall seen = tenure->renewed_at.us != 0 ? tenure->renewed_at : now;
     bool known = tenure->elected_at.us != 0 && tenure->elected_at.us == recall->elected_at.us;
-    add_candidate(recall, tenure->leader, known ? recall->priority : PRIORITY, tenure->elected_at);
+    add_candidate(recall, tenure->leader, known ? recall->priority : PRIORITY_DEFAULT, tenure->elected_at);
     for (size_t i = 0; i < recall->n_candidates; i++) {
         struct election_candidate *candidate = &recall->candidates[i];
         if (str_eq(candidate->name, tenure->leader)) {

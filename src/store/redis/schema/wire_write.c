@@ -305,7 +305,9 @@ static void write_restore(const struct wire *wire, const struct wire_node *node,
 static void write_node(const struct wire *wire, const struct wire_node *node,
                        const struct quorum_command *command, struct buf *out)
 {
-    bool names_layout = command->verb == QUORUM_NODE_MARK && wire->keys->layout == REDIS_SHARED;
+    bool names_layout =
+        command->verb == QUORUM_NODE_MARK &&
+        (wire->keys->layout == REDIS_SHARED || (wire->keys->layout == REDIS_FLAT && command->marker.blank));
     size_t args = command->verb == QUORUM_NODE_READ ? 1 : command->verb == QUORUM_NODE_MARK ? 6 : 4;
     args += names_layout ? 1 : 0;
     begin_script(node, REDIS_SCRIPT_NODE, 1, args, out);
@@ -326,7 +328,7 @@ static void write_node(const struct wire *wire, const struct wire_node *node,
     resp_add_u64(out, command->ceiling);
     resp_add_i64(out, command->max_term_ms);
     if (names_layout) {
-        resp_add(out, STR("kind"));
+        resp_add(out, wire->keys->layout == REDIS_SHARED ? STR("kind") : STR("flat"));
     }
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/redis/conn/handshake.h"
 #include "store/redis/internal.h"
 #include "store/redis/schema/layout.h"
 
@@ -36,6 +37,8 @@ struct redis_layout_probe {
     struct visit *visits;
     enum layout_word words[REDIS_NODES_MAX];
     bool exploring;
+    unsigned flat_leases; /* nodes that were initialized by a process with the flat layout */
+    bool rejected;
     bool foreign;
     bool patient;
     bool over;
@@ -52,7 +55,7 @@ static void touch(struct redis_layout_probe *survey)
 
 static void tell(const struct visit *visit, enum quorum_node_state state, const char *why)
 {
-    health_address(visit->survey->store, visit->node, visit->position, visit->address->text, state, why);
+    health_address(visit->survey->store, visit->node, visit->position, &visit->conn, state, why);
 }
 
 static void tell_refusal(const struct visit *visit, const struct redis_error *failure, const char *words)
@@ -195,6 +198,7 @@ static enum err take_word(struct redis_conn *conn, struct redis_call *call, cons
     } else {
         visit->troubled = false;
         tell_refusal(visit, NULL, NULL);
+        survey->flat_leases += str_eq(value->str, STR("flat leases"));
         survey->words[visit->node] = value->str.n == 0                 ? LAYOUT_NONE
                                      : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
                                                                        : LAYOUT_FLAT;
@@ -340,6 +344,9 @@ static bool is_explored(const struct redis_layout_probe *survey)
 
 static enum layout_word word_of_fresh(const struct redis_layout_probe *survey)
 {
+    if (survey->store->redis.layout == REDIS_FLAT) {
+        return LAYOUT_FLAT;
+    }
     if (survey->store->redis.layout == REDIS_SHARED || survey->foreign) {
         return LAYOUT_KIND;
     }
@@ -361,6 +368,16 @@ static void ask_all(struct redis_layout_probe *survey, const struct layout_verdi
     }
 }
 
+static void reject(struct redis_layout_probe *survey, bool kind)
+{
+    struct error error;
+    (void)handshake_layout_error(kind, &error);
+    survey->rejected = true;
+    for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
+        tell(visit, QUORUM_NODE_UNFIT, error.text);
+    }
+}
+
 static void finish(struct redis_layout_probe *survey, bool kind)
 {
     enum redis_layout wanted = survey->store->redis.layout;
@@ -368,6 +385,11 @@ static void finish(struct redis_layout_probe *survey, bool kind)
     loop_timer_stop(survey->lane->loop, &survey->timer);
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         conn_close(&visit->conn);
+    }
+    if (kind ? wanted == REDIS_FLAT
+             : wanted == REDIS_SHARED && survey->flat_leases > survey->store->n_nodes / 2) {
+        reject(survey, kind);
+        return;
     }
     if (survey->foreign) {
         log_info("redis",
@@ -436,7 +458,7 @@ bool layout_probe_is_coming(const struct redis_layout_probe *survey)
     for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         coming += visit->keeps_word && is_coming(visit) ? 1 : 0;
     }
-    return survey->over || coming > survey->store->n_nodes / 2;
+    return survey->over ? !survey->rejected : coming > survey->store->n_nodes / 2;
 }
 
 void layout_probe_close(struct redis_layout_probe *survey)

@@ -8,6 +8,12 @@
 
 #define CEILING (UINT64_C(1) << 52)
 
+static const char *explain(void *arg)
+{
+    const struct rig *rig = arg;
+    return rig->explanation;
+}
+
 static void on_send(void *arg, struct quorum_command *command)
 {
     struct rig *rig = arg;
@@ -57,7 +63,12 @@ struct rig *rig_bare(unsigned n)
         .operation_timeout_ms = RIG_TIMEOUT_MS,
         .max_term_ms = RIG_MAX_TERM_MS,
         .shared = true,
-        .hooks = {.send = on_send, .event = on_event, .lost = on_lost, .node = on_node, .arg = rig},
+        .hooks = {.explain = explain,
+                  .send = on_send,
+                  .event = on_event,
+                  .lost = on_lost,
+                  .node = on_node,
+                  .arg = rig},
     };
     rig->quorum = quorum_new(&options, rig->now);
     return rig;

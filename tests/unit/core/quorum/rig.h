@@ -24,6 +24,7 @@
 struct rig {
     const char *broken; /* the first assertion that a fault has broken */
     struct quorum *quorum;
+    const char *explanation;
     unsigned n;
     struct quorum_now now;
     struct quorum_command *out[QUORUM_NODES_MAX][RIG_QUEUE]; /* sent, not answered; oldest first */

@@ -775,13 +775,14 @@ static void where_a_majority_refuses_writes_nobody_waits_for_the_reason(void **s
 {
     struct rig *rig = rig_new(3);
     struct ask a = {0};
-    quorum_explain(rig->quorum, "its memory is full");
+    rig->explanation = "its memory is full";
+    quorum_set_rejecting(rig->quorum, true);
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(FAILED, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     assert_true(str_eq(a.request.why, STR("its memory is full")));
-    quorum_explain(rig->quorum, NULL);
+    quorum_set_rejecting(rig->quorum, false);
     rig_free(rig);
 }
 

@@ -31,8 +31,12 @@ static int set_up(void **state)
     clock_fake_init(&t->clock);
     struct loop_options loop_options = {.clock = &t->clock.clock, .seed = 1};
     assert_int_equal(loop_new(&t->loop, &loop_options, &error), EA_OK);
-    struct redis_options redis = {
-        .mode = REDIS_CLUSTER, .urls = urls, .n_urls = NODES, .prefix = "ela", .operation_timeout_ms = 1000};
+    struct redis_options redis = {.mode = REDIS_CLUSTER,
+                                  .layout = REDIS_KIND,
+                                  .urls = urls,
+                                  .n_urls = NODES,
+                                  .prefix = "ela",
+                                  .operation_timeout_ms = 1000};
     struct store_options options = {.driver = "redis",
                                     .lanes = &t->loop,
                                     .n_lanes = 1,

@@ -24,7 +24,9 @@ if ARGV[1] == 'mark' then
       facts[1] = ARGV[3]
       call('HSET', KEYS[1], 'marker', ARGV[3])
     end
-    if ARGV[7] then
+    if ARGV[7] == 'flat' then
+      call('HSET', KEYS[1], 'flat', '1')
+    elseif ARGV[7] then
       call('HSET', KEYS[1], 'layout', ARGV[7])
     end
     call('PERSIST', KEYS[1])
