@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "kube/items.h"
 #include "kube/lease.h"
-#include "store/kubernetes/decide.h"
+#include "store/record/rules.h"
 
 #define LINES_MAX 64
 

@@ -24,7 +24,7 @@
 #include "base/map.h"
 #include "net/loop.h"
 #include "store/driver.h"
-#include "store/kubernetes/decide.h"
+#include "store/record/rules.h"
 #include "store/kubernetes/words.h"
 
 /* Leases are never deleted, and clients choose their names: beyond so many there are no new ones. */

@@ -1,5 +1,5 @@
 /* The rules on a Lease: what is to be written, exactly. (That the rules are everybody's, the conformance suite shows.) */
-#include "store/kubernetes/decide.h"
+#include "store/record/rules.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* What a Lease means, and which events follow from one state of it to the next. */
-#include "store/kubernetes/view.h"
+#include "store/record/view.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "store/kubernetes/decide.h"
+#include "store/record/rules.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -6,10 +6,10 @@
  * none), so that whatever others did meanwhile, one of them and us was first, and the loser looks and decides again.
  * Time: see view.h. Terms are whole seconds in a Lease: they are rounded up.
  */
-#ifndef EA_STORE_KUBERNETES_DECIDE_H
-#define EA_STORE_KUBERNETES_DECIDE_H
+#ifndef EA_STORE_RECORD_RULES_H
+#define EA_STORE_RECORD_RULES_H
 
-#include "store/kubernetes/view.h"
+#include "store/record/view.h"
 
 enum plan_kind {
     PLAN_GRANT, /* a new tenure */

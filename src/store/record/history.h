@@ -2,8 +2,8 @@
  * What an agent remembers of an election beside its Lease: who stood for it lately, and the changes of leader it has
  * seen (core/DESIGN.md, "Candidates", "Events"). For display, nothing is decided by it. Deciding code.
  */
-#ifndef EA_STORE_KUBERNETES_NOTES_H
-#define EA_STORE_KUBERNETES_NOTES_H
+#ifndef EA_STORE_RECORD_HISTORY_H
+#define EA_STORE_RECORD_HISTORY_H
 
 #include "base/buf.h"
 #include "core/event.h"

@@ -1,4 +1,4 @@
-#include "store/kubernetes/notes.h"
+#include "store/record/history.h"
 
 #include <string.h>
 

@@ -17,13 +17,13 @@
  * A Lease that somebody deletes takes nothing from its leader: the view goes on holding it until its time is over, and
  * who extends makes the Lease anew.
  */
-#ifndef EA_STORE_KUBERNETES_VIEW_H
-#define EA_STORE_KUBERNETES_VIEW_H
+#ifndef EA_STORE_RECORD_VIEW_H
+#define EA_STORE_RECORD_VIEW_H
 
 #include "core/request.h"
 #include "kube/lease.h"
 #include "store/kubernetes/name.h"
-#include "store/kubernetes/notes.h"
+#include "store/record/history.h"
 
 #define LEASE_LAST_NOTE    "election-agent/last" /* "elected 217003041": what happened, and to which token */
 #define LEASE_OPTIONS_NOTE "election-agent/options" /* "2000 5000 0" */

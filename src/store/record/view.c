@@ -1,4 +1,4 @@
-#include "store/kubernetes/view.h"
+#include "store/record/view.h"
 
 #include <assert.h>
 #include <string.h>
