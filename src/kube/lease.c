@@ -72,6 +72,11 @@ void kube_lease_annotate(struct kube_lease *lease, const char *key, struct str v
                               json_stringn(value.p, value.n));
 }
 
+void kube_lease_remove_annotation(struct kube_lease *lease, const char *key)
+{
+    (void)json_object_del(json_object_get(lease->meta, "annotations"), key);
+}
+
 static bool is_pod(const json_t *owner)
 {
     const char *kind = json_string_value(json_object_get(owner, "kind"));
@@ -135,9 +140,7 @@ static void put_margin_on(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
     if (lease->holder[0] == '\0') {
-        if (lease->meta != NULL) {
-            (void)json_object_del(json_object_get(lease->meta, "annotations"), MARGIN_NOTE);
-        }
+        kube_lease_remove_annotation(lease, MARGIN_NOTE);
     } else if (lease->duration_s == 0) {
         lease->duration_s = FOR_EVER_S;
     } else if (lease->duration_s < FOR_EVER_S - MARGIN_S) {

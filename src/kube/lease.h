@@ -37,6 +37,7 @@ void kube_lease_copy(struct kube_lease *to, const struct kube_lease *from); /* `
 /* metadata.annotations[key]; empty if there is none. Valid until the lease is changed. */
 struct str kube_lease_annotation(const struct kube_lease *lease, const char *key);
 void kube_lease_annotate(struct kube_lease *lease, const char *key, struct str value);
+void kube_lease_remove_annotation(struct kube_lease *lease, const char *key);
 
 /* Makes `uid` (of a v1 Pod) the one pod that owns it: the garbage collector removes the Lease with it. NULL: none does. */
 void kube_lease_own(struct kube_lease *lease, const char *pod_name, const char *pod_uid);

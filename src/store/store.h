@@ -54,6 +54,9 @@ struct store_options {
      * share: what was decided here, until STORE_EVENTS is subscribed. `kind` etc. valid during the call. NULL: not wanted.
      */
     void (*on_event)(void *user, unsigned lane, const struct election_event *event);
+    /* The events of this election no longer describe its state: some were missed, or a lease that seemed over continues. Observers
+     * must read it again. Called on lane 0. NULL: not wanted. */
+    void (*on_lagged)(void *user, struct str kind, struct str election);
     /* A message from store_publish(), also this process's own, or any other text on the channel. Called on lane 0 after
      * store_subscribe(). NULL: not wanted. */
     void (*on_say)(void *user, struct str text);

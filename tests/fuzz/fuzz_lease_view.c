@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../unit/store/lease_view.h"
 #include "base/mem.h"
 #include "kube/items.h"
 #include "kube/lease.h"
-#include "store/record/rules.h"
 
 #define LINES_MAX 64
 
@@ -18,6 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct scene {
     struct view view;
+    char name[LEASE_NAME_BYTES_MAX + 1];
     bool begun;
     struct mono now;
     struct wall wall;
@@ -31,10 +32,10 @@ static void read_back(const struct scene *s, const struct plan *plan)
     struct error error = ERROR_NONE;
     struct buf text = BUF_EMPTY;
     json_t *doc = NULL;
-    plan_write(plan, &s->view, &lease);
+    lease_plan_write(plan, &s->view, &lease);
     kube_lease_encode(&lease, &text);
     if (kube_json_parse(buf_str(&text), &doc, &error) != EA_OK ||
-        kube_lease_decode(&again, doc, &error) != EA_OK || !plan_is_there(plan, &again)) {
+        kube_lease_decode(&again, doc, &error) != EA_OK || !lease_plan_is_there(plan, &again)) {
         abort();
     }
     json_decref(doc);
@@ -56,7 +57,7 @@ static void ask(struct scene *s, enum election_op op)
         .deadline = mono_add_ms(s->now, 3000),
         .arena = &s->arena,
     };
-    if (!decide(&s->view, &request, s->now, s->wall, &plan)) {
+    if (!rules_decide(&s->view, &request, s->now, s->wall, &plan)) {
         read_back(s, &plan);
     } else if (op == OP_GET && request.err == EA_OK && !view_is_led(&s->view, s->now)) {
         abort();
@@ -67,7 +68,7 @@ static void ask(struct scene *s, enum election_op op)
 static void see(struct scene *s, const struct kube_lease *lease)
 {
     char name[LEASE_NAME_BYTES_MAX + 1];
-    struct lease_election id;
+    struct election_id id;
     if (!lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_NOTE),
                          kube_lease_annotation(lease, LEASE_ELECTION_NOTE), &id)) {
         return;
@@ -77,16 +78,17 @@ static void see(struct scene *s, const struct kube_lease *lease)
     if (strcmp(name, lease->name) != 0) {
         abort();
     }
-    if (s->begun && strcmp(s->view.lease.name, lease->name) != 0) {
+    if (s->begun && strcmp(s->name, lease->name) != 0) {
         view_fini(&s->view);
         s->begun = false;
     }
     bool first = !s->begun;
     if (first) {
-        view_init(&s->view, &id, "ns", lease->name);
+        view_init(&s->view, &id, &lease_format);
+        memcpy(s->name, name, sizeof name);
         s->begun = true;
     }
-    view_see(&s->view, lease, first, s->now, s->wall);
+    lease_view_see(&s->view, lease, first, s->now, s->wall);
     for (enum election_op op = OP_CAMPAIGN; op < OP_LIST; op++) {
         ask(s, op);
     }

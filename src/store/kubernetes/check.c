@@ -5,6 +5,7 @@
  * is mended. Afterwards a call that fails asks for the check again: a watch that runs is told nothing of a token that is
  * over, of a right that is gone, or that its API server takes no other request while it ends, for up to a minute.
  */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -15,7 +16,79 @@
 #define PAUSE_MS  2000
 #define NAME      "election-agent-check"
 
+#define PROBE_AFTER_MS 2000 /* of silence on the watch */
+#define PROBE_MS       3000
+
 static void ask(struct kubernetes *store);
+
+void check_report(struct kubernetes *store)
+{
+    struct store_status status = {.state = STORE_DOWN};
+    const char *why = "";
+    store->cas.current = store->heard == STORE_UP && store->probe.error.code == EA_OK;
+    if (!store->check.passed && store->check.trouble[0] != '\0') {
+        why = store->check.trouble;
+    } else if (store->heard == STORE_DOWN) {
+        why = kube_lease_watch_error(store->watch)->text;
+    } else if (store->probe.error.code != EA_OK) {
+        why = store->probe.error.text;
+    } else if (store->heard == STORE_UP && store->check.passed) {
+        status.state = STORE_UP;
+    } else {
+        return;
+    }
+    (void)snprintf(status.why, sizeof status.why, "%s", why);
+    cas_set_status(&store->cas, &status);
+}
+
+/* --- reachability: a partitioned watch looks like an idle one, so a read tells them apart --- */
+
+static bool is_silent_for(const struct probe *probe, int64_t ms)
+{
+    return mono_before(mono_add_ms(probe->contact, ms), clock_mono(&clock_system));
+}
+
+static void schedule_probe(struct kubernetes *store)
+{
+    struct loop *loop = store->cas.loop;
+    loop_timer_start(loop, &store->probe.timer, mono_add_ms(loop_now(loop), PROBE_AFTER_MS / 4));
+}
+
+static void on_probed(struct kube_lease_call *call)
+{
+    struct kubernetes *store = call->user;
+    struct probe *probe = &store->probe;
+    if (call->err == EA_OK || call->err == EA_NOT_FOUND) {
+        if (probe->error.code != EA_OK && store->heard == STORE_UP) {
+            /* The watch may still be on a dead connection. The store is up again after the list. */
+            store->heard = STORE_STARTING;
+            kube_lease_watch_relist(store->watch);
+        }
+        probe->contact = clock_mono(&clock_system);
+        probe->error = ERROR_NONE;
+    } else if (is_silent_for(probe, PROBE_AFTER_MS + PROBE_MS)) {
+        (void)error_set(&probe->error, call->err, "%s", call->error.text);
+    }
+    check_report(store);
+    schedule_probe(store);
+}
+
+static void on_probe_timer(struct loop *loop, struct loop_timer *timer)
+{
+    struct kubernetes *store = CONTAINER_OF(timer, struct kubernetes, probe.timer);
+    struct probe *probe = &store->probe;
+    if (probe->error.code == EA_OK &&
+        !(atomic_load(&probe->wanted) && is_silent_for(probe, PROBE_AFTER_MS))) {
+        schedule_probe(store);
+        return;
+    }
+    probe->call.deadline = mono_add_ms(loop_now(loop), PROBE_MS);
+    probe->call.done = on_probed;
+    probe->call.user = store;
+    kube_lease_get(store->kube, &probe->call, store->ns, NAME);
+}
+
+/* --- permissions --- */
 
 static void on_pause_over(struct loop *loop, struct loop_timer *timer)
 {
@@ -41,7 +114,7 @@ static void on_answer(struct kube_lease_call *call)
     if (is_passed(call->err)) {
         check->passed = true;
         check->doubted = false;
-        mirror_tell(store);
+        check_report(store);
         return;
     }
     if ((is_for_people(call->err) || check->doubted) && strcmp(check->trouble, call->error.text) != 0) {
@@ -50,9 +123,9 @@ static void on_answer(struct kube_lease_call *call)
             log_error("kubernetes", "elections cannot be kept in this namespace (kube.lease_namespace)",
                       LOG_TEXT("namespace", store->ns), LOG_TEXT("why", check->trouble));
         }
-        mirror_tell(store);
+        check_report(store);
     } /* else the API server is away: the watch says so too */
-    loop_timer_start(store->loop, &check->again, mono_add_ms(loop_now(store->loop), PAUSE_MS));
+    loop_timer_start(store->cas.loop, &check->again, mono_add_ms(loop_now(store->cas.loop), PAUSE_MS));
 }
 
 static void ask(struct kubernetes *store)
@@ -61,7 +134,7 @@ static void ask(struct kubernetes *store)
     struct kube_lease_call *call = &store->check.call;
     memcpy(lease.name, NAME, sizeof NAME);
     memcpy(lease.ns, store->ns, strlen(store->ns) + 1); /* bounded when the store was opened */
-    call->deadline = mono_add_ms(loop_now(store->loop), ANSWER_MS);
+    call->deadline = mono_add_ms(loop_now(store->cas.loop), ANSWER_MS);
     call->dry_run = true;
     call->done = on_answer;
     call->user = store;
@@ -71,6 +144,8 @@ static void ask(struct kubernetes *store)
 void check_open(struct kubernetes *store)
 {
     store->check.again.fire = on_pause_over;
+    store->probe.timer.fire = on_probe_timer;
+    schedule_probe(store);
     ask(store);
 }
 
@@ -87,6 +162,10 @@ void check_again(struct kubernetes *store)
 
 void check_close(struct kubernetes *store)
 {
-    loop_timer_stop(store->loop, &store->check.again);
+    loop_timer_stop(store->cas.loop, &store->check.again);
     kube_lease_cancel(&store->check.call);
+    loop_timer_stop(store->cas.loop, &store->probe.timer);
+    if (store->probe.call.kube != NULL) {
+        kube_lease_cancel(&store->probe.call);
+    }
 }

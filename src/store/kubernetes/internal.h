@@ -1,87 +1,25 @@
 /*
- * Inside the Kubernetes store: what its files share.
+ * The Kubernetes store: the record engine (store/record/DESIGN.md) on Lease objects. Everything here runs on lane 0.
  *
- *   kubernetes.c  the store's operations; requests on their way from their lane to lane 0 and back
- *   entry.c       one election: the queue of its requests, and what is asked of the API server for them
- *   mirror.c      all elections: the watch, lists, counts, the status
- *   check.c       whether the namespace is there, and we may create Leases in it
- *   words.c       what agents say to each other
- *   memo.c        what agents of one name share
- *   decide.c      the rules;  view.c  what a Lease means;  notes.c  what is only shown;  name.c  names
- *
- * Everything but the way of requests happens on lane 0, where the client of the API server lives. Requests about one
- * election are decided one after the other. What can be answered without a write is answered when the API server has
- * been asked since the request came (one question serves all that wait), so that what one agent has answered counts
- * at every other at once; only lists are answered from what the watch has told.
+ *   kubernetes.c    opening and closing
+ *   backend.c       reads, writes and the watch
+ *   lease_record.c  conversion between Leases and records
+ *   name.c          Lease names
+ *   check.c         permissions, reachability and the store's status
+ *   words.c         messages between agents
+ *   memo.c          the state shared by agents of one name
  */
 #ifndef EA_STORE_KUBERNETES_INTERNAL_H
 #define EA_STORE_KUBERNETES_INTERNAL_H
 
-#include <stdatomic.h>
-
-#include <uv.h>
-
-#include "base/map.h"
-#include "net/loop.h"
-#include "store/driver.h"
-#include "store/record/rules.h"
+#include "base/mem.h"
 #include "store/kubernetes/words.h"
+#include "store/record/backend.h"
 
-/* Leases are never deleted, and clients choose their names: beyond so many there are no new ones. */
-#define LEASES_MAX 20000
+/* Leases are never deleted, so no new election is accepted beyond this number. */
+#define LEASES_MAX CAS_ELECTIONS_MAX
 
 struct kubernetes;
-
-/* A request on its way. */
-struct job {
-    struct loop_message message;
-    struct kubernetes *store;
-    struct election_request *request;
-    struct entry *entry;
-    struct job *next;
-    struct job **link; /* that points here; NULL: in no queue */
-    struct loop_timer deadline;
-    bool noted;    /* its PLAN_NOTE was tried */
-    uint64_t came; /* its place in the order of arrivals and questions */
-};
-
-struct kind {
-    struct kind *next;
-    struct str name;
-    uint64_t led;
-};
-
-enum entry_call { CALL_NONE, CALL_LOOK, CALL_WRITE };
-
-struct entry {
-    struct map_node node;
-    struct kubernetes *store;
-    struct view view;
-    struct kind *kind; /* NULL: it has never been led */
-    bool counted;      /* in kind->led */
-    bool working;      /* in entry_work(): what is called from there may call it */
-    bool doubt;        /* a list did not name it, and may be older than it */
-    bool due;          /* the tenure's time is over, and nobody has been told */
-    bool undo;         /* a grant whose outcome was not known in time is there: it is taken back */
-    bool unsure;       /* whether `plan` was carried out is not known */
-    struct job *first;
-    struct job **end;
-
-    enum entry_call call;
-    struct kube_lease_call lease_call;
-    uint64_t sent; /* the place of the call in the order */
-    struct mono sent_at;
-    uint64_t fresh; /* of the last one that was answered */
-    struct mono fresh_at;
-    struct plan plan;
-    struct job *writer; /* whose plan it is; NULL: nobody waits */
-
-    struct loop_timer timer; /* the end of the tenure, or of a pause */
-    struct mono resume;      /* what no request waits for is not tried before, */
-    struct mono held_off;    /* and nothing at all before this */
-    unsigned conflicts;      /* in a row */
-    uint64_t generation;     /* of the list that named it last */
-};
 
 /* See check.c. */
 struct check {
@@ -90,6 +28,15 @@ struct check {
     bool passed;
     bool doubted;                                  /* since it was passed */
     char trouble[sizeof((struct error *)0)->text]; /* what only people can mend; empty: nothing yet */
+};
+
+/* See check.c. */
+struct probe {
+    struct kube_lease_call call;
+    struct loop_timer timer;
+    _Atomic bool wanted; /* a stream depends on the watch */
+    struct mono contact; /* the last sign that the API server is reachable, on the system clock */
+    struct error error;  /* why it is unreachable; EA_OK: it is not */
 };
 
 /* See memo.c. */
@@ -104,75 +51,30 @@ struct memo {
 };
 
 struct kubernetes {
-    struct store store;
-    struct store_options options;
-    struct loop *loop; /* of lane 0 */
-    struct loop **lanes;
-    unsigned n_lanes;
+    struct cas_store cas;
     struct kube *kube;
     char *ns;
-    uint64_t seed;
 
     struct check check;
+    struct probe probe;
     struct words words;
     struct memo memo;
     struct kube_lease_watch *watch;
     enum store_state heard; /* of the watch alone */
-    struct map entries;     /* by the hash of the Lease's name */
-    uint64_t order;
-    uint64_t generation;
-    bool synced;                                   /* once */
-    bool whole;                                    /* the watch tells everything */
-    struct mono listing;                           /* since then; MONO_NEVER: it does not list */
-    bool turned_back;                              /* the API server's memory did, and that was told */
-    char trouble[sizeof((struct error *)0)->text]; /* the last one that was logged */
-
-    _Atomic unsigned open; /* jobs */
-    bool closing;
-
-    uv_mutex_t lock; /* guards what follows */
-    struct kind *kinds;
-    struct store_status status;
+    bool rolled_back;       /* a restore of etcd was logged, and the Leases have not been listed since */
 };
 
-/* --- kubernetes.c --- */
+static inline struct kubernetes *kubernetes_of(struct cas_store *store)
+{
+    return CONTAINER_OF(store, struct kubernetes, cas);
+}
 
-/* The request is answered on its lane; slices are copied. The job is gone. */
-void job_answer(struct job *job);
-void job_refuse(struct job *job, enum err err, struct str why);
+/* --- backend.c --- */
 
-/* --- entry.c --- */
+extern const struct cas_backend lease_backend;
 
-struct entry *entry_new(struct kubernetes *store, const struct lease_election *id, const char *name);
-void entry_free(struct entry *entry); /* nothing waits, and nothing is under way */
-
-/* A request has come. */
-void entry_take(struct entry *entry, struct job *job);
-
-/* Something has changed; goes on with what there is to do. The entry may be gone afterwards. */
-void entry_work(struct entry *entry);
-
-/* Answers all that waits and ends what is under way. */
-void entry_close(struct entry *entry);
-
-/* --- mirror.c --- */
-
-/* Begins to watch; close ends every request (EA_UNAVAILABLE) and forgets all elections. */
-void mirror_open(struct kubernetes *store);
-void mirror_close(struct kubernetes *store);
-/* The election's entry, made if there is none; the mirror's. */
-struct entry *mirror_entry(struct kubernetes *store, struct str kind, struct str election);
-/* Frees an entry of which nothing is left to know; nothing waits there. */
-void mirror_forget(struct entry *entry);
-/* Answers an OP_LIST; the job is gone. */
-void mirror_list(struct kubernetes *store, struct job *job);
-/* store_ops.count. Any thread. */
-void mirror_count(struct kubernetes *store, void (*row)(void *arg, struct str kind, uint64_t elections),
-                  void *arg);
-/* A Lease is as it was before: etcd was restored from a copy. All are listed anew. */
-void mirror_turn_back(struct kubernetes *store);
-void mirror_led(struct entry *entry, bool led); /* counts it */
-void mirror_tell(struct kubernetes *store);     /* the status, from the watch and the check */
+/* Starts the watch that feeds the engine's cache. */
+void lease_feed_open(struct kubernetes *store);
 
 /* --- memo.c --- */
 
@@ -192,5 +94,7 @@ void check_open(struct kubernetes *store);
 /* A call failed. */
 void check_again(struct kubernetes *store);
 void check_close(struct kubernetes *store);
+/* Derives the status from the watch, the check and the probe. */
+void check_report(struct kubernetes *store);
 
 #endif

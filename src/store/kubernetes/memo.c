@@ -71,14 +71,14 @@ static void take(struct memo *memo, const struct kube_lease *lease)
 
 void memo_see(struct kubernetes *store, const struct kube_lease *lease)
 {
-    if (!lease_is_older(lease->version, store->memo.lease.version)) {
+    if (!cas_version_is_older(lease->version, store->memo.lease.version)) {
         take(&store->memo, lease);
     }
 }
 
 void memo_see_gone(struct kubernetes *store, const struct kube_lease *lease)
 {
-    if (!lease_is_older(lease->version, store->memo.lease.version)) {
+    if (!cas_version_is_older(lease->version, store->memo.lease.version)) {
         kube_lease_fini(&store->memo.lease);
     }
 }
@@ -123,13 +123,14 @@ static void on_called(struct kube_lease_call *call)
 static void go_on(struct kubernetes *store)
 {
     struct memo *memo = &store->memo;
-    if (memo->busy || store->closing || (!memo->looks && memo->asked == NULL)) {
+    if (memo->busy || store->cas.closing || (!memo->looks && memo->asked == NULL)) {
         return;
     }
     memo->busy = true;
     memo->call.done = on_called;
     memo->call.user = store;
-    memo->call.deadline = memo->asked != NULL ? memo->deadline : mono_add_ms(loop_now(store->loop), WRITE_MS);
+    memo->call.deadline =
+        memo->asked != NULL ? memo->deadline : mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
     if (memo->looks) {
         kube_lease_get(store->kube, &memo->call, store->ns, MEMO_LEASE);
         return;
@@ -147,13 +148,13 @@ void memo_ask(struct kubernetes *store, struct store_memo *asked)
     struct memo *memo = &store->memo;
     struct store_status status;
     memo->asked = asked;
-    if (store->closing) {
-        answer(store, EA_UNAVAILABLE, "the agent ends");
-    } else if (!store->synced) {
-        store_status(&store->store, &status);
+    if (store->cas.closing) {
+        answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
+    } else if (!store->cas.synced) {
+        store_status(&store->cas.store, &status);
         answer(store, EA_UNAVAILABLE, status.why);
     } else {
-        memo->deadline = mono_add_ms(loop_now(store->loop), WRITE_MS);
+        memo->deadline = mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
         if (!asked->write) {
             answer(store, EA_OK, "");
         }
@@ -169,7 +170,7 @@ void memo_close(struct kubernetes *store)
         memo->busy = false;
     }
     if (memo->asked != NULL) {
-        answer(store, EA_UNAVAILABLE, "the agent ends");
+        answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
     }
     kube_lease_fini(&memo->lease);
 }

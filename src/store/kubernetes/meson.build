@@ -1,17 +1,14 @@
-store_kubernetes_deps = [kube_dep, store_interface_dep, net_dep, base_dep, ssl_dep]
+store_kubernetes_deps = [kube_dep, store_record_dep, net_dep, base_dep, ssl_dep]
 store_kubernetes_lib = static_library(
   'store_kubernetes',
   files(
+    'backend.c',
     'check.c',
-    '../record/rules.c',
-    '../record/request_queue.c',
     'kubernetes.c',
+    'lease_record.c',
     'memo.c',
-    '../record/cache.c',
     'name.c',
-    '../record/history.c',
     'settings.c',
-    '../record/view.c',
     'words.c',
   ),
   include_directories: src_inc,

@@ -145,7 +145,7 @@ static bool copy(struct str s, char *out, size_t cap, size_t *n)
     return true;
 }
 
-static bool read_readable(struct str name, struct lease_election *out)
+static bool read_readable(struct str name, struct election_id *out)
 {
     if (str_starts(name, STR("0--"))) {
         name = str_from(name.p + 1, name.n - 1);
@@ -164,8 +164,7 @@ static bool read_readable(struct str name, struct lease_election *out)
            unescape(election, out->election, sizeof out->election, &out->election_bytes);
 }
 
-bool lease_name_read(struct str name, struct str kind_note, struct str election_note,
-                     struct lease_election *out)
+bool lease_name_read(struct str name, struct str kind_note, struct str election_note, struct election_id *out)
 {
     char again[LEASE_NAME_BYTES_MAX + 1];
     struct error ignored;

@@ -65,7 +65,7 @@ void words_write(struct kubernetes *store, struct kube_lease_call *call, const s
     (void)snprintf(lease.ns, sizeof lease.ns, "%s", store->ns);
     (void)snprintf(lease.name, sizeof lease.name, "%s", name);
     lease.duration_s = 1;
-    lease.renewed = loop_wall(store->loop); /* the same words again are a change, too */
+    lease.renewed = loop_wall(store->cas.loop); /* the same words again are a change, too */
     kube_lease_annotate(&lease, note, value);
     if (lease.version[0] != '\0') {
         kube_lease_update(store->kube, call, &lease);
@@ -78,14 +78,14 @@ void words_write(struct kubernetes *store, struct kube_lease_call *call, const s
 static void go_on(struct kubernetes *store)
 {
     struct words *words = &store->words;
-    if (words->busy || words->first == NULL || store->closing) {
+    if (words->busy || words->first == NULL || store->cas.closing) {
         return;
     }
     words->busy = true;
     words->tries++;
     words->call.done = on_called;
     words->call.user = store;
-    words->call.deadline = mono_add_ms(loop_now(store->loop), CALL_MS);
+    words->call.deadline = mono_add_ms(loop_now(store->cas.loop), CALL_MS);
     if (words->looks) {
         kube_lease_get(store->kube, &words->call, store->ns, WORDS_LEASE);
         return;
@@ -97,14 +97,14 @@ static void go_on(struct kubernetes *store)
 void words_see(struct kubernetes *store, const struct kube_lease *lease, bool first)
 {
     struct words *words = &store->words;
-    if (lease_is_older(lease->version, words->lease.version) ||
+    if (cas_version_is_older(lease->version, words->lease.version) ||
         strcmp(lease->version, words->lease.version) == 0) {
         return;
     }
     kube_lease_copy(&words->lease, lease);
     struct str text = kube_lease_annotation(&words->lease, NOTE);
-    if (!first && text.n > 0 && store->options.on_say != NULL) {
-        store->options.on_say(store->options.user, text);
+    if (!first && text.n > 0 && store->cas.options.on_say != NULL) {
+        store->cas.options.on_say(store->cas.options.user, text);
     }
 }
 
@@ -113,7 +113,7 @@ static void take(struct loop *loop, struct loop_message *message)
     struct word *word = CONTAINER_OF(message, struct word, message);
     struct kubernetes *store = word->store;
     struct words *words = &store->words;
-    if (store->closing || !store->synced || words->n == WORDS_MAX) {
+    if (store->cas.closing || !store->cas.synced || words->n == WORDS_MAX) {
         mem_free(word);
     } else {
         *words->end = word;
@@ -121,7 +121,7 @@ static void take(struct loop *loop, struct loop_message *message)
         words->n++;
         go_on(store);
     }
-    atomic_fetch_sub_explicit(&store->open, 1, memory_order_release);
+    atomic_fetch_sub_explicit(&store->cas.open, 1, memory_order_release);
 }
 
 void words_say(struct kubernetes *store, unsigned lane, struct str text)
@@ -131,8 +131,8 @@ void words_say(struct kubernetes *store, unsigned lane, struct str text)
     word->n = text.n;
     memcpy(word->text, text.p, text.n);
     word->message.deliver = take;
-    atomic_fetch_add_explicit(&store->open, 1, memory_order_relaxed);
-    loop_post(store->loop, &word->message);
+    atomic_fetch_add_explicit(&store->cas.open, 1, memory_order_relaxed);
+    loop_post(store->cas.loop, &word->message);
 }
 
 void words_open(struct kubernetes *store)

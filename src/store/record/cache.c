@@ -1,11 +1,11 @@
-/* All elections of the namespace, as a watch tells of them. */
+/* The elections known to this process, kept current by the back end's change feed. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/kubernetes/internal.h"
+#include "store/record/internal.h"
 
 static struct entry *entry_of(struct map_node *node)
 {
@@ -14,12 +14,12 @@ static struct entry *entry_of(struct map_node *node)
 
 /* --- finding --- */
 
-static struct entry *find(const struct kubernetes *store, const char *name)
+static struct entry *find(const struct cas_store *store, const char *key)
 {
-    uint64_t hash = str_hash(str_of(name), store->seed);
+    uint64_t hash = str_hash(str_of(key), store->seed);
     for (struct map_node *node = map_first(&store->entries, hash); node != NULL;
          node = map_next(node, hash)) {
-        if (strcmp(entry_of(node)->view.lease.name, name) == 0) {
+        if (strcmp(entry_of(node)->key, key) == 0) {
             return entry_of(node);
         }
     }
@@ -28,36 +28,47 @@ static struct entry *find(const struct kubernetes *store, const char *name)
 
 static void on_view_event(void *arg, const struct election_event *event)
 {
-    struct kubernetes *store = arg;
+    struct cas_store *store = arg;
     if (store->options.on_event != NULL) {
         store->options.on_event(store->options.user, 0, event);
     }
 }
 
-static struct entry *add(struct kubernetes *store, const struct lease_election *id, const char *name)
+static void on_view_lagged(void *arg, const struct view *view)
 {
-    struct entry *entry = entry_new(store, id, name);
+    struct cas_store *store = arg;
+    if (store->options.on_lagged != NULL) {
+        store->options.on_lagged(store->options.user, view_kind(view), view_election(view));
+    }
+}
+
+static struct entry *add(struct cas_store *store, const struct election_id *id, const char *key)
+{
+    struct entry *entry = entry_new(store, id, key);
     entry->view.on_event = on_view_event;
+    entry->view.on_lagged = on_view_lagged;
     entry->view.arg = store;
-    map_add(&store->entries, &entry->node, str_hash(str_of(name), store->seed));
+    map_add(&store->entries, &entry->node, str_hash(str_of(key), store->seed));
     return entry;
 }
 
-struct entry *mirror_entry(struct kubernetes *store, struct str kind, struct str election)
+struct entry *cas_cache_entry(struct cas_store *store, struct str kind, struct str election)
 {
-    char name[LEASE_NAME_BYTES_MAX + 1];
-    (void)lease_name_write(kind, election, name);
-    struct entry *entry = find(store, name);
+    buf_clear(&store->key);
+    store->backend->key(kind, election, &store->key);
+    buf_add(&store->key, "", 1);
+    const char *key = store->key.p;
+    struct entry *entry = find(store, key);
     if (entry == NULL) {
-        struct lease_election id = {.kind_bytes = kind.n, .election_bytes = election.n};
+        struct election_id id = {.kind_bytes = kind.n, .election_bytes = election.n};
         memcpy(id.kind, kind.p, kind.n);
         memcpy(id.election, election.p, election.n);
-        entry = add(store, &id, name);
+        entry = add(store, &id, key);
     }
     return entry;
 }
 
-void mirror_forget(struct entry *entry)
+void cas_cache_forget(struct entry *entry)
 {
     map_remove(&entry->store->entries, &entry->node);
     entry_free(entry);
@@ -65,7 +76,7 @@ void mirror_forget(struct entry *entry)
 
 /* --- counting --- */
 
-static struct kind *kind_of(struct kubernetes *store, struct str name)
+static struct kind *kind_of(struct cas_store *store, struct str name)
 {
     struct kind *kind = store->kinds; /* only this thread changes the list */
     while (kind != NULL && !str_eq(kind->name, name)) {
@@ -82,7 +93,7 @@ static struct kind *kind_of(struct kubernetes *store, struct str name)
     return kind;
 }
 
-void mirror_led(struct entry *entry, bool led)
+void cas_cache_led(struct entry *entry, bool led)
 {
     if (entry->counted != led) {
         if (entry->kind == NULL) {
@@ -95,9 +106,9 @@ void mirror_led(struct entry *entry, bool led)
     }
 }
 
-void mirror_count(struct kubernetes *store, void (*row)(void *arg, struct str kind, uint64_t elections),
-                  void *arg)
+void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
+    struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
     uv_mutex_lock(&store->lock);
     for (const struct kind *kind = store->kinds; kind != NULL; kind = kind->next) {
         if (kind->led > 0) {
@@ -138,7 +149,7 @@ static int by_name(const void *a, const void *b)
                    view_election(*(const struct view *const *)b));
 }
 
-static void each(struct kubernetes *store, void (*visit)(struct map_node *node, void *arg), void *arg)
+static void each(struct cas_store *store, void (*visit)(struct map_node *node, void *arg), void *arg)
 {
     uint64_t cursor = 0;
     do {
@@ -146,18 +157,20 @@ static void each(struct kubernetes *store, void (*visit)(struct map_node *node, 
     } while (cursor != 0);
 }
 
-void mirror_list(struct kubernetes *store, struct job *job)
+void cas_cache_list(struct cas_store *store, struct job *job)
 {
     struct election_request *request = job->request;
     struct listing listing = {.request = request, .now = loop_now(store->loop)};
     struct store_status status;
     if (!mono_before(listing.now, request->deadline)) {
-        job_refuse(job, EA_UNAVAILABLE, STR("the request's deadline is over"));
+        cas_refuse(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
         return;
     }
-    if (!store->whole) {
+    if (!store->current || store->loading.us != MONO_NEVER.us) {
         store_status(&store->store, &status);
-        job_refuse(job, EA_UNAVAILABLE, str_of(status.why));
+        cas_refuse(job, EA_UNAVAILABLE,
+                   status.why[0] != '\0' ? str_of(status.why)
+                                         : STR("elections are being reloaded; retry later"));
         return;
     }
     each(store, list_entry, &listing);
@@ -174,152 +187,82 @@ void mirror_list(struct kubernetes *store, struct job *job)
             .election = arena_str(request->arena, view_election(view)),
             .leader = arena_str(request->arena, view_leader(view)),
             .token = view->token,
+            .metadata = arena_str(request->arena, view->record.metadata),
         };
     }
     mem_free(listing.found);
-    job_answer(job);
+    cas_answer(job);
 }
 
-/* --- the watch --- */
+/* --- the change feed --- */
 
-static void set_status(struct kubernetes *store, enum store_state state, const char *why)
+void cas_cache_see(struct cas_store *store, const char *key, const struct election_id *id,
+                   const struct cas_record *record)
 {
-    struct store_status status = {.state = state};
-    size_t n = strnlen(why, sizeof status.why - 1);
-    memcpy(status.why, why, n);
-    uv_mutex_lock(&store->lock);
-    bool changed = store->status.state != state;
-    store->status = status;
-    uv_mutex_unlock(&store->lock);
-    if (changed && store->options.on_status != NULL) {
-        store->options.on_status(store->options.user);
-    }
-}
-
-void mirror_tell(struct kubernetes *store)
-{
-    if (!store->check.passed && store->check.trouble[0] != '\0') {
-        set_status(store, STORE_DOWN, store->check.trouble);
-    } else if (store->heard == STORE_DOWN) {
-        set_status(store, STORE_DOWN, kube_lease_watch_error(store->watch)->text);
-    } else if (store->heard == STORE_UP && store->check.passed) {
-        set_status(store, STORE_UP, "");
-    }
-}
-
-static void hear(struct kubernetes *store, enum store_state state)
-{
-    store->whole = state == STORE_UP;
-    store->heard = state;
-    mirror_tell(store);
-}
-
-void mirror_turn_back(struct kubernetes *store)
-{
-    if (!store->turned_back) {
-        store->turned_back = true;
-        log_warning("kubernetes", "the API server's memory is older than before: it was restored");
-        if (store->listing.us == MONO_NEVER.us) {
-            kube_lease_watch_relist(store->watch);
-        }
-    }
-}
-
-static void see(struct kubernetes *store, const struct kube_lease *lease)
-{
-    struct lease_election id;
-    if (strcmp(lease->name, WORDS_LEASE) == 0) {
-        words_see(store, lease, !store->synced || store->listing.us != MONO_NEVER.us);
+    struct entry *entry = find(store, key);
+    if (entry == NULL && id == NULL) {
         return;
     }
-    if (strcmp(lease->name, MEMO_LEASE) == 0) {
-        memo_see(store, lease);
-        return;
-    }
-    struct entry *entry = find(store, lease->name);
-    if (entry == NULL) {
-        if (!lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_NOTE),
-                             kube_lease_annotation(lease, LEASE_ELECTION_NOTE), &id)) {
-            return; /* somebody's Lease that is no election */
-        }
-        entry = add(store, &id, lease->name);
-    }
+    entry = entry != NULL ? entry : add(store, id, key);
     entry->generation = store->generation;
-    if (!store->synced || store->listing.us == MONO_NEVER.us) {
-        view_see(&entry->view, lease, !store->synced, loop_now(store->loop), loop_wall(store->loop));
-    } else if (view_see_answer(&entry->view, lease, store->listing, loop_now(store->loop),
+    (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
+    entry->working = true; /* event callbacks may submit requests for this election */
+    if (!store->synced || store->loading.us == MONO_NEVER.us) {
+        view_see(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
+    } else if (view_see_answer(&entry->view, record, store->loading, loop_now(store->loop),
                                loop_wall(store->loop))) {
-        mirror_turn_back(store);
+        store->backend->on_rollback(store);
     }
+    entry->working = false;
     entry_work(entry);
 }
 
-static void see_gone(struct kubernetes *store, const struct kube_lease *lease)
+void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid)
 {
-    if (strcmp(lease->name, MEMO_LEASE) == 0) {
-        memo_see_gone(store, lease);
-        return;
-    }
-    struct entry *entry = find(store, lease->name);
+    struct entry *entry = find(store, key);
     if (entry != NULL) {
-        view_see_gone(&entry->view, lease->uid, loop_now(store->loop), loop_wall(store->loop));
+        entry->working = true;
+        view_see_gone(&entry->view, uid, loop_now(store->loop), loop_wall(store->loop));
+        entry->working = false;
         entry_work(entry);
     }
+}
+
+void cas_cache_load_begin(struct cas_store *store)
+{
+    store->loading = loop_now(store->loop);
+    store->generation++;
 }
 
 static void doubt(struct map_node *node, void *arg)
 {
     struct entry *entry = entry_of(node);
-    if (view_exists(&entry->view) && entry->generation != entry->store->generation) {
-        entry->doubt = true;
-        entry_work(entry);
+    if (entry->generation != entry->store->generation) {
+        entry->doubt = entry->doubt || view_exists(&entry->view);
+        /* Not entry_work(): its callbacks could change the map during the scan. */
+        loop_timer_start(entry->store->loop, &entry->timer, mono_add_ms(loop_now(entry->store->loop), -1));
     }
 }
 
-static void on_watch(void *user, enum kube_event event, const struct kube_lease *lease)
+void cas_cache_load_end(struct cas_store *store)
 {
-    struct kubernetes *store = user;
-    switch (event) {
-    case KUBE_LISTING:
-        store->whole = false;
-        store->listing = loop_now(store->loop);
-        store->generation++;
-        memo_list(store, true);
-        break;
-    case KUBE_ADDED:
-    case KUBE_MODIFIED:
-        see(store, lease);
-        break;
-    case KUBE_DELETED:
-        see_gone(store, lease);
-        break;
-    case KUBE_SYNCED:
-        store->synced = true;
-        store->listing = MONO_NEVER;
-        store->turned_back = false;
-        each(store, doubt, NULL);
-        memo_list(store, false);
-        hear(store, STORE_UP);
-        break;
-    case KUBE_RESUMED:
-        hear(store, STORE_UP);
-        break;
-    case KUBE_BROKEN:
-        hear(store, STORE_DOWN);
-        break;
-    }
+    store->synced = true;
+    store->loading = MONO_NEVER;
+    each(store, doubt, NULL);
 }
 
-/* --- life --- */
-
-void mirror_open(struct kubernetes *store)
+static void begin_epoch(struct map_node *node, void *arg)
 {
-    map_init(&store->entries);
-    store->listing = MONO_NEVER;
-    store->watch = kube_lease_watch_start(
-        store->kube,
-        &(struct kube_lease_watch_options){.ns = store->ns, .on_event = on_watch, .user = store});
+    entry_begin_epoch(entry_of(node));
 }
+
+void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch)
+{
+    store->epoch = epoch;
+    each(store, begin_epoch, NULL);
+}
+
+/* --- closing --- */
 
 static void close_entry(struct map_node *node, void *arg)
 {
@@ -328,12 +271,11 @@ static void close_entry(struct map_node *node, void *arg)
 
 static void free_entry(struct map_node *node, void *arg)
 {
-    mirror_forget(entry_of(node));
+    cas_cache_forget(entry_of(node));
 }
 
-void mirror_close(struct kubernetes *store)
+void cas_cache_close(struct cas_store *store)
 {
-    kube_lease_watch_stop(store->watch);
     each(store, close_entry, NULL);
     while (store->entries.nodes > 0) {
         each(store, free_entry, NULL);

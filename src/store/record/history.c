@@ -29,69 +29,69 @@ static struct str name_of(const struct note *note)
     return str_from(note->name, note->bytes);
 }
 
-void notes_fini(struct notes *notes)
+void cas_history_fini(struct cas_history *history)
 {
-    for (size_t i = 0; i < notes->n_events; i++) {
-        mem_free(notes->events[i].words);
+    for (size_t i = 0; i < history->n_events; i++) {
+        mem_free(history->events[i].words);
     }
-    mem_free(notes->events);
-    mem_free(notes->candidates);
+    mem_free(history->events);
+    mem_free(history->candidates);
 }
 
 /* --- candidates --- */
 
-static void forget_stale(struct notes *notes, struct mono now)
+static void forget_stale(struct cas_history *history, struct mono now)
 {
-    while (notes->n_candidates > 0 &&
-           mono_sub(now, notes->candidates[notes->n_candidates - 1].seen) >= CANDIDATE_KEPT_US) {
-        notes->n_candidates--;
+    while (history->n_candidates > 0 &&
+           mono_sub(now, history->candidates[history->n_candidates - 1].seen) >= CANDIDATE_KEPT_US) {
+        history->n_candidates--;
     }
 }
 
-int32_t notes_take(struct notes *notes, struct str name, struct mono now)
+int32_t cas_history_take(struct cas_history *history, struct str name, struct mono now)
 {
-    forget_stale(notes, now);
-    for (size_t i = 0; i < notes->n_candidates; i++) {
-        if (str_eq(name_of(&notes->candidates[i]), name)) {
-            int32_t priority = notes->candidates[i].priority;
-            notes->n_candidates--;
-            memmove(&notes->candidates[i], &notes->candidates[i + 1],
-                    (notes->n_candidates - i) * sizeof notes->candidates[0]);
+    forget_stale(history, now);
+    for (size_t i = 0; i < history->n_candidates; i++) {
+        if (str_eq(name_of(&history->candidates[i]), name)) {
+            int32_t priority = history->candidates[i].priority;
+            history->n_candidates--;
+            memmove(&history->candidates[i], &history->candidates[i + 1],
+                    (history->n_candidates - i) * sizeof history->candidates[0]);
             return priority;
         }
     }
-    return NOTES_PRIORITY;
+    return PRIORITY_DEFAULT;
 }
 
-void notes_see(struct notes *notes, struct str name, int32_t priority, struct mono seen, struct wall seen_at,
-               struct mono now)
+void cas_history_see(struct cas_history *history, struct str name, int32_t priority, struct mono seen,
+                     struct wall seen_at, struct mono now)
 {
     size_t i = 0;
-    (void)notes_take(notes, name, now);
-    while (i < notes->n_candidates && mono_before(seen, notes->candidates[i].seen)) {
+    (void)cas_history_take(history, name, now);
+    while (i < history->n_candidates && mono_before(seen, history->candidates[i].seen)) {
         i++;
     }
     if (i == CANDIDATES_KEPT) {
         return;
     }
-    size_t n = notes->n_candidates < CANDIDATES_KEPT ? notes->n_candidates : CANDIDATES_KEPT - 1;
-    notes->candidates = mem_realloc(notes->candidates, (n + 1) * sizeof notes->candidates[0]);
-    memmove(&notes->candidates[i + 1], &notes->candidates[i], (n - i) * sizeof notes->candidates[0]);
-    notes->candidates[i] =
+    size_t n = history->n_candidates < CANDIDATES_KEPT ? history->n_candidates : CANDIDATES_KEPT - 1;
+    history->candidates = mem_realloc(history->candidates, (n + 1) * sizeof history->candidates[0]);
+    memmove(&history->candidates[i + 1], &history->candidates[i], (n - i) * sizeof history->candidates[0]);
+    history->candidates[i] =
         (struct note){.seen = seen, .seen_at = seen_at, .priority = priority, .bytes = (uint8_t)name.n};
-    memcpy(notes->candidates[i].name, name.p, name.n);
-    notes->n_candidates = n + 1;
-    forget_stale(notes, now);
+    memcpy(history->candidates[i].name, name.p, name.n);
+    history->n_candidates = n + 1;
+    forget_stale(history, now);
 }
 
-static void show_candidates(const struct notes *notes, const struct election_candidate *leader,
+static void show_candidates(const struct cas_history *history, const struct election_candidate *leader,
                             struct mono leader_seen, struct election_request *request)
 {
     struct election_info *info = &request->info;
     bool due = leader != NULL;
-    info->candidates = arena_alloc(request->arena, (notes->n_candidates + 1) * sizeof info->candidates[0]);
-    for (size_t i = 0; i <= notes->n_candidates; i++) {
-        const struct note *note = i < notes->n_candidates ? &notes->candidates[i] : NULL;
+    info->candidates = arena_alloc(request->arena, (history->n_candidates + 1) * sizeof info->candidates[0]);
+    for (size_t i = 0; i <= history->n_candidates; i++) {
+        const struct note *note = i < history->n_candidates ? &history->candidates[i] : NULL;
         if (due && (note == NULL || !mono_before(leader_seen, note->seen))) {
             due = false;
             info->candidates[info->n_candidates++] = *leader;
@@ -107,31 +107,32 @@ static void show_candidates(const struct notes *notes, const struct election_can
 
 /* --- events --- */
 
-void notes_event(struct notes *notes, const struct election_event *event)
+void cas_history_event(struct cas_history *history, const struct election_event *event)
 {
     struct buf words = BUF_EMPTY;
-    if (notes->n_events == ELECTION_EVENTS_KEPT) {
-        mem_free(notes->events[0].words);
-        memmove(&notes->events[0], &notes->events[1], --notes->n_events * sizeof notes->events[0]);
+    if (history->n_events == ELECTION_EVENTS_KEPT) {
+        mem_free(history->events[0].words);
+        memmove(&history->events[0], &history->events[1], --history->n_events * sizeof history->events[0]);
     } else {
-        notes->events = mem_realloc(notes->events, (notes->n_events + 1) * sizeof notes->events[0]);
+        history->events = mem_realloc(history->events, (history->n_events + 1) * sizeof history->events[0]);
     }
     buf_add_str(&words, event->leader);
     buf_add_str(&words, event->previous);
-    notes->events[notes->n_events++] = (struct note_event){.event = *event,
-                                                           .words = words.p,
-                                                           .leader_bytes = event->leader.n,
-                                                           .previous_bytes = event->previous.n};
+    history->events[history->n_events++] = (struct note_event){.event = *event,
+                                                               .words = words.p,
+                                                               .leader_bytes = event->leader.n,
+                                                               .previous_bytes = event->previous.n};
 }
 
-static void show_events(const struct notes *notes, struct election_request *request)
+static void show_events(const struct cas_history *history, struct election_request *request)
 {
     struct election_info *info = &request->info;
-    info->events = arena_alloc(request->arena, (notes->n_events + 1) * sizeof info->events[0]);
-    for (size_t i = 0; i < notes->n_events; i++) {
-        const struct note_event *kept = &notes->events[i];
+    info->events = arena_alloc(request->arena, (history->n_events + 1) * sizeof info->events[0]);
+    for (size_t i = 0; i < history->n_events; i++) {
+        const struct note_event *kept = &history->events[i];
         struct election_event *event = &info->events[info->n_events++];
         *event = kept->event;
+        event->metadata = STR("");
         event->kind = request->kind;
         event->election = request->election;
         event->leader = arena_str(request->arena, str_from(kept->words, kept->leader_bytes));
@@ -140,10 +141,10 @@ static void show_events(const struct notes *notes, struct election_request *requ
     }
 }
 
-void notes_show(struct notes *notes, const struct election_candidate *leader, struct mono leader_seen,
-                struct mono now, struct election_request *request)
+void cas_history_show(struct cas_history *history, const struct election_candidate *leader,
+                      struct mono leader_seen, struct mono now, struct election_request *request)
 {
-    forget_stale(notes, now);
-    show_candidates(notes, leader, leader_seen, request);
-    show_events(notes, request);
+    forget_stale(history, now);
+    show_candidates(history, leader, leader_seen, request);
+    show_events(history, request);
 }

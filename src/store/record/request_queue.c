@@ -1,5 +1,5 @@
 /*
- * One election. At most one call to the API server is under way for it:
+ * One election. At most one call to the back end is under way for it:
  *
  *            ┌──────── a request, or an expiry, that needs a write ────────┐
  *            │                                                            ▼
@@ -9,35 +9,24 @@
  *                                 └───────────── written, refused ────────┘
  */
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/kubernetes/internal.h"
+#include "store/record/internal.h"
 
 /* Time limit of calls that no request waits for, short because requests queue behind them; and the pause before the next
  * try. */
 #define OWN_MS   1000
 #define PAUSE_MS 1000
 
-#define DIGITS_OF(n) #n
-#define DIGITS(n)    DIGITS_OF(n)
-#define FULL                                                                                             \
-    "the namespace has the most Leases that the driver kubernetes takes, " DIGITS(                       \
-        LEASES_MAX) ": delete those of elections that are not used any more (kubectl delete lease), or " \
-                    "keep elections on "                                                                 \
-                    "Redis (EA_REDIS_URLS)"
-
 /* Others may be first a few times. Then it is tried less and less often, as whoever is in the way may be no better. */
 #define CONFLICTS_AT_ONCE 3
 #define CONFLICT_US       INT64_C(20000)
 
-#define CONTESTED STR("others change the Lease all the time")
-
 #define TURN_MS   INT64_C(400)
 #define US_PER_MS INT64_C(1000)
-
-static void on_called(struct kube_lease_call *call);
 
 static struct mono now_of(const struct entry *entry)
 {
@@ -70,18 +59,31 @@ static void unqueue(struct job *job)
 static void refuse(struct job *job, struct str why)
 {
     unqueue(job);
-    job_refuse(job, EA_UNAVAILABLE, why);
+    cas_refuse(job, EA_UNAVAILABLE, why);
+}
+
+static void cancel_call(struct entry *entry)
+{
+    if (entry->call != CALL_NONE) {
+        entry->store->backend->cancel(entry->store, &entry->io);
+        entry->call = CALL_NONE;
+    }
 }
 
 static void on_deadline(struct loop *loop, struct loop_timer *timer)
 {
     struct job *job = CONTAINER_OF(timer, struct job, deadline);
     struct entry *entry = job->entry;
+    const struct cas_backend *backend = entry->store->backend;
     if (entry->call == CALL_WRITE && entry->writer == job) {
-        return; /* the call has the same deadline, and knows more */
+        if (backend->enforces_deadlines) {
+            return; /* the call has the same deadline, and knows more */
+        }
+        cancel_call(entry);
+        entry->unsure = true;
     }
-    refuse(job, mono_before(now_of(entry), entry->held_off) ? CONTESTED
-                                                            : STR("the API server gave no answer in time"));
+    bool contended = mono_before(now_of(entry), entry->backoff) || entry->conflicts > CONFLICTS_AT_ONCE;
+    refuse(job, str_of(contended ? backend->contention_text : backend->timeout_text));
     entry_work(entry);
 }
 
@@ -101,42 +103,49 @@ void entry_take(struct entry *entry, struct job *job)
     entry_work(entry);
 }
 
-/* --- asking the API server --- */
+/* --- asking the back end --- */
 
-static void begin_call(struct entry *entry, enum entry_call what, struct mono deadline)
+static void begin_call(struct entry *entry, enum entry_call what, const char *operation, struct mono deadline)
 {
     assert(entry->call == CALL_NONE);
     entry->call = what;
     entry->sent = ++entry->store->order;
     entry->sent_at = now_of(entry);
-    entry->lease_call.deadline = deadline;
-    entry->lease_call.done = on_called;
-    entry->lease_call.user = entry;
+    entry->operation = operation;
+    entry->io = (struct cas_call){
+        .key = entry->key,
+        .id = &entry->view.id,
+        .deadline = deadline,
+        .urgent = entry->first != NULL && entry->first->request->op == OP_EXTEND,
+    };
 }
 
 static void look(struct entry *entry, struct mono deadline)
 {
-    begin_call(entry, CALL_LOOK, deadline);
-    kube_lease_get(entry->store->kube, &entry->lease_call, entry->view.lease.ns, entry->view.lease.name);
+    begin_call(entry, CALL_LOOK, "get", deadline);
+    entry->store->backend->read(entry->store, &entry->io);
 }
 
 static void write_plan(struct entry *entry, struct job *writer, struct mono deadline)
 {
-    struct kube_lease lease;
-    begin_call(entry, CALL_WRITE, deadline);
+    struct cas_record record;
+    begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
     entry->writer = writer;
-    plan_write(&entry->plan, &entry->view, &lease);
-    if (view_exists(&entry->view)) {
-        kube_lease_update(entry->store->kube, &entry->lease_call, &lease);
-    } else {
-        kube_lease_create(entry->store->kube, &entry->lease_call, &lease);
-    }
-    kube_lease_fini(&lease);
+    entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
+    plan_write(&entry->plan, &entry->view, &record);
+    entry->store->backend->write(entry->store, &entry->io, &record);
+    cas_record_fini(&record);
+}
+
+static void remove_record(struct entry *entry, struct mono deadline)
+{
+    begin_call(entry, CALL_REMOVE, "delete", deadline);
+    entry->store->backend->remove(entry->store, &entry->io, entry->view.record.version);
 }
 
 /* --- answering --- */
 
-/* The API server was asked after the request came; and an end of a tenure by time was seen after it. */
+/* The back end was asked after the request came; and an end of a tenure by time was seen after it. */
 static bool is_fresh(const struct entry *entry, const struct job *job)
 {
     bool over = entry->view.led && !view_is_led(&entry->view, now_of(entry));
@@ -151,9 +160,10 @@ static void show_info(struct entry *entry, struct election_request *request)
     struct election_candidate leader = {
         .priority = view->priority, .last_seen = view->renewed_at, .leading = true};
     leader.name = arena_str(request->arena, view_leader(view));
-    notes_show(&view->notes, led ? &leader : NULL, view->seen, now, request);
+    cas_history_show(&view->history, led ? &leader : NULL, view->seen, now, request);
     request->info.options = view->options;
-    bool known = led || request->info.n_candidates > 0 || request->info.n_events > 0;
+    bool known = led || request->info.n_candidates > 0 || request->info.n_events > 0 ||
+                 strategy_is_set(&view->options);
     request->err = known ? EA_OK : EA_NOT_FOUND;
 }
 
@@ -163,13 +173,13 @@ static void answer(struct entry *entry, struct job *job)
     entry->conflicts = 0;
     struct election_request *request = job->request;
     if (request->op == OP_CAMPAIGN && request->err == EA_OK) {
-        notes_see(&entry->view.notes, request->candidate, request->priority, now_of(entry), wall_of(entry),
-                  now_of(entry));
+        cas_history_see(&entry->view.history, request->candidate, request->priority, now_of(entry),
+                        wall_of(entry), now_of(entry));
     } else if (request->op == OP_INFO && request->err != EA_UNAVAILABLE) {
         show_info(entry, request);
     }
     unqueue(job);
-    job_answer(job);
+    cas_answer(job);
 }
 
 /* The plan was carried out. */
@@ -178,110 +188,116 @@ static void succeed(struct entry *entry)
     struct job *job = entry->writer;
     plan_done(&entry->plan, &entry->view);
     if (job == NULL || entry->plan.kind == PLAN_NOTE) {
-        return; /* what lost is answered by what the Lease says now */
+        return; /* what lost is answered by what the record says now */
     }
-    if (job->request->op == OP_CAMPAIGN && plan_is_there(&entry->plan, &entry->view.lease)) {
+    if (job->request->op == OP_CAMPAIGN && plan_is_there(&entry->plan, &entry->view.record)) {
         entry->view.priority = job->request->priority;
     }
     plan_answer(&entry->plan, job->request);
     unqueue(job);
-    job_answer(job);
+    cas_answer(job);
 }
 
 /* --- what came of a call --- */
 
-static void tell_trouble(struct entry *entry, const struct error *error)
+static void tell_trouble(struct entry *entry, const char *why)
 {
-    struct kubernetes *store = entry->store;
-    if (strcmp(store->trouble, error->text) != 0) {
-        memcpy(store->trouble, error->text, sizeof store->trouble);
-        log_warning("kubernetes", "cannot decide", LOG_TEXT("why", error->text));
+    struct cas_store *store = entry->store;
+    if (strcmp(store->trouble, why) != 0) {
+        (void)snprintf(store->trouble, sizeof store->trouble, "%s", why);
+        log_warning(store->store.ops->name, "store request failed", LOG_TEXT("why", why));
     }
-    check_again(store);
+    if (store->backend->on_failure != NULL) {
+        store->backend->on_failure(store);
+    }
 }
 
-static void see(struct entry *entry, const struct kube_lease *lease)
+static void see(struct entry *entry, const struct cas_record *record)
 {
     entry->fresh = entry->sent;
     entry->fresh_at = entry->sent_at;
     entry->store->trouble[0] = '\0';
-    if (lease != NULL) {
-        if (view_see_answer(&entry->view, lease, entry->sent_at, now_of(entry), wall_of(entry))) {
-            mirror_turn_back(entry->store);
+    if (record != NULL) {
+        if (view_see_answer(&entry->view, record, entry->sent_at, now_of(entry), wall_of(entry))) {
+            entry->store->backend->on_rollback(entry->store);
         }
     } else {
         view_see_gone(&entry->view, NULL, now_of(entry), wall_of(entry));
     }
 }
 
-/* Whether the write of unknown outcome was done shows in the Lease. */
-static void resolve(struct entry *entry, const struct kube_lease *lease)
+/* Whether the write of unknown outcome was done shows in the record. */
+static void resolve(struct entry *entry, const struct cas_record *record)
 {
+    const struct plan *plan = &entry->plan;
     entry->unsure = false;
-    if (lease == NULL || !plan_is_there(&entry->plan, lease)) {
+    if (record == NULL || plan->kind == PLAN_SET || plan->kind == PLAN_NOTE || !plan_is_there(plan, record)) {
         entry->writer = NULL; /* decides again */
-    } else if (entry->writer != NULL) {
+    } else if (entry->writer == NULL) {
+        plan_done(plan, &entry->view);
+        /* A handover stays: its old leader may still be acting (E7). */
+        entry->undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
+    } else if (entry->store->backend->reads_are_durable) {
         succeed(entry);
     } else {
-        plan_done(&entry->plan, &entry->view);
-        entry->undo = entry->plan.kind == PLAN_GRANT;
+        write_plan(entry, entry->writer, entry->writer->request->deadline); /* R4 */
     }
 }
 
-static void rest_for_a_while(struct entry *entry, const struct kube_lease_call *call)
+static void rest_for_a_while(struct entry *entry, const struct cas_result *result)
 {
-    int64_t us = call->retry_after_us > PAUSE_MS * US_PER_MS ? call->retry_after_us : PAUSE_MS * US_PER_MS;
+    int64_t us =
+        result->retry_after_us > PAUSE_MS * US_PER_MS ? result->retry_after_us : PAUSE_MS * US_PER_MS;
     entry->resume = mono_add_us(now_of(entry), us);
 }
 
-static void looked(struct entry *entry, const struct kube_lease_call *call)
+static void looked(struct entry *entry, const struct cas_result *result)
 {
-    if (call->err == EA_OK || call->err == EA_NOT_FOUND) {
-        const struct kube_lease *lease = call->err == EA_OK ? &call->lease : NULL;
-        see(entry, lease);
+    if (result->outcome == CAS_DONE) {
+        const struct cas_record *record = result->record;
+        see(entry, record);
         entry->doubt = false;
         if (entry->unsure) {
-            resolve(entry, lease);
+            resolve(entry, record);
         }
         return;
     }
-    tell_trouble(entry, &call->error);
-    rest_for_a_while(entry, call);
-    if (entry->first != NULL && !mono_before(call->deadline, entry->first->request->deadline)) {
-        refuse(entry->first, str_of(call->error.text));
+    tell_trouble(entry, result->why);
+    rest_for_a_while(entry, result);
+    if (entry->first != NULL && !mono_before(entry->io.deadline, entry->first->request->deadline)) {
+        refuse(entry->first, str_of(result->why));
     }
     if (entry->unsure && !mono_before(now_of(entry), entry->plan.expires)) {
         entry->unsure = false; /* what may have been granted has ended by itself */
     }
 }
 
-static void wrote(struct entry *entry, const struct kube_lease_call *call)
+static void wrote(struct entry *entry, const struct cas_result *result)
 {
-    bool existed = call->request.method == KUBE_PUT;
-    if (call->err == EA_OK) {
-        see(entry, &call->lease);
+    if (result->outcome == CAS_DONE) {
+        see(entry, result->record);
         entry->undo = false;
         entry->conflicts = 0;
         succeed(entry);
-    } else if (call->maybe_done) {
+    } else if (result->outcome == CAS_UNKNOWN) {
         entry->unsure = true;
-    } else if (call->err == EA_HELD || (call->err == EA_NOT_FOUND && existed)) {
+    } else if (result->outcome == CAS_CONFLICT) {
         entry->writer = NULL;
         entry->doubt = true; /* somebody was first */
         entry->undo = false;
         if (++entry->conflicts > CONFLICTS_AT_ONCE) {
             unsigned doublings = entry->conflicts - CONFLICTS_AT_ONCE - 1;
             int64_t us = CONFLICT_US << (doublings < 5 ? doublings : 5);
-            entry->held_off = mono_add_us(now_of(entry), rng_range(loop_rng(entry->store->loop), us / 2, us));
+            entry->backoff = mono_add_us(now_of(entry), rng_range(loop_rng(entry->store->loop), us / 2, us));
         }
         return;
     }
-    if (call->err != EA_OK && (!entry->unsure || !mono_before(now_of(entry), call->deadline))) {
+    if (result->outcome != CAS_DONE && (!entry->unsure || !mono_before(now_of(entry), entry->io.deadline))) {
         entry->undo = false;
-        rest_for_a_while(entry, call);
-        tell_trouble(entry, &call->error);
+        rest_for_a_while(entry, result);
+        tell_trouble(entry, result->why);
         if (entry->writer != NULL) {
-            refuse(entry->writer, str_of(call->error.text));
+            refuse(entry->writer, str_of(result->why));
         }
     }
     if (!entry->unsure) {
@@ -289,23 +305,30 @@ static void wrote(struct entry *entry, const struct kube_lease_call *call)
     }
 }
 
-static void on_called(struct kube_lease_call *call)
+void cas_call_done(struct cas_call *call, const struct cas_result *result)
 {
-    struct entry *entry = call->user;
-    struct kubernetes *store = entry->store;
+    struct entry *entry = CONTAINER_OF(call, struct entry, io);
+    struct cas_store *store = entry->store;
     enum entry_call what = entry->call;
     entry->call = CALL_NONE;
+    (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
     if (store->options.on_operation != NULL) {
-        bool answered = call->err == EA_OK || call->err == EA_NOT_FOUND || call->err == EA_HELD;
-        const char *name = what == CALL_LOOK ? "get" : call->request.method == KUBE_PUT ? "update" : "create";
-        store->options.on_operation(store->options.user, 0, store->store.ops->name, name, answered,
-                                    mono_sub(loop_refresh(store->loop), entry->sent_at));
+        bool answered = result->outcome == CAS_DONE || result->outcome == CAS_CONFLICT;
+        store->options.on_operation(store->options.user, 0, store->store.ops->name, entry->operation,
+                                    answered, mono_sub(now_of(entry), entry->sent_at));
     }
+    entry->working = true; /* callbacks may submit requests for this election */
     if (what == CALL_LOOK) {
-        looked(entry, call);
+        looked(entry, result);
+    } else if (what == CALL_WRITE) {
+        wrote(entry, result);
+    } else if (result->outcome == CAS_DONE) {
+        see(entry, NULL);
     } else {
-        wrote(entry, call);
+        entry->doubt = true;
+        rest_for_a_while(entry, result);
     }
+    entry->working = false;
     entry_work(entry);
 }
 
@@ -316,7 +339,7 @@ static bool over_of(const struct entry *entry)
     return entry->view.led && !view_is_led(&entry->view, now_of(entry));
 }
 
-/* A tenure that is over by time. One that an agent began is ended in its Lease, so that everybody, and we after a
+/* A tenure that is over by time. One that an agent began is ended in its record, so that everybody, and we after a
  * restart, knows; of others we only make sure. */
 static void end_by_time(struct entry *entry)
 {
@@ -335,13 +358,13 @@ static void end_by_time(struct entry *entry)
 
 static bool is_full(const struct entry *entry)
 {
-    return !view_exists(&entry->view) && entry->store->entries.nodes > LEASES_MAX;
+    return !view_exists(&entry->view) && !entry->view.led && retention_is_full(entry->store);
 }
 
 /* True: it is answered without a write. */
 static bool decides(struct entry *entry, struct job *job)
 {
-    bool answered = decide(&entry->view, job->request, now_of(entry), wall_of(entry), &entry->plan);
+    bool answered = rules_decide(&entry->view, job->request, now_of(entry), wall_of(entry), &entry->plan);
     if (answered || entry->plan.kind != PLAN_NOTE) {
         return answered;
     }
@@ -356,11 +379,11 @@ static void decide_first(struct entry *entry)
     struct election_request *request = job->request;
     struct mono now = now_of(entry);
     if (!mono_before(now, request->deadline)) { /* S5 */
-        refuse(job, STR("the request's deadline is over"));
+        refuse(job, STR(DEADLINE_TEXT));
     } else if (!decides(entry, job)) {
         if (is_full(entry)) {
             unqueue(job);
-            job_refuse(job, EA_FULL, STR(FULL));
+            cas_refuse(job, EA_FULL, str_of(entry->store->backend->full_text));
         } else {
             write_plan(entry, job, request->deadline);
         }
@@ -378,18 +401,17 @@ static bool step(struct entry *entry)
     if (entry->call != CALL_NONE) {
         return false;
     }
-    if (mono_before(now_of(entry), entry->held_off)) {
-        bool hopeless =
-            entry->first != NULL && !mono_before(entry->held_off, entry->first->request->deadline);
+    if (mono_before(now_of(entry), entry->backoff)) {
+        bool hopeless = entry->first != NULL && !mono_before(entry->backoff, entry->first->request->deadline);
         if (hopeless) {
-            refuse(entry->first, CONTESTED);
+            refuse(entry->first, str_of(entry->store->backend->contention_text));
         }
         return hopeless;
     }
     if (entry->first == NULL && mono_before(now_of(entry), entry->resume)) {
         return false;
     }
-    entry->undo = entry->undo && (entry->unsure || plan_is_there(&entry->plan, &entry->view.lease));
+    entry->undo = entry->undo && (entry->unsure || plan_is_there(&entry->plan, &entry->view.record));
     if (entry->unsure || entry->doubt) {
         look(entry, entry->first != NULL ? entry->first->request->deadline : soon);
     } else if (entry->undo) {
@@ -399,6 +421,8 @@ static bool step(struct entry *entry)
         decide_first(entry);
     } else if (entry->due) {
         end_by_time(entry);
+    } else if (!mono_before(now_of(entry), retention_due(entry))) {
+        remove_record(entry, soon);
     } else {
         return false;
     }
@@ -420,22 +444,26 @@ static void rest(struct entry *entry)
     bool over = over_of(entry);
     bool left =
         over || entry->unsure || entry->undo || entry->doubt; /* it could not be ended, or found out */
-    mirror_led(entry, view->led && !over);
+    cas_cache_led(entry, view->led && !over);
+    retention_update(entry);
     if (entry->first != NULL && entry->call == CALL_NONE) { /* only when it is held off */
-        loop_timer_start(loop, &entry->timer, entry->held_off);
+        loop_timer_start(loop, &entry->timer, entry->backoff);
     } else if (left && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer,
-                         mono_max(mono_max(entry->resume, entry->held_off), now_of(entry)));
+                         mono_max(mono_max(entry->resume, entry->backoff), now_of(entry)));
     } else if (view->led && !view->forever && !over) {
         /* What another agent wrote last is first its own to end. */
         int64_t turn_us =
             view->mine ? 0 : rng_range(loop_rng(loop), TURN_MS / 2 * US_PER_MS, TURN_MS * US_PER_MS);
         loop_timer_start(loop, &entry->timer, mono_add_us(view->expires, turn_us));
+    } else if (entry->call == CALL_NONE) {
+        loop_timer_start(loop, &entry->timer,
+                         mono_max(mono_max(entry->resume, entry->backoff), retention_due(entry)));
     } else {
         loop_timer_stop(loop, &entry->timer);
     }
     if (!view_exists(view) && !view->led && entry->first == NULL && entry->call == CALL_NONE && !left) {
-        mirror_forget(entry);
+        cas_cache_forget(entry);
     }
 }
 
@@ -453,11 +481,14 @@ void entry_work(struct entry *entry)
 
 /* --- life --- */
 
-struct entry *entry_new(struct kubernetes *store, const struct lease_election *id, const char *name)
+struct entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key)
 {
-    struct entry *entry = mem_zalloc(sizeof *entry);
+    struct entry *entry = mem_zalloc(sizeof *entry + strlen(key) + 1);
+    memcpy(entry->key, key, strlen(key) + 1);
+    list_init(&entry->by_age);
     entry->store = store;
-    view_init(&entry->view, id, store->ns, name);
+    view_init(&entry->view, id, store->backend->format);
+    view_begin_epoch(&entry->view, store->epoch);
     entry->end = &entry->first;
     entry->timer.fire = on_timer;
     return entry;
@@ -467,18 +498,26 @@ void entry_free(struct entry *entry)
 {
     assert(entry->first == NULL && entry->call == CALL_NONE);
     loop_timer_stop(entry->store->loop, &entry->timer);
-    mirror_led(entry, false);
+    cas_cache_led(entry, false);
+    retention_forget(entry);
     view_fini(&entry->view);
     mem_free(entry);
 }
 
+void entry_begin_epoch(struct entry *entry)
+{
+    cancel_call(entry);
+    entry->writer = NULL;
+    entry->unsure = false;
+    entry->undo = false;
+    entry->fresh = 0;
+    view_begin_epoch(&entry->view, entry->store->epoch);
+}
+
 void entry_close(struct entry *entry)
 {
-    if (entry->call != CALL_NONE) {
-        kube_lease_cancel(&entry->lease_call);
-        entry->call = CALL_NONE;
-    }
+    cancel_call(entry);
     while (entry->first != NULL) {
-        refuse(entry->first, STR("the agent ends"));
+        refuse(entry->first, STR(CAS_CLOSING_TEXT));
     }
 }

@@ -2,16 +2,12 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "core/lease.h"
+#include "store/record/holdoff.h"
 
-#define US_PER_S INT64_C(1000000)
-#define MS_PER_S 1000
-
-/* A Lease that is made anew begins to count here, seconds since 2020: a deleted one does not lower the token. */
-#define EPOCH_S INT64_C(1577836800)
+#define US_PER_MS 1000
 
 struct question {
     const struct view *view;
@@ -44,29 +40,37 @@ static bool leads(const struct question *q, struct str name)
 
 /* --- plans --- */
 
+/* `renewed` changes with every renewal: see hold(). */
+static struct tenure_version version_of(struct wall renewed)
+{
+    return (struct tenure_version){.at = (uint64_t)renewed.us, .by = 1};
+}
+
 static int64_t next_token(const struct question *q)
 {
-    int64_t since = q->wall.us / US_PER_S - EPOCH_S;
-    int64_t token = q->view->token_max + 1;
-    if (!view_exists(q->view) && since > token && since < LEASE_TOKEN_MAX) {
-        token = since;
-    }
-    return token;
+    int64_t least = q->view->format->token_floor(q->wall, view_exists(q->view));
+    return least > q->view->token_max ? least : q->view->token_max + 1;
+}
+
+static int64_t round_up_ms(const struct view *view, int64_t us)
+{
+    int64_t unit_us = (int64_t)view->format->granularity_ms * US_PER_MS;
+    return (us + unit_us - 1) / unit_us * view->format->granularity_ms;
 }
 
 /* Fills in how long it is held: `not_before` is what somebody was promised already (L3, E7). */
 static void hold(const struct question *q, struct mono not_before)
 {
-    int64_t term_s = ((int64_t)q->request->term_ms + MS_PER_S - 1) / MS_PER_S;
     struct plan *plan = q->plan;
     const struct strategy *kept = &q->view->options;
     plan->options = strategy_is_set(kept) ? *kept : q->request->options;
-    plan->term_ms = (int32_t)(term_s * MS_PER_S);
+    plan->term_ms = (int32_t)round_up_ms(q->view, (int64_t)q->request->term_ms * US_PER_MS);
+    plan->metadata = q->request->metadata;
     plan->decided = q->now;
     plan->expires = lease_expiry(q->now, plan->term_ms, not_before);
-    plan->duration_s = (int32_t)((mono_sub(plan->expires, q->now) + US_PER_S - 1) / US_PER_S);
-    /* Others take an unchanged Lease for one that was not renewed, whatever our wall clock does. */
-    plan->renewed.us = q->wall.us + (q->wall.us == q->view->lease.renewed.us ? 1 : 0);
+    plan->duration_ms = round_up_ms(q->view, mono_sub(plan->expires, q->now));
+    /* Others take an unchanged record for one that was not renewed, whatever our wall clock does. */
+    plan->renewed.us = q->wall.us + (q->wall.us == q->view->record.renewed.us ? 1 : 0);
     memcpy(plan->holder, q->request->candidate.p, q->request->candidate.n);
     plan->holder[q->request->candidate.n] = '\0';
 }
@@ -74,8 +78,8 @@ static void hold(const struct question *q, struct mono not_before)
 static bool grant(const struct question *q, enum election_action action, struct mono not_before)
 {
     int64_t token = next_token(q);
-    if (token > LEASE_TOKEN_MAX) { /* T5 */
-        q->request->why = STR("there are no more tokens: the Lease's leaseTransitions is used up");
+    if (token > q->view->format->token_max) { /* T5 */
+        q->request->why = STR("fencing tokens of this election are exhausted; use another election name");
         return answer(q, EA_UNAVAILABLE);
     }
     *q->plan = (struct plan){.kind = PLAN_GRANT, .action = action, .token = token, .acquired = q->wall};
@@ -87,6 +91,7 @@ static bool renew(const struct question *q)
 {
     *q->plan = (struct plan){
         .kind = PLAN_RENEW, .token = (int64_t)q->view->token, .acquired = q->view->elected_at}; /* T3 */
+    q->plan->replaced = version_of(q->view->renewed_at);
     hold(q, q->view->expires);
     return false;
 }
@@ -97,10 +102,45 @@ void plan_end(const struct view *view, enum election_action action, struct wall 
         .kind = PLAN_END,
         .action = action,
         .token = (int64_t)view->token,
-        .duration_s = view->lease.duration_s,
+        .duration_ms = view->record.duration_ms,
         .acquired = view->elected_at,
         .renewed = wall,
+        .options = view->options,
     };
+}
+
+/* A write that leaves the lease as the view shows it, also if the record was deleted or rolled back. */
+static void keep_lease(const struct question *q, enum plan_kind kind, struct strategy options)
+{
+    const struct view *view = q->view;
+    const struct cas_record *record = &view->record;
+    struct plan *plan = q->plan;
+    *plan = (struct plan){
+        .kind = kind,
+        .action = record->last,
+        .token = record->token,
+        .duration_ms = record->duration_ms,
+        .acquired = record->acquired,
+        .renewed = record->renewed,
+        .options = options,
+        .decided = view->seen,
+        .expires = view->expires,
+        .term_ms = view->term_ms,
+    };
+    memcpy(plan->holder, record->holder, sizeof plan->holder);
+    if (q->led && (record->token != (int64_t)view->token || record->holder[0] == '\0')) {
+        memcpy(plan->holder, view->leader, view->leader_bytes);
+        plan->holder[view->leader_bytes] = '\0';
+        plan->action = ACTION_ELECTED;
+        plan->token = (int64_t)view->token;
+        plan->duration_ms = round_up_ms(view, mono_sub(view->expires, q->now));
+    } else if (!q->led && record->holder[0] != '\0' && record->last != ACTION_COUNT) {
+        plan->holder[0] = '\0'; /* a process that starts later would take the lease for a running one */
+        plan->action = ACTION_EXPIRED;
+        plan->renewed = q->wall;
+    } else if (!q->led && !view_exists(view)) {
+        plan->token = next_token(q) - 1;
+    }
 }
 
 /* Who loses names options, and the election has none. Leases that others hold are not touched for it. */
@@ -111,18 +151,7 @@ static bool note(const struct question *q)
         view->forever || !view_exists(view)) {
         return false;
     }
-    *q->plan = (struct plan){
-        .kind = PLAN_NOTE,
-        .token = view->lease.transitions,
-        .duration_s = view->lease.duration_s,
-        .acquired = view->lease.acquired,
-        .renewed = view->lease.renewed,
-        .options = q->request->options,
-        .decided = view->seen,
-        .expires = view->expires,
-        .term_ms = view->term_ms,
-    };
-    memcpy(q->plan->holder, view->leader, view->leader_bytes);
+    keep_lease(q, PLAN_NOTE, q->request->options);
     return true;
 }
 
@@ -167,12 +196,6 @@ static bool extend(const struct question *q)
     return is_that_tenure(q, q->request->candidate) ? renew(q) : answer_tenure(q, EA_HELD);
 }
 
-/* renewTime is another one with each write of whoever renews: see hold(). */
-static struct tenure_version version_of(struct wall renewed)
-{
-    return (struct tenure_version){.at = (uint64_t)renewed.us, .by = 1};
-}
-
 /* Since the version that is named. */
 static bool was_promised(const struct question *q)
 {
@@ -206,18 +229,59 @@ static bool look(const struct question *q)
     return answer_tenure(q, q->led ? EA_OK : EA_NOT_FOUND);
 }
 
-bool decide(const struct view *view, struct election_request *request, struct mono now, struct wall wall,
-            struct plan *plan)
+static bool set_options(const struct question *q)
+{
+    keep_lease(q, PLAN_SET, q->request->options);
+    return false;
+}
+
+static bool set_checkpoint(const struct question *q)
+{
+    if (!is_that_tenure(q, q->request->candidate)) {
+        return answer_tenure(q, q->led ? EA_HELD : EA_NOT_FOUND);
+    }
+    keep_lease(q, PLAN_SET, q->view->options);
+    q->plan->checkpoint = q->request->checkpoint;
+    return false;
+}
+
+static bool get_checkpoint(const struct question *q)
+{
+    if (q->view->record.checkpoint.n == 0 || !(q->led || view_exists(q->view))) {
+        return answer(q, EA_NOT_FOUND);
+    }
+    q->request->info.checkpoint = q->view->record.checkpoint;
+    return answer(q, EA_OK);
+}
+
+bool rules_decide(const struct view *view, struct election_request *request, struct mono now,
+                  struct wall wall, struct plan *plan)
 {
     static bool (*const operations[OP_COUNT])(const struct question *q) = {
-        [OP_CAMPAIGN] = campaign, [OP_EXTEND] = extend, [OP_RESIGN] = resign,
-        [OP_HANDOVER] = handover, [OP_GET] = look,      [OP_INFO] = look,
+        [OP_CAMPAIGN] = campaign,
+        [OP_EXTEND] = extend,
+        [OP_RESIGN] = resign,
+        [OP_HANDOVER] = handover,
+        [OP_GET] = look,
+        [OP_INFO] = look,
+        [OP_SET_OPTIONS] = set_options,
+        [OP_SET_CHECKPOINT] = set_checkpoint,
+        [OP_GET_CHECKPOINT] = get_checkpoint,
     };
     struct question q = {view, request, now, wall, plan, view_is_led(view, now)};
     assert(operations[request->op] != NULL);
     election_request_clear(request, EA_OK, STR(""));
-    if (view->strange) {
-        request->why = STR("the Lease's holderIdentity is no name that a candidate can have");
+    if (view->record.invalid != NULL) {
+        request->why = str_of(view->record.invalid);
+        return answer(&q, EA_UNAVAILABLE);
+    }
+    struct mono until = holdoff_until(view, request, now);
+    if (mono_before(now, until)) {
+        request->why =
+            arena_format(request->arena,
+                         "election is in its hold-off: the database may have lost leases in a crash, "
+                         "failover or restore; retry in %" PRId64 " ms",
+                         round_up_ms(view, mono_sub(until, now)));
         return answer(&q, EA_UNAVAILABLE);
     }
     return operations[request->op](&q);
@@ -225,55 +289,71 @@ bool decide(const struct view *view, struct election_request *request, struct mo
 
 /* --- what becomes of a plan --- */
 
-void plan_write(const struct plan *plan, const struct view *view, struct kube_lease *lease)
+static bool confirms_lease(const struct plan *plan)
 {
-    *lease = (struct kube_lease){.meta = NULL};
-    kube_lease_copy(lease, &view->lease);
-    memcpy(lease->holder, plan->holder, sizeof plan->holder);
-    lease->duration_s = plan->duration_s;
-    lease->transitions = plan->token;
-    lease->acquired = plan->acquired;
-    lease->renewed = plan->renewed;
-    if (plan->kind == PLAN_GRANT) {
-        kube_lease_own(lease, NULL, NULL); /* with a former holder's pod it would be collected */
-    }
-    bool same = plan->kind == PLAN_RENEW || plan->kind == PLAN_NOTE;
-    if (!same || !view_exists(view) || view->lease.transitions != plan->token) {
-        char note[64];
-        enum election_action action = same ? ACTION_ELECTED : plan->action;
-        int n = snprintf(note, sizeof note, "%s %" PRId64, election_action_word(action), plan->token);
-        kube_lease_annotate(lease, LEASE_LAST_NOTE, str_from(note, (size_t)n));
-    }
-    const struct strategy *options = plan->kind == PLAN_END ? &view->options : &plan->options;
-    struct strategy there;
-    if (strategy_is_set(options) &&
-        !strategy_read(kube_lease_annotation(lease, LEASE_OPTIONS_NOTE), &there)) {
-        char text[STRATEGY_TEXT_BYTES];
-        size_t bytes = strategy_write(options, text);
-        kube_lease_annotate(lease, LEASE_OPTIONS_NOTE, str_from(text, bytes));
-    }
-    char name[LEASE_NAME_BYTES_MAX + 1];
-    if (!view_exists(view) && !lease_name_write(view_kind(view), view_election(view), name)) {
-        kube_lease_annotate(lease, LEASE_KIND_NOTE, view_kind(view));
-        kube_lease_annotate(lease, LEASE_ELECTION_NOTE, view_election(view));
-    }
+    return plan->kind == PLAN_GRANT || plan->kind == PLAN_RENEW;
 }
 
-bool plan_is_there(const struct plan *plan, const struct kube_lease *lease)
+static void add_change(struct cas_record *record, struct cas_change change)
 {
-    return strcmp(plan->holder, lease->holder) == 0 && plan->token == lease->transitions &&
-           plan->acquired.us == lease->acquired.us && plan->renewed.us == lease->renewed.us;
+    if (record->n_recent == CAS_CHANGES_KEPT) {
+        memmove(&record->recent[0], &record->recent[1], --record->n_recent * sizeof change);
+    }
+    record->recent[record->n_recent++] = change;
+    record->changes++;
+}
+
+void plan_write(const struct plan *plan, const struct view *view, struct cas_record *record)
+{
+    const struct cas_record *old = &view->record;
+    struct cas_record next = *old;
+    bool changed = old->token != plan->token || strcmp(old->holder, plan->holder) != 0;
+    memcpy(next.holder, plan->holder, sizeof plan->holder);
+    next.token = plan->token;
+    next.duration_ms = plan->duration_ms;
+    next.term_ms = plan->term_ms;
+    next.longest_ms = plan->term_ms > view->longest_ms ? plan->term_ms : view->longest_ms;
+    next.acquired = plan->acquired;
+    next.renewed = plan->renewed;
+    next.options = plan->options;
+    next.settled = plan->kind == PLAN_GRANT || (old->settled && !old->inherited);
+    if (plan->kind != PLAN_RENEW) {
+        next.last = plan->action;
+    } else if (changed || !view_exists(view)) {
+        next.last = ACTION_ELECTED;
+    }
+    if (plan->metadata.n > 0 || plan->kind == PLAN_GRANT || plan->holder[0] == '\0') {
+        next.metadata = plan->metadata;
+    }
+    if (plan->checkpoint.n > 0) {
+        next.checkpoint = plan->checkpoint;
+    }
+    if (changed && next.last != ACTION_COUNT) {
+        add_change(&next, (struct cas_change){next.last, plan->token, str_of(plan->holder)});
+    }
+    *record = (struct cas_record){.owned = NULL};
+    cas_record_copy(record, &next);
+}
+
+bool plan_is_there(const struct plan *plan, const struct cas_record *record)
+{
+    return strcmp(plan->holder, record->holder) == 0 && plan->token == record->token &&
+           plan->acquired.us == record->acquired.us && plan->renewed.us == record->renewed.us;
 }
 
 void plan_done(const struct plan *plan, struct view *view)
 {
-    if (plan->kind == PLAN_END || !plan_is_there(plan, &view->lease)) {
+    if (plan->holder[0] == '\0' || !plan_is_there(plan, &view->record)) {
         return; /* or the view has seen what came after already */
     }
-    view->mine = plan->kind != PLAN_NOTE;
+    view->mine = confirms_lease(plan);
     view->expires = plan->expires; /* a note prolongs nothing */
     view->term_ms = plan->term_ms;
     view->seen = plan->decided;
+    if (confirms_lease(plan)) {
+        view->confirmed_token = (uint64_t)plan->token;
+        view->confirmed_until = mono_add_ms(plan->decided, plan->term_ms);
+    }
 }
 
 void plan_answer(const struct plan *plan, struct election_request *request)
@@ -283,11 +363,13 @@ void plan_answer(const struct plan *plan, struct election_request *request)
     request->elected = request->op == OP_CAMPAIGN;
     request->renewed = plan->kind == PLAN_RENEW;
     request->tenure = (struct election_tenure){.token = 0};
-    if (plan->kind != PLAN_END) {
+    request->info.options = plan->options;
+    if (confirms_lease(plan)) {
         request->tenure = (struct election_tenure){
             .leader = request->candidate,
             .token = (uint64_t)plan->token,
             .version = version_of(plan->renewed),
+            .replaced = plan->replaced,
             .expires = plan->expires,
             .term_ms = plan->term_ms,
             .elected_at = plan->acquired,

@@ -1,10 +1,7 @@
 /*
- * The rules of elections (core/DESIGN.md, "Decisions") on a Lease: from what is known of it and a request to an
- * answer, or to what the Lease is to become. Deciding code.
+ * The election rules (core/DESIGN.md) on a record: from a view and a request to a response, or to a planned write. Pure logic.
  *
- * What is decided here is written only if the Lease is still the one that was seen (resourceVersion, or that there is
- * none), so that whatever others did meanwhile, one of them and us was first, and the loser looks and decides again.
- * Time: see view.h. Terms are whole seconds in a Lease: they are rounded up.
+ * A plan is written only if the record still has the version that the view shows. After a conflict, the request is decided again.
  */
 #ifndef EA_STORE_RECORD_RULES_H
 #define EA_STORE_RECORD_RULES_H
@@ -16,6 +13,7 @@ enum plan_kind {
     PLAN_RENEW, /* the running one */
     PLAN_END,   /* its end */
     PLAN_NOTE,  /* nothing but the options that a loser names first; the request is decided again then */
+    PLAN_SET,   /* options or a checkpoint; the lease does not change */
 };
 
 struct plan {
@@ -23,30 +21,34 @@ struct plan {
     enum election_action action; /* not for PLAN_RENEW */
     char holder[NAME_BYTES_MAX + 1];
     int64_t token;
-    int32_t duration_s;
+    int64_t duration_ms;
     struct wall acquired;
     struct wall renewed;
     struct strategy options; /* of the election from now on; all 0: none */
-    /* What the Lease cannot say exactly. */
+    /* Borrowed from the request. Empty: the stored value is kept. */
+    struct str metadata;
+    struct str checkpoint;
+    struct tenure_version replaced; /* PLAN_RENEW */
+    /* What the record cannot say exactly. */
     struct mono decided;
     struct mono expires;
     int32_t term_ms;
 };
 
 /* True: the answer is in the request, if the view is true (`done` is not called). False: *plan is to be written. */
-bool decide(const struct view *view, struct election_request *request, struct mono now, struct wall wall,
-            struct plan *plan) __attribute__((warn_unused_result));
+bool rules_decide(const struct view *view, struct election_request *request, struct mono now,
+                  struct wall wall, struct plan *plan) __attribute__((warn_unused_result));
 
 /* The end of the tenure that the view shows. */
 void plan_end(const struct view *view, enum election_action action, struct wall wall, struct plan *plan);
 
-/* The Lease as it is to become; kube_lease_fini() it. */
-void plan_write(const struct plan *plan, const struct view *view, struct kube_lease *lease);
+/* The record as it is to become; cas_record_fini() it. */
+void plan_write(const struct plan *plan, const struct view *view, struct cas_record *record);
 
-/* The Lease is what the plan was to make of it. */
-bool plan_is_there(const struct plan *plan, const struct kube_lease *lease);
+/* The record is what the plan was to make of it. */
+bool plan_is_there(const struct plan *plan, const struct cas_record *record);
 
-/* It was written, and the view has seen that: what we know better than the Lease goes into the view. */
+/* It was written, and the view has seen that: what we know better than the record goes into the view. */
 void plan_done(const struct plan *plan, struct view *view);
 
 /* The answer to the request whose plan was carried out. */

@@ -5,20 +5,15 @@
 
 #include "base/mem.h"
 
-#define MS_PER_S 1000
-
-void view_init(struct view *view, const struct lease_election *id, const char *ns, const char *name)
+void view_init(struct view *view, const struct election_id *id, const struct cas_format *format)
 {
-    assert(strlen(ns) < sizeof view->lease.ns && strlen(name) < sizeof view->lease.name);
-    *view = (struct view){.id = *id, .learnt = {INT64_MIN}};
-    memcpy(view->lease.ns, ns, strlen(ns) + 1);
-    memcpy(view->lease.name, name, strlen(name) + 1);
+    *view = (struct view){.id = *id, .format = format, .record.last = ACTION_COUNT, .learnt = {INT64_MIN}};
 }
 
 void view_fini(struct view *view)
 {
-    kube_lease_fini(&view->lease);
-    notes_fini(&view->notes);
+    cas_record_fini(&view->record);
+    cas_history_fini(&view->history);
 }
 
 /* --- events --- */
@@ -33,8 +28,10 @@ static void tell(struct view *view, enum election_action action, struct wall at,
         .leader = view_leader(view),
         .previous = previous,
         .token = view->token,
+        .metadata =
+            view->led && view->token == (uint64_t)view->record.token ? view->record.metadata : STR(""),
     };
-    notes_event(&view->notes, &event);
+    cas_history_event(&view->history, &event);
     if (view->on_event != NULL) {
         view->on_event(view->arg, &event);
     }
@@ -43,7 +40,7 @@ static void tell(struct view *view, enum election_action action, struct wall at,
 static void unseat(struct view *view, struct mono now)
 {
     view->led = false;
-    notes_see(&view->notes, view_leader(view), view->priority, view->seen, view->renewed_at, now);
+    cas_history_see(&view->history, view_leader(view), view->priority, view->seen, view->renewed_at, now);
 }
 
 static struct mono lock_from(const struct view *view, struct mono ended)
@@ -72,191 +69,275 @@ void view_end(struct view *view, struct mono now, struct wall wall)
     }
 }
 
-/* --- reading a Lease --- */
-
-/* What the annotation says about this token; ACTION_COUNT: nothing. */
-static enum election_action last_action(const struct kube_lease *lease)
+static void report_lagged(const struct view *view)
 {
-    struct str note = kube_lease_annotation(lease, LEASE_LAST_NOTE);
-    struct str word;
-    uint64_t token;
-    if (note.n == 0 || !str_split(&note, ' ', &word) || !str_to_u64(note, &token) ||
-        token != (uint64_t)lease->transitions) {
-        return ACTION_COUNT;
+    if (view->on_lagged != NULL) {
+        view->on_lagged(view->arg, view);
     }
-    unsigned action = 0;
-    while (action < ACTION_COUNT &&
-           !str_eq(word, str_of(election_action_word((enum election_action)action)))) {
-        action++;
+}
+
+/* --- epochs --- */
+
+struct mono view_holdoff_end(const struct view *view, int32_t term_ms)
+{
+    if (!view->epoch.follows_loss) {
+        return (struct mono){INT64_MIN};
     }
-    return (enum election_action)action;
+    int64_t ms = term_ms > view->longest_ms ? term_ms : view->longest_ms;
+    return mono_add_ms(view->epoch.began, ms > view->epoch.holdoff_ms ? ms : view->epoch.holdoff_ms);
 }
 
-bool lease_is_older(const char *version, const char *than)
+/* Renewals of an inherited record may have been lost, so its duration means nothing. */
+static void expire_with_holdoff(struct view *view)
 {
-    uint64_t a;
-    uint64_t b;
-    return str_to_u64(str_of(version), &a) && str_to_u64(str_of(than), &b) && a < b;
+    if (view->led && view->record.inherited && view->epoch.follows_loss) {
+        view->expires = view_holdoff_end(view, 0);
+    }
 }
 
-static bool is_same_tenure(const struct view *view, const struct kube_lease *lease)
+void view_begin_epoch(struct view *view, struct cas_epoch epoch)
 {
-    return view->led && view->token == (uint64_t)lease->transitions &&
-           str_eq(view_leader(view), str_of(lease->holder));
+    view->epoch = epoch;
+    view->record.inherited = true;
+    expire_with_holdoff(view);
 }
 
-/* The tenure before, if it is still running by our clock, gives way to the one in the Lease. True if that is one
+/* --- reading a record --- */
+
+static bool is_same_tenure(const struct view *view, const struct cas_record *record)
+{
+    return view->led && view->token == (uint64_t)record->token &&
+           str_eq(view_leader(view), str_of(record->holder));
+}
+
+/* The tenure before, if it is still running by our clock, gives way to the one in the record. True if that is one
  * event and not two. */
-static bool give_way(struct view *view, const struct kube_lease *lease, struct mono now, struct wall wall)
+static bool give_way(struct view *view, const struct cas_record *record, struct mono now, struct wall wall)
 {
     if (!view->led) {
         return false;
     }
-    if (last_action(lease) == ACTION_HANDED_OVER) {
+    if (record->last == ACTION_HANDED_OVER) {
         return true;
     }
-    bool itself = str_eq(view_leader(view), str_of(lease->holder)); /* started over, with `past` */
+    bool itself = str_eq(view_leader(view), str_of(record->holder)); /* started over, with `past` */
     end(view, itself ? ACTION_RESIGNED : ACTION_EXPIRED, wall, now);
     return false;
 }
 
-static void seat(struct view *view, const struct kube_lease *lease, struct mono now)
+static void seat(struct view *view, const struct cas_record *record, struct mono now)
 {
-    struct str holder = str_of(lease->holder);
+    struct str holder = str_of(record->holder);
     view->led = true;
     view->locked = (struct mono){0};
-    view->token = (uint64_t)lease->transitions;
-    view->elected_at = lease->acquired;
+    view->token = (uint64_t)record->token;
+    view->elected_at = record->acquired;
     memcpy(view->leader, holder.p, holder.n);
     view->leader_bytes = holder.n;
-    view->priority = notes_take(&view->notes, holder, now);
+    view->priority = cas_history_take(&view->history, holder, now);
 }
 
-static void begin(struct view *view, const struct kube_lease *lease, bool first, struct mono now,
+static void begin(struct view *view, const struct cas_record *record, bool first, struct mono now,
                   struct wall wall)
 {
     char previous[NAME_BYTES_MAX];
     int32_t priority = view->priority;
-    bool moved = give_way(view, lease, now, wall);
-    bool itself = moved && str_eq(view_leader(view), str_of(lease->holder));
+    bool moved = give_way(view, record, now, wall);
+    bool itself = moved && str_eq(view_leader(view), str_of(record->holder));
     size_t previous_bytes = view->leader_bytes;
     memcpy(previous, view->leader, previous_bytes);
     if (moved) {
         unseat(view, now);
     }
-    seat(view, lease, now);
+    seat(view, record, now);
     view->priority = itself ? priority : view->priority;
     if (!first) {
         tell(view, moved ? ACTION_HANDED_OVER : ACTION_ELECTED, wall, str_from(previous, previous_bytes));
     }
 }
 
-static void take_holder(struct view *view, const struct kube_lease *lease, bool first, struct mono now,
+static void take_holder(struct view *view, const struct cas_record *record, bool first, struct mono now,
                         struct wall wall)
 {
-    bool same = is_same_tenure(view, lease);
+    bool same = is_same_tenure(view, record);
     if (!same) {
-        begin(view, lease, first, now, wall);
+        begin(view, record, first, now, wall);
     }
-    view->forever = lease->duration_s == 0;
-    view->ours = last_action(lease) != ACTION_COUNT;
-    view->expires = view->forever ? MONO_NEVER : mono_add_ms(now, (int64_t)lease->duration_s * MS_PER_S);
-    view->term_ms = lease->duration_s <= INT32_MAX / MS_PER_S ? lease->duration_s * MS_PER_S : INT32_MAX;
-    view->renewed_at = lease->renewed.us != 0 ? lease->renewed : lease->acquired;
-    view->seen = now;
+    view->forever = record->duration_ms == 0;
+    view->ours = record->last != ACTION_COUNT;
+    view->expires = view->forever ? MONO_NEVER : mono_add_ms(view->written, record->duration_ms);
+    view->term_ms = record->term_ms;
+    view->renewed_at = record->renewed.us != 0 ? record->renewed : record->acquired;
+    view->seen = view->written;
 }
 
-/* Nobody leads, and how the last tenure ended was not seen: the Lease says it, with its writer's clock. One that is ahead of
+/* Nobody leads, and how the last tenure ended was not seen: the record says it, with its writer's clock. One that is ahead of
  * ours makes nobody wait for longer. */
-static void take_end(struct view *view, const struct kube_lease *lease, struct mono now, struct wall wall)
+static void take_end(struct view *view, const struct cas_record *record, struct mono now, struct wall wall)
 {
-    int64_t ago_us = wall.us - lease->renewed.us;
-    if (view->locked.us == 0 && last_action(lease) == ACTION_EXPIRED) {
+    int64_t ago_us = wall.us - record->renewed.us;
+    if (view->locked.us == 0 && record->last == ACTION_EXPIRED) {
         view->locked = lock_from(view, mono_add_us(now, ago_us > 0 ? -ago_us : 0));
     }
 }
 
 /* The view knows what came after this. */
-static bool is_old_news(const struct view *view, const struct kube_lease *lease)
+static bool is_old_news(const struct view *view, const struct cas_record *record)
 {
-    assert(lease != NULL);
-    return (view->gone[0] != '\0' && strcmp(lease->uid, view->gone) == 0) ||
-           (view_exists(view) && lease_is_older(lease->version, view->lease.version));
+    assert(record != NULL);
+    return (view->gone[0] != '\0' && strcmp(record->uid, view->gone) == 0) ||
+           (view_exists(view) && cas_version_is_older(record->version, view->record.version));
 }
 
-/* Who renews a Lease changes its renewTime. What leaves it as it was, and all that says who leads, has written annotations. */
-static bool is_only_noted(const struct view *view, const struct kube_lease *lease)
+/* Every renewal changes `renewed`. A write that leaves the lease as it was has changed only options, a checkpoint or labels. */
+static bool is_only_noted(const struct view *view, const struct cas_record *record)
 {
-    const struct kube_lease *known = &view->lease;
-    return view_exists(view) && lease->renewed.us != 0 && lease->renewed.us == known->renewed.us &&
-           lease->acquired.us == known->acquired.us && lease->duration_s == known->duration_s &&
-           lease->transitions == known->transitions && strcmp(lease->holder, known->holder) == 0 &&
-           strcmp(lease->uid, known->uid) == 0;
+    const struct cas_record *known = &view->record;
+    return view_exists(view) && record->renewed.us != 0 && record->renewed.us == known->renewed.us &&
+           record->acquired.us == known->acquired.us && record->duration_ms == known->duration_ms &&
+           record->token == known->token && strcmp(record->holder, known->holder) == 0 &&
+           strcmp(record->uid, known->uid) == 0;
 }
 
-void view_see(struct view *view, const struct kube_lease *lease, bool first, struct mono now,
+/* Whether the record shows that the current lease did not expire, however late this process learns of it. */
+static bool disproves_expiry(const struct view *view, const struct cas_record *record)
+{
+    bool released = record->last == ACTION_RESIGNED || record->last == ACTION_STEPPED_DOWN;
+    return is_same_tenure(view, record) || record->last == ACTION_HANDED_OVER ||
+           (released && view->token == (uint64_t)record->token);
+}
+
+static void apply(struct view *view, const struct cas_record *record, bool first, struct mono now,
+                  struct wall wall)
+{
+    if (!disproves_expiry(view, record)) {
+        view_end(view, now, wall); /* an expiry comes before what follows it (V2) */
+    }
+    if (record->holder[0] != '\0' && record->invalid == NULL) {
+        take_holder(view, record, first, now, wall);
+    } else if (view->led) {
+        end(view, record->last == ACTION_EXPIRED ? ACTION_EXPIRED : ACTION_RESIGNED, wall, now);
+    } else {
+        take_end(view, record, now, wall);
+    }
+}
+
+/* R1: publishes the changes that the feed skipped. The last of the `unseen` changes is the record itself. */
+static void replay(struct view *view, const struct cas_record *record, int64_t unseen, struct mono now,
+                   struct wall wall)
+{
+    for (size_t i = 0; i + 1 < record->n_recent; i++) {
+        const struct cas_change *change = &record->recent[i];
+        if ((int64_t)(record->n_recent - i) > unseen) {
+            continue;
+        }
+        struct cas_record skipped = {.token = change->token,
+                                     .last = change->action,
+                                     .duration_ms = 1,
+                                     .acquired = wall,
+                                     .renewed = wall};
+        if (change->holder.n > 0) {
+            memcpy(skipped.holder, change->holder.p, change->holder.n);
+        }
+        apply(view, &skipped, false, now, wall);
+    }
+}
+
+/* The record is from before a loss of writes, and the view has already seen this state or a later one. */
+static bool is_rolled_back(const struct view *view, const struct cas_record *record)
+{
+    return record->inherited && record->invalid == NULL &&
+           (record->token < view->token_max ||
+            (record->token == view->token_max && record->holder[0] != '\0'));
+}
+
+/* Adopts the record's version, and keeps what a renewal should write back. */
+static void take_rolled_back(struct view *view, const struct cas_record *record)
+{
+    struct cas_record merged = *record;
+    merged.metadata = view->record.metadata;
+    cas_record_copy(&view->record, &merged);
+}
+
+/* Observers cannot follow from events alone: the record shows a leader that was reported or listed as gone. */
+static bool returns(const struct view *view, const struct cas_record *record, struct mono now)
+{
+    if (is_same_tenure(view, record)) {
+        return !view_is_led(view, now);
+    }
+    return record->holder[0] != '\0' && view->leader_bytes > 0 && record->token <= view->token_max;
+}
+
+static void take_record(struct view *view, const struct cas_record *record, bool first, struct mono now,
+                        struct wall wall)
+{
+    bool only_noted = is_only_noted(view, record);
+    int64_t unseen = first ? 0 : record->changes - view->record.changes;
+    bool lagged = unseen > CAS_CHANGES_KEPT || returns(view, record, now);
+    cas_record_copy(&view->record, record);
+    view->options = record->options;
+    view->token_max = record->token > view->token_max ? record->token : view->token_max;
+    if (only_noted) {
+        return; /* neither extends nor revives the lease */
+    }
+    replay(view, record, unseen, now, wall);
+    apply(view, record, first, now, wall);
+    if (lagged) {
+        report_lagged(view);
+    }
+}
+
+void view_see(struct view *view, const struct cas_record *record, bool first, struct mono now,
               struct wall wall)
 {
-    struct error ignored;
-    if (is_old_news(view, lease)) {
+    if (is_old_news(view, record)) {
         return;
     }
     view->learnt = now;
-    if (view_exists(view) && strcmp(lease->version, view->lease.version) == 0) {
+    if (view_exists(view) && strcmp(record->version, view->record.version) == 0) {
         return;
     }
-    bool only_noted = is_only_noted(view, lease);
-    kube_lease_copy(&view->lease, lease);
     view->mine = false;
-    if (!strategy_read(kube_lease_annotation(lease, LEASE_OPTIONS_NOTE), &view->options)) {
-        view->options = (struct strategy){0};
-    }
-    view->token_max = lease->transitions > view->token_max ? lease->transitions : view->token_max;
-    struct str holder = str_of(lease->holder);
-    view->strange = holder.n > 0 && name_check("holder", holder, &ignored) != EA_OK;
-    view_end(view, now, wall); /* an expiry comes before what follows it (V2) */
-    if (only_noted) {
-        return; /* nobody leads for longer by it, or again */
-    }
-    if (holder.n > 0 && !view->strange) {
-        take_holder(view, lease, first, now, wall);
-    } else if (view->led) {
-        end(view, last_action(lease) == ACTION_EXPIRED ? ACTION_EXPIRED : ACTION_RESIGNED, wall, now);
+    view->written = first && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now; /* R3 */
+    view->longest_ms = record->longest_ms > view->longest_ms ? record->longest_ms : view->longest_ms;
+    if (is_rolled_back(view, record)) {
+        take_rolled_back(view, record);
     } else {
-        take_end(view, lease, now, wall);
+        take_record(view, record, first, now, wall);
     }
+    expire_with_holdoff(view);
 }
 
-bool view_see_answer(struct view *view, const struct kube_lease *lease, struct mono sent, struct mono now,
+bool view_see_answer(struct view *view, const struct cas_record *record, struct mono sent, struct mono now,
                      struct wall wall)
 {
-    bool turned = is_old_news(view, lease) && !mono_before(sent, view->learnt);
+    bool turned = is_old_news(view, record) && !mono_before(sent, view->learnt);
     if (!turned) {
-        view_see(view, lease, false, now, wall);
+        view_see(view, record, false, now, wall);
         return false;
     }
     view->gone[0] = '\0';
-    view->lease.version[0] = '\0'; /* compares with nothing */
+    view->record.version[0] = '\0'; /* compares with nothing */
     if (view_is_led(view, now) && !view->forever) {
-        kube_lease_copy(&view->lease, lease);
+        take_rolled_back(view, record);
         view->learnt = now;
     } else {
-        view_see(view, lease, false, now, wall);
+        view_see(view, record, false, now, wall);
     }
     return true;
 }
 
 void view_see_gone(struct view *view, const char *uid, struct mono now, struct wall wall)
 {
-    if (!view_exists(view) || (uid != NULL && strcmp(uid, view->lease.uid) != 0)) {
+    if (!view_exists(view) || (uid != NULL && strcmp(uid, view->record.uid) != 0)) {
         return;
     }
     view->learnt = now;
-    memcpy(view->gone, view->lease.uid, sizeof view->gone);
-    view->lease.uid[0] = view->lease.version[0] = '\0';
-    json_decref(view->lease.meta); /* was the deleted object's: owners, finalizers */
-    view->lease.meta = NULL;
-    view->strange = false;
+    memcpy(view->gone, view->record.uid, sizeof view->gone);
+    view->record.uid[0] = view->record.version[0] = '\0';
+    json_decref(view->record.extra); /* was the deleted object's: owners, finalizers */
+    view->record.extra = NULL;
+    view->record.invalid = NULL;
     view_end(view, now, wall);
     if (view->led && view->forever) { /* it was led by existing */
         end(view, ACTION_EXPIRED, wall, now);
@@ -277,5 +358,6 @@ struct election_tenure view_tenure(const struct view *view, struct mono now)
         .elected_at = view->elected_at,
         .renewed_at = view->renewed_at,
         .options = view->options,
+        .metadata = view->record.metadata,
     };
 }

@@ -1,5 +1,5 @@
 /* The rules on a Lease: what is to be written, exactly. (That the rules are everybody's, the conformance suite shows.) */
-#include "store/record/rules.h"
+#include "lease_view.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,8 +28,8 @@ struct rig {
 static int set_up(void **state)
 {
     struct rig *rig = mem_zalloc(sizeof *rig);
-    struct lease_election id = {.kind = "default", .kind_bytes = 7, .election = "e", .election_bytes = 1};
-    view_init(&rig->view, &id, "ns", "e");
+    struct election_id id = {.kind = "default", .kind_bytes = 7, .election = "e", .election_bytes = 1};
+    view_init(&rig->view, &id, &lease_format);
     rig->now = (struct mono){100 * US_PER_S};
     rig->wall = (struct wall){WALL_S * US_PER_S};
     *state = rig;
@@ -50,7 +50,7 @@ static void see(struct rig *rig, const char *version, const char *holder, int64_
         .ns = "ns", .name = "e", .uid = "u", .duration_s = duration_s, .transitions = token};
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     (void)snprintf(lease.holder, sizeof lease.holder, "%s", holder);
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     kube_lease_fini(&lease);
 }
 
@@ -59,7 +59,7 @@ static bool ask(struct rig *rig, enum election_op op, const char *candidate, int
     rig->request.op = op;
     rig->request.candidate = str_of(candidate);
     rig->request.term_ms = term_ms;
-    return decide(&rig->view, &rig->request, rig->now, rig->wall, &rig->plan);
+    return rules_decide(&rig->view, &rig->request, rig->now, rig->wall, &rig->plan);
 }
 
 static void a_new_lease_counts_from_the_seconds_since_2020(void **state)
@@ -68,7 +68,7 @@ static void a_new_lease_counts_from_the_seconds_since_2020(void **state)
     assert_false(ask(rig, OP_CAMPAIGN, "a", 1500));
     assert_int_equal(rig->plan.kind, PLAN_GRANT);
     assert_int_equal(rig->plan.token, SINCE_S);
-    assert_int_equal(rig->plan.duration_s, 2); /* rounded up */
+    assert_int_equal(rig->plan.duration_ms, 2000); /* rounded up */
     assert_int_equal(mono_sub(rig->plan.expires, rig->now), 2 * US_PER_S);
     rig->wall = (struct wall){0}; /* a wall clock that is wrong */
     assert_false(ask(rig, OP_CAMPAIGN, "a", 1000));
@@ -112,11 +112,11 @@ static void what_was_promised_is_not_shortened(void **state)
     assert_false(ask(rig, OP_EXTEND, "a", 1000));
     assert_int_equal(rig->plan.kind, PLAN_RENEW);
     assert_int_equal(rig->plan.token, 5);
-    assert_int_equal(rig->plan.duration_s, 60); /* 59.5, so that others wait no less (L3) */
+    assert_int_equal(rig->plan.duration_ms, 60000); /* 59.5, so that others wait no less (L3) */
     assert_int_equal(rig->plan.term_ms, 1000);
     assert_false(ask(rig, OP_HANDOVER, "b", 1000));
     assert_int_equal(rig->plan.token, 6);
-    assert_int_equal(rig->plan.duration_s, 60); /* E7 */
+    assert_int_equal(rig->plan.duration_ms, 60000); /* E7 */
 }
 
 static void a_renewal_always_changes_the_lease(void **state)
@@ -125,9 +125,9 @@ static void a_renewal_always_changes_the_lease(void **state)
     struct kube_lease lease;
     see(rig, "1", "a", 5, 60);
     assert_false(ask(rig, OP_EXTEND, "a", 60000));
-    plan_write(&rig->plan, &rig->view, &lease);
+    lease_plan_write(&rig->plan, &rig->view, &lease);
     (void)snprintf(lease.version, sizeof lease.version, "2");
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     assert_false(ask(rig, OP_EXTEND, "a", 60000)); /* while the wall clock stands still */
     assert_true(rig->plan.renewed.us != lease.renewed.us);
     kube_lease_fini(&lease);
@@ -142,7 +142,7 @@ static void who_extends_after_a_deletion_makes_the_lease_anew(void **state)
     assert_true(ask(rig, OP_CAMPAIGN, "b", 1000)); /* its leader may not know of it */
     assert_false(rig->request.elected);
     assert_false(ask(rig, OP_EXTEND, "a", 1000));
-    plan_write(&rig->plan, &rig->view, &lease);
+    lease_plan_write(&rig->plan, &rig->view, &lease);
     assert_string_equal(lease.version, "");
     assert_string_equal(lease.uid, "");
     assert_string_equal(lease.holder, "a");
@@ -157,7 +157,7 @@ static void a_resignation_keeps_the_lease_and_its_count(void **state)
     struct kube_lease lease;
     see(rig, "7", "a", 5, 60);
     assert_false(ask(rig, OP_RESIGN, "a", 0));
-    plan_write(&rig->plan, &rig->view, &lease);
+    lease_plan_write(&rig->plan, &rig->view, &lease);
     assert_string_equal(lease.version, "7"); /* only while it is that one */
     assert_string_equal(lease.holder, "");
     assert_int_equal(lease.transitions, 5);
@@ -173,15 +173,15 @@ static void what_was_renewed_since_is_not_given_back(void **state)
     assert_false(ask(rig, OP_CAMPAIGN, "a", 60000));
     plan_answer(&rig->plan, &rig->request);
     struct tenure_version won = rig->request.tenure.version;
-    plan_write(&rig->plan, &rig->view, &lease);
+    lease_plan_write(&rig->plan, &rig->view, &lease);
     (void)snprintf(lease.version, sizeof lease.version, "2");
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     rig->request.version = won;
     assert_false(ask(rig, OP_RESIGN, "a", 0));
     assert_false(ask(rig, OP_EXTEND, "a", 60000)); /* another agent, say, and at the same moment */
     lease.renewed = rig->plan.renewed;
     (void)snprintf(lease.version, sizeof lease.version, "3");
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     assert_true(ask(rig, OP_RESIGN, "a", 0));
     assert_int_equal(rig->request.err, EA_NOT_FOUND);
     kube_lease_fini(&lease);
@@ -225,10 +225,10 @@ static void a_lost_answer_is_found_in_the_lease(void **state)
     struct rig *rig = *state;
     struct kube_lease lease;
     assert_false(ask(rig, OP_CAMPAIGN, "a", 1000));
-    plan_write(&rig->plan, &rig->view, &lease);
-    assert_true(plan_is_there(&rig->plan, &lease));
+    lease_plan_write(&rig->plan, &rig->view, &lease);
+    assert_true(lease_plan_is_there(&rig->plan, &lease));
     lease.renewed.us++; /* somebody extended it meanwhile: it is not ours to take back */
-    assert_false(plan_is_there(&rig->plan, &lease));
+    assert_false(lease_plan_is_there(&rig->plan, &lease));
     kube_lease_fini(&lease);
 }
 
@@ -236,19 +236,20 @@ static void a_lost_answer_is_found_in_the_lease(void **state)
 static void carry_out(struct rig *rig, const char *version)
 {
     struct kube_lease lease;
-    plan_write(&rig->plan, &rig->view, &lease);
+    lease_plan_write(&rig->plan, &rig->view, &lease);
     if (!view_exists(&rig->view)) {
         (void)snprintf(lease.uid, sizeof lease.uid, "u%s", version);
     }
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     plan_done(&rig->plan, &rig->view);
     kube_lease_fini(&lease);
 }
 
 static void expect_options_note(const struct rig *rig, const char *expected)
 {
-    assert_true(str_eq(kube_lease_annotation(&rig->view.lease, LEASE_OPTIONS_NOTE), str_of(expected)));
+    struct kube_lease lease = {.meta = json_object_get(rig->view.record.extra, "meta")};
+    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_OPTIONS_NOTE), str_of(expected)));
 }
 
 static void options_are_written_with_the_first_grant_that_names_any(void **state)

@@ -20,7 +20,7 @@ static const char *name_of(const char *kind, const char *election)
     return name;
 }
 
-static bool reads(const char *name, struct lease_election *out)
+static bool reads(const char *name, struct election_id *out)
 {
     return lease_name_read(str_of(name), str_from(NULL, 0), str_from(NULL, 0), out);
 }
@@ -44,7 +44,7 @@ static void names_are_written_so(void **state)
         {"default", "default", "default"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct lease_election read;
+        struct election_id read;
         assert_string_equal(name_of(rows[i][0], rows[i][1]), rows[i][2]);
         assert_true(reads(rows[i][2], &read));
         assert_true(str_eq(str_from(read.kind, read.kind_bytes), str_of(rows[i][0])));
@@ -72,7 +72,7 @@ static void a_name_in_another_spelling_is_no_election(void **state)
         "",
     };
     for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
-        struct lease_election read;
+        struct election_id read;
         if (reads(names[i], &read)) {
             fail_msg("%s was read as %.*s", names[i], (int)read.election_bytes, read.election);
         }
@@ -83,7 +83,7 @@ static void what_is_too_long_gets_a_digest_and_is_read_by_its_annotations(void *
 {
     char election[NAME_BYTES_MAX + 1];
     char name[LEASE_NAME_BYTES_MAX + 1];
-    struct lease_election read;
+    struct election_id read;
     memset(election, 'e', NAME_BYTES_MAX);
     election[NAME_BYTES_MAX] = '\0';
     assert_true(lease_name_write(STR("default"), str_of(election), name)); /* fits just so */
@@ -136,7 +136,7 @@ static void every_short_name_is_a_dns_name_and_comes_back(void **state)
         kind[k] = election[e] = '\0';
         const char *used = round % 2 == 0 ? kind : KIND_DEFAULT;
         const char *name = name_of(used, election);
-        struct lease_election read;
+        struct election_id read;
         if (!is_dns_name(name) || !reads(name, &read) ||
             !str_eq(str_from(read.kind, read.kind_bytes), str_of(used)) ||
             !str_eq(str_from(read.election, read.election_bytes), str_of(election))) {

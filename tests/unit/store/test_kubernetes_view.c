@@ -1,5 +1,5 @@
 /* What a Lease means, and which events follow from one state of it to the next. */
-#include "store/record/view.h"
+#include "lease_view.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,6 +19,7 @@ struct rig {
     struct view view;
     struct mono now;
     struct wall wall;
+    unsigned lagged;
     char told[512]; /* "elected a 5 < ; ..." */
 };
 
@@ -33,8 +34,8 @@ static void on_event(void *arg, const struct election_event *event)
 static int set_up(void **state)
 {
     struct rig *rig = mem_zalloc(sizeof *rig);
-    struct lease_election id = {.kind = "default", .kind_bytes = 7, .election = "e", .election_bytes = 1};
-    view_init(&rig->view, &id, "ns", "e");
+    struct election_id id = {.kind = "default", .kind_bytes = 7, .election = "e", .election_bytes = 1};
+    view_init(&rig->view, &id, &lease_format);
     rig->view.on_event = on_event;
     rig->view.arg = rig;
     rig->now = (struct mono){100 * US_PER_S};
@@ -68,7 +69,7 @@ static void see(struct rig *rig, const char *version, const char *holder, int64_
     if (last != NULL) {
         kube_lease_annotate(&lease, LEASE_LAST_NOTE, str_of(last));
     }
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     kube_lease_fini(&lease);
 }
 
@@ -101,7 +102,7 @@ static void times_in_the_lease_decide_nothing(void **state)
     struct kube_lease lease = {
         .ns = "ns", .name = "e", .uid = "u", .version = "10", .holder = "a", .duration_s = 15};
     lease.renewed = lease.acquired = (struct wall){rig->wall.us - 3600 * US_PER_S};
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     assert_true(view_is_led(&rig->view, rig->now));
     rig->wall.us += 3600 * US_PER_S;
     assert_true(view_is_led(&rig->view, rig->now));
@@ -115,7 +116,7 @@ static void see_noted(struct rig *rig, const char *version, struct wall renewed,
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     lease.renewed = lease.acquired = renewed;
     kube_lease_annotate(&lease, LEASE_OPTIONS_NOTE, str_of(options));
-    view_see(&rig->view, &lease, false, rig->now, rig->wall);
+    lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     kube_lease_fini(&lease);
 }
 
@@ -131,9 +132,40 @@ static void who_writes_annotations_prolongs_nothing(void **state)
     advance(rig, 6);
     see_noted(rig, "12", renewed, "0 8 0"); /* and revives nothing */
     assert_false(view_is_led(&rig->view, rig->now));
-    assert_string_equal(rig->told, "elected a 5, expired a 5");
     see_noted(rig, "13", rig->wall, "0 8 0"); /* it was late, and leads */
     expect_led(rig, "a", 5, 15);
+    assert_string_equal(rig->told, "elected a 5");
+}
+
+static void count_lagged(void *arg, const struct view *view)
+{
+    ((struct rig *)arg)->lagged++;
+}
+
+static void a_delayed_watch_causes_no_false_expiry(void **state)
+{
+    struct rig *rig = *state;
+    see(rig, "1", "a", 5, 15, "elected 5");
+    advance(rig, 20);
+    see(rig, "2", "a", 5, 15, "elected 5");
+    advance(rig, 20);
+    see(rig, "3", "b", 6, 15, "handed_over 6");
+    advance(rig, 20);
+    see(rig, "4", "", 6, 15, "resigned 6");
+    assert_string_equal(rig->told, "elected a 5, handed_over b 6, resigned b 6");
+}
+
+static void a_foreign_holder_that_returns_is_reported_as_lagged(void **state)
+{
+    struct rig *rig = *state;
+    rig->view.on_lagged = count_lagged;
+    see(rig, "1", "a", 5, 15, NULL);
+    see(rig, "2", "a", 5, 15, NULL);
+    advance(rig, 20);
+    view_end(&rig->view, rig->now, rig->wall);
+    assert_int_equal(rig->lagged, 0);
+    see(rig, "3", "a", 5, 15, NULL);
+    assert_int_equal(rig->lagged, 1);
 }
 
 static void older_news_are_no_news(void **state)
@@ -152,7 +184,8 @@ static bool be_answered(struct rig *rig, int64_t ago_s, const char *version, con
     struct kube_lease lease = {.ns = "ns", .name = "e", .uid = "u", .duration_s = 15, .transitions = token};
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     (void)snprintf(lease.holder, sizeof lease.holder, "%s", holder);
-    return view_see_answer(&rig->view, &lease, mono_add_us(rig->now, -ago_s * US_PER_S), rig->now, rig->wall);
+    return lease_view_see_answer(&rig->view, &lease, mono_add_us(rig->now, -ago_s * US_PER_S), rig->now,
+                                 rig->wall);
 }
 
 static void what_is_answered_is_true_though_it_is_older(void **state)
@@ -164,7 +197,7 @@ static void what_is_answered_is_true_though_it_is_older(void **state)
     expect_led(rig, "b", 6, 10);
     assert_true(be_answered(rig, 4, "9", "a", 5)); /* etcd was restored from a copy */
     expect_led(rig, "b", 6, 10);                   /* b was promised so much */
-    assert_string_equal(rig->view.lease.version, "9");
+    assert_string_equal(rig->view.record.version, "9");
     advance(rig, 10);
     assert_true(be_answered(rig, 0, "8", "a", 5));
     expect_led(rig, "a", 5, 15);
@@ -242,10 +275,10 @@ static void a_holder_that_is_no_name_is_told_to_nobody(void **state)
 {
     struct rig *rig = *state;
     see(rig, "1", "a\nb", 5, 15, NULL);
-    assert_true(rig->view.strange);
+    assert_true(rig->view.record.invalid != NULL);
     assert_false(rig->view.led);
     see(rig, "2", "a", 6, 15, NULL);
-    assert_false(rig->view.strange);
+    assert_false(rig->view.record.invalid != NULL);
     assert_string_equal(rig->told, "elected a 6");
 }
 
@@ -257,6 +290,8 @@ int main(void)
         RIG_TEST(a_tenure_runs_for_its_duration_from_when_we_saw_it),
         RIG_TEST(times_in_the_lease_decide_nothing),
         RIG_TEST(who_writes_annotations_prolongs_nothing),
+        RIG_TEST(a_delayed_watch_causes_no_false_expiry),
+        RIG_TEST(a_foreign_holder_that_returns_is_reported_as_lagged),
         RIG_TEST(older_news_are_no_news),
         RIG_TEST(what_is_answered_is_true_though_it_is_older),
         RIG_TEST(the_annotation_tells_what_happened),

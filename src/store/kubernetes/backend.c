@@ -1,0 +1,176 @@
+/* The record engine's back end on the Kubernetes API: one request per call, and a watch as the change feed. */
+#include "base/log.h"
+#include "store/kubernetes/internal.h"
+#include "store/kubernetes/lease_record.h"
+
+/* --- calls --- */
+
+static enum cas_outcome outcome_of(const struct kube_lease_call *request)
+{
+    enum kube_method method = request->request.method;
+    if (request->err == EA_OK || (method == KUBE_GET && request->err == EA_NOT_FOUND)) {
+        return CAS_DONE;
+    }
+    if (request->maybe_done) {
+        return CAS_UNKNOWN;
+    }
+    bool conflict = request->err == EA_HELD || (method == KUBE_PUT && request->err == EA_NOT_FOUND);
+    return conflict ? CAS_CONFLICT : CAS_FAILED;
+}
+
+static void on_response(struct kube_lease_call *request)
+{
+    struct cas_record record = {.owned = NULL};
+    struct cas_result result = {.outcome = outcome_of(request),
+                                .why = request->error.text,
+                                .retry_after_us = request->retry_after_us};
+    if (request->err == EA_OK) {
+        lease_to_record(&request->lease, &record);
+        result.record = &record;
+    }
+    cas_call_done(request->user, &result);
+    cas_record_fini(&record);
+    mem_free(request);
+}
+
+static struct kube_lease_call *new_request(struct cas_call *call)
+{
+    struct kube_lease_call *request = mem_zalloc(sizeof *request);
+    request->deadline = call->deadline;
+    request->done = on_response;
+    request->user = call;
+    call->state = request;
+    return request;
+}
+
+static void read_lease(struct cas_store *cas, struct cas_call *call)
+{
+    struct kubernetes *store = kubernetes_of(cas);
+    kube_lease_get(store->kube, new_request(call), store->ns, call->key);
+}
+
+static void write_lease(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
+{
+    struct kubernetes *store = kubernetes_of(cas);
+    struct kube_lease lease;
+    lease_from_record(record, call->id, store->ns, &lease);
+    if (record->version[0] != '\0') {
+        kube_lease_update(store->kube, new_request(call), &lease);
+    } else {
+        kube_lease_create(store->kube, new_request(call), &lease);
+    }
+    kube_lease_fini(&lease);
+}
+
+static void cancel(struct cas_store *cas, struct cas_call *call)
+{
+    kube_lease_cancel(call->state);
+    mem_free(call->state);
+}
+
+static void write_key(struct str kind, struct str election, struct buf *out)
+{
+    char name[LEASE_NAME_BYTES_MAX + 1];
+    (void)lease_name_write(kind, election, name);
+    buf_add_str(out, str_of(name));
+}
+
+static void on_failure(struct cas_store *cas)
+{
+    check_again(kubernetes_of(cas));
+}
+
+static void on_rollback(struct cas_store *cas)
+{
+    struct kubernetes *store = kubernetes_of(cas);
+    if (!store->rolled_back) {
+        store->rolled_back = true;
+        log_warning("kubernetes", "the API server's memory is older than before: it was restored");
+        if (cas->loading.us == MONO_NEVER.us) {
+            kube_lease_watch_relist(store->watch);
+        }
+    }
+}
+
+const struct cas_backend lease_backend = {
+    .format = &lease_format,
+    .reads_are_durable = true,
+    .enforces_deadlines = true,
+    .timeout_text = "the API server gave no answer in time",
+    .contention_text = "others change the Lease all the time",
+    .full_text = "the namespace has the most Leases that the driver kubernetes takes, 20000: delete "
+                 "unused ones with kubectl delete lease, or use another store",
+    .key = write_key,
+    .read = read_lease,
+    .write = write_lease,
+    .cancel = cancel,
+    .on_failure = on_failure,
+    .on_rollback = on_rollback,
+};
+
+/* --- the watch --- */
+
+static void see(struct kubernetes *store, const struct kube_lease *lease)
+{
+    if (strcmp(lease->name, WORDS_LEASE) == 0) {
+        words_see(store, lease, !store->cas.synced || store->cas.loading.us != MONO_NEVER.us);
+    } else if (strcmp(lease->name, MEMO_LEASE) == 0) {
+        memo_see(store, lease);
+    } else {
+        struct election_id id;
+        struct cas_record record;
+        bool named = lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_NOTE),
+                                     kube_lease_annotation(lease, LEASE_ELECTION_NOTE), &id);
+        lease_to_record(lease, &record);
+        cas_cache_see(&store->cas, lease->name, named ? &id : NULL, &record);
+        cas_record_fini(&record);
+    }
+}
+
+static void set_watch_state(struct kubernetes *store, enum store_state state)
+{
+    store->heard = state;
+    check_report(store);
+}
+
+static void on_watch(void *user, enum kube_event event, const struct kube_lease *lease)
+{
+    struct kubernetes *store = user;
+    store->probe.contact = clock_mono(&clock_system);
+    switch (event) {
+    case KUBE_LISTING:
+        cas_cache_load_begin(&store->cas);
+        memo_list(store, true);
+        break;
+    case KUBE_ADDED:
+    case KUBE_MODIFIED:
+        see(store, lease);
+        break;
+    case KUBE_DELETED:
+        if (strcmp(lease->name, MEMO_LEASE) == 0) {
+            memo_see_gone(store, lease);
+        } else {
+            cas_cache_see_gone(&store->cas, lease->name, lease->uid);
+        }
+        break;
+    case KUBE_SYNCED:
+        store->rolled_back = false;
+        cas_cache_load_end(&store->cas);
+        memo_list(store, false);
+        set_watch_state(store, STORE_UP);
+        break;
+    case KUBE_RESUMED:
+        set_watch_state(store, STORE_UP);
+        break;
+    case KUBE_BROKEN:
+        set_watch_state(store, STORE_DOWN);
+        break;
+    }
+}
+
+void lease_feed_open(struct kubernetes *store)
+{
+    store->watch = kube_lease_watch_start(
+        store->kube,
+        &(struct kube_lease_watch_options){.ns = store->ns, .on_event = on_watch, .user = store});
+}

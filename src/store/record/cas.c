@@ -1,0 +1,152 @@
+/* The engine's store operations, and the routing of requests to lane 0 and back. */
+#include <assert.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "store/record/internal.h"
+
+#define CLOSE_PAUSE_NS 200000
+
+static void copy_to_arena(struct arena *arena, struct str *slice)
+{
+    *slice = slice->n > 0 ? arena_str(arena, *slice) : str_from(NULL, 0);
+}
+
+/* --- the way of a request --- */
+
+static void deliver_answer(struct loop *loop, struct loop_message *message)
+{
+    struct job *job = CONTAINER_OF(message, struct job, message);
+    struct election_request *request = job->request;
+    struct cas_store *store = job->store;
+    mem_free(job);
+    request->done(request);
+    atomic_fetch_sub_explicit(&store->open, 1,
+                              memory_order_release); /* the last that is touched of the store */
+}
+
+void cas_answer(struct job *job)
+{
+    struct election_request *request = job->request;
+    assert(job->link == NULL);
+    request->decided = loop_now(job->store->loop);
+    /* They point into what goes on changing, and the answer may have a way to go. */
+    copy_to_arena(request->arena, &request->tenure.leader);
+    copy_to_arena(request->arena, &request->tenure.metadata);
+    copy_to_arena(request->arena, &request->info.checkpoint);
+    copy_to_arena(request->arena, &request->why);
+    job->message.deliver = deliver_answer;
+    if (request->lane == 0) {
+        deliver_answer(job->store->loop, &job->message);
+    } else {
+        loop_post(job->store->lanes[request->lane], &job->message);
+    }
+}
+
+void cas_refuse(struct job *job, enum err err, struct str why)
+{
+    election_request_clear(job->request, err, why);
+    cas_answer(job);
+}
+
+static void take(struct job *job)
+{
+    struct cas_store *store = job->store;
+    struct election_request *request = job->request;
+    struct store_status status;
+    if (store->closing) {
+        cas_refuse(job, EA_UNAVAILABLE, STR(CAS_CLOSING_TEXT));
+    } else if (!store->synced) {
+        store_status(&store->store, &status);
+        cas_refuse(job, EA_UNAVAILABLE, str_of(status.why));
+    } else if (request->op == OP_LIST) {
+        cas_cache_list(store, job);
+    } else {
+        entry_take(cas_cache_entry(store, request->kind, request->election), job);
+    }
+}
+
+static void deliver_question(struct loop *loop, struct loop_message *message)
+{
+    take(CONTAINER_OF(message, struct job, message));
+}
+
+void cas_submit(struct store *base, unsigned lane, struct election_request *request)
+{
+    struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
+    election_request_assert_checked(request, store->options.n_lanes, store->options.max_term_ms);
+    assert(request->arena != NULL);
+    struct job *job = mem_zalloc(sizeof *job);
+    job->store = store;
+    job->request = request;
+    atomic_fetch_add_explicit(&store->open, 1, memory_order_relaxed);
+    if (lane == 0) {
+        take(job);
+    } else {
+        job->message.deliver = deliver_question;
+        loop_post(store->loop, &job->message);
+    }
+}
+
+/* --- the other operations --- */
+
+void cas_status(struct store *base, struct store_status *out)
+{
+    struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
+    uv_mutex_lock(&store->lock);
+    *out = store->status;
+    uv_mutex_unlock(&store->lock);
+}
+
+void cas_set_status(struct cas_store *store, const struct store_status *status)
+{
+    uv_mutex_lock(&store->lock);
+    bool changed = store->status.state != status->state;
+    store->status = *status;
+    uv_mutex_unlock(&store->lock);
+    if (changed && store->options.on_status != NULL) {
+        store->options.on_status(store->options.user);
+    }
+}
+
+enum err cas_open(struct cas_store *store, const struct store_ops *ops, const struct cas_backend *backend,
+                  const struct store_options *options, const char *starting, struct error *error)
+{
+    int failed = uv_mutex_init(&store->lock);
+    if (failed != 0) {
+        return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
+    }
+    store->store.ops = ops;
+    store->backend = backend;
+    store->options = *options;
+    store->options.own = NULL; /* both are the caller's */
+    store->options.lanes = NULL;
+    store->lanes = mem_dup(options->lanes, options->n_lanes * sizeof(struct loop *));
+    store->loop = store->lanes[0];
+    store->seed = options->seed != 0 ? options->seed : rng_next(loop_rng(store->loop));
+    store->loading = MONO_NEVER;
+    store->status.state = STORE_STARTING;
+    (void)snprintf(store->status.why, sizeof store->status.why, "%s", starting);
+    map_init(&store->entries);
+    list_init(&store->disposable);
+    return EA_OK;
+}
+
+void cas_close(struct cas_store *store)
+{
+    store->closing = true;
+    cas_cache_close(store);
+    while (atomic_load_explicit(&store->open, memory_order_acquire) > 0) { /* on their way between lanes */
+        bool any = false;
+        for (unsigned i = 0; i < store->options.n_lanes; i++) {
+            any = loop_step(store->lanes[i]) || any;
+        }
+        if (!any) {
+            (void)nanosleep(&(struct timespec){.tv_nsec = CLOSE_PAUSE_NS}, NULL);
+        }
+    }
+    uv_mutex_destroy(&store->lock);
+    buf_fini(&store->key);
+    mem_free(store->lanes);
+}

@@ -1,0 +1,34 @@
+#include "store/record/holdoff.h"
+
+/*
+ * H2. While a deadline confirmed here is running, no process can have expired that lease, so no lost write can have replaced it
+ * without its leader's consent. The view stops showing the token once it has seen the lease end or a higher token.
+ */
+static bool can_restore(const struct view *view, const struct election_request *request, struct mono now)
+{
+    return request->token == view->confirmed_token && mono_before(now, view->confirmed_until) &&
+           view_is_led(view, now) && view->token == request->token;
+}
+
+static bool is_allowed(const struct view *view, const struct election_request *request, struct mono now)
+{
+    bool current = view_exists(view) && !view->record.inherited;
+    if (current && view->record.settled) {
+        return true;
+    }
+    switch (request->op) {
+    case OP_CAMPAIGN:
+    case OP_HANDOVER:
+        return false; /* H1 */
+    case OP_EXTEND:
+        return request->token != 0 && (current || can_restore(view, request, now));
+    default:
+        return current; /* H3 */
+    }
+}
+
+struct mono holdoff_until(const struct view *view, const struct election_request *request, struct mono now)
+{
+    bool has_term = request->op == OP_CAMPAIGN || request->op == OP_HANDOVER || request->op == OP_EXTEND;
+    return is_allowed(view, request, now) ? now : view_holdoff_end(view, has_term ? request->term_ms : 0);
+}

@@ -1,0 +1,10 @@
+/* The rules that keep one leader after the back end may have lost writes (DESIGN.md, H1 to H3). Pure logic. */
+#ifndef EA_STORE_RECORD_HOLDOFF_H
+#define EA_STORE_RECORD_HOLDOFF_H
+
+#include "store/record/view.h"
+
+/* The time until which `request` must be rejected. Not after `now` if the normal rules apply. */
+struct mono holdoff_until(const struct view *view, const struct election_request *request, struct mono now);
+
+#endif

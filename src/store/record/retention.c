@@ -1,0 +1,70 @@
+/* When vacant records are deleted (DESIGN.md, R7). */
+#include "base/mem.h"
+#include "store/record/internal.h"
+
+#define DAY_MS         (INT64_C(24) * 3600 * 1000)
+#define VACANT_KEPT_MS (7 * DAY_MS)
+
+static bool is_deletable(const struct entry *entry)
+{
+    const struct view *view = &entry->view;
+    return entry->store->backend->remove != NULL && view_exists(view) && !view->led &&
+           view->record.invalid == NULL;
+}
+
+struct mono retention_due(const struct entry *entry)
+{
+    const struct view *view = &entry->view;
+    if (!is_deletable(entry)) {
+        return MONO_NEVER;
+    }
+    int64_t kept_ms = VACANT_KEPT_MS;
+    if (entry->evicted && view->record.checkpoint.n == 0) {
+        kept_ms = 0;
+    } else if (view->record.checkpoint.n > 0 || strategy_is_set(&view->options)) {
+        kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the margin covers clock differences */
+    }
+    /* A lock delay and a hold-off both depend on the record. */
+    return mono_max(mono_add_ms(view->written, kept_ms), mono_max(view->locked, view_holdoff_end(view, 0)));
+}
+
+static void set_counted(bool *flag, size_t *count, bool value)
+{
+    *count = *count - *flag + value;
+    *flag = value;
+}
+
+static void account(struct entry *entry, bool stored, bool disposable)
+{
+    struct cas_store *store = entry->store;
+    if (!disposable) {
+        list_remove(&entry->by_age);
+        set_counted(&entry->evicted, &store->n_evicted, false);
+    } else if (!entry->disposable) {
+        list_insert(&store->disposable, &entry->by_age);
+    }
+    set_counted(&entry->disposable, &store->n_disposable, disposable);
+    set_counted(&entry->stored, &store->n_stored, stored);
+}
+
+void retention_update(struct entry *entry)
+{
+    struct cas_store *store = entry->store;
+    account(entry, view_exists(&entry->view), is_deletable(entry) && entry->view.record.checkpoint.n == 0);
+    while (store->n_stored - store->n_evicted > CAS_ELECTIONS_MAX && !list_is_empty(&store->disposable)) {
+        struct entry *oldest = CONTAINER_OF(store->disposable.next, struct entry, by_age);
+        list_remove(&oldest->by_age);
+        set_counted(&oldest->evicted, &store->n_evicted, true);
+        loop_timer_start(store->loop, &oldest->timer, loop_now(store->loop));
+    }
+}
+
+void retention_forget(struct entry *entry)
+{
+    account(entry, false, false);
+}
+
+bool retention_is_full(const struct cas_store *store)
+{
+    return store->entries.nodes - store->n_disposable > CAS_ELECTIONS_MAX;
+}
