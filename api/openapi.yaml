@@ -24,7 +24,7 @@ info:
 
     **Election options.** The first campaign that specifies `fail_back_delay`, `min_tenure` or
     `lock_delay` sets all three. A later campaign with different values succeeds without changing them,
-    and its response reports the options in force.
+    and its response reports the options in force. Use SetElectionOptions to change them.
 
     **Authentication.** If `auth.tokens_file` is set, send `Authorization: Bearer TOKEN` (over gRPC, as
     metadata) or a client certificate. The role `admin` includes `candidate`, which includes `observer`.
@@ -880,6 +880,138 @@ paths:
         '429': {$ref: '#/components/responses/EXHAUSTED'}
         '503': {$ref: '#/components/responses/LEAVING'}
         default: {$ref: '#/components/responses/Other'}
+  /elections/{kind}/{election}/options:
+    put:
+      operationId: setElectionOptions
+      tags: [elections]
+      summary: Replace the options of an election
+      description: |-
+        An omitted option becomes 0. If all three are 0, the election has no options, and the next campaign
+        that specifies any sets them.
+
+        Required role: `admin`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SetElectionOptionsRequest'}
+            example: {min_tenure: 30000, lock_delay: 5000}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {type: object}
+              example: {}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+  /elections/{kind}/{election}/checkpoint:
+    put:
+      operationId: setCheckpoint
+      tags: [elections]
+      summary: Store a short text for future leaders
+      description: |-
+        Only the current leader can write the checkpoint. It replaces the previous one, outlives the lease,
+        and is kept for at least 35 days. `electctl run --once-per` uses it to record runs.
+
+        Required role: `candidate`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SetCheckpointRequest'}
+            example: {leader: node-1, token: '1790000000000001', value: offset=42}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {type: object}
+              example: {}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the election has no leader.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: '`HELD`: `leader` or `token` does not match the current lease.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '418':
+          description: '`STANDBY`: the agent is in standby.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
+    get:
+      operationId: getCheckpoint
+      tags: [elections]
+      summary: Get the latest checkpoint of an election
+      description: 'Required role: `observer`.'
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the election.
+        schema: {type: string}
+      - name: election
+        in: path
+        required: true
+        description: Election name.
+        schema: {type: string}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Checkpoint'}
+              example: {value: offset=42}
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the election has no checkpoint.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '429': {$ref: '#/components/responses/EXHAUSTED'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /status:
     get:
       operationId: getStatus
@@ -1137,6 +1269,11 @@ components:
         priority: {type: integer, description: Priority of the candidate; a lower number is preferred.}
         last_seen: {type: string, description: Timestamp of the candidate's latest activity.}
         leading: {type: boolean, description: Whether the candidate is the leader.}
+    Checkpoint:
+      type: object
+      required: [value]
+      properties:
+        value: {type: string, description: The text that a leader last stored.}
     CurrentLeader:
       type: object
       required: [leader, token, expires_in]
@@ -1387,6 +1524,23 @@ components:
         token: {type: string, pattern: '^[0-9]+$', description: 'Resign only the lease with this fencing
             token, so that a delayed or repeated request cannot end a newer one. 0 matches any lease held
             by `leader`.', default: '0'}
+    SetCheckpointRequest:
+      type: object
+      required: [leader, value]
+      properties:
+        leader: {type: string, description: Name of the current leader.}
+        token: {type: string, pattern: '^[0-9]+$', description: Write only under the lease with this fencing
+            token. 0 matches any lease held by `leader`., default: '0'}
+        value: {type: string, description: 'The checkpoint: 1 to 1024 bytes of UTF-8.'}
+    SetElectionOptionsRequest:
+      type: object
+      properties:
+        fail_back_delay: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
+        min_tenure: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
+        lock_delay: {type: integer, description: 'Election option, as in Campaign. Unit: ms.', minimum: 0,
+          maximum: 3600000}
     SetStatusRequest:
       type: object
       required: [state]

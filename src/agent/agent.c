@@ -225,6 +225,7 @@ static struct api *make_api(struct agent *agent)
         .rate = config->limits_rate,
         .auth = agent->auth,
         .bind = config->auth_bind_candidate,
+        .client_cert_required = config->tls_client_ca != NULL && !config->tls_client_optional,
         .kube = agent->kube,
         .kube_cache = agent->kube_cache,
         .metrics_page = config->metric_enable,

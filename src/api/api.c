@@ -3,10 +3,12 @@
 #include <stdio.h>
 
 #include "api/access/authorize.h"
+#include "api/access/connection_limit.h"
 #include "api/access/quota.h"
 #include "api/call/lane.h"
 #include "api/codec/json_decode.h"
 #include "api/methods.h"
+#include "api/observe/observe.h"
 #include "api/service/control.h"
 #include "api/service/pods.h"
 #include "api/service/wait.h"
@@ -27,17 +29,14 @@ static void readiness_deliver(struct loop *loop, struct loop_message *message)
         observe_drain(lane->api->observe, lane);
         wait_drain(lane);
         hold_drain(lane);
+    } else if (lane->index == 0) {
+        observe_store_changed(lane->api->observe);
     }
 }
 
 void api_readiness_changed(struct api *api)
 {
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
-        struct api_lane *lane = &api->lanes[i];
-        if (!atomic_exchange(&lane->readiness_posted, true)) {
-            loop_post(lane->loop, &lane->readiness);
-        }
-    }
+    readiness_changed(api);
 }
 
 void api_set_draining(struct api *api)
@@ -48,26 +47,28 @@ void api_set_draining(struct api *api)
 
 bool api_ready(const struct api *api, char why[API_WHY_BYTES])
 {
-    struct store_status status;
-    if (atomic_load(&api->draining)) {
-        snprintf(why, API_WHY_BYTES, "the agent shuts down");
-        return false;
-    }
-    store_status(api->options.store, &status);
-    if (status.state == STORE_UP) {
-        snprintf(why, API_WHY_BYTES, "the agent does not know yet whether it stands by");
-        return control_state(api) != CONTROL_UNKNOWN;
-    }
-    snprintf(why, API_WHY_BYTES, "the store %s%s%s",
-             status.state == STORE_STARTING ? "is starting" : "cannot decide",
-             status.why[0] != '\0' ? ": " : "", status.why);
-    return false;
+    return readiness_check(api, why) == EA_OK;
+}
+
+bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
+{
+    return connection_limit_enter(lane, who, guest);
+}
+
+void api_leave(void *user, const struct http_guest *guest)
+{
+    connection_limit_leave(user, guest);
 }
 
 void api_event(struct api *api, const struct election_event *event)
 {
     observe_event(api->observe, event);
     scheduler_event(api->scheduler, event);
+}
+
+void api_lagged(struct api *api, struct str kind, struct str election)
+{
+    observe_lagged(api->observe, kind, election);
 }
 
 void api_said(struct api *api, struct str text)
@@ -77,16 +78,9 @@ void api_said(struct api *api, struct str text)
 
 /* --- life --- */
 
-/* What each lane may take of the whole process's rate. */
-static uint64_t rate_of_lane(const struct api *api, uint64_t rate)
-{
-    uint64_t lanes = api->options.n_lanes;
-    return rate / lanes + (rate % lanes != 0 ? 1 : 0);
-}
-
 void api_set_rate(struct api *api, uint64_t rate)
 {
-    atomic_store_explicit(&api->rate, rate_of_lane(api, rate), memory_order_relaxed);
+    atomic_store_explicit(&api->rate, rate, memory_order_relaxed);
 }
 
 /* A message of its own each time: the last one may still be under way. */
@@ -100,7 +94,8 @@ struct auth_message {
 static void take_auth(struct loop *loop, struct loop_message *message)
 {
     struct auth_message *self = CONTAINER_OF(message, struct auth_message, message);
-    guard_change(self->lane, self->auth, self->bind);
+    authorize_set_rules(self->lane, self->auth, self->bind);
+    observe_reauthorize(self->lane->api->observe, self->lane);
     mem_free(self);
 }
 
@@ -123,7 +118,7 @@ void api_set_limits(struct api *api, const struct api_limits *limits)
     atomic_store_explicit(&api->streams, limits->streams, memory_order_relaxed);
     atomic_store_explicit(&api->connections, limits->connections, memory_order_relaxed);
     atomic_store_explicit(&api->caller_connections, limits->caller_connections, memory_order_relaxed);
-    atomic_store_explicit(&api->room.most, limits->elections, memory_order_relaxed);
+    atomic_store_explicit(&api->election_limit.most, limits->elections, memory_order_relaxed);
 }
 
 static void lane_init(struct api *api, unsigned index)
@@ -163,10 +158,10 @@ struct api *api_new(const struct api_options *options)
         api->options.operation_timeout_ms = API_OPERATION_TIMEOUT_MS;
     }
     atomic_init(&api->draining, false);
-    atomic_init(&api->rate, rate_of_lane(api, options->rate));
+    atomic_init(&api->rate, options->rate);
     api->quotas = quotas_new();
-    api->rest = rest_new(false, options->metrics_page);
-    api->admin = rest_new(true, true);
+    api->rest = rest_new(api_methods, api_pages, false, options->metrics_page);
+    api->admin = rest_new(api_methods, api_pages, true, true);
     for (unsigned i = 0; i < options->n_lanes; i++) {
         lane_init(api, i);
     }
@@ -230,15 +225,14 @@ static enum http_intake on_head(struct exchange *ex, void *user)
     if (!grpc_is(ex)) {
         return HTTP_BUFFER;
     }
-    return guard_lets_in(lane, ex) ? grpc_on_head(lane->grpc, ex) : HTTP_DONE;
+    bool is_probe = str_starts(ex->path, STR("/grpc.health.v1.Health/"));
+    return is_probe || authorize_caller(lane, ex) ? grpc_on_head(lane->grpc, ex) : HTTP_DONE;
 }
 
 static void on_request(struct exchange *ex, void *user)
 {
     struct api_lane *lane = user;
-    if (guard_lets_in(lane, ex)) {
-        rest_request(lane->api->rest, ex, lane);
-    }
+    rest_request(lane->api->rest, ex, lane);
 }
 
 const struct http_handler api_handler = {.on_head = on_head, .on_request = on_request};
@@ -251,9 +245,7 @@ static enum http_intake on_admin_head(struct exchange *ex, void *user)
 static void on_admin_request(struct exchange *ex, void *user)
 {
     struct api_lane *lane = user;
-    if (guard_lets_in(lane, ex)) {
-        rest_request(lane->api->admin, ex, lane);
-    }
+    rest_request(lane->api->admin, ex, lane);
 }
 
 const struct http_handler api_admin_handler = {.on_head = on_admin_head, .on_request = on_admin_request};

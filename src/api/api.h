@@ -17,45 +17,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/call/options.h"
 #include "http/exchange.h"
-#include "metrics/metrics.h"
-#include "net/loop.h"
-#include "store/store.h"
-
-struct api;
-struct api_lane;
-struct auth;
-struct kube;
-struct kube_cache;
-
-/* redis.operation_timeout's default: every attempt is answered within it (docs/safety.md, promise 6). */
-#define API_OPERATION_TIMEOUT_MS 3000
-
-/* GetPods: a list of thousands of pods takes its time. Less than shutdown_timeout, within which calls end. */
-#define API_KUBE_TIMEOUT_MS 10000
-
-struct api_options {
-    struct store *store; /* open; outlives the api */
-    const char *name;    /* of the agent: those of one name serve or stand by together; outlives the api */
-    bool standby;        /* default_state: it stands by unless it was told otherwise */
-    struct metrics *metrics; /* with n_lanes lanes; outlives the api */
-    struct loop **loops;     /* the lanes' loops, in the store's order; the array is copied */
-    unsigned n_lanes;
-    int64_t min_term_ms;          /* lease.min_term */
-    int64_t max_term_ms;          /* lease.max_term */
-    int64_t operation_timeout_ms; /* 0: API_OPERATION_TIMEOUT_MS */
-    uint64_t
-        rate; /* limits.rate: calls a second for the whole process, shared evenly by lanes; 0: no limit */
-    struct auth *auth;             /* who may ask; NULL: everybody. Held by the api. */
-    bool bind;                     /* auth.bind_candidate */
-    struct kube *kube;             /* on the first lane's loop; NULL: Kubernetes is not enabled */
-    struct kube_cache *kube_cache; /* NULL: every GetPods asks the API server */
-    bool metrics_page; /* whether api_handler serves GET /metrics; api_admin_handler always does */
-    /* At a scrape, on the lane that was asked: fills what only main knows (connections, elections, the
-     * store's node). NULL: nothing to add. */
-    void (*gather)(void *user, struct metrics_gauges *gauges);
-    void *user;
-};
 
 /* Never fails but for memory. */
 struct api *api_new(const struct api_options *options);
@@ -86,6 +49,10 @@ void api_readiness_changed(struct api *api);
  * order. */
 void api_event(struct api *api, const struct election_event *event);
 
+/* The events reported for this election were incomplete or wrong: its observers get `lagged` and a new snapshot.
+ * Bursts are coalesced. Any thread. */
+void api_lagged(struct api *api, struct str kind, struct str election);
+
 /* What an agent on the same store said (store_options.on_say). On lane 0. */
 void api_said(struct api *api, struct str text);
 
@@ -108,15 +75,12 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
  * until its server says that it has left (http_server_options.on_leave). */
 bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest);
 void api_leave(void *user, const struct http_guest *guest);
-/* So many may be there beyond limits.connections, for a moment. */
-#define API_SPARE_CONNECTIONS 64
 
 /* Any thread. limits.rate was reloaded; 0: no limit. */
 void api_set_rate(struct api *api, uint64_t rate);
 
 /* Any thread. Whether the agent takes elections: the store is up and the agent is not draining. Else `why`
  * says what is missing in a few words. */
-#define API_WHY_BYTES (STORE_WHY_BYTES + 40)
 bool api_ready(const struct api *api, char why[API_WHY_BYTES]);
 
 #endif

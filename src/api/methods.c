@@ -1,6 +1,7 @@
 #include "api/methods.h"
 
 #include "api/codec/pb.h"
+#include "api/observe/observe.h"
 #include "api/services.h"
 #include "api/transport/grpc.h"
 #include "base/mem.h"
@@ -42,13 +43,18 @@ const struct api_page api_pages[API_PAGES] = {
 #undef STREAM
 #undef PAGE
 
+static void on_grpc_call(struct grpc_call *grpc, struct str message)
+{
+    grpc_bind(&api_methods[grpc->method->id], grpc, message);
+}
+
 #define PAGE(...)
 #define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, answer_, ...) \
     &(const struct grpc_method){                                                                   \
         .path = STR_INIT("/" service_ "/" name_),                                                  \
         .client_streams = ANSWER_##answer_ == ANSWER_DIALOG,                                       \
         .server_streams = ANSWER_##answer_ == ANSWER_DIALOG || ANSWER_##answer_ == ANSWER_EVENTS,  \
-        .on_call = ANSWER_##answer_ == ANSWER_DIALOG ? grpc_bind_dialog : grpc_bind_call,          \
+        .on_call = on_grpc_call,                                                                   \
         .id = METHOD_##id_,                                                                        \
     },
 #define STREAM(service_, name_, client_streams_, server_streams_, on_call_) \

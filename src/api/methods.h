@@ -2,72 +2,7 @@
 #ifndef EA_API_METHODS_H
 #define EA_API_METHODS_H
 
-#include <protobuf-c/protobuf-c.h>
-
-#include "auth/auth.h"
-#include "http/exchange.h"
-#include "http/grpc.h"
-#include "metrics/metrics.h"
-
-struct api_lane;
-struct call;
-
-enum method_id {
-#define METHOD(id, ...) METHOD_##id,
-#define STREAM(...)
-#define PAGE(...)
-#include "api/methods.def"
-#undef METHOD
-#undef STREAM
-#undef PAGE
-    METHOD_COUNT
-};
-
-/* How many pages there are. */
-enum {
-#define METHOD(...)
-#define STREAM(...)
-#define PAGE(...) +1
-    API_PAGES = 0
-#include "api/methods.def"
-#undef METHOD
-#undef STREAM
-#undef PAGE
-};
-
-/* How a response looks in JSON (message_json.h). Some messages serve several methods, whose answers are not the
- * same. */
-enum api_answer {
-    ANSWER_WHOLE,   /* every field by its name */
-    ANSWER_LEADER,  /* its `value` is called `leader` */
-    ANSWER_TENURE,  /* without `value`, which the status says */
-    ANSWER_NOTHING, /* {} */
-    ANSWER_EVENTS,  /* a stream of responses: server-sent events, each with one as a whole */
-    ANSWER_DIALOG   /* the same; over gRPC the client goes on sending, too: call->on_message */
-};
-
-struct api_method {
-    struct str service;
-    struct str name;
-    const ProtobufCMessageDescriptor *request;
-    const ProtobufCMessageDescriptor *response;
-    const char *path;       /* NULL: no REST */
-    const char *short_path; /* NULL: none */
-    void (*handle)(struct call *call);
-    enum method_id id;
-    enum http_method verb; /* HTTP_OTHER: no REST */
-    enum auth_role role;
-    enum metrics_action action;
-    enum api_answer answer;
-    bool retry;
-};
-
-struct api_page {
-    const char *path;
-    bool admin;
-    enum auth_role role;
-    void (*handle)(struct exchange *ex, struct api_lane *lane);
-};
+#include "api/call/method.h"
 
 extern const struct api_method api_methods[METHOD_COUNT];
 extern const struct api_page api_pages[API_PAGES];

@@ -22,17 +22,10 @@ void hold_election(struct call *call);
 /* The agent drains: who leads on the lane is told to finish. */
 void hold_drain(struct api_lane *lane);
 
-/* observe.c */
-void observe_elections(struct call *call);
-/* A leader has changed. Any thread. */
-void observe_event(struct observe *observe, const struct election_event *event);
-/* The agent drains: the lane's observers go elsewhere. */
-void observe_drain(struct observe *observe, struct api_lane *lane);
-/* One a process. Free: when the loops have stopped, the store is closed, and no exchange is left. */
-struct observe *observe_new(struct api *api);
-/* Whether the lane's loop still has to do something for it. */
-bool observe_is_busy(struct observe *observe, const struct api_lane *lane);
-void observe_free(struct observe *observe);
+/* attributes.c */
+void attributes_set_options(struct call *call);
+void attributes_set_checkpoint(struct call *call);
+void attributes_get_checkpoint(struct call *call);
 
 /* pods.c */
 void pods_get(struct call *call);

@@ -5,6 +5,7 @@
 
 #include <openssl/crypto.h>
 
+#include "base/map.h"
 #include "base/mem.h"
 
 #define RULES_MAX 10000
@@ -12,6 +13,7 @@
 #define AS        STR("as=")
 
 struct rule {
+    struct map_node node; /* in auth.index */
     bool by_cert;
     unsigned char digest[AUTH_DIGEST_BYTES];
     struct str name; /* by_cert */
@@ -26,6 +28,7 @@ struct auth {
     char *text; /* what the rules point to */
     size_t n;
     struct rule *rules;
+    struct map index; /* by token digest or certificate name */
 };
 
 static const char *const words[] = {
@@ -42,8 +45,13 @@ const char *auth_role_word(enum auth_role role)
 
 /* --- patterns --- */
 
+static char lower(char c)
+{
+    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
+
 /* Goes back to the last `*` only, so it takes at most pattern.n * text.n steps. */
-static bool fits(struct str pattern, struct str text)
+static bool matches(struct str pattern, struct str text, bool ignore_case)
 {
     size_t p = 0;
     size_t star = SIZE_MAX;
@@ -52,7 +60,8 @@ static bool fits(struct str pattern, struct str text)
         if (p < pattern.n && pattern.p[p] == '*') {
             star = p++;
             mark = t;
-        } else if (p < pattern.n && pattern.p[p] == text.p[t]) {
+        } else if (p < pattern.n &&
+                   (ignore_case ? lower(pattern.p[p]) == lower(text.p[t]) : pattern.p[p] == text.p[t])) {
             p++;
             t++;
         } else if (star != SIZE_MAX) {
@@ -68,15 +77,55 @@ static bool fits(struct str pattern, struct str text)
     return p == pattern.n;
 }
 
-/* Whether the pattern fits one of the names, each ended by a newline. */
-static bool fits_any(struct str pattern, struct str names)
+static bool fits(struct str pattern, struct str text)
 {
-    for (struct str name; names.n > 0 && str_split(&names, '\n', &name);) {
-        if (name.n > 0 && fits(pattern, name)) {
-            return true;
+    return matches(pattern, text, false);
+}
+
+/* URIs, email addresses and names without a dot, such as user names, stay case-sensitive. */
+static bool is_dns_name(struct str name)
+{
+    for (size_t i = 0; i < name.n; i++) {
+        char c = lower(name.p[i]);
+        if ((c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' && c != '*') {
+            return false;
         }
     }
-    return false;
+    return memchr(name.p, '.', name.n) != NULL;
+}
+
+/* --- the index --- */
+
+#define WILDCARD_KEY 0 /* of all certificate rules with a `*`, which are tried one by one */
+
+/* The lookup time depends only on a hash of the digest, which reveals nothing about a token. */
+static uint64_t digest_key(const unsigned char digest[AUTH_DIGEST_BYTES])
+{
+    return str_hash(str_from((const char *)digest, AUTH_DIGEST_BYTES), 0);
+}
+
+static uint64_t name_key(struct str name)
+{
+    char folded[256] = "";
+    size_t n = name.n < sizeof folded ? name.n : sizeof folded;
+    for (size_t i = 0; i < n; i++) {
+        folded[i] = lower(name.p[i]);
+    }
+    return str_hash(str_from(folded, n), 0);
+}
+
+static void build_index(struct auth *auth)
+{
+    for (size_t i = 0; i < auth->n; i++) {
+        struct rule *rule = &auth->rules[i];
+        uint64_t key = WILDCARD_KEY;
+        if (!rule->by_cert) {
+            key = digest_key(rule->digest);
+        } else if (memchr(rule->name.p, '*', rule->name.n) == NULL) {
+            key = name_key(rule->name);
+        }
+        map_add(&auth->index, &rule->node, key);
+    }
 }
 
 /* --- reading --- */
@@ -208,11 +257,14 @@ enum err auth_new(struct auth **out, struct str text, const char *file, struct e
     }
     struct auth *auth = mem_zalloc(sizeof *auth);
     atomic_init(&auth->references, 1);
+    map_init(&auth->index);
     auth->text = mem_text(text);
     enum err err = read_all(auth, file, error);
     if (err != EA_OK) {
         auth_release(auth);
         auth = NULL;
+    } else {
+        build_index(auth);
     }
     *out = auth;
     return err;
@@ -228,31 +280,13 @@ void auth_release(struct auth *auth)
     if (auth == NULL || atomic_fetch_sub_explicit(&auth->references, 1, memory_order_acq_rel) != 1) {
         return;
     }
+    map_fini(&auth->index);
     mem_free(auth->text);
     mem_free(auth->rules);
     mem_free(auth);
 }
 
 /* --- judging --- */
-
-/* Neither where two digests differ nor which rule it is shows in the time. */
-static bool is_about(const struct rule *rule, const struct auth_caller *caller)
-{
-    if (rule->by_cert) {
-        return fits_any(rule->name, caller->names);
-    }
-    return CRYPTO_memcmp(rule->digest, caller->digest, AUTH_DIGEST_BYTES) == 0 && caller->has_token;
-}
-
-bool auth_knows(const struct auth *auth, const struct auth_caller *caller)
-{
-    bool known = false;
-    for (size_t i = 0; i < auth->n; i++) {
-        bool this_one = is_about(&auth->rules[i], caller);
-        known = known || this_one;
-    }
-    return known;
-}
 
 static bool may_be(const struct rule *rule, const struct auth_caller *caller, struct str candidate)
 {
@@ -269,37 +303,96 @@ static bool may_be(const struct rule *rule, const struct auth_caller *caller, st
     return false;
 }
 
+/* A search for the rule that gives a caller the highest role for a request. */
+struct search {
+    const struct auth_caller *caller;
+    const struct auth_wish *wish;
+    bool bind;
+    bool known;       /* some rule names the caller */
+    bool token_known; /* some rule names its token */
+    bool wrong_name;  /* some rule would allow the request under another candidate name */
+    enum auth_role role;
+    struct str name; /* the certificate name that matched; empty if the token did */
+};
+
+static void consider(struct search *search, const struct rule *rule, struct str name)
+{
+    const struct auth_wish *wish = search->wish;
+    if (!search->known) {
+        search->known = true;
+        search->name = name;
+    }
+    if (rule->role < wish->role || (wish->kind.p != NULL && !fits(rule->kind, wish->kind)) ||
+        (wish->election.p != NULL && !fits(rule->election, wish->election))) {
+        return;
+    }
+    bool bound = search->bind && rule->role < AUTH_ADMIN && wish->candidate.p != NULL;
+    if (bound && !may_be(rule, search->caller, wish->candidate)) {
+        search->wrong_name = true;
+    } else if (rule->role > search->role) {
+        search->role = rule->role;
+        search->name = name;
+    }
+}
+
+/* Considers the rules under `key` that match a certificate name or, if `name` is empty, the token. */
+static void search_key(const struct auth *auth, struct search *search, uint64_t key, struct str name)
+{
+    for (struct map_node *node = map_first(&auth->index, key); node != NULL; node = map_next(node, key)) {
+        const struct rule *rule = CONTAINER_OF(node, struct rule, node);
+        if (rule->by_cert ? name.n > 0 && matches(rule->name, name, is_dns_name(name))
+                          : name.n == 0 &&
+                                CRYPTO_memcmp(rule->digest, search->caller->digest, AUTH_DIGEST_BYTES) == 0) {
+            consider(search, rule, name);
+        }
+    }
+}
+
+static struct search search_rules(const struct auth *auth, const struct auth_caller *caller,
+                                  const struct auth_wish *wish, bool bind)
+{
+    struct search search = {.caller = caller, .wish = wish, .bind = bind};
+    if (caller->has_token) {
+        search_key(auth, &search, digest_key(caller->digest), STR(""));
+        search.token_known = search.known;
+    }
+    for (struct str name, rest = caller->names; rest.n > 0 && str_split(&rest, '\n', &name);) {
+        if (name.n > 0) {
+            search_key(auth, &search, name_key(name), name);
+            search_key(auth, &search, WILDCARD_KEY, name);
+        }
+    }
+    return search;
+}
+
+bool auth_identify(const struct auth *auth, struct auth_caller *caller)
+{
+    const struct auth_wish anything = {.role = AUTH_NOBODY};
+    struct search search = search_rules(auth, caller, &anything, false);
+    caller->has_token = search.token_known;
+    return search.known;
+}
+
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
                              const struct auth_wish *wish, bool bind, enum auth_role *role)
 {
-    enum auth_verdict verdict = AUTH_NOT_HERE;
-    *role = AUTH_NOBODY;
-    for (size_t i = 0; i < auth->n; i++) {
-        const struct rule *rule = &auth->rules[i];
-        if (!is_about(rule, caller) || rule->role < wish->role ||
-            (wish->kind.p != NULL && !fits(rule->kind, wish->kind)) ||
-            (wish->election.p != NULL && !fits(rule->election, wish->election))) {
-            continue;
-        }
-        bool bound = bind && rule->role < AUTH_ADMIN && wish->candidate.p != NULL;
-        if (bound && !may_be(rule, caller, wish->candidate)) {
-            verdict = verdict == AUTH_ALLOWED ? AUTH_ALLOWED : AUTH_NOT_AS_THIS;
-            continue;
-        }
-        verdict = AUTH_ALLOWED;
-        *role = rule->role > *role ? rule->role : *role;
+    struct search search = search_rules(auth, caller, wish, bind);
+    *role = search.role;
+    if (search.role != AUTH_NOBODY) {
+        return AUTH_ALLOWED;
     }
-    return verdict;
+    return search.wrong_name ? AUTH_NOT_AS_THIS : AUTH_NOT_HERE;
 }
 
-void auth_show(const struct auth_caller *caller, char out[AUTH_SHOWN_BYTES])
+void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *wish,
+               char out[AUTH_SHOWN_BYTES])
 {
     struct str names = caller->names;
-    struct str name;
-    if (caller->has_token) {
+    struct str name = search_rules(auth, caller, wish, false).name;
+    if (name.n == 0 && caller->has_token) {
         const unsigned char *d = caller->digest;
         (void)snprintf(out, AUTH_SHOWN_BYTES, "token %02x%02x%02x%02x", d[0], d[1], d[2], d[3]);
-    } else if (names.n > 0 && str_split(&names, '\n', &name)) {
+    } else if (name.n > 0 || (names.n > 0 && str_split(&names, '\n', &name))) {
         (void)str_escape(name, out, AUTH_SHOWN_BYTES);
     } else {
         (void)snprintf(out, AUTH_SHOWN_BYTES, "nobody");

@@ -42,8 +42,9 @@ enum err auth_new(struct auth **out, struct str text, const char *file, struct e
 void auth_hold(struct auth *auth);
 void auth_release(struct auth *auth); /* NULL is allowed */
 
-/* Whether any rule is about this caller. Takes the same time whatever the token. */
-bool auth_knows(const struct auth *auth, const struct auth_caller *caller);
+/* Whether any rule names this caller. Discards an unknown token, so that a caller known by its certificate cannot
+ * invent identities. */
+bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 
 /* What is asked for. */
 struct auth_wish {
@@ -64,9 +65,11 @@ enum auth_verdict {
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
                              const struct auth_wish *wish, bool bind, enum auth_role *role);
 
-/* For the log: the first name of the certificate, or "token" and the first bytes of its digest. */
+/* For the log: the identity that gives the caller its highest role for `wish`. That is a name in its
+ * certificate, or "token" and the first bytes of its digest. */
 #define AUTH_SHOWN_BYTES 80
-void auth_show(const struct auth_caller *caller, char out[AUTH_SHOWN_BYTES]);
+void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *wish,
+               char out[AUTH_SHOWN_BYTES]);
 
 /* A token that nobody has yet, and the line that lets it in. */
 #define AUTH_TOKEN_BYTES 48

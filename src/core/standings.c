@@ -67,13 +67,14 @@ static struct str put(char **at, struct str s)
 /* What is known of the election now, instead of `old` (NULL: nothing was). */
 static void replace(struct standings *standings, struct standing *old, const struct standing *now)
 {
-    size_t bytes = now->kind.n + now->election.n + now->leader.n;
+    size_t bytes = now->kind.n + now->election.n + now->leader.n + now->metadata.n;
     struct standing *standing = mem_alloc(sizeof *standing + bytes);
     char *at = standing->bytes;
     *standing = *now;
     standing->kind = put(&at, now->kind);
     standing->election = put(&at, now->election);
     standing->leader = put(&at, now->leader);
+    standing->metadata = put(&at, now->metadata);
     if (old != NULL) {
         forget(standings, old);
     }
@@ -107,19 +108,20 @@ void standings_read_end(struct standings *standings)
     } while (cursor != 0);
 }
 
-bool standings_row(struct standings *standings, struct str kind, struct str election, struct str leader,
-                   uint64_t token, struct wall since)
+bool standings_row(struct standings *standings, struct str kind, const struct election_leader *row,
+                   struct wall since)
 {
     assert(standings->reading > 0);
-    struct standing *known = find(standings, kind, election);
-    if (known != NULL && token <= known->token) {
+    struct standing *known = find(standings, kind, row->election);
+    if (known != NULL && row->token <= known->token) {
         return false;
     }
     replace(standings, known,
             &(struct standing){.kind = kind,
-                               .election = election,
-                               .leader = leader,
-                               .token = token,
+                               .election = row->election,
+                               .leader = row->leader,
+                               .metadata = row->metadata,
+                               .token = row->token,
                                .since = since,
                                .led = true});
     return true;
@@ -146,6 +148,7 @@ bool standings_change(struct standings *standings, const struct election_event *
                 &(struct standing){.kind = event->kind,
                                    .election = event->election,
                                    .leader = event->leader,
+                                   .metadata = event->metadata,
                                    .token = event->token,
                                    .since = event->at,
                                    .led = start});

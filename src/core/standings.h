@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "base/map.h"
-#include "core/event.h"
+#include "core/request.h"
 
 struct standings {
     struct map elections;
@@ -28,6 +28,7 @@ struct standing {
     struct str kind;
     struct str election;
     struct str leader; /* of the last tenure */
+    struct str metadata;
     uint64_t token;
     struct wall since; /* when the tenure began, or was read */
     bool led;
@@ -45,8 +46,8 @@ void standings_read_end(struct standings *standings);
 bool standings_change(struct standings *standings, const struct election_event *event);
 
 /* Between read_begin and read_end: somebody leads. False: it is no news. */
-bool standings_row(struct standings *standings, struct str kind, struct str election, struct str leader,
-                   uint64_t token, struct wall since);
+bool standings_row(struct standings *standings, struct str kind, const struct election_leader *row,
+                   struct wall since);
 
 /*
  * Visits the elections that somebody leads, some at a call: cursor 0 starts, the returned one goes on, 0 ends. What is

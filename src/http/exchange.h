@@ -21,6 +21,7 @@
 
 struct exchange;
 struct http_server;
+struct stream;
 
 enum http_method {
     HTTP_GET,
@@ -108,6 +109,7 @@ struct exchange {
 
     /* The connection's: for on_head and on_request. */
     struct http_guest *guest;
+    const struct stream *stream; /* valid until the exchange is gone or finished */
 
     /* --- the handler's, set in on_head or on_request --- */
     void *user;

@@ -19,6 +19,7 @@ static void hx_new(struct h1_conn *h1)
     hx->ex.version = 1;
     hx->ex.secure = stream_is_tls(h1->conn.stream);
     hx->ex.peer = h1->conn.peer;
+    hx->ex.stream = h1->conn.stream;
     hx->ex.guest = &h1->conn.guest;
     hx->ex.names = tls_stream_names(h1->conn.stream);
     hx->h1 = h1;

@@ -24,6 +24,7 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     ex->version = 2;
     ex->secure = stream_is_tls(conn->http.stream);
     ex->peer = conn->http.peer;
+    ex->stream = conn->http.stream;
     ex->guest = &conn->http.guest;
     ex->names = tls_stream_names(conn->http.stream);
     ex->header = stream->memory->header;

@@ -22,18 +22,21 @@ struct metrics;
 struct metrics_lane;
 
 /* METRICS_ACTION(name, label) */
-#define METRICS_ACTIONS(A)           \
-    A(CAMPAIGN, "campaign")          \
-    A(EXTEND, "extend_elected_term") \
-    A(RESIGN, "resign")              \
-    A(HANDOVER, "handover")          \
-    A(GET_LEADER, "get_leader")      \
-    A(LIST_LEADERS, "list_leaders")  \
-    A(GET_ELECTION, "get_election")  \
-    A(GET_PODS, "get_pods")          \
-    A(OBSERVE, "observe")            \
-    A(HOLD, "hold")                  \
-    A(BEAT, "beat")
+#define METRICS_ACTIONS(A)                 \
+    A(CAMPAIGN, "campaign")                \
+    A(EXTEND, "extend_elected_term")       \
+    A(RESIGN, "resign")                    \
+    A(HANDOVER, "handover")                \
+    A(GET_LEADER, "get_leader")            \
+    A(LIST_LEADERS, "list_leaders")        \
+    A(GET_ELECTION, "get_election")        \
+    A(GET_PODS, "get_pods")                \
+    A(OBSERVE, "observe")                  \
+    A(HOLD, "hold")                        \
+    A(BEAT, "beat")                        \
+    A(SET_OPTIONS, "set_election_options") \
+    A(SET_CHECKPOINT, "set_checkpoint")    \
+    A(GET_CHECKPOINT, "get_checkpoint")
 
 enum metrics_action {
 #define A(name, label) METRICS_##name,

@@ -59,15 +59,15 @@ def ask(agent, callers, name, method, path, body=None):
 
 
 def test_without_a_token_only_probes_are_answered(guarded, callers):
-    for path in ("/livez", "/readyz"):
+    for path in ("/livez", "/readyz", "/", "/web/main.js"):
         assert guarded.http("GET", path)[0] == 200
-    for path in ("/metrics", "/openapi.yaml", "/", "/status", "/election/orders/a", "/elections/orders/events", "/nowhere"):
+    for path in ("/metrics", "/openapi.yaml", "/status", "/election/orders/a", "/elections/orders/events", "/nowhere"):
         status, headers, body = guarded.http("GET", path)
         assert status == 401 and "Bearer" in headers["www-authenticate"] and "token" in json.loads(body)["message"], path
     assert guarded.http("POST", "/election/orders/a", TAKE, {"authorization": "Bearer wrong"})[0] == 401
     assert ask(guarded, callers, "looks", "GET", "/metrics")[0] == 200
     basic = base64.b64encode(f"me:{callers.tokens['looks']}".encode()).decode()
-    assert guarded.http("GET", "/", None, {"authorization": f"Basic {basic}"})[0] == 200, "a browser's way"
+    assert guarded.http("GET", "/status", None, {"authorization": f"Basic {basic}"})[0] == 200, "a browser's way"
 
 
 def test_each_role_may_what_it_is_for(guarded, callers):
@@ -82,7 +82,7 @@ def test_each_role_may_what_it_is_for(guarded, callers):
     assert status("worker", "PUT", "/status", {"state": "active"}) == 403
     assert status("boss", "PUT", "/status", {"state": "active"}) == 200
     assert status("boss", "DELETE", "/election/orders/a", {"leader": "worker-1"}) == 200
-    log = wait_for(lambda: events if len(events := [event for event in guarded.events() if event.get("part") == "audit" or event.get("caller")]) > 1 else None,
+    log = wait_for(lambda: events if len(events := [event for event in guarded.events() if event.get("part") == "audit"]) > 1 else None,
                    "two lines of the audit")
     assert [(event["method"], event["result"]) for event in log] == [("SetStatus", "ok"), ("Resign", "ok")]
     assert log[1]["election"] == "a" and log[1]["kind"] == "orders" and log[1]["caller"].startswith("token ")

@@ -6,40 +6,82 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/names.h"
+#include "net/stream.h"
 #include "scheduler/waiter.h"
 
-#define UNKNOWN "a token or a certificate that this agent knows is needed (authorization: Bearer TOKEN)"
+/* --- rejections --- */
 
-/* --- who it is --- */
-
-static bool is_probe(const struct exchange *ex)
+/* `caller` is empty if it is not authenticated. */
+static void record_denial(struct api_lane *lane, const struct exchange *ex, const char *caller,
+                          struct str why)
 {
-    return str_eq(ex->path, STR("/livez")) || str_eq(ex->path, STR("/readyz")) ||
-           str_starts(ex->path, STR("/grpc.health.v1.Health/"));
+    uint64_t suppressed = 0;
+    atomic_fetch_add_explicit(&lane->denied, 1, memory_order_relaxed);
+    if (log_limit_allow(&lane->api->denials, loop_now(lane->loop), &suppressed)) {
+        char peer[64];
+        size_t n = ex->stream != NULL && !ex->gone ? stream_peer(ex->stream, peer, sizeof peer) : 0;
+        log_warning("auth", "request denied", LOG_STR("client", str_from(peer, n)),
+                    LOG_TEXT("caller", caller), LOG_STR("why", why),
+                    LOG_INT("suppressed", (int64_t)suppressed));
+    }
 }
 
-static void refuse(struct exchange *ex)
+/* Rejects a request that has not become a call. `why` must need no JSON or percent escaping. */
+static void reject(struct api_lane *lane, struct exchange *ex, enum err err, const char *why)
 {
-    static const struct http_field trailers[] = {
-        {STR_INIT("content-type"), STR_INIT("application/grpc")},
-        {STR_INIT("grpc-status"), STR_INIT("16")},
-        {STR_INIT("grpc-message"), STR_INIT(UNKNOWN)},
-    };
-    /* Browsers ask for user and password at "Basic"; the password is the token. */
     static const struct http_field fields[] = {
-        {STR_INIT("www-authenticate"),
-         STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
         {STR_INIT("content-type"), STR_INIT("application/json; charset=utf-8")},
         {STR_INIT("cache-control"), STR_INIT("no-store")},
+        /* With Basic in a field of its own, a browser's password dialog would cover the sign-in form. */
+        {STR_INIT("www-authenticate"),
+         STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
     };
+    record_denial(lane, ex, "", str_of(why));
     if (grpc_is(ex) && ex->version == 2) {
+        const struct http_field trailers[] = {
+            {STR("content-type"), STR("application/grpc")},
+            {STR("grpc-status"), arena_format(&ex->arena, "%d", err_grpc(err))},
+            {STR("grpc-message"), str_of(why)},
+        };
         ex->no_date = true;
         exchange_finish(ex, trailers, ARRAY_LENGTH(trailers));
     } else {
-        exchange_answer(ex, 401, fields, ARRAY_LENGTH(fields),
-                        STR("{\"code\":\"UNAUTHENTICATED\",\"message\":\"" UNKNOWN "\"}\n"));
+        exchange_answer(
+            ex, err_http(err), fields, err == EA_UNAUTHENTICATED ? 3 : 2,
+            arena_format(&ex->arena, "{\"code\":\"%s\",\"message\":\"%s\"}\n", err_name(err), why));
     }
 }
+
+/* --- cross-site requests --- */
+
+static bool is_cross_origin(const struct exchange *ex)
+{
+    struct str origin = ex->header[HTTP_ORIGIN];
+    struct str site = ex->header[HTTP_SEC_FETCH_SITE];
+    if (origin.n == 0) {
+        return false; /* not a browser */
+    }
+    if (site.n > 0) {
+        return !str_eq(site, STR("same-origin")) && !str_eq(site, STR("none"));
+    }
+    /* Browsers omit Sec-Fetch-Site over plain HTTP, and a proxy may have rewritten Host. Another origin can
+     * send JSON only after a CORS preflight, which the agent never approves. */
+    const char *slash = memrchr(origin.p, '/', origin.n);
+    bool same_host = slash != NULL &&
+                     str_eq_nocase(str_from(slash + 1, (size_t)(origin.p + origin.n - slash) - 1), ex->host);
+    return !same_host && !str_starts(ex->header[HTTP_CONTENT_TYPE], STR("application/json"));
+}
+
+bool authorize_origin(struct api_lane *lane, struct exchange *ex)
+{
+    if (http_method_is_safe(ex->method) || !is_cross_origin(ex)) {
+        return true;
+    }
+    reject(lane, ex, EA_DENIED, "permission denied: cross-origin browser requests cannot make changes");
+    return false;
+}
+
+/* --- authentication --- */
 
 /* The caller as it stands in the exchange: its fixed part, and behind it the names. */
 static struct auth_caller caller_of(const struct exchange *ex)
@@ -65,24 +107,47 @@ static void write_down(struct exchange *ex, const struct auth_caller *caller)
     ex->caller = str_from(p, n);
 }
 
-bool guard_lets_in(struct api_lane *lane, struct exchange *ex)
+static const char *why_unknown(const struct exchange *ex, bool has_token)
+{
+    if (has_token) {
+        return "authentication failed: the bearer token is not in auth.tokens_file";
+    }
+    if (ex->header[HTTP_AUTHORIZATION].n > 0) {
+        return "authentication failed: no token in the Authorization header; use Authorization: Bearer TOKEN";
+    }
+    return ex->names.n > 0
+               ? "authentication failed: the client certificate matches no rule in auth.tokens_file"
+               : "authentication required: bearer token is missing; send Authorization: Bearer TOKEN";
+}
+
+bool authorize_caller(struct api_lane *lane, struct exchange *ex)
 {
     struct auth_caller caller = {.names = ex->names};
-    if (lane->auth == NULL || is_probe(ex)) {
+    if (lane->auth == NULL) {
         return true;
     }
-    (void)auth_take_token(&caller, ex->header[HTTP_AUTHORIZATION]);
-    if (!auth_knows(lane->auth, &caller)) {
-        atomic_fetch_add_explicit(&lane->denied, 1, memory_order_relaxed);
-        refuse(ex);
+    bool has_token = auth_take_token(&caller, ex->header[HTTP_AUTHORIZATION]);
+    if (!auth_identify(lane->auth, &caller)) {
+        reject(lane, ex, EA_UNAUTHENTICATED, why_unknown(ex, has_token));
         return false;
     }
     write_down(ex, &caller);
-    door_recognise(lane, ex, guard_hash(ex));
+    connection_limit_identify(lane, ex, authorize_caller_key(ex));
     return true;
 }
 
-uint64_t guard_hash(const struct exchange *ex)
+bool authorize_admin_port(struct api_lane *lane, struct exchange *ex)
+{
+    if (!lane->api->options.client_cert_required || ex->names.n > 0) {
+        return true;
+    }
+    reject(lane, ex, EA_UNAUTHENTICATED,
+           "authentication required: client certificate is missing; tls.client_ca requires one for API calls "
+           "on every port");
+    return false;
+}
+
+uint64_t authorize_caller_key(const struct exchange *ex)
 {
     struct auth_caller caller = caller_of(ex);
     if (caller.has_token) {
@@ -91,23 +156,15 @@ uint64_t guard_hash(const struct exchange *ex)
     return caller.names.n > 0 ? str_hash(caller.names, 0) : ex->peer;
 }
 
-/* --- what it asks for --- */
+/* --- authorization --- */
 
 /* The field that says under which name a candidate acts. */
 static struct str candidate_field(enum method_id method)
 {
-    return method == METHOD_HANDOVER                            ? STR("from")
-           : method == METHOD_EXTEND || method == METHOD_RESIGN ? STR("leader")
-                                                                : STR("candidate");
-}
-
-struct str guard_text(const ProtobufCMessage *request, struct str name)
-{
-    const ProtobufCFieldDescriptor *field = message_field(request->descriptor, name);
-    if (field == NULL || field->type != PROTOBUF_C_TYPE_STRING) {
-        return (struct str){NULL, 0};
-    }
-    return str_of(*(char *const *)(const void *)((const char *)request + field->offset));
+    return method == METHOD_HANDOVER ? STR("from")
+           : method == METHOD_EXTEND || method == METHOD_RESIGN || method == METHOD_SET_CHECKPOINT
+               ? STR("leader")
+               : STR("candidate");
 }
 
 static struct auth_wish wish_of(const struct call *call)
@@ -117,19 +174,26 @@ static struct auth_wish wish_of(const struct call *call)
     if (bid != NULL) {
         return (struct auth_wish){call->method->role, bid->kind, bid->election, bid->candidate};
     }
+    if (call->method->id == METHOD_SET_STATUS) { /* standby stops every election */
+        return (struct auth_wish){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
+    }
     struct auth_wish wish = {
         .role = call->method->role,
-        .kind = guard_text(request, STR("kind")),
-        .election = guard_text(request, STR("election")),
+        .kind = protobuf_get_text(request, STR("kind")),
+        .election = protobuf_get_text(request, STR("election")),
     };
+    if (call->method->id == METHOD_OBSERVE && str_eq(wish.kind, STR("*"))) {
+        return (struct auth_wish){.role = wish.role}; /* its events are filtered by authorize_view() */
+    }
     if (wish.kind.p != NULL && wish.kind.n == 0) {
         wish.kind = STR(KIND_DEFAULT);
     }
     if (wish.kind.p != NULL && wish.election.n == 0) { /* a list: of all, or of those that begin so */
-        wish.election = arena_format(call->arena, "%.*s*", STR_ARG(guard_text(request, STR("prefix"))));
+        wish.election =
+            arena_format(call->arena, "%.*s*", STR_ARG(protobuf_get_text(request, STR("prefix"))));
     }
     if (wish.role == AUTH_CANDIDATE) {
-        wish.candidate = guard_text(request, candidate_field(call->method->id));
+        wish.candidate = protobuf_get_text(request, candidate_field(call->method->id));
     }
     return wish;
 }
@@ -143,65 +207,114 @@ static enum auth_verdict judge(const struct call *call, enum auth_role *role)
                                     : auth_judge(call->lane->auth, &caller, &wish, call->lane->bind, role);
 }
 
-static struct str words_for(const struct call *call, enum auth_verdict verdict)
+static struct str why_denied(const struct call *call, enum auth_verdict verdict)
 {
     if (verdict == AUTH_NOT_AS_THIS) {
         struct str field = candidate_field(call->method->id);
-        return arena_format(call->arena, "%.*s: must be the caller's own name (auth.bind_candidate)",
+        return arena_format(call->arena,
+                            "permission denied: %.*s: must be the caller's own name (auth.bind_candidate)",
                             STR_ARG(field));
     }
-    return arena_format(call->arena, "the caller is no %s here", auth_role_word(call->method->role));
+    struct auth_wish wish = wish_of(call);
+    if (wish.kind.p == NULL) {
+        return arena_format(call->arena, "permission denied: role \"%s\" is required",
+                            auth_role_word(wish.role));
+    }
+    char kind[KIND_BYTES_MAX + 1];
+    char election[NAME_BYTES_MAX + 1];
+    (void)str_escape(wish.kind, kind, sizeof kind);
+    (void)str_escape(wish.election, election, sizeof election);
+    return arena_format(call->arena, "permission denied: role \"%s\" is required for election \"%s/%s\"",
+                        auth_role_word(wish.role), kind, election);
 }
 
-bool guard_allows(struct call *call)
-{
-    enum auth_role role;
-    if (call->lane->auth == NULL) {
-        return true;
-    }
-    enum auth_verdict verdict = judge(call, &role);
-    if (verdict != AUTH_ALLOWED) {
-        atomic_fetch_add_explicit(&call->lane->denied, 1, memory_order_relaxed);
-        call_fail(call, EA_DENIED, words_for(call, verdict));
-        return false;
-    }
-    call->noted = role == AUTH_ADMIN && call->method->role > AUTH_OBSERVER;
-    return true;
-}
-
-void guard_note(const struct call *call, enum err err)
+static const char *identity_of(const struct call *call)
 {
     char shown[AUTH_SHOWN_BYTES];
     struct auth_caller caller = caller_of(call->ex);
     struct auth_wish wish = wish_of(call);
-    auth_show(&caller, shown);
-    log_info("audit", "an admin has acted", LOG_TEXT("caller", shown), LOG_STR("method", call->method->name),
-             LOG_STR("kind", wish.kind), LOG_STR("election", wish.election),
-             LOG_STR("candidate", wish.candidate), LOG_TEXT("result", err == EA_OK ? "ok" : err_text(err)));
+    auth_show(call->lane->auth, &caller, &wish, shown);
+    return arena_str(call->arena, str_of(shown)).p;
 }
 
-/* --- rules that change --- */
-
-/* It goes on for long, and its caller may not have it any more. What it leads runs out with its term. */
-static void end_call(struct call *call)
+/* Checks the call against the current rules, and records a denial. */
+static enum err check(const struct call *call, enum auth_role *role, struct str *why)
 {
-    call->protocol->abort(call, EA_UNAUTHENTICATED, STR("access revoked"));
-    call_lost(call);
+    enum auth_verdict verdict = judge(call, role);
+    if (verdict == AUTH_ALLOWED) {
+        return EA_OK;
+    }
+    struct auth_caller caller = caller_of(call->ex);
+    bool known = auth_identify(call->lane->auth, &caller);
+    *why = known ? why_denied(call, verdict)
+                 : STR("authentication failed: the caller was removed from auth.tokens_file");
+    record_denial(call->lane, call->ex, identity_of(call), *why);
+    return known ? EA_DENIED : EA_UNAUTHENTICATED;
 }
 
-void guard_change(struct api_lane *lane, struct auth *auth, bool bind)
+bool authorize_call(struct call *call)
+{
+    enum auth_role role = AUTH_NOBODY;
+    struct str why = STR("");
+    enum err err = call->lane->auth != NULL ? check(call, &role, &why) : EA_OK;
+    if (err != EA_OK) {
+        call_fail(call, err, why);
+        return false;
+    }
+    if (role == AUTH_ADMIN && call->method->role > AUTH_OBSERVER) {
+        call->audit_as = identity_of(call);
+    }
+    return true;
+}
+
+bool authorize_view(const struct call *call, struct str kind, struct str election)
 {
     enum auth_role role;
+    struct auth_caller caller = caller_of(call->ex);
+    const struct auth_wish wish = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
+    return call->lane->auth == NULL ||
+           auth_judge(call->lane->auth, &caller, &wish, false, &role) == AUTH_ALLOWED;
+}
+
+void authorize_audit(const struct call *call, enum err err)
+{
+    struct auth_wish wish = wish_of(call);
+    log_info("audit", "admin request", LOG_TEXT("caller", call->audit_as),
+             LOG_STR("method", call->method->name), LOG_STR("kind", wish.kind),
+             LOG_STR("election", wish.election), LOG_STR("candidate", wish.candidate),
+             LOG_TEXT("result", err_text(err)));
+}
+
+/* --- revocation --- */
+
+/* To its service, an aborted call looks like a broken connection, so a handover still completes. */
+static void recheck(struct call *call)
+{
+    enum auth_role role;
+    struct str why = STR("");
+    bool is_handover = call->method->id == METHOD_HANDOVER && call->request != NULL;
+    bool long_lived = call->lasts || call->on_gone != NULL || is_handover;
+    enum err err = long_lived && !call->gone ? check(call, &role, &why) : EA_OK;
+    if (err != EA_OK) {
+        call->protocol->abort(call, err, why);
+        call_lost(call);
+    }
+}
+
+void authorize_set_rules(struct api_lane *lane, struct auth *auth, bool bind)
+{
     auth_release(lane->auth);
     lane->auth = auth;
     lane->bind = bind;
-    for (struct list *at = lane->calls.next; at != &lane->calls && auth != NULL;) {
-        struct call *call = CONTAINER_OF(at, struct call, of_lane);
-        at = at->next;
-        /* Others are about to be answered. */
-        bool is_known = call->request != NULL || call->bid != NULL;
-        if (is_known && call->on_gone != NULL && judge(call, &role) != AUTH_ALLOWED) {
-            end_call(call);
-        }
+    /* Aborting one call can complete others, so no pointer into the list is kept across recheck(). */
+    struct list unchecked;
+    list_init(&unchecked);
+    while (auth != NULL && !list_is_empty(&lane->calls)) {
+        list_move(&unchecked, lane->calls.next);
+    }
+    while (!list_is_empty(&unchecked)) {
+        struct call *call = CONTAINER_OF(unchecked.next, struct call, of_lane);
+        list_move(&lane->calls, &call->of_lane);
+        recheck(call);
     }
 }

@@ -1,28 +1,30 @@
-/*
- * Who may ask, and for what (auth.*): asked before anything is looked at, and again when a method knows what it is about.
- * Probes stay open. Internal to api/. On the lane's loop.
- */
+/* Authentication and authorization of requests. All functions run on the lane's thread. */
 #ifndef EA_API_ACCESS_AUTHORIZE_H
 #define EA_API_ACCESS_AUTHORIZE_H
 
 #include "api/call/call.h"
 
-/* Before anything of a request is looked at. False: the caller is unknown, and was told so. */
-bool guard_lets_in(struct api_lane *lane, struct exchange *ex);
+/* Each of these four checks has sent the error response if it returns false. */
 
-/* When the request was read. False: it may not do this, and the call was answered. */
-bool guard_allows(struct call *call);
+/* Authenticates the caller and records it in the exchange. */
+bool authorize_caller(struct api_lane *lane, struct exchange *ex);
+/* Requires a client certificate if the main port does. The admin port's handshake cannot, because of probes. */
+bool authorize_admin_port(struct api_lane *lane, struct exchange *ex);
+/* Rejects changes requested by a web page of another origin. */
+bool authorize_origin(struct api_lane *lane, struct exchange *ex);
+/* Checks the caller's role for a decoded request. */
+bool authorize_call(struct call *call);
 
-/* Who asks, as a number: the token or the certificate where they count, else the address. */
-uint64_t guard_hash(const struct exchange *ex);
+/* Whether the caller may observe this election. "*" stands for all kinds or elections. */
+bool authorize_view(const struct call *call, struct str kind, struct str election);
 
-/* A field of text of a request; p NULL: it has none of that name. */
-struct str guard_text(const ProtobufCMessage *request, struct str name);
+/* The key for the caller's quotas: a hash of its token, else of its certificate, else of its address. */
+uint64_t authorize_caller_key(const struct exchange *ex);
 
-/* The call of an admin that changes something has ended: for the log. */
-void guard_note(const struct call *call, enum err err);
+/* Writes the audit record of a completed call. */
+void authorize_audit(const struct call *call, enum err err);
 
-/* Other rules from now on, the lane's own; NULL: everything is open. Long calls whose callers have lost the right end. */
-void guard_change(struct api_lane *lane, struct auth *auth, bool bind);
+/* Takes ownership of new rules (NULL allows everything) and aborts long-lived calls that they do not allow. */
+void authorize_set_rules(struct api_lane *lane, struct auth *auth, bool bind);
 
 #endif

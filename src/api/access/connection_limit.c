@@ -21,7 +21,7 @@ static enum metrics_limit met(enum quota_verdict verdict)
     return verdict == QUOTA_CALLER ? METRICS_LIMIT_CALLER_CONNECTIONS : METRICS_LIMIT_CONNECTIONS;
 }
 
-bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
+bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
 {
     struct api *api = lane->api;
     enum quota_verdict verdict =
@@ -40,9 +40,8 @@ bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
     return false;
 }
 
-void api_leave(void *user, const struct http_guest *guest)
+void connection_limit_leave(const struct api_lane *lane, const struct http_guest *guest)
 {
-    const struct api_lane *lane = user;
     if (guest->counted == SPARE) {
         quota_leave_spare(lane->api->quotas, guest->who);
     } else if (guest->counted != NOT_COUNTED) {
@@ -50,7 +49,7 @@ void api_leave(void *user, const struct http_guest *guest)
     }
 }
 
-void door_recognise(struct api_lane *lane, struct exchange *ex, uint64_t who)
+void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint64_t who)
 {
     struct http_guest *guest = ex->guest;
     struct api *api = lane->api;
@@ -61,7 +60,7 @@ void door_recognise(struct api_lane *lane, struct exchange *ex, uint64_t who)
     uint32_t all = guest->counted == SPARE ? limit_of(&api->connections) : 0;
     enum quota_verdict verdict = quota_enter(api->quotas, who, limit_of(&api->caller_connections), all);
     if (verdict == QUOTA_FINE) {
-        api_leave(lane, guest);
+        connection_limit_leave(lane, guest);
         *guest = (struct http_guest){.who = who, .counted = BY_CALLER};
     } else {
         guest->over = metrics_limit_names[met(verdict)];

@@ -8,7 +8,11 @@
 
 #include "api/call/lane.h"
 
+/* See api_enter() and api_leave(). */
+bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest);
+void connection_limit_leave(const struct api_lane *lane, const struct http_guest *guest);
+
 /* The caller of this request is known, by a token or a certificate: its connection counts for it from now on, not for an address. */
-void door_recognise(struct api_lane *lane, struct exchange *ex, uint64_t who);
+void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint64_t who);
 
 #endif

@@ -1,7 +1,7 @@
 #include "api/access/election_limit.h"
 
-#include "api/access/authorize.h"
 #include "api/codec/pb.h"
+#include "api/codec/protobuf.h"
 #include "core/names.h"
 #include "scheduler/scheduler.h"
 
@@ -18,18 +18,18 @@ static void add_kind(void *arg, struct str kind, uint64_t elections)
 /* Where it matters they are counted once a turn, and each campaign let in since then may have made one more. */
 static bool is_full(struct api *api, struct mono now)
 {
-    struct room *room = &api->room;
-    uint64_t most = atomic_load_explicit(&room->most, memory_order_relaxed);
-    uint64_t led = atomic_load_explicit(&room->led, memory_order_relaxed);
-    uint64_t since = atomic_load_explicit(&room->since, memory_order_relaxed);
-    int64_t age_us = now.us - atomic_load_explicit(&room->at_us, memory_order_relaxed);
+    struct election_limit *limit = &api->election_limit;
+    uint64_t most = atomic_load_explicit(&limit->most, memory_order_relaxed);
+    uint64_t led = atomic_load_explicit(&limit->led, memory_order_relaxed);
+    uint64_t since = atomic_load_explicit(&limit->since, memory_order_relaxed);
+    int64_t age_us = now.us - atomic_load_explicit(&limit->at_us, memory_order_relaxed);
     if (age_us >= COUNT_US || (led + since >= most && age_us != 0)) {
         since = 0;
         led = 0;
-        atomic_store_explicit(&room->since, 0, memory_order_relaxed);
+        atomic_store_explicit(&limit->since, 0, memory_order_relaxed);
         store_count(api->options.store, add_kind, &led);
-        atomic_store_explicit(&room->led, led, memory_order_relaxed);
-        atomic_store_explicit(&room->at_us, now.us, memory_order_relaxed);
+        atomic_store_explicit(&limit->led, led, memory_order_relaxed);
+        atomic_store_explicit(&limit->at_us, now.us, memory_order_relaxed);
     }
     return led + since >= most;
 }
@@ -39,7 +39,7 @@ static bool take_room(struct api *api, struct mono now)
     if (is_full(api, now)) {
         return false;
     }
-    (void)atomic_fetch_add_explicit(&api->room.since, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&api->election_limit.since, 1, memory_order_relaxed);
     return true;
 }
 
@@ -81,18 +81,19 @@ static void told(struct election_request *request)
     }
 }
 
-bool room_for(struct call *call)
+bool election_limit_admit(struct call *call)
 {
     struct api_lane *lane = call->lane;
     struct api *api = lane->api;
     enum method_id method = call->method->id;
-    if (atomic_load_explicit(&api->room.most, memory_order_relaxed) == 0 ||
-        (method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER) ||
+    if (atomic_load_explicit(&api->election_limit.most, memory_order_relaxed) == 0 ||
+        (method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER &&
+         method != METHOD_SET_OPTIONS) ||
         take_room(api, loop_now(lane->loop))) {
         return true;
     }
-    struct str kind = guard_text(call->request, STR("kind"));
-    struct str election = guard_text(call->request, STR("election"));
+    struct str kind = protobuf_get_text(call->request, STR("kind"));
+    struct str election = protobuf_get_text(call->request, STR("election"));
     kind = kind.n == 0 ? STR(KIND_DEFAULT) : kind;
     if (name_check_kind(kind, NULL) != EA_OK || name_check("election", election, NULL) != EA_OK) {
         return true; /* the method says what is wrong */

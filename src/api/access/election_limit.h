@@ -9,6 +9,6 @@
 
 /* Of a call that was read, and may: whether its method's handler may run now. False: the call was answered, or its handler runs
  * as soon as the store has told. */
-bool room_for(struct call *call);
+bool election_limit_admit(struct call *call);
 
 #endif

@@ -1,7 +1,6 @@
 /*
- * What callers use up, each and all together: calls a second, and calls that last (streams, waiting campaigns). Who a caller is
- * comes as a hash; two in many thousands may share a place, and then its limits. All loops count in one table, without a lock.
- * Any thread; deciding code.
+ * Counts request rates, streams and connections, per caller and in total. A caller is identified by a
+ * 64-bit key and forgotten once it is idle. Thread-safe.
  */
 #ifndef EA_API_ACCESS_QUOTA_H
 #define EA_API_ACCESS_QUOTA_H
@@ -19,6 +18,9 @@ void quotas_free(struct quotas *quotas);
 /* One more call at `now`, at `per_s` calls a second; 0: no limit. Extensions are counted apart from all else, so that nobody's
  * questions cost a leader its term. */
 bool quota_take(struct quotas *quotas, uint64_t who, bool extends, uint64_t per_s, struct mono now);
+
+/* The same for the whole agent's rate. A change of `per_s` refills the bucket. */
+bool quota_take_shared(struct quotas *quotas, bool extends, uint64_t per_s, struct mono now);
 
 enum quota_verdict { QUOTA_FINE, QUOTA_CALLER, QUOTA_ALL };
 

@@ -13,13 +13,13 @@
 #include <uv.h>
 
 #include "api/call/lane.h"
-#include "api/methods.h"
+#include "api/call/method.h"
 #include "base/error.h"
 
 struct call;
 struct waiter_bid;
 
-/* What a protocol (rest.c, grpc_bind.c) does for a call. */
+/* What a protocol (rest.c, grpc.c) does for a call. */
 struct call_protocol {
     /* Encodes; response and message live during the call. */
     void (*send)(struct call *call, enum err err, const ProtobufCMessage *response, struct str message);
@@ -53,11 +53,14 @@ struct call {
     uint64_t who;                    /* the caller, for its limits */
     bool gone;                       /* the client is */
     bool lasts;                      /* it is counted as such: see quota.h */
-    bool noted;                      /* an admin's, for the log: see guard_note() */
     bool by_path;                    /* kind and election came by the path of a URL */
     bool streams;                    /* something was told */
     bool dialog;                     /* over gRPC: on_message is called */
     bool begun;                      /* a dialog: its first message has come */
+
+    /* --- set by access/ --- */
+    const char *audit_as; /* the admin's identity if the call is audited, else NULL */
+    void (*on_complete)(struct call *call, enum err err); /* runs just before the call ends */
 
     /* --- the service's --- */
     void *state;
@@ -76,13 +79,6 @@ struct call {
 
 /* Zeroed but for what is known of the exchange; counted as in flight from here. */
 struct call *call_new(struct api_lane *lane, const struct api_method *method, struct exchange *ex);
-
-/* Whether the limits of calls let it in; else it is answered. Before decoding, which costs more. call->protocol
- * is set. */
-bool call_admit(struct call *call);
-
-/* Runs the method's handler, if the caller may. call->request is set. */
-void call_run(struct call *call);
 
 /* The carrier has lost the client. */
 void call_lost(struct call *call);

@@ -1,13 +1,16 @@
-/* A lane: what the API keeps per event loop. Internal to api/. Touched on its loop's thread only. */
+/*
+ * The state of the API: one `struct api` per process, and one lane per event loop, which only that loop's
+ * thread may use.
+ */
 #ifndef EA_API_CALL_LANE_H
 #define EA_API_CALL_LANE_H
 
 #include <stdatomic.h>
 
-#include "api/access/rate.h"
-#include "api/api.h"
+#include "api/call/options.h"
 #include "auth/auth.h"
 #include "base/list.h"
+#include "base/log_limit.h"
 #include "http/grpc.h"
 
 struct control;
@@ -24,9 +27,6 @@ struct api_lane {
     struct metrics_lane *metrics;
     unsigned index;
     struct grpc_server *grpc;
-    struct rate rate;
-    struct rate
-        extensions;    /* a budget of their own, as large: whatever else is asked, leaders keep their terms */
     struct auth *auth; /* who may ask; NULL: everybody */
     bool bind;         /* auth.bind_candidate */
     atomic_uint_fast64_t denied;
@@ -40,8 +40,8 @@ struct api_lane {
     atomic_bool readiness_posted;
 };
 
-/* limits.elections: see room.h. */
-struct room {
+/* limits.elections: see access/election_limit.h. */
+struct election_limit {
     atomic_uint_fast32_t most; /* 0: no limit */
     atomic_uint_fast64_t led;  /* elections, when they were counted last */
     atomic_int_fast64_t at_us;
@@ -56,14 +56,16 @@ struct api {
     struct scheduler *scheduler;
     struct control *control;
     atomic_bool draining;
-    atomic_uint_fast64_t rate; /* calls a second for each lane; 0: no limit */
+    atomic_int state; /* see readiness.h */
+    struct log_limit denials;
+    atomic_uint_fast64_t rate; /* calls per second; 0: no limit */
     struct quotas *quotas;
     atomic_uint_fast32_t caller_rate; /* 0: no limit, as for the next two */
     atomic_uint_fast32_t caller_streams;
     atomic_uint_fast32_t streams;
     atomic_uint_fast32_t connections;
     atomic_uint_fast32_t caller_connections;
-    struct room room;
+    struct election_limit election_limit;
     atomic_uint_fast64_t limited[METRICS_LIMITS]; /* calls that met a limit */
     struct api_lane lanes[];
 };

@@ -254,3 +254,12 @@ struct str message_pack(const ProtobufCMessage *message, struct arena *arena, ch
     char *at = n <= room_bytes ? room : arena_alloc(arena, n);
     return str_from(at, protobuf_c_message_pack(message, (uint8_t *)at));
 }
+
+struct str protobuf_get_text(const ProtobufCMessage *message, struct str name)
+{
+    const ProtobufCFieldDescriptor *field = message_field(message->descriptor, name);
+    if (field == NULL || field->type != PROTOBUF_C_TYPE_STRING) {
+        return (struct str){NULL, 0};
+    }
+    return str_of(*(char *const *)(const void *)((const char *)message + field->offset));
+}

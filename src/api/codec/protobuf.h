@@ -36,6 +36,9 @@ const ProtobufCFieldDescriptor *message_field(const ProtobufCMessageDescriptor *
 enum err message_field_said(const ProtobufCMessageDescriptor *type, struct str name,
                             const ProtobufCFieldDescriptor **out, struct error *error) EA_MUST_CHECK;
 
+/* The string field of this name; p is NULL if the message has none. */
+struct str protobuf_get_text(const ProtobufCMessage *message, struct str name);
+
 /* Sets a string field to a copy. EA_INVALID: broken UTF-8, or a zero byte. */
 enum err message_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
                           struct arena *arena, struct error *error) EA_MUST_CHECK;

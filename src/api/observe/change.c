@@ -49,6 +49,7 @@ struct change *change_new(const struct change_words *words)
     message.election = text_of(&arena, words->election);
     message.leader = text_of(&arena, words->leader);
     message.previous = text_of(&arena, words->previous);
+    message.metadata = text_of(&arena, words->metadata);
     message.token = words->token;
     message.id = id;
     struct str packed = message_pack(&message.base, &arena, NULL, 0);

@@ -39,6 +39,7 @@ struct change_words {
     struct str election;
     struct str leader;
     struct str previous;
+    struct str metadata;
     uint64_t token;
     struct change_id id; /* number 0: clients don't learn one */
 };

@@ -1,12 +1,23 @@
 /* The method Observe, and what all lanes share of it: see observe.h. */
-#include "api/observe/observe.h"
+#include "api/observe/internal.h"
 
 #include <stdlib.h>
 
 #include "api/codec/pb.h"
-#include "api/services.h"
 #include "base/mem.h"
 #include "core/names.h"
+
+/* Streams survive a store outage that is shorter than this. */
+#define OUTAGE_GRACE_MS 3000
+
+static enum err check_store(const struct api *api, struct error *error)
+{
+    struct store_status status;
+    store_status(api->options.store, &status);
+    return status.state == STORE_DOWN
+               ? error_set(error, EA_UNAVAILABLE, "%s: %s", err_text(EA_UNAVAILABLE), status.why)
+               : EA_OK;
+}
 
 static enum err check(const PB(ObserveRequest) * in, struct error *error)
 {
@@ -27,7 +38,7 @@ static enum err check(const PB(ObserveRequest) * in, struct error *error)
 
 static void gone(struct call *call)
 {
-    audience_remove(call->state);
+    subscribers_remove(call->state);
     call_fail(call, EA_CANCELLED, STR(""));
 }
 
@@ -38,7 +49,10 @@ void observe_elections(struct call *call)
     struct error error = ERROR_NONE;
     enum err err = check(in, &error);
     if (err == EA_OK && atomic_load(&api->draining)) {
-        err = error_set(&error, EA_LEAVING, "the agent shuts down");
+        err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
+    }
+    if (err == EA_OK) {
+        err = check_store(api, &error); /* a cached leader may be out of date */
     }
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
@@ -54,12 +68,40 @@ void observe_elections(struct call *call)
     call->on_gone = gone;
     exchange_patience(call->ex, CALL_PATIENCE_MS);
     struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
-    audience_add(topic_join(&api->observe->lanes[call->lane->index], kind, str_of(in->election)), observer);
+    subscribers_add(topic_join(&api->observe->lanes[call->lane->index], kind, str_of(in->election)),
+                    observer);
 }
 
 void observe_drain(struct observe *observe, struct api_lane *lane)
 {
-    audience_finish(&observe->lanes[lane->index]);
+    subscribers_finish(&observe->lanes[lane->index]);
+}
+
+void observe_reauthorize(struct observe *observe, const struct api_lane *lane)
+{
+    subscribers_reauthorize(&observe->lanes[lane->index]);
+}
+
+static void on_outage(struct loop *loop, struct loop_timer *timer)
+{
+    struct observe *observe = CONTAINER_OF(timer, struct observe, outage);
+    struct error error = ERROR_NONE;
+    observe->store_down = false;
+    if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
+        topic_fail_all(observe, &error);
+    }
+}
+
+void observe_store_changed(struct observe *observe)
+{
+    struct loop *loop = observe->api->lanes[0].loop;
+    bool down = check_store(observe->api, NULL) != EA_OK;
+    if (!down) {
+        loop_timer_stop(loop, &observe->outage);
+    } else if (!observe->store_down) {
+        loop_timer_start(loop, &observe->outage, mono_add_ms(loop_now(loop), OUTAGE_GRACE_MS));
+    }
+    observe->store_down = down;
 }
 
 struct observe *observe_new(struct api *api)
@@ -71,13 +113,14 @@ struct observe *observe_new(struct api *api)
         abort(); /* out of memory */
     }
     observe->api = api;
+    observe->outage.fire = on_outage;
     observe->seed = rng_next(rng);
     /* Numbers of two agents, or of two lives of one, do not meet. */
     observe->first.number = 1 + (rng_next(rng) >> 16);
     observe->last = observe->first;
     map_init(&observe->map);
     for (unsigned i = 0; i < n; i++) {
-        audience_lane_init(&observe->lanes[i], observe, &api->lanes[i]);
+        subscribers_lane_init(&observe->lanes[i], observe, &api->lanes[i]);
     }
     return observe;
 }
@@ -94,13 +137,14 @@ bool observe_is_busy(struct observe *observe, const struct api_lane *lane)
 void observe_free(struct observe *observe)
 {
     for (unsigned i = 0; i < observe->api->options.n_lanes; i++) {
-        audience_lane_fini(&observe->lanes[i]);
+        subscribers_lane_fini(&observe->lanes[i]);
     }
     for (size_t i = 0; i < RECENT_CHANGES; i++) {
         if (observe->recent[i] != NULL) {
             change_drop(observe->recent[i]);
         }
     }
+    loop_timer_stop(observe->api->lanes[0].loop, &observe->outage);
     map_fini(&observe->map);
     uv_mutex_destroy(&observe->lock);
     mem_free(observe);

@@ -1,7 +1,8 @@
 /* The observers of a topic on one lane: see observe.h. */
 #include <assert.h>
 
-#include "api/observe/observe.h"
+#include "api/access/authorize.h"
+#include "api/observe/internal.h"
 #include "base/mem.h"
 
 /* So many writes in one turn of the loop: others wait for it. */
@@ -29,77 +30,84 @@ static void unlock(struct observe_lane *lane)
 
 /* --- the queue of changes; behind the lock --- */
 
-static void queue_clear(struct audience *audience)
+static void queue_clear(struct subscribers *group)
 {
-    for (; audience->queue_n > 0; audience->queue_n--) {
-        change_drop(audience->queue[audience->queue_first]);
-        audience->queue_first = (audience->queue_first + 1) % audience->queue_room;
+    for (; group->queue_n > 0; group->queue_n--) {
+        change_drop(group->queue[group->queue_first]);
+        group->queue_first = (group->queue_first + 1) % group->queue_room;
     }
-    mem_free(audience->queue);
-    audience->queue = NULL;
-    audience->queue_room = 0;
-    audience->queue_first = 0;
+    mem_free(group->queue);
+    group->queue = NULL;
+    group->queue_room = 0;
+    group->queue_first = 0;
 }
 
-static void queue_grow(struct audience *audience)
+static void queue_grow(struct subscribers *group)
 {
-    size_t room = audience->queue_room == 0 ? 4 : 2 * audience->queue_room;
+    size_t room = group->queue_room == 0 ? 4 : 2 * group->queue_room;
     struct change **larger = mem_alloc(room * sizeof(struct change *));
-    for (size_t i = 0; i < audience->queue_n; i++) {
-        larger[i] = audience->queue[(audience->queue_first + i) % audience->queue_room];
+    for (size_t i = 0; i < group->queue_n; i++) {
+        larger[i] = group->queue[(group->queue_first + i) % group->queue_room];
     }
-    mem_free(audience->queue);
-    audience->queue = larger;
-    audience->queue_room = room;
-    audience->queue_first = 0;
+    mem_free(group->queue);
+    group->queue = larger;
+    group->queue_room = room;
+    group->queue_first = 0;
 }
 
-static void queue_add(struct audience *audience, struct change *change)
+static void queue_add(struct subscribers *group, struct change *change)
 {
-    if (audience->deaf || audience->lost) {
+    if (group->deaf || group->lost) {
         return;
     }
-    if (audience->queue_n == QUEUED_CHANGES_MAX) {
-        queue_clear(audience);
-        audience->lost = true;
+    if (group->queue_n == QUEUED_CHANGES_MAX) {
+        queue_clear(group);
+        group->lost = true;
         return;
     }
-    if (audience->queue_n == audience->queue_room) {
-        queue_grow(audience);
+    if (group->queue_n == group->queue_room) {
+        queue_grow(group);
     }
     change_use(change);
-    audience->queue[(audience->queue_first + audience->queue_n) % audience->queue_room] = change;
-    audience->queue_n++;
+    group->queue[(group->queue_first + group->queue_n) % group->queue_room] = change;
+    group->queue_n++;
 }
 
 /* NULL: there is none. */
-static struct change *queue_take(struct audience *audience)
+static struct change *queue_take(struct subscribers *group)
 {
-    if (audience->queue_n == 0) {
+    if (group->queue_n == 0) {
         return NULL;
     }
-    struct change *change = audience->queue[audience->queue_first];
-    audience->queue_first = (audience->queue_first + 1) % audience->queue_room;
-    if (--audience->queue_n == 0) {
-        queue_clear(audience);
+    struct change *change = group->queue[group->queue_first];
+    group->queue_first = (group->queue_first + 1) % group->queue_room;
+    if (--group->queue_n == 0) {
+        queue_clear(group);
     }
     return change;
 }
 
-void audience_wake(struct audience *audience, struct change *change)
+void subscribers_wake(struct subscribers *group, struct change *change)
 {
-    struct observe_lane *lane = audience->lane;
+    struct observe_lane *lane = group->lane;
     if (change != NULL) {
-        queue_add(audience, change);
+        queue_add(group, change);
     }
-    if (audience->deaf || !list_is_empty(&audience->busy)) {
+    if (group->deaf || !list_is_empty(&group->busy)) {
         return;
     }
-    list_insert(&lane->busy, &audience->busy);
+    list_insert(&lane->busy, &group->busy);
     if (!lane->posted) {
         lane->posted = true;
         loop_post(lane->lane->loop, &lane->message);
     }
+}
+
+void subscribers_reset(struct subscribers *group)
+{
+    queue_clear(group);
+    group->lost = true;
+    subscribers_wake(group, NULL);
 }
 
 /* --- observers --- */
@@ -112,8 +120,8 @@ static struct observer *observer_of_turn(struct list *turn)
 /* It hears no more of changes. */
 static void stop_listening(struct observer *observer)
 {
-    if (observer->audience->next == &observer->listens) {
-        observer->audience->next = observer->listens.next;
+    if (observer->group->next == &observer->listens) {
+        observer->group->next = observer->listens.next;
     }
     list_remove(&observer->listens);
 }
@@ -121,7 +129,7 @@ static void stop_listening(struct observer *observer)
 /* It goes on when the client has read. */
 static void wait_for_reader(struct observer *observer)
 {
-    struct observe_lane *lane = observer->audience->lane;
+    struct observe_lane *lane = observer->group->lane;
     struct loop *loop = lane->lane->loop;
     if (list_is_empty(&lane->slow)) {
         loop_timer_start(loop, &lane->look, mono_add_ms(loop_now(loop), LOOK_MS));
@@ -147,8 +155,8 @@ static void look_fire(struct loop *loop, struct loop_timer *timer)
         struct observer *observer = observer_of_turn(at);
         at = at->next;
         if (call_waiting(observer->call) <= WAITING_BYTES_LOW) {
-            list_move(&observer->audience->asking, &observer->turn);
-            audience_wake(observer->audience, NULL);
+            list_move(&observer->group->asking, &observer->turn);
+            subscribers_wake(observer->group, NULL);
         }
     }
     unlock(lane);
@@ -159,25 +167,26 @@ static void look_fire(struct loop *loop, struct loop_timer *timer)
 
 /* --- telling --- */
 
-static bool wants(const struct observer *observer, const struct change *change)
+bool subscribers_wants(const struct observer *observer, struct str kind, struct str election)
 {
-    return str_starts(change->election, observer->prefix);
+    return str_starts(election, observer->prefix) &&
+           (!observer->filtered || authorize_view(observer->call, kind, election));
 }
 
 /* Goes on telling the change; returns the writes that are left: none when somebody has been told so much in this turn that
  * his connection has to send first. */
-static unsigned tell_change(struct audience *audience, unsigned left)
+static unsigned tell_change(struct subscribers *group, unsigned left)
 {
-    uint64_t turn = audience->lane->turns;
-    while (audience->next != &audience->listening && left > 0) {
-        struct observer *observer = CONTAINER_OF(audience->next, struct observer, listens);
+    uint64_t turn = group->lane->turns;
+    while (group->next != &group->listening && left > 0) {
+        struct observer *observer = CONTAINER_OF(group->next, struct observer, listens);
         size_t most = list_is_empty(&observer->turn) ? WAITING_BYTES : WAITING_BYTES_PRESENT;
         bool is_full = observer->waiting > most;
         if (is_full && observer->told == turn) {
             return 0;
         }
-        audience->next = audience->next->next;
-        if (!wants(observer, audience->change)) {
+        group->next = group->next->next;
+        if (!subscribers_wants(observer, group->change->kind, group->change->election)) {
             continue;
         }
         if (is_full && call_waiting(observer->call) > most) {
@@ -186,21 +195,21 @@ static unsigned tell_change(struct audience *audience, unsigned left)
         }
         left--;
         observer->told = turn;
-        observer->waiting = call_tell(observer->call, audience->change->packed, audience->change->event);
+        observer->waiting = call_tell(observer->call, group->change->packed, group->change->event);
     }
-    if (audience->next == &audience->listening) {
-        change_drop(audience->change);
-        audience->change = NULL;
+    if (group->next == &group->listening) {
+        change_drop(group->change);
+        group->change = NULL;
     }
     return left;
 }
 
-/* Tells the parts that topic_present() has collected. */
+/* Tells the parts that snapshot_step() has collected. */
 static unsigned tell_parts(struct observe_lane *lane, struct observer *observer, bool last, unsigned left)
 {
     size_t waiting = 0;
     if (list_is_empty(&observer->listens)) {
-        list_insert(&observer->audience->listening, &observer->listens);
+        list_insert(&observer->group->listening, &observer->listens);
     }
     if (lane->n_parts == 0 && last) { /* nothing was missed; the answer begins all the same */
         (void)call_tell(observer->call, STR(""), STR(""));
@@ -216,83 +225,88 @@ static unsigned tell_parts(struct observe_lane *lane, struct observer *observer,
     } else if (waiting > WAITING_BYTES) {
         wait_for_reader(observer);
     } else {
-        list_move(&observer->audience->asking, &observer->turn);
+        list_move(&observer->group->asking, &observer->turn);
     }
     return left;
 }
 
-static void lag_all(struct audience *audience)
+static void lag_all(struct subscribers *group)
 {
-    while (!list_is_empty(&audience->listening)) {
-        lag(CONTAINER_OF(audience->listening.next, struct observer, listens));
+    while (!list_is_empty(&group->listening)) {
+        lag(CONTAINER_OF(group->listening.next, struct observer, listens));
     }
 }
 
-static void fail_all(struct audience *audience, const struct error *error)
+static void fail_all(struct subscribers *group, const struct error *error)
 {
-    while (!list_is_empty(&audience->observers)) {
-        struct observer *observer = CONTAINER_OF(audience->observers.next, struct observer, of_audience);
+    while (!list_is_empty(&group->observers)) {
+        struct observer *observer = CONTAINER_OF(group->observers.next, struct observer, of_group);
         struct call *call = observer->call;
-        audience_remove(observer);
+        subscribers_remove(observer);
         call_fail(call, error->code, str_of(error->text));
     }
 }
 
-/* One step of an audience that has something to do; returns the writes that are left. */
-static unsigned step(struct audience *audience, unsigned left)
+/* One step of a group that has something to do; returns the writes that are left. */
+static unsigned step(struct subscribers *group, unsigned left)
 {
-    struct observe_lane *lane = audience->lane;
-    const struct topic *topic = audience->topic;
-    if (audience->change != NULL) {
-        return tell_change(audience, left);
+    struct observe_lane *lane = group->lane;
+    const struct topic *topic = group->topic;
+    if (group->change != NULL) {
+        return tell_change(group, left);
     }
     lock(lane);
-    if (audience->lost) {
-        audience->lost = false;
+    if (group->lost) {
+        group->lost = false;
         unlock(lane);
-        lag_all(audience);
+        lag_all(group);
         return left;
     }
-    audience->change = queue_take(audience);
-    audience->next = audience->listening.next;
+    if (topic->stale && topic->state == TOPIC_READY && !group->deaf) {
+        unlock(lane);
+        topic_refresh(lane, group->topic);
+        return left;
+    }
+    group->change = queue_take(group);
+    group->next = group->listening.next;
     bool failed = topic->state == TOPIC_FAILED;
     struct observer *observer = NULL;
     bool last = false;
-    if (audience->change == NULL && topic->state == TOPIC_READY && !list_is_empty(&audience->asking)) {
-        observer = observer_of_turn(audience->asking.next);
-        last = topic_present(lane, topic, observer);
+    if (group->change == NULL && topic->state == TOPIC_READY && !list_is_empty(&group->asking)) {
+        observer = observer_of_turn(group->asking.next);
+        last = snapshot_step(lane, topic, observer);
     }
-    if (audience->change == NULL && observer == NULL) {
-        list_remove(&audience->busy);
+    if (group->change == NULL && observer == NULL) {
+        list_remove(&group->busy);
     } else {
-        list_move(&lane->busy, &audience->busy); /* behind the others */
+        list_move(&lane->busy, &group->busy); /* behind the others */
     }
     unlock(lane);
     if (failed) {
-        fail_all(audience, &topic->error);
+        fail_all(group, &topic->error);
     } else if (observer != NULL) {
         left = tell_parts(lane, observer, last, left);
     }
     return left;
 }
 
-static struct audience *first_busy(struct observe_lane *lane)
+static struct subscribers *first_busy(struct observe_lane *lane)
 {
     lock(lane);
     struct list *first = list_is_empty(&lane->busy) ? NULL : lane->busy.next;
     unlock(lane);
-    return first != NULL ? CONTAINER_OF(first, struct audience, busy) : NULL;
+    return first != NULL ? CONTAINER_OF(first, struct subscribers, busy) : NULL;
 }
 
 static void run(struct loop *loop, struct loop_task *task)
 {
     struct observe_lane *lane = CONTAINER_OF(task, struct observe_lane, task);
-    struct audience *audience = first_busy(lane);
+    struct subscribers *group = first_busy(lane);
     lane->turns++;
-    for (unsigned left = WRITES_A_TURN; audience != NULL && left > 0; audience = first_busy(lane)) {
-        left = step(audience, left);
+    for (unsigned left = WRITES_A_TURN; group != NULL && left > 0; group = first_busy(lane)) {
+        left = step(group, left);
     }
-    if (audience != NULL) {
+    if (group != NULL) {
         loop_at_end(loop, LOOP_STAGE_FREE, task); /* when connections have sent what they were told */
     }
 }
@@ -310,75 +324,98 @@ static void deliver(struct loop *loop, struct loop_message *message)
 
 /* --- coming and going --- */
 
-void audience_add(struct audience *audience, struct observer *observer)
+/* Every other topic is authorized as a whole. */
+static bool needs_filter(const struct observer *observer)
 {
-    struct observe_lane *lane = audience->lane;
-    observer->audience = audience;
+    return str_eq(observer->group->topic->kind, STR(KIND_ANY)) &&
+           !authorize_view(observer->call, STR("*"), STR("*"));
+}
+
+void subscribers_reauthorize(struct observe_lane *lane)
+{
+    for (struct list *group = lane->groups.next; group != &lane->groups; group = group->next) {
+        struct list *observers = &CONTAINER_OF(group, struct subscribers, of_lane)->observers;
+        for (struct list *at = observers->next; at != observers; at = at->next) {
+            struct observer *observer = CONTAINER_OF(at, struct observer, of_group);
+            bool was_filtered = observer->filtered;
+            observer->filtered = needs_filter(observer);
+            if ((was_filtered || observer->filtered) && !list_is_empty(&observer->listens)) {
+                lag(observer);
+            }
+        }
+    }
+}
+
+void subscribers_add(struct subscribers *group, struct observer *observer)
+{
+    struct observe_lane *lane = group->lane;
+    observer->group = group;
+    observer->filtered = needs_filter(observer);
     list_init(&observer->listens);
-    list_insert(&audience->observers, &observer->of_audience);
-    list_insert(&audience->asking, &observer->turn);
-    loop_timer_stop(lane->lane->loop, &audience->leave);
+    list_insert(&group->observers, &observer->of_group);
+    list_insert(&group->asking, &observer->turn);
+    loop_timer_stop(lane->lane->loop, &group->leave);
     lock(lane);
-    audience->deaf = false;
-    audience_wake(audience, NULL);
+    group->deaf = false;
+    subscribers_wake(group, NULL);
     unlock(lane);
 }
 
-void audience_remove(struct observer *observer)
+void subscribers_remove(struct observer *observer)
 {
-    struct audience *audience = observer->audience;
-    struct observe_lane *lane = audience->lane;
+    struct subscribers *group = observer->group;
+    struct observe_lane *lane = group->lane;
     struct loop *loop = lane->lane->loop;
     stop_listening(observer);
     list_remove(&observer->turn);
-    list_remove(&observer->of_audience);
-    if (list_is_empty(&audience->observers)) {
+    list_remove(&observer->of_group);
+    if (list_is_empty(&group->observers)) {
         lock(lane);
-        audience->deaf = true;
-        queue_clear(audience);
+        group->deaf = true;
+        queue_clear(group);
         unlock(lane);
-        loop_timer_start(loop, &audience->leave, mono_add_ms(loop_now(loop), LEAVE_MS));
+        loop_timer_start(loop, &group->leave, mono_add_ms(loop_now(loop), LEAVE_MS));
     }
 }
 
 static void leave_fire(struct loop *loop, struct loop_timer *timer)
 {
-    topic_leave(CONTAINER_OF(timer, struct audience, leave));
+    topic_leave(CONTAINER_OF(timer, struct subscribers, leave));
 }
 
 /* --- life --- */
 
-struct audience *audience_new(struct observe_lane *lane, struct topic *topic)
+struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *topic)
 {
-    struct audience *audience = mem_zalloc(sizeof *audience);
-    audience->lane = lane;
-    audience->topic = topic;
-    audience->deaf = true;
-    audience->leave.fire = leave_fire;
-    list_init(&audience->busy);
-    list_init(&audience->observers);
-    list_init(&audience->listening);
-    list_init(&audience->asking);
-    list_insert(&lane->audiences, &audience->of_lane);
-    list_insert(&topic->audiences, &audience->of_topic);
-    return audience;
+    struct subscribers *group = mem_zalloc(sizeof *group);
+    group->lane = lane;
+    group->topic = topic;
+    group->deaf = true;
+    group->leave.fire = leave_fire;
+    list_init(&group->busy);
+    list_init(&group->observers);
+    list_init(&group->listening);
+    list_init(&group->asking);
+    list_insert(&lane->groups, &group->of_lane);
+    list_insert(&topic->groups, &group->of_topic);
+    return group;
 }
 
-void audience_free(struct audience *audience)
+void subscribers_free(struct subscribers *group)
 {
-    assert(list_is_empty(&audience->observers));
-    loop_timer_stop(audience->lane->lane->loop, &audience->leave);
-    if (audience->change != NULL) {
-        change_drop(audience->change);
+    assert(list_is_empty(&group->observers));
+    loop_timer_stop(group->lane->lane->loop, &group->leave);
+    if (group->change != NULL) {
+        change_drop(group->change);
     }
-    queue_clear(audience);
-    list_remove(&audience->busy);
-    list_remove(&audience->of_lane);
-    list_remove(&audience->of_topic);
-    mem_free(audience);
+    queue_clear(group);
+    list_remove(&group->busy);
+    list_remove(&group->of_lane);
+    list_remove(&group->of_topic);
+    mem_free(group);
 }
 
-void audience_lane_init(struct observe_lane *lane, struct observe *observe, struct api_lane *api)
+void subscribers_lane_init(struct observe_lane *lane, struct observe *observe, struct api_lane *api)
 {
     *lane = (struct observe_lane){.observe = observe, .lane = api};
     lane->message.deliver = deliver;
@@ -386,24 +423,24 @@ void audience_lane_init(struct observe_lane *lane, struct observe *observe, stru
     lane->look.fire = look_fire;
     list_init(&lane->busy);
     list_init(&lane->slow);
-    list_init(&lane->audiences);
+    list_init(&lane->groups);
 }
 
-void audience_lane_fini(struct observe_lane *lane)
+void subscribers_lane_fini(struct observe_lane *lane)
 {
     assert(list_is_empty(&lane->slow));
-    while (!list_is_empty(&lane->audiences)) {
-        topic_leave(CONTAINER_OF(lane->audiences.next, struct audience, of_lane));
+    while (!list_is_empty(&lane->groups)) {
+        topic_leave(CONTAINER_OF(lane->groups.next, struct subscribers, of_lane));
     }
     loop_timer_stop(lane->lane->loop, &lane->look);
     mem_free(lane->parts);
 }
 
-void audience_finish(struct observe_lane *lane)
+void subscribers_finish(struct observe_lane *lane)
 {
     struct error error = ERROR_NONE;
-    (void)error_set(&error, EA_LEAVING, "the agent shuts down");
-    for (struct list *at = lane->audiences.next; at != &lane->audiences; at = at->next) {
-        fail_all(CONTAINER_OF(at, struct audience, of_lane), &error);
+    (void)error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
+    for (struct list *at = lane->groups.next; at != &lane->groups; at = at->next) {
+        fail_all(CONTAINER_OF(at, struct subscribers, of_lane), &error);
     }
 }

@@ -1,15 +1,11 @@
 /* What is observed: see observe.h. */
 #include <assert.h>
 
-#include "api/observe/observe.h"
-#include "api/services.h"
+#include "api/observe/internal.h"
 #include "base/mem.h"
 #include "core/names.h"
 
-/* Parts of the present state in one go, and how much of the standings is looked through for them. */
-#define PARTS_A_STEP 64
-#define LOOKS_A_STEP 4096
-#define PAGE_ROWS    1000
+#define PAGE_ROWS 1000
 
 static void lock(struct observe *observe)
 {
@@ -50,7 +46,7 @@ static struct topic *add(struct observe *observe, struct str kind, struct str el
     topic->kind = str_from(topic->bytes, kind.n);
     topic->election = str_from(topic->bytes + kind.n, election.n);
     topic->since = observe->last.number;
-    list_init(&topic->audiences);
+    list_init(&topic->groups);
     standings_init(&topic->standings, observe->seed);
     map_add(&observe->map, &topic->node, hash_of(observe, kind, election));
     atomic_fetch_add_explicit(&observe->topics, 1, memory_order_relaxed);
@@ -69,7 +65,7 @@ static void retire(struct observe *observe, struct topic *topic)
 
 static void settle(struct observe *observe, struct topic *topic)
 {
-    if (topic->reads == 0 && list_is_empty(&topic->audiences)) {
+    if (topic->reads == 0 && list_is_empty(&topic->groups)) {
         retire(observe, topic);
         standings_fini(&topic->standings);
         mem_free(topic);
@@ -78,17 +74,65 @@ static void settle(struct observe *observe, struct topic *topic)
 
 static void wake_all(struct topic *topic, struct change *change)
 {
-    for (struct list *at = topic->audiences.next; at != &topic->audiences; at = at->next) {
-        audience_wake(CONTAINER_OF(at, struct audience, of_topic), change);
+    for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
+        subscribers_wake(CONTAINER_OF(at, struct subscribers, of_topic), change);
     }
 }
 
-static bool topic_has(const struct topic *topic, const struct change *change)
+static void fail(struct observe *observe, struct topic *topic, const struct error *error)
 {
-    if (topic->election.n > 0 && !str_eq(topic->election, change->election)) {
-        return false;
+    topic->state = TOPIC_FAILED;
+    topic->error = *error;
+    retire(observe, topic);
+    wake_all(topic, NULL);
+}
+
+struct failure {
+    struct observe *observe;
+    const struct error *error;
+};
+
+static void fail_visited(struct map_node *node, void *arg)
+{
+    const struct failure *failure = arg;
+    fail(failure->observe, CONTAINER_OF(node, struct topic, node), failure->error);
+}
+
+void topic_fail_all(struct observe *observe, const struct error *error)
+{
+    lock(observe);
+    for (uint64_t cursor = 0; observe->map.nodes > 0;) {
+        cursor = map_scan(&observe->map, cursor, fail_visited, &(struct failure){observe, error});
     }
-    return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, change->kind);
+    unlock(observe);
+}
+
+static void mark_stale(const struct observe *observe, struct str kind, struct str election)
+{
+    struct topic *topic = find(observe, kind, election);
+    if (topic != NULL) {
+        topic->stale = true;
+        wake_all(topic, NULL);
+    }
+}
+
+static void mark_election_stale(const struct observe *observe, struct str kind, struct str election)
+{
+    mark_stale(observe, kind, election);
+    mark_stale(observe, kind, STR(""));
+    mark_stale(observe, STR(KIND_ANY), STR(""));
+}
+
+void observe_lagged(struct observe *observe, struct str kind, struct str election)
+{
+    uint64_t hash = hash_of(observe, kind, election);
+    struct ended_tenure *ended = &observe->ended[hash % ENDED_TENURES];
+    lock(observe);
+    if (ended->election == hash) {
+        *ended = (struct ended_tenure){.election = 0};
+    }
+    mark_election_stale(observe, kind, election);
+    unlock(observe);
 }
 
 /* --- changes; behind the lock --- */
@@ -103,6 +147,7 @@ static struct change *remember(struct observe *observe, const struct election_ev
         .election = event->election,
         .leader = event->leader,
         .previous = event->previous,
+        .metadata = event->metadata,
         .token = event->token,
         .id = observe->last,
     });
@@ -136,8 +181,13 @@ static bool is_over(struct observe *observe, const struct election_event *event)
     struct ended_tenure *ended = &observe->ended[hash % ENDED_TENURES];
     bool known = ended->election == hash && event->token <= ended->token;
     bool begins = event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER;
-    if (!begins && !known) {
-        *ended = (struct ended_tenure){hash, event->token};
+    bool same = known && event->token == ended->token;
+    if (!begins && (!known || same)) {
+        *ended = (struct ended_tenure){hash, event->token, event->action == ACTION_EXPIRED};
+    } else if (same && ended->expired) {
+        /* Either this event is late, or the lease was renewed while the agent was stalled. Only a read can tell. */
+        ended->expired = false;
+        mark_election_stale(observe, event->kind, event->election);
     }
     return begins && known;
 }
@@ -155,104 +205,6 @@ void observe_event(struct observe *observe, const struct election_event *event)
         tell_topic(observe, STR(KIND_ANY), STR(""), event, &change);
     }
     unlock(observe);
-}
-
-/* --- the present state; behind the lock --- */
-
-static void add_part(struct observe_lane *lane, struct change *part)
-{
-    if (lane->n_parts == lane->parts_room) {
-        lane->parts_room = lane->parts_room == 0 ? PARTS_A_STEP : 2 * lane->parts_room;
-        lane->parts = mem_realloc(lane->parts, lane->parts_room * sizeof(struct change *));
-    }
-    lane->parts[lane->n_parts++] = part;
-}
-
-/* A word about the stream itself, or about an election that nobody leads. */
-static void add_word(struct observe_lane *lane, const struct topic *topic, const char *action, bool last)
-{
-    add_part(lane, change_new(&(struct change_words){
-                       .action = action,
-                       .at = loop_wall(lane->lane->loop),
-                       .kind = topic->kind,
-                       .election = topic->election,
-                       .id = last ? lane->observe->last : (struct change_id){0, 0},
-                   }));
-}
-
-struct presenting {
-    struct observe_lane *lane;
-    const struct observer *observer;
-    bool alone; /* an election by itself: the first part is the last */
-};
-
-static void present_standing(void *arg, const struct standing *standing)
-{
-    const struct presenting *presenting = arg;
-    if (!str_starts(standing->election, presenting->observer->prefix)) {
-        return;
-    }
-    add_part(presenting->lane,
-             change_new(&(struct change_words){
-                 .action = CHANGE_LEADS,
-                 .at = standing->since,
-                 .kind = standing->kind,
-                 .election = standing->election,
-                 .leader = standing->leader,
-                 .token = standing->token,
-                 .id = presenting->alone ? presenting->lane->observe->last : (struct change_id){0, 0},
-             }));
-}
-
-/* An observer comes back: what it has missed, if all of that is remembered. */
-static bool resume(struct observe_lane *lane, const struct topic *topic, const struct observer *observer)
-{
-    const struct observe *observe = lane->observe;
-    struct change_id seen = observer->last;
-    struct change_id newest = observe->last;
-    if (seen.number < topic->since || seen.number > newest.number ||
-        newest.number - seen.number >= RECENT_CHANGES) {
-        return false;
-    }
-    const struct change *at = observe->recent[seen.number % RECENT_CHANGES];
-    struct change_id there = at != NULL && at->id.number == seen.number ? at->id : observe->first;
-    if (there.number != seen.number || there.token != seen.token) {
-        return false; /* another agent's, or from before the start */
-    }
-    for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
-        struct change *change = observe->recent[i % RECENT_CHANGES];
-        if (topic_has(topic, change) && str_starts(change->election, observer->prefix)) {
-            change_use(change);
-            add_part(lane, change);
-        }
-    }
-    return true;
-}
-
-bool topic_present(struct observe_lane *lane, const struct topic *topic, struct observer *observer)
-{
-    if (observer->last.number != 0 && resume(lane, topic, observer)) {
-        return true;
-    }
-    observer->last.number = 0;
-    if (observer->lagged) {
-        observer->lagged = false;
-        add_word(lane, topic, CHANGE_LAGGED, false);
-    }
-    struct presenting presenting = {lane, observer, topic->election.n > 0};
-    size_t before = lane->n_parts;
-    for (unsigned looks = 0; looks < LOOKS_A_STEP && lane->n_parts < PARTS_A_STEP; looks++) {
-        observer->cursor = standings_walk(&topic->standings, observer->cursor, present_standing, &presenting);
-        if (observer->cursor == 0) {
-            if (!presenting.alone) {
-                add_word(lane, topic, CHANGE_COMPLETE, true);
-            } else if (lane->n_parts == before) {
-                add_word(lane, topic, CHANGE_VACANT, true);
-            }
-            return true;
-        }
-    }
-    return false;
 }
 
 /* --- asking the store --- */
@@ -292,9 +244,9 @@ static void read_failed(struct reading *reading)
     struct str why = request->why.n > 0 ? request->why : str_of(err_text(request->err));
     lock(reading->lane->observe);
     if (topic->state == TOPIC_READING) {
-        topic->state = TOPIC_FAILED;
-        (void)error_set(&topic->error, request->err, "the store cannot decide: %.*s", STR_ARG(why));
-        retire(reading->lane->observe, topic);
+        struct error error;
+        (void)error_set(&error, request->err, "the store cannot decide: %.*s", STR_ARG(why));
+        fail(reading->lane->observe, topic, &error);
     }
     read_over(reading);
 }
@@ -314,7 +266,7 @@ static void submit_next(struct loop *loop, struct loop_task *task)
     struct reading *reading = CONTAINER_OF(task, struct reading, next);
     if (atomic_load(&reading->lane->lane->api->draining)) { /* the store may be closed by now */
         reading->request.err = EA_UNAVAILABLE;
-        reading->request.why = STR("the agent shuts down");
+        reading->request.why = str_of(err_text(EA_LEAVING));
         read_failed(reading);
     } else {
         submit(reading);
@@ -359,8 +311,7 @@ static void take_row(struct reading *reading, const struct election_leader *row,
     if (reading->request.op == OP_KINDS) {
         buf_format(&reading->kinds, "%.*s\n", STR_ARG(row->election));
     } else if (row->leader.n > 0) {
-        (void)standings_row(&reading->topic->standings, reading->request.kind, row->election, row->leader,
-                            row->token, since);
+        (void)standings_row(&reading->topic->standings, reading->request.kind, row, since);
     }
 }
 
@@ -379,11 +330,13 @@ static void read_done(struct election_request *request)
             take_row(reading, &request->list.leaders[i], now);
         }
     } else if (request->err == EA_OK) {
-        struct election_leader row = {request->election, request->tenure.leader, request->tenure.token};
+        struct election_leader row = {request->election, request->tenure.leader, request->tenure.token,
+                                      request->tenure.metadata};
         take_row(reading, &row, request->tenure.elected_at);
     }
-    if (!next_page(reading)) {
-        reading->topic->state = TOPIC_READY;
+    bool failed = reading->topic->state == TOPIC_FAILED;
+    if (failed || !next_page(reading)) {
+        reading->topic->state = failed ? TOPIC_FAILED : TOPIC_READY;
         read_over(reading);
         return;
     }
@@ -417,20 +370,42 @@ static void read_begin(struct observe_lane *lane, struct topic *topic)
     submit(reading);
 }
 
-/* --- audiences --- */
-
-static struct audience *audience_on(const struct topic *topic, const struct observe_lane *lane)
+void topic_refresh(struct observe_lane *lane, struct topic *topic)
 {
-    for (struct list *at = topic->audiences.next; at != &topic->audiences; at = at->next) {
-        struct audience *audience = CONTAINER_OF(at, struct audience, of_topic);
-        if (audience->lane == lane) {
-            return audience;
+    struct observe *observe = lane->observe;
+    lock(observe);
+    if (!topic->stale || topic->state != TOPIC_READY) { /* another lane was first */
+        unlock(observe);
+        return;
+    }
+    topic->stale = false;
+    topic->state = TOPIC_READING;
+    topic->since = observe->last.number + 1; /* no stream may resume across the gap */
+    topic->reads++;
+    standings_fini(&topic->standings);
+    standings_init(&topic->standings, observe->seed);
+    standings_read_begin(&topic->standings);
+    for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
+        subscribers_reset(CONTAINER_OF(at, struct subscribers, of_topic));
+    }
+    unlock(observe);
+    read_begin(lane, topic);
+}
+
+/* --- groups --- */
+
+static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_lane *lane)
+{
+    for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
+        struct subscribers *group = CONTAINER_OF(at, struct subscribers, of_topic);
+        if (group->lane == lane) {
+            return group;
         }
     }
     return NULL;
 }
 
-struct audience *topic_join(struct observe_lane *lane, struct str kind, struct str election)
+struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struct str election)
 {
     struct observe *observe = lane->observe;
     lock(observe);
@@ -441,23 +416,23 @@ struct audience *topic_join(struct observe_lane *lane, struct str kind, struct s
         topic->reads++;
         standings_read_begin(&topic->standings);
     }
-    struct audience *audience = audience_on(topic, lane);
-    if (audience == NULL) {
-        audience = audience_new(lane, topic);
+    struct subscribers *group = subscribers_on(topic, lane);
+    if (group == NULL) {
+        group = subscribers_new(lane, topic);
     }
     unlock(observe);
     if (fresh) {
         read_begin(lane, topic);
     }
-    return audience;
+    return group;
 }
 
-void topic_leave(struct audience *audience)
+void topic_leave(struct subscribers *group)
 {
-    struct observe *observe = audience->lane->observe;
-    struct topic *topic = audience->topic;
+    struct observe *observe = group->lane->observe;
+    struct topic *topic = group->topic;
     lock(observe);
-    audience_free(audience);
+    subscribers_free(group);
     settle(observe, topic);
     unlock(observe);
 }

@@ -26,8 +26,7 @@ struct order {
 
 struct control {
     struct api *api;
-    struct loop *loop; /* of lane 0, which everything but `state` belongs to */
-    atomic_int state;
+    struct loop *loop; /* of lane 0, which owns this struct */
     struct store_memo memo;
     bool asking;
     bool began; /* somebody may wait for readiness */
@@ -38,25 +37,20 @@ struct control {
 
 static const char *const words[] = {[CONTROL_ACTIVE] = "active", [CONTROL_STANDBY] = "standby"};
 
-enum control_state control_state(const struct api *api)
-{
-    return (enum control_state)atomic_load_explicit(&api->control->state, memory_order_relaxed);
-}
-
 static void become(struct control *control, enum control_state state)
 {
     enum control_state before = control_state(control->api);
     if (state == before) {
         return;
     }
-    atomic_store_explicit(&control->state, (int)state, memory_order_relaxed);
+    atomic_store_explicit(&control->api->state, (int)state, memory_order_relaxed);
     if (state == CONTROL_STANDBY) {
         log_warning("agent", "stands by: nobody is elected or extended here");
     } else if (before == CONTROL_STANDBY) {
         log_info("agent", "is active: it elects again");
     }
     if (control->began) {
-        api_readiness_changed(control->api);
+        readiness_changed(control->api);
     }
 }
 
@@ -155,7 +149,6 @@ struct control *control_new(struct api *api)
     control->loop = api->lanes[0].loop;
     control->end = &control->first;
     control->timer.fire = fire;
-    api->control = control;
     ask(control, NULL);
     control->began = true;
     return control;
@@ -174,17 +167,6 @@ void control_free(struct control *control)
 
 /* --- calls --- */
 
-/* The store has not said it yet: whoever asks is told what it lacks. */
-static void fail_unknown(struct call *call)
-{
-    struct store_status store;
-    char text[sizeof store.why + 64];
-    store_status(call->lane->store, &store);
-    (void)snprintf(text, sizeof text, "the agent does not know yet whether it stands by%s%s",
-                   store.why[0] != '\0' ? ": " : "", store.why);
-    call_fail(call, EA_UNAVAILABLE, str_of(text));
-}
-
 bool control_refuses(struct call *call)
 {
     enum control_state state = control_state(call->lane->api);
@@ -192,7 +174,9 @@ bool control_refuses(struct call *call)
         return false;
     }
     if (state == CONTROL_UNKNOWN) {
-        fail_unknown(call);
+        char why[API_WHY_BYTES];
+        enum err err = readiness_check(call->lane->api, why);
+        call_fail(call, err != EA_OK ? err : EA_UNAVAILABLE, str_of(why));
         return true;
     }
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
@@ -201,7 +185,7 @@ bool control_refuses(struct call *call)
         const PB(CampaignRequest) *request = (const PB(CampaignRequest) *)(const void *)call->request;
         lost.kind = request->kind[0] != '\0' ? request->kind : (char *)KIND_DEFAULT;
         call_answer(call, &lost.base);
-    } else if (!call->by_path) {
+    } else if (!call->by_path && call->method->response == no.base.descriptor) {
         call_answer(call, &no.base);
     } else {
         call_fail(call, EA_STANDBY, STR("this agent stands by, and decides nothing"));

@@ -6,17 +6,13 @@
 #ifndef EA_API_SERVICE_CONTROL_H
 #define EA_API_SERVICE_CONTROL_H
 
-#include "api/call/lane.h"
+#include "api/call/readiness.h"
 
 struct call;
 
 struct control *
 control_new(struct api *api); /* begins to read; the loops do not run yet, and the lanes are there */
 void control_free(struct control *control);
-
-enum control_state { CONTROL_UNKNOWN, CONTROL_ACTIVE, CONTROL_STANDBY };
-/* Any thread. */
-enum control_state control_state(const struct api *api);
 
 /* True: the call was answered, since the agent decides nothing. For what elects, extends and ends. */
 bool control_refuses(struct call *call);

@@ -2,6 +2,7 @@
  * Health checking (api/health.proto): Check answers once, Watch sends every change of the status on this
  * lane's streams. The status is a value, not a log: a watcher that reads slowly skips what is past.
  */
+#include "api/call/readiness.h"
 #include "api/codec/pb.h"
 #include "api/codec/protobuf.h"
 #include "api/services.h"
@@ -45,7 +46,7 @@ static enum serving serving_now(const struct service *service, const struct api_
     if (service == NULL) {
         return SERVICE_UNKNOWN;
     }
-    return service->lives || api_ready(lane->api, why) ? SERVING : NOT_SERVING;
+    return service->lives || readiness_check(lane->api, why) == EA_OK ? SERVING : NOT_SERVING;
 }
 
 static check_response response_of(enum serving serving)

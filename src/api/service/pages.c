@@ -1,6 +1,6 @@
 /* The pages for probes, metrics and the API's description. */
+#include "api/call/readiness.h"
 #include "api/embedded.h"
-#include "api/service/control.h"
 #include "api/services.h"
 #include "api/transport/rest.h"
 #include "base/mem.h"
@@ -25,10 +25,11 @@ void page_livez(struct exchange *ex, struct api_lane *lane)
 void page_readyz(struct exchange *ex, struct api_lane *lane)
 {
     char why[API_WHY_BYTES];
-    if (api_ready(lane->api, why)) {
+    enum err err = readiness_check(lane->api, why);
+    if (err == EA_OK) {
         page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
     } else {
-        rest_fail(ex, 503, atomic_load(&lane->api->draining) ? EA_LEAVING : EA_UNAVAILABLE, str_of(why));
+        rest_fail(ex, 503, err, str_of(why));
     }
 }
 
@@ -58,4 +59,42 @@ void page_openapi(struct exchange *ex, struct api_lane *lane)
 {
     const struct http_field fields[] = {{STR("content-type"), STR("application/yaml")}};
     exchange_answer(ex, 200, fields, 1, str_from(embedded_openapi, embedded_openapi_bytes));
+}
+
+/* --- the status page: static files that hold no data and call the API like any other client --- */
+
+/* Nothing from outside, no code or style but that of the files, no frame around it. */
+#define POLICY                                                                                      \
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " \
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+
+static const struct embedded_web *find(struct str path)
+{
+    const char *slash = memrchr(path.p, '/', path.n); /* a path begins with one */
+    struct str name = str_from(slash + 1, (size_t)(path.p + path.n - slash) - 1);
+    for (size_t i = 0; i < embedded_n_web; i++) {
+        if (str_eq(embedded_web[i].name, name.n > 0 ? name : STR("index.html"))) {
+            return &embedded_web[i];
+        }
+    }
+    return NULL;
+}
+
+void page_status(struct exchange *ex, struct api_lane *lane)
+{
+    const struct embedded_web *file = find(ex->path);
+    if (file == NULL) {
+        rest_fail(ex, 404, EA_UNKNOWN_METHOD, STR("no such path"));
+        return;
+    }
+    const struct http_field fields[] = {
+        {STR("content-type"), file->type},
+        {STR("etag"), file->etag},
+        {STR("cache-control"), STR("no-cache")}, /* kept, but asked about: another version has another page */
+        {STR("content-security-policy"), STR(POLICY)},
+        {STR("x-content-type-options"), STR("nosniff")},
+        {STR("referrer-policy"), STR("no-referrer")},
+    };
+    bool known = str_eq(ex->header[HTTP_IF_NONE_MATCH], file->etag);
+    exchange_answer(ex, known ? 304 : 200, fields, ARRAY_LENGTH(fields), known ? STR("") : file->bytes);
 }

@@ -1,6 +1,6 @@
 #include "api/transport/grpc.h"
 
-#include "api/call/call.h"
+#include "api/access/admit.h"
 #include "api/codec/protobuf.h"
 #include "base/mem.h"
 
@@ -52,7 +52,12 @@ static void abort_call(struct call *call, enum err err, struct str message)
 
 static void lost(struct grpc_call *grpc)
 {
-    call_lost(grpc->user);
+    struct call *call = grpc->user;
+    if (call->dialog && !call->begun) {
+        call_fail(call, EA_CANCELLED, STR("")); /* no service owns the call yet */
+    } else {
+        call_lost(call);
+    }
 }
 
 static const struct call_protocol protocol = {
@@ -63,20 +68,20 @@ static const struct call_protocol protocol = {
     .abort = abort_call,
 };
 
-static struct call *begin(struct grpc_call *grpc)
+static struct call *begin(const struct api_method *method, struct grpc_call *grpc)
 {
-    struct call *call = call_new(grpc->server_user, &api_methods[grpc->method->id], grpc->ex);
+    struct call *call = call_new(grpc->server_user, method, grpc->ex);
     call->deadline = grpc->deadline;
     call->protocol = &protocol;
     call->carrier = grpc;
     grpc->user = call;
     grpc->on_cancel = lost;
-    return call_admit(call) ? call : NULL;
+    return admit_call(call) ? call : NULL;
 }
 
-void grpc_bind_call(struct grpc_call *grpc, struct str message)
+static void bind_unary(const struct api_method *method, struct grpc_call *grpc, struct str message)
 {
-    struct call *call = begin(grpc);
+    struct call *call = begin(method, grpc);
     if (call == NULL) {
         return;
     }
@@ -88,7 +93,7 @@ void grpc_bind_call(struct grpc_call *grpc, struct str message)
         return;
     }
     call->request = request;
-    call_run(call); /* all that it needs is in the arena now */
+    admit_run(call); /* all that it needs is in the arena now */
 }
 
 /* --- dialogs --- */
@@ -107,7 +112,7 @@ static void on_first(struct grpc_call *grpc, struct str message)
         call_fail(call, err, str_of(error.text));
     } else {
         call->request = request;
-        call_run(call);
+        admit_run(call);
     }
 }
 
@@ -139,12 +144,21 @@ static void on_client_end(struct grpc_call *grpc)
     }
 }
 
-void grpc_bind_dialog(struct grpc_call *grpc, struct str message)
+static void bind_dialog(const struct api_method *method, struct grpc_call *grpc)
 {
-    struct call *call = begin(grpc);
+    struct call *call = begin(method, grpc);
     if (call != NULL) {
         call->dialog = true;
         grpc->on_message = on_message;
         grpc->on_client_end = on_client_end;
+    }
+}
+
+void grpc_bind(const struct api_method *method, struct grpc_call *grpc, struct str message)
+{
+    if (method->answer == ANSWER_DIALOG) {
+        bind_dialog(method, grpc);
+    } else {
+        bind_unary(method, grpc, message);
     }
 }

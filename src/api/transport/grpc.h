@@ -1,12 +1,10 @@
-/* gRPC to calls and back: the on_call of every unary row of methods.def. Internal to api/. */
+/* The gRPC transport: turns gRPC requests into calls, and their results into gRPC responses. */
 #ifndef EA_API_TRANSPORT_GRPC_H
 #define EA_API_TRANSPORT_GRPC_H
 
-#include "http/grpc.h"
+#include "api/call/method.h"
 
-/* Decodes the message and calls the service; what is no such message is answered INVALID_ARGUMENT. `message` is valid
- * during the call only. Loop thread. */
-void grpc_bind_dialog(struct grpc_call *grpc, struct str message); /* of ANSWER_DIALOG */
-void grpc_bind_call(struct grpc_call *grpc, struct str message);
+/* Decodes the request and runs the method. `message` is needed only until this returns. */
+void grpc_bind(const struct api_method *method, struct grpc_call *grpc, struct str message);
 
 #endif

@@ -2,12 +2,13 @@
 
 #include <assert.h>
 
+#include "api/access/admit.h"
+#include "api/access/authorize.h"
 #include "api/call/call.h"
 #include "api/codec/json_decode.h"
 #include "api/codec/json_encode.h"
 #include "api/codec/json_writer.h"
 #include "api/codec/protobuf.h"
-#include "api/services.h"
 #include "api/transport/sse.h"
 #include "base/mem.h"
 #include "core/names.h"
@@ -100,20 +101,21 @@ static void add_brief(struct rest_route *route, const struct api_method *method)
     route->kind_left_out = true;
 }
 
-struct rest *rest_new(bool admin, bool metrics)
+struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struct api_page pages[API_PAGES],
+                      bool admin, bool metrics)
 {
     struct rest *rest = mem_zalloc(sizeof *rest);
     rest->router = router_new();
     for (size_t i = 0; i < METHOD_COUNT; i++) {
-        if (api_methods[i].path != NULL && (!admin || api_methods[i].verb == HTTP_GET)) {
-            add_method(rest, &api_methods[i]);
+        if (methods[i].path != NULL && (!admin || methods[i].verb == HTTP_GET)) {
+            add_method(rest, &methods[i]);
         }
     }
-    add_brief(&rest->brief_events, &api_methods[METHOD_OBSERVE]);
-    add_brief(&rest->brief_hold, &api_methods[METHOD_HOLD]);
+    add_brief(&rest->brief_events, &methods[METHOD_OBSERVE]);
+    add_brief(&rest->brief_hold, &methods[METHOD_HOLD]);
     for (size_t i = 0; i < API_PAGES; i++) {
-        const struct api_page *page = &api_pages[i];
-        if (page->handle == page_metrics ? metrics : !admin || page->admin) {
+        const struct api_page *page = &pages[i];
+        if (strcmp(page->path, "/metrics") == 0 ? metrics : !admin || page->admin) {
             add_route(rest, HTTP_GET, page->path)->page = page;
         }
     }
@@ -221,8 +223,9 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
         jwriter_text(&json, "message", message);
         jwriter_end(&json);
     }
-    /* Existing clients expect 400 from a standby agent, except when they resign. */
-    bool is_400 = err == EA_STANDBY && call->method->id != METHOD_RESIGN;
+    /* Existing clients expect 400 from a standby agent for these two methods. */
+    bool is_400 =
+        err == EA_STANDBY && (call->method->id == METHOD_EXTEND || call->method->id == METHOD_HANDOVER);
     answer_json(call->ex, is_400 ? 400 : err_http(err), &json);
 }
 
@@ -303,7 +306,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
     call->by_path = true;
     ex->user = call;
     ex->on_gone = lost;
-    if (!call_admit(call)) {
+    if (!admit_call(call)) {
         return;
     }
     struct error error = ERROR_NONE;
@@ -312,7 +315,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         call_fail(call, err, str_of(error.text));
         return;
     }
-    call_run(call); /* all that it needs is in the arena now */
+    admit_run(call); /* all that it needs is in the arena now */
 }
 
 static bool wants_json(const struct exchange *ex)
@@ -327,17 +330,20 @@ static const struct rest_route *meant(const struct rest *rest, struct route_matc
                                       const struct exchange *ex)
 {
     const struct rest_route *route = &rest->routes[match->route];
-    if (route->method == &api_methods[METHOD_GET_LEADER] && match->n_params == 2 &&
+    if (route->method == NULL) {
+        return route;
+    }
+    if (route->method->id == METHOD_GET_LEADER && match->n_params == 2 &&
         str_eq(match->params[1], STR("events")) && rest_events_wanted(ex)) {
         match->n_params = 1;
         return &rest->brief_events;
     }
-    if (route->method == &api_methods[METHOD_CAMPAIGN] && match->n_params == 2 &&
+    if (route->method->id == METHOD_CAMPAIGN && match->n_params == 2 &&
         str_eq(match->params[1], STR("hold")) && (rest_events_wanted(ex) || !wants_json(ex))) {
         match->n_params = 1;
         return &rest->brief_hold;
     }
-    if (route->method == &api_methods[METHOD_OBSERVE] && match->n_params == 1 && !rest_events_wanted(ex) &&
+    if (route->method->id == METHOD_OBSERVE && match->n_params == 1 && !rest_events_wanted(ex) &&
         wants_json(ex)) {
         match->params[match->n_params++] = STR("events");
         return rest->in_full;
@@ -365,6 +371,17 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
     }
 }
 
+/* `route` is NULL if none matches: an unauthenticated caller cannot tell which paths exist. */
+static bool is_allowed(const struct rest *rest, const struct rest_route *route, struct exchange *ex,
+                       struct api_lane *lane)
+{
+    if (route != NULL && route->page != NULL) {
+        return route->page->role == AUTH_NOBODY || authorize_caller(lane, ex);
+    }
+    return (rest != lane->api->admin || authorize_admin_port(lane, ex)) && authorize_caller(lane, ex) &&
+           authorize_origin(lane, ex);
+}
+
 void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane)
 {
     if (ex->method == HTTP_OPTIONS && str_eq(ex->path, STR("*"))) {
@@ -374,6 +391,9 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane 
     struct route_match match = {.route = -1};
     struct error error = ERROR_NONE;
     enum err err = router_match(rest->router, ex->method, ex->path, &ex->arena, &match, &error);
+    if (!is_allowed(rest, err == EA_OK ? &rest->routes[match.route] : NULL, ex, lane)) {
+        return;
+    }
     if (ex->method == HTTP_OPTIONS && match.allow != NULL) {
         answer_allow(ex, 204, str_of(match.allow));
     } else if (err == EA_BAD_METHOD) {

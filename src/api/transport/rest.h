@@ -5,7 +5,7 @@
 #define EA_API_TRANSPORT_REST_H
 
 #include "api/call/lane.h"
-#include "api/methods.h"
+#include "api/call/method.h"
 
 #define REST_JSON_TYPE STR("application/json; charset=utf-8")
 /* Who leads is true now only: a cache would serve a former leader (RFC 9111, 4.2.2). */
@@ -16,7 +16,8 @@
 
 /* The routes of methods.def: all of them, or those of the admin port, where nothing can be changed; with or without the
  * metrics page. Immutable; shared by loops. */
-struct rest *rest_new(bool admin, bool metrics);
+struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struct api_page pages[API_PAGES],
+                      bool admin, bool metrics);
 void rest_free(struct rest *rest);
 
 /* Answers a request that has come in whole, now or later. */

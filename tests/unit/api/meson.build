@@ -1,7 +1,6 @@
 # One test program per source file.
 foreach path : [
   'access/test_quota',
-  'access/test_rate',
   'codec/test_json_decode',
   'codec/test_json_encode',
   'codec/test_json_writer',

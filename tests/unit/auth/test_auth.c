@@ -54,8 +54,8 @@ static void a_caller_may_what_one_of_its_lines_allows(void **state)
     struct auth_caller one = with_token("one");
     struct auth_caller two = with_token("two");
     struct auth_caller other = with_token("three");
-    assert_true(auth_knows(auth, &one));
-    assert_false(auth_knows(auth, &other));
+    assert_true(auth_identify(auth, &one));
+    assert_false(auth_identify(auth, &other));
     assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "orders", "any", "a", false), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "orders", "any", NULL, false), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &one, AUTH_ADMIN, "orders", "any", NULL, false), AUTH_NOT_HERE);
@@ -108,7 +108,7 @@ static void a_pattern_of_many_stars_ends(void **state)
     names[1999] = '\n';
     names[2000] = '\0';
     struct auth_caller caller = with_cert(names);
-    assert_false(auth_knows(auth, &caller));
+    assert_false(auth_identify(auth, &caller));
     auth_release(auth);
 }
 
@@ -144,16 +144,22 @@ static void a_wrong_line_is_named_and_not_shown(void **state)
 
 static void a_caller_is_shown_without_its_token(void **state)
 {
+    struct auth *auth = rules(ONE " observer *\ncert:boss admin *\n");
+    const struct auth_wish wish = {.role = AUTH_ADMIN};
     char shown[AUTH_SHOWN_BYTES];
     struct auth_caller one = with_token("one");
     struct auth_caller cert = with_cert("a.workers\nb\n");
     struct auth_caller nobody = with_cert("");
-    auth_show(&one, shown);
+    auth_show(auth, &one, &wish, shown);
     assert_string_equal(shown, "token 7692c3ad");
-    auth_show(&cert, shown);
+    auth_show(auth, &cert, &wish, shown);
     assert_string_equal(shown, "a.workers");
-    auth_show(&nobody, shown);
+    auth_show(auth, &nobody, &wish, shown);
     assert_string_equal(shown, "nobody");
+    one.names = STR("other\nboss\n");
+    auth_show(auth, &one, &wish, shown);
+    assert_string_equal(shown, "boss");
+    auth_release(auth);
 }
 
 static void what_stands_behind_a_nul_is_not_left_out_in_silence(void **state)
@@ -166,6 +172,26 @@ static void what_stands_behind_a_nul_is_not_left_out_in_silence(void **state)
     assert_null(auth);
 }
 
+static void only_dns_names_ignore_case(void **state)
+{
+    struct auth *auth = rules("cert:API.example.com admin *\ncert:*.Jobs.example admin *\ncert:root admin *\n"
+                              "cert:spiffe://a.example/app admin *\n");
+    static const struct {
+        const char *names;
+        bool known;
+    } rows[] = {
+        {"api.EXAMPLE.com\n", true}, {"x\nw1.JOBS.example\n", true},     {"root\n", true},
+        {"Root\n", false},           {"spiffe://a.example/app\n", true}, {"spiffe://a.example/App\n", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct auth_caller caller = with_token("unknown");
+        caller.names = str_of(rows[i].names);
+        assert_int_equal(auth_identify(auth, &caller), rows[i].known);
+        assert_false(caller.has_token);
+    }
+    auth_release(auth);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -176,6 +202,7 @@ int main(void)
         cmocka_unit_test(a_pattern_of_many_stars_ends),
         cmocka_unit_test(a_wrong_line_is_named_and_not_shown),
         cmocka_unit_test(a_caller_is_shown_without_its_token),
+        cmocka_unit_test(only_dns_names_ignore_case),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

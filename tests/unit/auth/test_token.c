@@ -51,7 +51,7 @@ static void a_new_token_is_let_in_by_its_line(void **state)
         assert_int_equal(auth_new(&auth, buf_str(&line), "tokens", NULL), EA_OK);
         buf_format(&field, "Bearer %s", tokens[i]);
         assert_true(auth_take_token(&caller, buf_str(&field)));
-        assert_true(auth_knows(auth, &caller));
+        assert_true(auth_identify(auth, &caller));
         auth_release(auth);
         buf_fini(&line);
         buf_fini(&field);

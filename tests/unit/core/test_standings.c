@@ -37,7 +37,10 @@ static bool change(struct standings *standings, enum election_action action, con
 
 static bool row(struct standings *standings, const char *election, const char *leader, uint64_t token)
 {
-    return standings_row(standings, STR("k"), str_of(election), str_of(leader), token, (struct wall){0});
+    return standings_row(
+        standings, STR("k"),
+        &(struct election_leader){.election = str_of(election), .leader = str_of(leader), .token = token},
+        (struct wall){0});
 }
 
 static void note(void *arg, const struct standing *standing)

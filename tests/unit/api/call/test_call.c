@@ -263,6 +263,13 @@ static void who_leaves_while_the_store_is_asked_does_not_stand(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
+static void a_hold_canceled_before_its_first_message_is_freed(void **state)
+{
+    struct fixture *fx = *state;
+    exchange_leave(grpc_open(fx, "/grpc.election_agent.v1.Election/Hold"));
+    assert_true(sample(fx, IN_FLIGHT("hold")) == 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -278,6 +285,7 @@ int main(void)
         TEST(a_caller_has_a_limit_of_connections_of_its_own),
         TEST(at_the_limit_of_elections_those_that_exist_go_on),
         TEST(who_leaves_while_the_store_is_asked_does_not_stand),
+        TEST(a_hold_canceled_before_its_first_message_is_freed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -87,12 +87,12 @@ static void the_present_comes_first_and_then_every_change(void **state)
     struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
     assert_int_equal(grpc_message_count(one), 0);
     answer(fx, "a", 1);
-    tell(fx, ACTION_EXPIRED, "e", "a", 1);
+    tell(fx, ACTION_RESIGNED, "e", "a", 1);
     tell(fx, ACTION_ELECTED, "e", "a", 1); /* it comes late */
     tell(fx, ACTION_ELECTED, "other", "x", 9);
     tell(fx, ACTION_ELECTED, "e", "b", 2);
     tell(fx, ACTION_HANDED_OVER, "e", "c", 3);
-    assert_string_equal(told(one), "leads e a 1; expired e a 1; elected e b 2; handed_over e c 3");
+    assert_string_equal(told(one), "leads e a 1; resigned e a 1; elected e b 2; handed_over e c 3");
     assert_false(one->finished);
 }
 
@@ -313,6 +313,69 @@ static void a_draining_agent_ends_the_streams(void **state)
     assert_grpc(observe(fx, (struct wish){.election = "e"}), GRPC_UNAVAILABLE, "the agent shuts down");
 }
 
+static void a_lease_that_returns_after_expiry_is_read_again(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
+    answer(fx, "a", 1);
+    for (int renewed = 1; renewed >= 0; renewed--) {
+        size_t before = grpc_message_count(one);
+        tell(fx, ACTION_EXPIRED, "e", "a", 1);
+        tell(fx, ACTION_ELECTED, "e", "a", 1);
+        answer(fx, renewed ? "a" : "", (uint64_t)renewed);
+        fixture_advance_ms(fx, 100);
+        assert_string_equal(told_from(one, before), renewed ? "expired e a 1; lagged e  0; leads e a 1"
+                                                            : "expired e a 1; lagged e  0; vacant e  0");
+    }
+}
+
+static void a_burst_of_lag_reports_causes_one_read(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
+    answer(fx, "a", 9);
+    tell(fx, ACTION_RESIGNED, "e", "a", 9);
+    for (int i = 0; i < 100; i++) {
+        api_lagged(fx->api, STR("default"), STR("e"));
+    }
+    fixture_advance_ms(fx, 1);
+    answer(fx, "b", 5);
+    fixture_advance_ms(fx, 100);
+    tell(fx, ACTION_HANDED_OVER, "e", "c", 6);
+    assert_string_equal(told_from(one, 2), "lagged e  0; leads e b 5; handed_over e c 6");
+}
+
+static void set_store(struct fixture *fx, enum store_state store, int64_t for_ms)
+{
+    fx->store.status = (struct store_status){store, "no quorum"};
+    api_readiness_changed(fx->api);
+    fixture_advance_ms(fx, 0);
+    fixture_advance_ms(fx, for_ms);
+}
+
+static void a_long_store_outage_ends_streams_and_drops_the_cache(void **state)
+{
+    struct fixture *fx = *state;
+    const struct wish wish = {.election = "e"};
+    struct fake_exchange *one = observe(fx, wish);
+    answer(fx, "a", 1);
+    set_store(fx, STORE_DOWN, 2900);
+    assert_grpc(observe(fx, wish), GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
+    set_store(fx, STORE_UP, 5000);
+    assert_false(one->finished);
+
+    struct fake_exchange *reading = observe(fx, (struct wish){.election = "f"});
+    set_store(fx, STORE_DOWN, 2000);
+    set_store(fx, STORE_DOWN, 1100);
+    answer(fx, "late", 1);
+    assert_grpc(one, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
+    assert_grpc(reading, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
+    set_store(fx, STORE_UP, 1);
+    one = observe(fx, wish);
+    answer(fx, "b", 2);
+    assert_string_equal(told(one), "leads e b 2");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
@@ -332,6 +395,9 @@ int main(void)
         TEST(a_short_path_is_the_stream_for_those_who_want_one),
         TEST(what_cannot_be_observed_is_refused),
         TEST(a_draining_agent_ends_the_streams),
+        TEST(a_lease_that_returns_after_expiry_is_read_again),
+        TEST(a_burst_of_lag_reports_causes_one_read),
+        TEST(a_long_store_outage_ends_streams_and_drops_the_cache),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

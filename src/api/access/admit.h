@@ -1,0 +1,13 @@
+/* Admission: the limits and permission checks that a call passes before its handler runs. */
+#ifndef EA_API_ACCESS_ADMIT_H
+#define EA_API_ACCESS_ADMIT_H
+
+#include "api/call/call.h"
+
+/* Applies the rate and connection limits, before the request is decoded. If false, the call is rejected. */
+bool admit_call(struct call *call);
+
+/* Authorizes the decoded request, applies the stream and election limits, and runs the method's handler. */
+void admit_run(struct call *call);
+
+#endif

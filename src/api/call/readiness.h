@@ -1,0 +1,17 @@
+/* Whether the agent is ready for requests, and whether it is active or in standby. Thread-safe. */
+#ifndef EA_API_CALL_READINESS_H
+#define EA_API_CALL_READINESS_H
+
+#include "api/call/lane.h"
+
+enum control_state { CONTROL_UNKNOWN, CONTROL_ACTIVE, CONTROL_STANDBY };
+
+enum control_state control_state(const struct api *api);
+
+/* EA_OK if the agent is ready. Otherwise EA_LEAVING or EA_UNAVAILABLE, with the cause in `why`. */
+enum err readiness_check(const struct api *api, char why[API_WHY_BYTES]) EA_MUST_CHECK;
+
+/* Notifies every lane that readiness may have changed. */
+void readiness_changed(struct api *api);
+
+#endif

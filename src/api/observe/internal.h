@@ -1,0 +1,180 @@
+/*
+ * State shared by the files of observe/.
+ *
+ *   store ──observe_event()──► topic ──► queue per lane ──loop_post()──► subscribers ──► streams
+ *
+ * One lock protects topics and queues; it is not taken while there are no observers. An observer gets its
+ * snapshot only when its lane's queue is empty, so that exactly the later changes follow.
+ */
+#ifndef EA_API_OBSERVE_INTERNAL_H
+#define EA_API_OBSERVE_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include <uv.h>
+
+#include "api/observe/change.h"
+#include "api/observe/observe.h"
+#include "base/list.h"
+#include "base/map.h"
+#include "core/standings.h"
+
+/* So many changes are remembered for observers that come back. */
+#define RECENT_CHANGES 1024
+/* Of a group: beyond that all its observers have lagged. */
+#define QUEUED_CHANGES_MAX 8192
+
+enum topic_state {
+    TOPIC_READING, /* the present state is being asked for */
+    TOPIC_READY,
+    TOPIC_FAILED /* the store could not tell: its observers are told so, and a new one begins anew */
+};
+
+/* An election, all elections of a kind, or all there are. */
+struct topic {
+    struct map_node node;
+    struct str kind;     /* KIND_ANY: all */
+    struct str election; /* empty: all of the kind */
+    struct standings standings;
+    enum topic_state state;
+    struct error error; /* TOPIC_FAILED */
+    uint64_t since;     /* the number of the last change before it began */
+    struct list groups; /* struct subscribers.of_topic */
+    unsigned reads;     /* under way; with them and its groups it lives */
+    bool stale;         /* the standings may be wrong, and must be read again */
+    bool retired;       /* no longer in observe.map */
+    char bytes[];
+};
+
+#define KIND_ANY "*"
+
+/* The observers of a topic on one lane. */
+struct subscribers {
+    /* --- behind the lock --- */
+    struct list of_topic;
+    struct list busy; /* in observe_lane.busy: it has something to do */
+    struct topic *topic;
+    struct change **queue; /* a ring */
+    size_t queue_first;
+    size_t queue_n;
+    size_t queue_room;
+    bool deaf; /* nobody is there: changes are not queued */
+    bool lost; /* the queue was full, and has been thrown away */
+
+    /* --- the lane's --- */
+    struct observe_lane *lane;
+    struct list of_lane;
+    struct list observers;   /* struct observer.of_group: all of them */
+    struct list listening;   /* struct observer.listens: those who hear of changes */
+    struct list asking;      /* struct observer.turn: those who wait for (the rest of) the present state */
+    struct change *change;   /* being told now, */
+    struct list *next;       /* to this one next */
+    struct loop_timer leave; /* nobody is left: it ends when nobody has come back */
+};
+
+struct observer {
+    struct call *call;
+    struct subscribers *group;
+    struct list of_group;
+    struct list listens; /* in group.listening */
+    struct list turn;    /* in group.asking or observe_lane.slow */
+    struct str prefix;
+    struct change_id last; /* number 0: the present state is wanted */
+    uint64_t cursor;       /* in the present state */
+    bool filtered;         /* its caller may observe only part of the topic */
+    bool lagged;           /* and has to be told */
+    uint64_t told;         /* a change, in this turn of observe_lane.turns; */
+    size_t waiting;        /* so many bytes waited then */
+};
+
+struct observe_lane {
+    struct observe *observe;
+    struct api_lane *lane;
+    /* --- behind the lock --- */
+    struct list busy; /* struct subscribers.busy */
+    bool posted;
+    struct loop_message message;
+    /* --- the lane's --- */
+    struct loop_task task;
+    uint64_t turns; /* of the task */
+    struct loop_timer look;
+    struct list slow;      /* struct observer.turn: those who do not read */
+    struct list groups;    /* struct subscribers.of_lane */
+    struct change **parts; /* of the present state, on their way to an observer */
+    size_t n_parts;
+    size_t parts_room;
+};
+
+/* The last tenure that was told to have ended, of those whose elections fall to this place. */
+#define ENDED_TENURES 1024
+struct ended_tenure {
+    uint64_t election; /* its hash */
+    uint64_t token;
+    bool expired; /* rather than resigned */
+};
+
+struct observe {
+    uv_mutex_t lock;
+    struct api *api;
+    atomic_uint topics; /* how many; read without the lock, too */
+    struct map map;     /* of topics */
+    uint64_t seed;
+    struct change_id first;                /* before any change */
+    struct change_id last;                 /* the newest change */
+    struct change *recent[RECENT_CHANGES]; /* by number */
+    struct ended_tenure ended[ENDED_TENURES];
+    struct loop_timer outage; /* on lane 0; runs while `store_down` */
+    bool store_down;
+    struct observe_lane lanes[];
+};
+
+/* --- topic.c --- */
+
+/* The topic's group on the lane, made if there is none. On the lane's thread. */
+struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struct str election);
+
+/* Nobody is left in the group: it is freed, and its topic if it was the last. On its lane's thread. */
+void topic_leave(struct subscribers *group);
+
+/* Reads a stale topic again; its observers get `lagged` and a new snapshot. On the lane's thread. */
+void topic_refresh(struct observe_lane *lane, struct topic *topic);
+
+/* Ends all streams with this error and discards all cached state. Any thread. */
+void topic_fail_all(struct observe *observe, const struct error *error);
+
+/* --- snapshot.c --- */
+
+/*
+ * Behind the lock. Adds a part of the present state to the lane's parts, beginning at observer->cursor, or the changes
+ * that an observer who comes back has missed. True if it was the last part.
+ */
+bool snapshot_step(struct observe_lane *lane, const struct topic *topic, struct observer *observer);
+
+/* --- subscribers.c --- */
+
+void subscribers_lane_init(struct observe_lane *lane, struct observe *observe, struct api_lane *api);
+void subscribers_lane_fini(struct observe_lane *lane);
+
+struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *topic);
+void subscribers_free(struct subscribers *group);
+
+/* Behind the lock, any thread: there is something to do; `change` (NULL: none) is queued. */
+void subscribers_wake(struct subscribers *group, struct change *change);
+
+/* On the lane's thread. From now on the observer is told, until its call has ended or it is removed. */
+void subscribers_add(struct subscribers *group, struct observer *observer);
+void subscribers_remove(struct observer *observer);
+
+/* With the lock held: discards the queued changes, so that every observer gets a new snapshot. */
+void subscribers_reset(struct subscribers *group);
+
+/* Whether the observer has requested this election and may see it. */
+bool subscribers_wants(const struct observer *observer, struct str kind, struct str election);
+
+/* The authorization rules changed: observers with a partial view get a new snapshot. */
+void subscribers_reauthorize(struct observe_lane *lane);
+
+/* The agent drains: all the lane's observers go elsewhere. */
+void subscribers_finish(struct observe_lane *lane);
+
+#endif

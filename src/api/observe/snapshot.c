@@ -1,0 +1,112 @@
+/* Builds what an observer receives first: a snapshot of its topic, or the changes that it has missed. */
+#include "api/observe/internal.h"
+#include "base/mem.h"
+
+/* Parts of the present state in one go, and how much of the standings is looked through for them. */
+#define PARTS_A_STEP 64
+#define LOOKS_A_STEP 4096
+
+static bool topic_has(const struct topic *topic, const struct change *change)
+{
+    if (topic->election.n > 0 && !str_eq(topic->election, change->election)) {
+        return false;
+    }
+    return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, change->kind);
+}
+
+static void add_part(struct observe_lane *lane, struct change *part)
+{
+    if (lane->n_parts == lane->parts_room) {
+        lane->parts_room = lane->parts_room == 0 ? PARTS_A_STEP : 2 * lane->parts_room;
+        lane->parts = mem_realloc(lane->parts, lane->parts_room * sizeof(struct change *));
+    }
+    lane->parts[lane->n_parts++] = part;
+}
+
+/* A word about the stream itself, or about an election that nobody leads. */
+static void add_word(struct observe_lane *lane, const struct topic *topic, const char *action, bool last)
+{
+    add_part(lane, change_new(&(struct change_words){
+                       .action = action,
+                       .at = loop_wall(lane->lane->loop),
+                       .kind = topic->kind,
+                       .election = topic->election,
+                       .id = last ? lane->observe->last : (struct change_id){0, 0},
+                   }));
+}
+
+struct presenting {
+    struct observe_lane *lane;
+    const struct observer *observer;
+    bool alone; /* an election by itself: the first part is the last */
+};
+
+static void present_standing(void *arg, const struct standing *standing)
+{
+    const struct presenting *presenting = arg;
+    if (!subscribers_wants(presenting->observer, standing->kind, standing->election)) {
+        return;
+    }
+    add_part(presenting->lane,
+             change_new(&(struct change_words){
+                 .action = CHANGE_LEADS,
+                 .at = standing->since,
+                 .kind = standing->kind,
+                 .election = standing->election,
+                 .leader = standing->leader,
+                 .metadata = standing->metadata,
+                 .token = standing->token,
+                 .id = presenting->alone ? presenting->lane->observe->last : (struct change_id){0, 0},
+             }));
+}
+
+/* An observer comes back: what it has missed, if all of that is remembered. */
+static bool resume(struct observe_lane *lane, const struct topic *topic, const struct observer *observer)
+{
+    const struct observe *observe = lane->observe;
+    struct change_id seen = observer->last;
+    struct change_id newest = observe->last;
+    if (seen.number < topic->since || seen.number > newest.number ||
+        newest.number - seen.number >= RECENT_CHANGES) {
+        return false;
+    }
+    const struct change *at = observe->recent[seen.number % RECENT_CHANGES];
+    struct change_id there = at != NULL && at->id.number == seen.number ? at->id : observe->first;
+    if (there.number != seen.number || there.token != seen.token) {
+        return false; /* another agent's, or from before the start */
+    }
+    for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
+        struct change *change = observe->recent[i % RECENT_CHANGES];
+        if (topic_has(topic, change) && subscribers_wants(observer, change->kind, change->election)) {
+            change_use(change);
+            add_part(lane, change);
+        }
+    }
+    return true;
+}
+
+bool snapshot_step(struct observe_lane *lane, const struct topic *topic, struct observer *observer)
+{
+    if (observer->last.number != 0 && resume(lane, topic, observer)) {
+        return true;
+    }
+    observer->last.number = 0;
+    if (observer->lagged) {
+        observer->lagged = false;
+        add_word(lane, topic, CHANGE_LAGGED, false);
+    }
+    struct presenting presenting = {lane, observer, topic->election.n > 0};
+    size_t before = lane->n_parts;
+    for (unsigned looks = 0; looks < LOOKS_A_STEP && lane->n_parts < PARTS_A_STEP; looks++) {
+        observer->cursor = standings_walk(&topic->standings, observer->cursor, present_standing, &presenting);
+        if (observer->cursor == 0) {
+            if (!presenting.alone) {
+                add_word(lane, topic, CHANGE_COMPLETE, true);
+            } else if (lane->n_parts == before) {
+                add_word(lane, topic, CHANGE_VACANT, true);
+            }
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,113 @@
+/* The methods for what an election keeps across leases: its options and its checkpoint. */
+#include "api/codec/pb.h"
+#include "api/service/control.h"
+#include "api/service/election.h"
+#include "api/services.h"
+#include "base/hlc.h"
+
+static struct str failure_text(const struct election_request *request)
+{
+    if (request->err == EA_NOT_FOUND && request->op == OP_GET_CHECKPOINT) {
+        return STR("the election has no checkpoint");
+    }
+    if (request->err == EA_NOT_FOUND) {
+        return STR("checkpoint rejected: the election has no leader");
+    }
+    if (request->err == EA_HELD) {
+        return STR("checkpoint rejected: leader or token does not match the current lease");
+    }
+    return request->why.n > 0
+               ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->why))
+               : str_of(err_text(request->err));
+}
+
+static void on_done(struct election_request *request)
+{
+    struct call *call = request->user;
+    if (request->err != EA_OK) {
+        call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
+    } else if (request->op == OP_GET_CHECKPOINT) {
+        PB(Checkpoint) checkpoint = GRPC__ELECTION_AGENT__V1__CHECKPOINT__INIT;
+        checkpoint.value = election_text(call, request->info.checkpoint);
+        call_answer(call, &checkpoint.base);
+    } else {
+        PB(Empty) empty = GRPC__ELECTION_AGENT__V1__EMPTY__INIT;
+        call_answer(call, &empty.base);
+    }
+}
+
+static struct election_request *request_new(struct call *call, enum election_op op, const char *kind,
+                                            const char *election)
+{
+    struct election_request *request = arena_alloc(call->arena, sizeof *request);
+    int64_t timeout_ms = call->lane->api->options.operation_timeout_ms;
+    *request = (struct election_request){
+        .op = op,
+        .kind = kind[0] != '\0' ? str_of(kind) : STR(KIND_DEFAULT),
+        .election = str_of(election),
+        .start = call->arrived,
+        .deadline = mono_min(call->deadline, mono_add_ms(call->arrived, timeout_ms)),
+        .arena = call->arena,
+        .done = on_done,
+        .user = call,
+    };
+    return request;
+}
+
+static enum err check_checkpoint(const struct election_request *request, struct error *error)
+{
+    if (request->checkpoint.n == 0) {
+        return error_set(error, EA_INVALID, "value: required field is missing or empty");
+    }
+    if (request->checkpoint.n > CHECKPOINT_BYTES_MAX) {
+        return error_set(error, EA_INVALID, "value: must be at most %d bytes, got %zu", CHECKPOINT_BYTES_MAX,
+                         request->checkpoint.n);
+    }
+    if (request->token >= HLC_LIMIT) {
+        return error_set(error, EA_INVALID, "token: must be below 2^53");
+    }
+    return name_check("leader", request->candidate, error);
+}
+
+static void submit(struct election_request *request)
+{
+    struct call *call = request->user;
+    struct error error = ERROR_NONE;
+    bool by_leader = request->op == OP_SET_CHECKPOINT;
+    if (name_check_kind(request->kind, &error) != EA_OK ||
+        name_check("election", request->election, &error) != EA_OK ||
+        (by_leader && check_checkpoint(request, &error) != EA_OK)) {
+        call_fail(call, error.code, str_of(error.text));
+    } else if (!by_leader || !control_refuses(call)) {
+        store_submit(call->lane->store, call->lane->index, request);
+    }
+}
+
+void attributes_set_options(struct call *call)
+{
+    const PB(SetElectionOptionsRequest) *in = (const void *)call->request;
+    struct election_request *request = request_new(call, OP_SET_OPTIONS, in->kind, in->election);
+    struct error error = ERROR_NONE;
+    if (election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &request->options,
+                               &error) != EA_OK) {
+        call_fail(call, error.code, str_of(error.text));
+        return;
+    }
+    submit(request);
+}
+
+void attributes_set_checkpoint(struct call *call)
+{
+    const PB(SetCheckpointRequest) *in = (const void *)call->request;
+    struct election_request *request = request_new(call, OP_SET_CHECKPOINT, in->kind, in->election);
+    request->candidate = str_of(in->leader);
+    request->token = in->token;
+    request->checkpoint = str_of(in->value);
+    submit(request);
+}
+
+void attributes_get_checkpoint(struct call *call)
+{
+    const PB(GetCheckpointRequest) *in = (const void *)call->request;
+    submit(request_new(call, OP_GET_CHECKPOINT, in->kind, in->election));
+}

@@ -1,0 +1,94 @@
+"""The API as its reference describes it: examples, error codes, options, checkpoints and metadata."""
+import json
+
+import yaml
+
+from harness.agent import wait_for
+from harness.events import Events
+from test_access import METHODS
+from test_observe import pair, servers  # noqa: F401
+
+CAMPAIGN = {"candidate": "node-1", "term": 60000}
+VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age"}
+
+
+def stable(value):
+    if isinstance(value, dict):
+        return {key: type(item) if key in VARYING else stable(item) for key, item in value.items()}
+    return [stable(item) for item in value] if isinstance(value, list) else value
+
+
+def error(response):
+    return response[0], response[1]["code"]
+
+
+def test_the_examples_of_the_reference_work(agent):
+    last = ["Resign", "Handover", "SetStatus"]  # these end the lease that the other examples use
+    for name in [name for name in METHODS if name not in [*last, "GetPods"]] + last:
+        method, example = METHODS[name], METHODS[name].example
+        body = example.body.replace("1790000000000001", agent.json("POST", "/election/job", CAMPAIGN)[1]["token"])
+        if method.server_streams:
+            with Events(agent, example.target, *(["-d", body] if body else [])) as events:
+                response = wait_for(lambda: events.told, "an event")[0]
+        else:
+            response = agent.json(method.verb, example.target, body or None)[1]
+        assert stable(response) == stable(json.loads(example.response)), name
+
+
+def test_openapi_declares_authentication(agent):
+    api = yaml.safe_load(agent.http("GET", "/openapi.yaml")[2])
+    assert api["components"]["securitySchemes"]["bearer"]["scheme"] == "bearer" and {"bearer": []} in api["security"]
+    public = {path for path, item in api["paths"].items() for operation in item.values() if "401" not in operation["responses"]}
+    assert public == {"/livez", "/readyz", "/", "/web/{file}"}
+
+
+def test_errors_have_codes(agent):
+    renewal = {"leader": "node-1", "term": 60000, "value": "x"}
+    assert error(agent.json("PATCH", "/election/job", renewal)) == (404, "NOT_FOUND")
+    assert error(agent.json("PATCH", "/v9/election/job", renewal)) == (404, "UNKNOWN_METHOD")
+    assert error(agent.json("POST", "/status", {})) == (405, "BAD_METHOD")
+    assert error(agent.json("GET", "/" + "x" * 9000)) == (414, "TOO_LARGE")
+    assert agent.json("PUT", "/status", {"state": "standby"})[0] == 200
+    for verb, status in {"PATCH": 400, "PUT": 400, "DELETE": 418}.items():
+        assert error(agent.json(verb, "/election/job", renewal)) == (status, "STANDBY")
+    assert error(agent.json("PUT", "/elections/default/job/checkpoint", renewal)) == (418, "STANDBY")
+    with Events(agent, "/election/default/job/events") as events:
+        events.wait("vacant job")
+        agent.stop()
+        assert events.wait("vacant job", "error").told[-1]["code"] == "LEAVING"
+
+
+def test_invalid_options_and_checkpoints_are_rejected(agent):
+    for path, body, field in [
+        ("default/job/options", {"lock_delay": -1}, "lock_delay"),
+        ("a%20b/job/options", {}, "kind"),
+        ("default/job/checkpoint", {"leader": "a"}, "value"),
+        ("default/job/checkpoint", {"leader": "a", "value": "x" * 1025}, "value"),
+        ("default/job/checkpoint", {"value": "x"}, "leader"),
+        ("default/job/checkpoint", {"leader": "a", "value": "x", "token": str(2 ** 53)}, "token"),
+    ]:
+        status, response = agent.json("PUT", "/elections/" + path, body)
+        assert status == 400 and response["message"].startswith(field + ": ")
+
+
+def test_options_and_checkpoints_are_shared_by_agents(pair):  # noqa: F811
+    here, there = pair
+    election = "/elections/default/job"
+    checkpoint = election + "/checkpoint"
+    value = 'é\t"\n'.ljust(1023, "x")
+
+    def options():
+        info = there.json("GET", election)[1]
+        return info["min_tenure"], info["lock_delay"]
+
+    token = here.json("POST", "/election/job", {**CAMPAIGN, "min_tenure": 5})[1]["token"]
+    for body, expected in [({"lock_delay": 7}, (0, 7)), ({}, (0, 0))]:
+        assert here.json("PUT", election + "/options", body) == (200, {})
+        wait_for(lambda: options() == expected, "the new options")
+
+    assert error(there.json("GET", checkpoint)) == (404, "NOT_FOUND")
+    assert here.json("PUT", checkpoint, {"leader": "node-1", "token": token, "value": value}) == (200, {})
+    assert error(there.json("PUT", checkpoint, {"leader": "node-2", "value": "x"})) == (409, "HELD")
+    assert here.json("DELETE", "/election/job", {"leader": "node-1"})[0] == 200
+    assert error(here.json("PUT", checkpoint, {"leader": "node-1", "token": token, "value": "x"})) == (404, "NOT_FOUND")
+    assert there.json("GET", checkpoint) == (200, {"value": value})
