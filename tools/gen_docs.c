@@ -251,12 +251,15 @@ static void errors_wire(struct buf *out)
     add(out,
         "\n"
         "\"Retry\" means that the same request can succeed later or at another agent. Any other failure is\n"
-        "reported as INTERNAL (13) or 500. Losing a campaign is not an error.\n"
+        "reported as INTERNAL (13) or 500. Losing a campaign is not an error. An invalid URL returns "
+        "`UNKNOWN_METHOD`. Errors in the HTTP request itself use the usual status, such as 408 for "
+        "`DEADLINE` and 414 or 431 for `TOO_LARGE`.\n"
         "\n"
         "Two mappings exist for compatibility with existing clients:\n"
         "\n"
         "- `UNAVAILABLE` uses FAILED_PRECONDITION and 412, although it is retryable.\n"
-        "- A standby agent responds to a campaign with 200 and `elected: false`, and to a renewal over\n"
+        "- A standby agent responds to a campaign with 200 and `elected: false`, and to a renewal or "
+        "handover over\n"
         "  HTTP with 400 and the code `STANDBY`.\n");
 }
 

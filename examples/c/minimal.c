@@ -1,5 +1,5 @@
 /*
- * One of several programs of which one leads: minimal NAME [REDIS_URL,...]
+ * Usage: minimal NAME [REDIS_URL,...]
  *
  *     cc minimal.c -o minimal $(pkg-config --cflags --libs election)
  */
@@ -9,7 +9,7 @@
 
 static int lead(void *user, struct election_context *context)
 {
-    do { /* what only one may do, in steps much shorter than the lease of three seconds */
+    do { /* work in steps that are much shorter than the 3 s lease */
         printf("leading with token %llu\n", (unsigned long long)election_context_token(context));
     } while (election_context_wait(context, 1000) == ELECTION_TIMEOUT);
     printf("leading no more\n");
@@ -33,12 +33,12 @@ int main(int argc, char **argv)
     config.node_id = argv[1];
     config.redis_urls = argc > 2 ? argv[2] : "redis://127.0.0.1:6379";
     config.on_start = lead;
-    config.logger = election_log_stderr; /* names servers that cannot be reached */
+    config.logger = election_log_stderr; /* reports unreachable servers */
     config.log_level = ELECTION_WARNING;
     if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
         fprintf(stderr, "%s\n", words);
         return 1;
     }
-    sigwait(&ends, &(int){0});                     /* Ctrl-C, or a service manager's wish */
-    return election_free(election) != ELECTION_OK; /* resigns: another leads at once */
+    sigwait(&ends, &(int){0});                     /* wait for Ctrl-C or SIGTERM */
+    return election_free(election) != ELECTION_OK; /* resigns, so failover is immediate */
 }

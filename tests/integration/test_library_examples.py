@@ -84,9 +84,9 @@ def test_a_server_that_is_not_there_is_named_and_sigterm_ends_the_program_all_th
     assert node.ended() == 0
 
 
-def test_the_readme_shows_the_minimal_example_and_it_is_short():
+def test_the_manual_shows_the_minimal_example_and_it_is_short():
     code = (ROOT / "examples/c/minimal.c").read_text()
-    assert f"```c\n{code}```\n" in (ROOT / "README.md").read_text()
+    assert f"```c\n{code}```\n" in (ROOT / "docs/clients/c.md").read_text()
     body = re.sub(r"/\*.*?\*/", "", code, flags=re.S)
     assert len(re.findall(r"[;{](?= *$)", re.sub(r"#.*", "", body), re.M)) <= 27
 

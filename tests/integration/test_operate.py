@@ -1,4 +1,4 @@
-"""docs/operate.md from package to production: its commands, word for word, on three machines with its addresses (harness/machines.py)."""
+"""Runs the production guide's commands on three simulated hosts (harness/machines.py)."""
 import json
 import re
 import shutil
@@ -14,7 +14,7 @@ from test_tour import ROOT
 pytestmark = pytest.mark.thorough
 
 PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
-WALK = PAGE[PAGE.index("## From package to production"):PAGE.index("\n## Probes")]
+WALK = PAGE[PAGE.index("## Three-host production setup"):PAGE.index("\n## Load balancers")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
 
@@ -76,11 +76,11 @@ def test_the_page_leads_from_package_to_production(site):
     def walk(section):
         for said, kind, commands in steps(section):
             if kind == "sh":
-                for machine in machines if re.search(r"On each (machine|of the three)", said) else [first]:
+                for machine in machines if re.search(r"On each host", said) else [first]:
                     machine.type(commands)
                 done.append(commands)
 
-    for section in ("Packages", "Settings and secrets", "Start", "Look"):
+    for section in ("Install the packages", "Configure", "Start the services", "Verify"):
         walk(section)
     assert "host-1 is elected" in first.output
     programs = (first.home / "root/programs.token").read_text().strip()
@@ -88,13 +88,13 @@ def test_the_page_leads_from_package_to_production(site):
     for words, answer in (([], "UNAUTHENTICATED"), (["--oauth2-bearer", programs], "steady")):
         said = first.inside("curl", "-sS", "--cacert", "/etc/election-agent/ca.crt", *words, "https://10.0.0.2:8080/election/none", "-d",
                             '{"candidate":"steady","term":1000}', capture_output=True, text=True).stdout
-        assert (answer in said) or answer == "UNAUTHENTICATED" and "message" in said
+        assert answer in said
     prometheus(first, done)
     callers = [Callers(first, address, programs) for address in ADDRESSES]
     try:
-        walk("Backup")
+        walk("Back up the configuration")
         walk("Restart and upgrade")
-        walk("The next certificate")
+        walk("Renew the certificate")
     finally:
         failures = [failure for caller in callers for failure in caller.stop()]
     assert failures == [] and min(caller.calls for caller in callers) > 10
@@ -105,7 +105,7 @@ def prometheus(machine, done):
     """The page's configuration lets a real one read all agents."""
     if shutil.which("prometheus") is None:
         return
-    ((_, _, config),) = steps("Prometheus")
+    ((_, _, config),) = steps("Connect Prometheus")
     machine.type(f"""
 mkdir -p /etc/prometheus
 cp {ROOT}/deploy/prometheus/alerts.yaml /etc/election-agent/ca.crt ~/prometheus.token /etc/prometheus/

@@ -87,8 +87,8 @@ def test_a_service_is_up_and_says_who_leads(machine, tmp_path):
         assert service.ended() in (0, 128 + signal.SIGTERM)
 
 
-def test_the_first_command_of_the_readme_starts_the_script_elsewhere_after_kill_9(redis, tmp_path, monkeypatch):
-    command = re.search(r"^electctl (run .*)$", (ROOT / "README.md").read_text(), re.M)[1].replace("redis://localhost", redis.url).split()
+def test_a_script_in_a_terminal_starts_elsewhere_after_kill_9(redis, tmp_path, monkeypatch):
+    command = ["run", "--redis", redis.url, "backup", "--", "./backup.sh"]
     (tmp_path / "backup.sh").write_text("#!/bin/sh\necho backing up; sleep 1000 | cat\n")
     (tmp_path / "backup.sh").chmod(0o755)
     monkeypatch.chdir(tmp_path)

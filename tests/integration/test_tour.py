@@ -1,4 +1,4 @@
-"""The documents tell the truth: the README's two minutes, word for word, and every example."""
+"""Runs the example programs and the commands of the protocol guide."""
 import json
 import os
 import pathlib
@@ -19,68 +19,12 @@ from harness.program import Program
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
-def transcripts(document):
-    """(command, expected answer) pairs of a document's ```console blocks."""
-    for block in re.findall(r"^```console\n(.*?)^```", (ROOT / document).read_text(), re.M | re.S):
-        for step in re.split(r"^\$ ", block, flags=re.M)[1:]:
-            command, _, answer = step.partition("\n")
-            yield command, answer.strip()
-
-
-def loosely(text):
-    """Numbers of three digits and more are whatever they are."""
-    return re.sub(r"\d{3,}", "N", text)
-
-
-def test_the_two_minutes_of_the_readme_work_word_for_word(agent):
-    steps = list(transcripts("README.md"))
-    assert len(steps) >= 6
-    tokens = []
-    for command, expected in steps:
-        command = command.replace("localhost:8080", f"127.0.0.1:{agent.http_port}")
-        answer = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=10 * SLOW, check=True).stdout.strip()
-        assert loosely(answer) == loosely(expected), command
-        tokens += [int(t) for t in re.findall(r'"elected":true.*"token":"(\d+)"', answer)]
-    assert tokens == sorted(set(tokens)) and len(tokens) == 2
-
-
-def test_who_holds_the_election_of_the_readme_is_replaced_as_soon_as_he_ends(agent):
-    command = re.search(r"^curl -N .*/hold .*$", (ROOT / "README.md").read_text(), re.M)[0]
-    command = "exec " + command.replace("localhost:8080", f"127.0.0.1:{agent.http_port}")
-    first = Program().run("bash", "-c", command)
-    wait_for(lambda: "event: elected" in first.output, "the first to lead")
-    second = Program().run("bash", "-c", command)
-    wait_for(lambda: "event: standing" in second.output, "the second to stand")
-    assert "event: elected" not in second.output
-    first.signal(signal.SIGINT)
-    wait_for(lambda: "event: elected" in second.output, "the second to lead, long before the term ends", 1)
-    second.kill()
-    first.ended()
-
-
 def test_the_client_for_python_is_made_as_the_documents_say(tmp_path):
     (tmp_path / "api").symlink_to(ROOT / "api")
     (tmp_path / "examples" / "python").mkdir(parents=True)
     command = re.search(r"^protoc .*?election_agent\.proto$", (ROOT / "docs/clients/protocol.md").read_text(), re.M | re.S)[0]
     subprocess.run(["bash", "-c", command], cwd=tmp_path, check=True)
     assert (tmp_path / "examples/python/election_agent_pb2_grpc.py").exists()
-
-
-def anchors(document):
-    """What `#...` may name, as GitHub makes it from the headings."""
-    text = re.sub(r"^```.*?^```", "", document.read_text(), flags=re.M | re.S)
-    return {re.sub(r"[^\w\- ]", "", re.sub(r"\[(.*?)\]\(.*?\)", r"\1", heading).lower()).replace(" ", "-")
-            for heading in re.findall(r"^#+ (.*)$", text, re.M)}
-
-
-def test_the_documents_link_only_to_what_is_there():
-    broken = []
-    for document in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("src/**/*.md")]:
-        for target, anchor in re.findall(r"\]\(([^)#\s]*)(?:#([^)]*))?\)", document.read_text()):
-            there = document.parent / target if target else document
-            if "://" not in target and (not there.exists() or anchor and anchor not in anchors(there)):
-                broken.append(f"{document.relative_to(ROOT)}: {target}#{anchor}")
-    assert broken == []
 
 
 @needs_packages

@@ -112,14 +112,14 @@ def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_pa
 
 def test_the_document_lists_every_flag_with_its_variable_and_its_default():
     told = subprocess.run([str(BUILD / "elector"), "--help"], capture_output=True, text=True, check=True).stdout
-    flags = re.findall(r"^  --([a-z-]+)=.*\n      (.*)\n      (ELECTOR_[A-Z_]+)$", told, re.M)
+    flags = re.findall(r"^  --([a-z-]+)=.*\n      .*\n      (ELECTOR_[A-Z_]+)(?: \(default: (\S+)\))?$", told, re.M)
     assert len(flags) >= 10
     document = (ROOT / "docs/guides/sidecar.md").read_text()
-    items = {m[1]: m[0] for m in re.finditer(r"^- \*\*`--([a-z-]+)`\*\*, .*$", document, re.M)}
+    items = dict(re.findall(r"^\| `--([a-z-]+)` \|(.*?)\|", document, re.M))
     assert set(items) == {flag for flag, _, _ in flags}
-    for flag, text, variable in flags:
-        default = re.search(r"\(default: (\S+)\)$", text)
-        assert f", `{variable}` (" + (f"`{default[1]}`):" if default else "") in items[flag], flag
+    for flag, variable, default in flags:
+        assert items[flag].strip(" `") == default, flag
+        assert variable == "ELECTOR_" + flag.upper().replace("-", "_")
 
 
 def test_the_document_shows_the_manifest_of_the_examples():

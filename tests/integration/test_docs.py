@@ -1,0 +1,116 @@
+"""Runs the commands in the README and the quickstart, and checks the manual's references. test_operate.py runs the production guide."""
+import os
+import re
+import signal
+import subprocess
+
+import pytest
+
+from harness.program import BUILD, Program, wait_for
+from test_tour import ROOT
+
+MANUAL = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
+CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.M | re.S)
+
+
+def files(*directories):
+    return [path for directory in directories for path in (ROOT / directory).rglob("*")
+            if path.is_file() and not {"node_modules", "__pycache__"} & set(path.parts)]
+
+
+def documents():
+    return [*ROOT.glob("*.md"), *(path for path in files("docs", "src", "tests", "clients") if path.suffix == ".md")]
+
+
+def prose(document):
+    return CODE_BLOCK.sub("", document.read_text())
+
+
+def blocks(document, language):
+    return [code for name, code in CODE_BLOCK.findall((ROOT / document).read_text()) if name == language]
+
+
+def command(document, start):
+    (found,) = (code for code in blocks(document, "sh") if code.startswith(start))
+    return found
+
+
+def pointed_at(agent, text):
+    return text.replace("localhost:8080", f"127.0.0.1:{agent.http_port}").replace("build/", f"{BUILD}/")
+
+
+@pytest.fixture
+def terminal(agent):
+    started = []
+
+    def run(line, **env):
+        started.append(Program().run("bash", "-c", "exec " + pointed_at(agent, line), env={**os.environ, **env}, start_new_session=True))
+        return started[-1]
+
+    yield run
+    for program in started:
+        program.kill()
+
+
+def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
+    line = command("README.md", "curl").replace('"term":5000', '"term":600000')  # so that expiry cannot explain the failover
+    first = terminal(line)
+    wait_for(lambda: "event: elected" in first.output, "the first candidate to lead")
+    second = terminal(line)
+    wait_for(lambda: "event: standing" in second.output, "the second candidate to wait")
+    assert "event: elected" not in second.output
+    first.signal(signal.SIGINT)
+    wait_for(lambda: "event: elected" in second.output, "the failover")
+
+
+def test_quickstart_requests_return_the_documented_responses(agent):
+    steps = re.findall(r"^\$ (.*)\n(.*)", "".join(blocks("docs/quickstart.md", "console")), re.M)
+    tokens = []
+    for line, expected in steps:
+        response = subprocess.check_output(["bash", "-c", pointed_at(agent, line)], text=True).strip()
+        assert re.sub(r"\d+", "N", response) == re.sub(r"\d+", "N", expected), line
+        tokens += re.findall(r'"elected":true.*"token":"(\d+)"', response)
+    first, second = map(int, tokens)
+    assert first < second
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_quickstart_command_fails_over(agent, terminal, number):
+    line = command("docs/quickstart.md", "build/electctl")
+    first = terminal(line)
+    wait_for(lambda: "working" in first.log, "the command to start")
+    second = terminal(line)
+    wait_for(lambda: len(agent.json("GET", "/elections/default/worker")[1]["candidates"]) == 2, "the second candidate")
+    assert "working" not in second.log
+    first.signal(number)
+    wait_for(lambda: "working" in second.log, "the failover")
+    first.ended()
+
+
+def test_documented_make_targets_exist():
+    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
+    used = {target for document in documents() for words in re.findall(r"(?:^(?:sudo )?|`)make((?: [a-z-]+)+)", "\n".join(
+        blocks(document, "sh") + re.findall(r"`[^`]*`", prose(document))), re.M) for target in words.split()}
+    assert {"run", "test"} <= used <= targets
+
+
+def resolves(path, anchor):
+    if not anchor or not path.exists():
+        return path.exists()
+    return anchor in {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", prose(path), re.M)}
+
+
+def test_links_and_anchors_resolve():
+    links = [(document, target, anchor) for document in documents()
+             for target, anchor in re.findall(r'(?:\]\(|src(?:set)?=")([^)"#\s]*)(?:#([^)]*))?[)"]', prose(document)) if "://" not in target]
+    assert len(links) > 100
+    broken = [f"{document.relative_to(ROOT)}: {target}#{anchor}" for document, target, anchor in links
+              if not resolves(document.parent / target if target else document, anchor)]
+    assert not broken, "\n".join(broken)
+
+
+def test_manual_uses_the_terms_that_readers_search_for():
+    text = " ".join(re.sub(r"`[^`]*`|\]\([^)]*\)", "", "\n".join(map(prose, MANUAL))).lower().split())
+    terms = ["split brain", "failover", "high availability", "authentication", "authorization", "permission", "troubleshooting", "latency", "cpu",
+             "timeout", "ttl", "mtls", "rbac", "partition", "retry", "throughput", "monitoring", "rate limit", "graceful", "quickstart"]
+    assert [term for term in terms if term not in text] == []
