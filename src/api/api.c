@@ -10,9 +10,9 @@
 #include "api/methods.h"
 #include "api/observe/observe.h"
 #include "api/service/control.h"
+#include "api/service/handlers.h"
 #include "api/service/pods.h"
 #include "api/service/wait.h"
-#include "api/services.h"
 #include "api/transport/rest.h"
 #include "base/mem.h"
 #include "scheduler/scheduler.h"
@@ -145,12 +145,12 @@ static void lane_init(struct api *api, unsigned index)
 
 static bool is_active(void *api)
 {
-    return control_state(api) == CONTROL_ACTIVE;
+    return readiness_state(api) == READINESS_ACTIVE;
 }
 
 struct api *api_new(const struct api_options *options)
 {
-    body_setup();
+    json_decode_setup();
     struct api *api = mem_zalloc(sizeof *api + options->n_lanes * sizeof api->lanes[0]);
     api->options = *options;
     api->options.loops = mem_dup(options->loops, options->n_lanes * sizeof(void *));

@@ -2,7 +2,7 @@
 
 #include "api/codec/pb.h"
 #include "api/observe/observe.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "api/transport/grpc.h"
 #include "base/mem.h"
 

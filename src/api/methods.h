@@ -1,4 +1,4 @@
-/* The rows of methods.def as tables. Internal to api/. Immutable; shared by loops. */
+/* The rows of methods.def as immutable tables. */
 #ifndef EA_API_METHODS_H
 #define EA_API_METHODS_H
 

@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* The bit of the field `kind`, where there is one. */
 static uint64_t kind_of(const ProtobufCMessageDescriptor *type)
 {
-    const ProtobufCFieldDescriptor *kind = message_field(type, STR("kind"));
+    const ProtobufCFieldDescriptor *kind = protobuf_field(type, STR("kind"));
     return kind != NULL ? UINT64_C(1) << (kind - type->fields) : 0;
 }
 
@@ -36,17 +36,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0) {
         return 0;
     }
-    body_setup();
+    json_decode_setup();
     char room[1024] __attribute__((aligned(16)));
     struct arena arena;
     arena_init(&arena, room, sizeof room);
     const struct api_method *method = &api_methods[(data[0] & 0x7f) % METHOD_COUNT];
-    ProtobufCMessage *message = message_new(method->request, &arena);
+    ProtobufCMessage *message = protobuf_new(method->request, &arena);
     struct str text = str_from(data + 1, size - 1);
     uint64_t said = kind_of(method->request);
     struct error error = ERROR_NONE;
-    enum err err = data[0] & 0x80 ? body_read_query(message, text, &said, &arena, &error)
-                                  : body_read(message, text, &said, &arena, &error);
+    enum err err = data[0] & 0x80 ? json_decode_query(message, text, &said, &arena, &error)
+                                  : json_decode(message, text, &said, &arena, &error);
     if (err == EA_OK) {
         check_fields(message);
     } else {

@@ -29,13 +29,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const ProtobufCMessageDescriptor *type = type_of(data[0]);
     ProtobufCMessage *message = NULL;
     struct error error = ERROR_NONE;
-    enum err err = message_unpack(type, str_from(data + 1, size - 1), &arena, &message, &error);
+    enum err err = protobuf_unpack(type, str_from(data + 1, size - 1), &arena, &message, &error);
     if (err == EA_OK) {
-        struct str packed = message_pack(message, &arena, NULL, 0);
+        struct str packed = protobuf_pack(message, &arena, NULL, 0);
         ProtobufCMessage *again = NULL;
-        err = message_unpack(type, packed, &arena, &again, &error);
+        err = protobuf_unpack(type, packed, &arena, &again, &error);
         assert(err == EA_OK);
-        assert(str_eq(message_pack(again, &arena, NULL, 0), packed));
+        assert(str_eq(protobuf_pack(again, &arena, NULL, 0), packed));
     } else {
         assert(err == EA_INVALID && error.code == EA_INVALID);
         assert(str_is_utf8(str_of(error.text)) && !str_has_control(str_of(error.text)));

@@ -1,7 +1,7 @@
 /*
- * Who may have a connection: limits.connections, and limits.caller_connections. A few that come over a limit are let in for one
- * request, so that probes, extensions and resignations are answered, and all else is told which limit it is; more than that are
- * closed. Internal to api/.
+ * Enforces limits.connections and limits.caller_connections. A few connections over a limit are accepted
+ * for one request, so that probes, renewals and resignations succeed and other requests get an error that
+ * names the limit. Further connections are closed.
  */
 #ifndef EA_API_ACCESS_CONNECTION_LIMIT_H
 #define EA_API_ACCESS_CONNECTION_LIMIT_H

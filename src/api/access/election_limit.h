@@ -1,6 +1,6 @@
 /*
- * limits.elections: whether there is room for another election, so that a client that invents names fills neither memory nor the
- * store. Those that exist go on: at the limit, the store is asked first whether an election is one of them. Internal to api/.
+ * Enforces limits.elections, so that a client cannot fill the memory or the store with new names. At the
+ * limit, a request is admitted only if a store lookup shows that its election already exists.
  */
 #ifndef EA_API_ACCESS_ELECTION_LIMIT_H
 #define EA_API_ACCESS_ELECTION_LIMIT_H

@@ -147,3 +147,13 @@ void call_finish(struct call *call)
     assert(call->streams || call->dialog); /* who talks may go before it was told anything */
     call_end(call, EA_OK, NULL, STR(""));
 }
+
+char *call_text(const struct call *call, struct str text)
+{
+    char *copy = arena_alloc(call->arena, text.n + 1);
+    if (text.n > 0) {
+        memcpy(copy, text.p, text.n);
+    }
+    copy[text.n] = '\0';
+    return copy;
+}

@@ -1,10 +1,8 @@
 /*
- * A call: one request and its answer, from decode to encode, whatever protocol carries it. Services know only
- * this. Internal to api/.
+ * A call is one request and its response, independent of the protocol. Services see nothing else.
  *
- * A call lives in its exchange's arena and holds the exchange until it is answered, exactly once: during its
- * handler or later, on the lane's loop. If the client has gone by then the answer is dropped, and services need
- * not check. What the request's slices point to lives as long as the call.
+ * A call and its request live in the exchange's arena. It must be completed exactly once, on the lane's
+ * thread, during its handler or later. If the client has disconnected by then, the response is dropped.
  */
 #ifndef EA_API_CALL_CALL_H
 #define EA_API_CALL_CALL_H
@@ -122,5 +120,8 @@ void call_answer_aside(struct call_aside *aside);
 void call_refuse(struct call *call, enum err err, enum metrics_limit limit, const char *what);
 /* Ends a stream that was told something: all is well. */
 void call_finish(struct call *call);
+
+/* A terminated copy, as protobuf-c wants its strings. */
+char *call_text(const struct call *call, struct str text);
 
 #endif

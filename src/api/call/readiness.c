@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
-enum control_state control_state(const struct api *api)
+enum readiness_state readiness_state(const struct api *api)
 {
-    return (enum control_state)atomic_load_explicit(&api->state, memory_order_relaxed);
+    return (enum readiness_state)atomic_load_explicit(&api->state, memory_order_relaxed);
 }
 
 enum err readiness_check(const struct api *api, char why[API_WHY_BYTES])
@@ -17,7 +17,7 @@ enum err readiness_check(const struct api *api, char why[API_WHY_BYTES])
     store_status(api->options.store, &status);
     if (status.state == STORE_UP) {
         snprintf(why, API_WHY_BYTES, "standby state has not been read from the store yet");
-        return control_state(api) != CONTROL_UNKNOWN ? EA_OK : EA_UNAVAILABLE;
+        return readiness_state(api) != READINESS_UNKNOWN ? EA_OK : EA_UNAVAILABLE;
     }
     snprintf(why, API_WHY_BYTES, "%s%s%s",
              status.state == STORE_STARTING ? "the store is starting" : err_text(EA_UNAVAILABLE),

@@ -4,9 +4,9 @@
 
 #include "api/call/lane.h"
 
-enum control_state { CONTROL_UNKNOWN, CONTROL_ACTIVE, CONTROL_STANDBY };
+enum readiness_state { READINESS_UNKNOWN, READINESS_ACTIVE, READINESS_STANDBY };
 
-enum control_state control_state(const struct api *api);
+enum readiness_state readiness_state(const struct api *api);
 
 /* EA_OK if the agent is ready. Otherwise EA_LEAVING or EA_UNAVAILABLE, with the cause in `why`. */
 enum err readiness_check(const struct api *api, char why[API_WHY_BYTES]) EA_MUST_CHECK;

@@ -15,7 +15,7 @@
 
 /* --- jansson's memory --- */
 
-/* The arena of jansson's allocator, which takes no argument of ours. Set on this thread while body_read() runs. */
+/* The arena of jansson's allocator, which takes no argument of ours. Set on this thread while json_decode() runs. */
 static _Thread_local struct arena *parsing;
 
 static void *parse_alloc(size_t n)
@@ -30,7 +30,7 @@ static void parse_free(void *p)
     }
 }
 
-void body_setup(void)
+void json_decode_setup(void)
 {
     json_set_alloc_funcs(parse_alloc, parse_free);
 }
@@ -133,7 +133,7 @@ static enum err set_text(const struct setter *set, const ProtobufCFieldDescripto
 {
     if ((*set->said & bit_of(set, field)) == 0) {
         *set->said |= bit_of(set, field);
-        return message_set_text(set->message, field, text, set->arena, set->error);
+        return protobuf_set_text(set->message, field, text, set->arena, set->error);
     }
     const char *before = *(char *const *)(void *)((char *)set->message + field->offset);
     if (text.n == 0 || str_eq(text, str_of(before))) { /* empty means not said */
@@ -157,7 +157,7 @@ static enum err set_int(const struct setter *set, const ProtobufCFieldDescriptor
                          before, v);
     }
     *set->said |= bit_of(set, field);
-    return message_set_int(set->message, field, v, set->error);
+    return protobuf_set_int(set->message, field, v, set->error);
 }
 
 static enum err set_token(const struct setter *set, const ProtobufCFieldDescriptor *field, uint64_t token)
@@ -169,7 +169,7 @@ static enum err set_token(const struct setter *set, const ProtobufCFieldDescript
                          before, token);
     }
     *set->said |= bit_of(set, field);
-    message_set_token(set->message, field, token);
+    protobuf_set_token(set->message, field, token);
     return EA_OK;
 }
 
@@ -180,7 +180,7 @@ static enum err set_bool(const struct setter *set, const ProtobufCFieldDescripto
         return error_set(set->error, EA_INVALID, "%s: must be as the query says", field->name);
     }
     *set->said |= bit_of(set, field);
-    message_set_bool(set->message, field, value);
+    protobuf_set_bool(set->message, field, value);
     return EA_OK;
 }
 
@@ -241,7 +241,7 @@ static enum err read_members(const struct setter *set, json_t *object)
     json_object_foreach(object, key, value)
     {
         const ProtobufCFieldDescriptor *field = NULL;
-        enum err err = message_field_said(type, str_of(key), &field, set->error);
+        enum err err = protobuf_json_field(type, str_of(key), &field, set->error);
         if (err == EA_OK && field != NULL && !json_is_null(value)) {
             err = read_value(set, field, value);
         }
@@ -296,8 +296,8 @@ static enum err read_object(const struct setter *set, struct str body)
     return read_members(set, object);
 }
 
-enum err body_read(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
-                   struct error *error)
+enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
+                     struct error *error)
 {
     /* A value takes up to fifty times the memory of its text, and a call may live long after it was parsed. */
     _Alignas(16) char room[PARSE_BYTES];
@@ -335,7 +335,7 @@ static enum err read_pair(const struct setter *set, struct str key, struct str v
     if (!form_decode(key, set->arena, &key)) {
         return EA_OK; /* no name of ours */
     }
-    enum err err = message_field_said(set->message->descriptor, key, &field, set->error);
+    enum err err = protobuf_json_field(set->message->descriptor, key, &field, set->error);
     if (err != EA_OK || field == NULL) {
         return err;
     }
@@ -362,8 +362,8 @@ static enum err read_pair(const struct setter *set, struct str key, struct str v
     }
 }
 
-enum err body_read_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
-                         struct error *error)
+enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
+                           struct error *error)
 {
     const struct setter set = {.message = message, .said = said, .arena = arena, .error = error};
     struct str pair;

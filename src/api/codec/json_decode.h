@@ -1,14 +1,11 @@
 /*
- * JSON bodies and query strings to messages: the message's descriptor says which keys there are and what they
- * hold. Keys and numbers may look as protobuf's JSON allows (pageSize, 1e4, "10000"), and a byte order mark before
- * the body is skipped. Keys that the message does not have are ignored, as unknown fields are in gRPC, unless they
- * resemble a field; `null` is a key that is not there. Everything else that is not exactly right is EA_INVALID, with
- * an error that says what and where: "body: term: must be a whole number of milliseconds, got 1.5".
+ * Decodes JSON bodies and query strings into protobuf messages, using their descriptors. It accepts
+ * protobuf's JSON spellings (pageSize, 1e4, "10000") and a byte order mark. It ignores null values, and
+ * unknown keys that do not resemble a field. Other input fails with EA_INVALID and an error that names
+ * the field.
  *
- * jansson parses, with its memory in an arena that ends with body_read(). Its allocator is a setting of the
- * process: body_setup() makes it a function that takes from the arena of the parse that runs on this thread,
- * and from the heap when none does. That is safe because no JSON value outlives body_read(); texts are copied
- * to the call's arena.
+ * jansson's allocator is process-wide. json_decode_setup() installs one that uses a thread-local arena
+ * during json_decode() and the heap otherwise. This is safe because no JSON value outlives json_decode().
  */
 #ifndef EA_API_CODEC_JSON_DECODE_H
 #define EA_API_CODEC_JSON_DECODE_H
@@ -20,16 +17,16 @@
 #include "base/str.h"
 
 /* Once, before threads start; may be called again. */
-void body_setup(void);
+void json_decode_setup(void);
 
 /* Sets the fields of `message` that the JSON object `body` holds. *said has the bits (the place in the descriptor's
  * `fields`) of those that were set before, from the path or the query: if they are said again, they must be the same.
  * Those of the body join them. */
-enum err body_read(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
-                   struct error *error) EA_MUST_CHECK;
+enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
+                     struct error *error) EA_MUST_CHECK;
 
 /* The same from "page_size=10&page_token=a+b", as forms are encoded. Errors begin with "query: ". */
-enum err body_read_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
-                         struct error *error) EA_MUST_CHECK;
+enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
+                           struct error *error) EA_MUST_CHECK;
 
 #endif

@@ -5,28 +5,28 @@
 /* Fields from this number up are omitted when empty, so adding one does not change existing responses. */
 #define FIRST_SPARSE_FIELD 200
 
-static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+static void write_message(struct json_writer *json, const char *key, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value);
 
 /* One value of a field. `at` is where it lies; NULL: it holds nothing. */
-static void write_value(struct jwriter *json, const char *key, const ProtobufCFieldDescriptor *field,
+static void write_value(struct json_writer *json, const char *key, const ProtobufCFieldDescriptor *field,
                         const void *at)
 {
     switch (field->type) {
     case PROTOBUF_C_TYPE_STRING:
-        jwriter_text(json, key, at != NULL ? str_of(*(const char *const *)at) : STR(""));
+        json_writer_text(json, key, at != NULL ? str_of(*(const char *const *)at) : STR(""));
         break;
     case PROTOBUF_C_TYPE_BOOL:
-        jwriter_bool(json, key, at != NULL && *(const protobuf_c_boolean *)at != 0);
+        json_writer_bool(json, key, at != NULL && *(const protobuf_c_boolean *)at != 0);
         break;
     case PROTOBUF_C_TYPE_INT32:
-        jwriter_int(json, key, at != NULL ? *(const int32_t *)at : 0);
+        json_writer_int(json, key, at != NULL ? *(const int32_t *)at : 0);
         break;
     case PROTOBUF_C_TYPE_INT64:
-        jwriter_int(json, key, at != NULL ? *(const int64_t *)at : 0);
+        json_writer_int(json, key, at != NULL ? *(const int64_t *)at : 0);
         break;
     case PROTOBUF_C_TYPE_UINT64:
-        jwriter_token(json, key, at != NULL ? *(const uint64_t *)at : 0);
+        json_writer_token(json, key, at != NULL ? *(const uint64_t *)at : 0);
         break;
     case PROTOBUF_C_TYPE_MESSAGE:
         write_message(json, key, field->descriptor, at != NULL ? *(const ProtobufCMessage *const *)at : NULL,
@@ -53,10 +53,10 @@ static size_t element_bytes(const ProtobufCFieldDescriptor *field)
     }
 }
 
-static void write_list(struct jwriter *json, const char *key, const ProtobufCFieldDescriptor *field,
+static void write_list(struct json_writer *json, const char *key, const ProtobufCFieldDescriptor *field,
                        const ProtobufCMessage *message)
 {
-    jwriter_array(json, key);
+    json_writer_array(json, key);
     if (message != NULL) {
         const char *base = (const char *)message;
         size_t n = *(const size_t *)(const void *)(base + field->quantifier_offset);
@@ -65,7 +65,7 @@ static void write_list(struct jwriter *json, const char *key, const ProtobufCFie
             write_value(json, NULL, field, elements + i * element_bytes(field));
         }
     }
-    jwriter_end(json);
+    json_writer_end(json);
 }
 
 static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
@@ -82,7 +82,7 @@ static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMes
                                                  : *(const int32_t *)at == 0;
 }
 
-static void write_members(struct jwriter *json, const ProtobufCMessageDescriptor *type,
+static void write_members(struct json_writer *json, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value)
 {
     for (unsigned i = 0; i < type->n_fields; i++) {
@@ -99,25 +99,25 @@ static void write_members(struct jwriter *json, const ProtobufCMessageDescriptor
     }
 }
 
-static void write_message(struct jwriter *json, const char *key, const ProtobufCMessageDescriptor *type,
+static void write_message(struct json_writer *json, const char *key, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value)
 {
-    jwriter_object(json, key);
+    json_writer_object(json, key);
     write_members(json, type, message, value);
-    jwriter_end(json);
+    json_writer_end(json);
 }
 
-void json_encode_members(struct jwriter *json, const ProtobufCMessage *message)
+void json_encode_members(struct json_writer *json, const ProtobufCMessage *message)
 {
     write_members(json, message->descriptor, message, "value");
 }
 
-void message_json(struct jwriter *json, const char *key, const ProtobufCMessage *message)
+void json_encode(struct json_writer *json, const char *key, const ProtobufCMessage *message)
 {
     write_message(json, key, message->descriptor, message, "value");
 }
 
-void message_json_value(struct jwriter *json, const ProtobufCMessage *message, const char *value)
+void json_encode_value(struct json_writer *json, const ProtobufCMessage *message, const char *value)
 {
     write_message(json, NULL, message->descriptor, message, value);
 }

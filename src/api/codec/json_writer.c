@@ -2,12 +2,12 @@
 
 #include <assert.h>
 
-void jwriter_init(struct jwriter *json, struct arena *arena, char *room, size_t room_bytes)
+void json_writer_init(struct json_writer *json, struct arena *arena, char *room, size_t room_bytes)
 {
-    *json = (struct jwriter){.p = room, .cap = room_bytes, .arena = arena};
+    *json = (struct json_writer){.p = room, .cap = room_bytes, .arena = arena};
 }
 
-static char *reserve(struct jwriter *json, size_t n)
+static char *reserve(struct json_writer *json, size_t n)
 {
     if (n > json->cap - json->n) {
         size_t cap = json->cap * 2 > json->n + n ? json->cap * 2 : json->n + n;
@@ -21,7 +21,7 @@ static char *reserve(struct jwriter *json, size_t n)
     return json->p + json->n;
 }
 
-static void put(struct jwriter *json, const char *p, size_t n)
+static void put(struct json_writer *json, const char *p, size_t n)
 {
     if (n > 0) {
         memcpy(reserve(json, n), p, n);
@@ -29,7 +29,7 @@ static void put(struct jwriter *json, const char *p, size_t n)
     }
 }
 
-static void put_key(struct jwriter *json, const char *key)
+static void put_key(struct json_writer *json, const char *key)
 {
     size_t n = key != NULL ? strlen(key) : 0;
     char *at = reserve(json, n + 4);
@@ -48,7 +48,7 @@ static void put_key(struct jwriter *json, const char *key)
     json->n = (size_t)(at - json->p);
 }
 
-static void open_level(struct jwriter *json, const char *key, bool array)
+static void open_level(struct json_writer *json, const char *key, bool array)
 {
     assert(json->arrays >> 63 == 0);
     put_key(json, key);
@@ -57,24 +57,24 @@ static void open_level(struct jwriter *json, const char *key, bool array)
     json->comma = false;
 }
 
-void jwriter_object(struct jwriter *json, const char *key)
+void json_writer_object(struct json_writer *json, const char *key)
 {
     open_level(json, key, false);
 }
 
-void jwriter_array(struct jwriter *json, const char *key)
+void json_writer_array(struct json_writer *json, const char *key)
 {
     open_level(json, key, true);
 }
 
-void jwriter_end(struct jwriter *json)
+void json_writer_end(struct json_writer *json)
 {
     put(json, (json->arrays & 1) != 0 ? "]" : "}", 1);
     json->arrays >>= 1;
     json->comma = true;
 }
 
-void jwriter_text(struct jwriter *json, const char *key, struct str value)
+void json_writer_text(struct json_writer *json, const char *key, struct str value)
 {
     put_key(json, key);
     put(json, "\"", 1);
@@ -92,7 +92,7 @@ void jwriter_text(struct jwriter *json, const char *key, struct str value)
     put(json, "\"", 1);
 }
 
-void jwriter_int(struct jwriter *json, const char *key, int64_t value)
+void json_writer_int(struct json_writer *json, const char *key, int64_t value)
 {
     put_key(json, key);
     if (value < 0) {
@@ -102,7 +102,7 @@ void jwriter_int(struct jwriter *json, const char *key, int64_t value)
     json->n += str_from_u64(size, reserve(json, 20));
 }
 
-void jwriter_bool(struct jwriter *json, const char *key, bool value)
+void json_writer_bool(struct json_writer *json, const char *key, bool value)
 {
     put_key(json, key);
     if (value) {
@@ -112,7 +112,7 @@ void jwriter_bool(struct jwriter *json, const char *key, bool value)
     }
 }
 
-void jwriter_token(struct jwriter *json, const char *key, uint64_t value)
+void json_writer_token(struct json_writer *json, const char *key, uint64_t value)
 {
     put_key(json, key);
     put(json, "\"", 1);
@@ -120,7 +120,7 @@ void jwriter_token(struct jwriter *json, const char *key, uint64_t value)
     put(json, "\"", 1);
 }
 
-void jwriter_end_line(struct jwriter *json)
+void json_writer_end_line(struct json_writer *json)
 {
     put(json, "\n", 1);
 }

@@ -1,9 +1,4 @@
-/*
- * Writes JSON into a small buffer (the caller's, then the arena's). Commas and escapes are its affair; keys
- * are literals that need none. Deciding code.
- *
- *     jwriter_object(&json, NULL); jwriter_text(&json, "leader", leader); jwriter_end(&json);
- */
+/* A streaming JSON writer that inserts commas and escapes values. Keys must need no escaping. */
 #ifndef EA_API_CODEC_JSON_WRITER_H
 #define EA_API_CODEC_JSON_WRITER_H
 
@@ -13,7 +8,7 @@
 #include "base/arena.h"
 #include "base/str.h"
 
-struct jwriter {
+struct json_writer {
     char *p;
     size_t n;
     size_t cap;
@@ -23,24 +18,24 @@ struct jwriter {
 };
 
 /* Writes into `room`, the caller's; when that is full, into the arena, which then has what was written too. */
-void jwriter_init(struct jwriter *json, struct arena *arena, char *room, size_t room_bytes);
+void json_writer_init(struct json_writer *json, struct arena *arena, char *room, size_t room_bytes);
 
 /* `key` is NULL inside an array and at the top. At most 64 levels. */
-void jwriter_object(struct jwriter *json, const char *key);
-void jwriter_array(struct jwriter *json, const char *key);
-void jwriter_end(struct jwriter *json);
+void json_writer_object(struct json_writer *json, const char *key);
+void json_writer_array(struct json_writer *json, const char *key);
+void json_writer_end(struct json_writer *json);
 
 /* Bytes that are not UTF-8 become U+FFFD, so that the result is always JSON. */
-void jwriter_text(struct jwriter *json, const char *key, struct str value);
-void jwriter_int(struct jwriter *json, const char *key, int64_t value);
-void jwriter_bool(struct jwriter *json, const char *key, bool value);
+void json_writer_text(struct json_writer *json, const char *key, struct str value);
+void json_writer_int(struct json_writer *json, const char *key, int64_t value);
+void json_writer_bool(struct json_writer *json, const char *key, bool value);
 /* As a string: a number of 64 bits does not survive JavaScript. */
-void jwriter_token(struct jwriter *json, const char *key, uint64_t value);
+void json_writer_token(struct json_writer *json, const char *key, uint64_t value);
 
 /* Ends the whole with a line feed, for people at a terminal. */
-void jwriter_end_line(struct jwriter *json);
+void json_writer_end_line(struct json_writer *json);
 
-static inline struct str jwriter_str(const struct jwriter *json)
+static inline struct str json_writer_str(const struct json_writer *json)
 {
     return str_from(json->p, json->n);
 }

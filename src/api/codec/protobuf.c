@@ -3,14 +3,14 @@
 #include <assert.h>
 #include <inttypes.h>
 
-ProtobufCMessage *message_new(const ProtobufCMessageDescriptor *type, struct arena *arena)
+ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
     ProtobufCMessage *message = arena_alloc(arena, type->sizeof_message);
     type->message_init(message);
     return message;
 }
 
-const ProtobufCFieldDescriptor *message_field(const ProtobufCMessageDescriptor *type, struct str name)
+const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor *type, struct str name)
 {
     /* At most ten short names: looking at each is quicker than protobuf-c's search, and needs no terminator.
      */
@@ -57,10 +57,10 @@ static bool resembles(struct str said, const char *name, bool *camel)
     }
 }
 
-enum err message_field_said(const ProtobufCMessageDescriptor *type, struct str name,
-                            const ProtobufCFieldDescriptor **out, struct error *error)
+enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str name,
+                             const ProtobufCFieldDescriptor **out, struct error *error)
 {
-    *out = message_field(type, name);
+    *out = protobuf_field(type, name);
     for (unsigned i = 0; *out == NULL && i < type->n_fields; i++) {
         bool camel = false;
         if (resembles(name, type->fields[i].name, &camel)) {
@@ -96,8 +96,8 @@ static enum err text_check(const char *field, struct str text, struct error *err
     return EA_OK;
 }
 
-enum err message_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
-                          struct arena *arena, struct error *error)
+enum err protobuf_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
+                           struct arena *arena, struct error *error)
 {
     assert(field->type == PROTOBUF_C_TYPE_STRING && field->label != PROTOBUF_C_LABEL_REPEATED);
     enum err err = text_check(field->name, text, error);
@@ -107,8 +107,8 @@ enum err message_set_text(ProtobufCMessage *message, const ProtobufCFieldDescrip
     return err;
 }
 
-enum err message_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
-                         struct error *error)
+enum err protobuf_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
+                          struct error *error)
 {
     if (field->type == PROTOBUF_C_TYPE_INT64) {
         memcpy((char *)message + field->offset, &value, sizeof value);
@@ -123,13 +123,13 @@ enum err message_set_int(ProtobufCMessage *message, const ProtobufCFieldDescript
     return EA_OK;
 }
 
-void message_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, bool value)
+void protobuf_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, bool value)
 {
     assert(field->type == PROTOBUF_C_TYPE_BOOL && field->label != PROTOBUF_C_LABEL_REPEATED);
     *(protobuf_c_boolean *)member(message, field) = value;
 }
 
-void message_set_token(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, uint64_t value)
+void protobuf_set_token(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, uint64_t value)
 {
     assert(field->type == PROTOBUF_C_TYPE_UINT64 && field->label != PROTOBUF_C_LABEL_REPEATED);
     *(uint64_t *)member(message, field) = value;
@@ -205,8 +205,8 @@ static enum err wire_check(const ProtobufCMessageDescriptor *type, struct str by
         uint64_t number = 0;
         unsigned wire_type = 0;
         struct str value;
-        if (fields == MESSAGE_FIELDS_MAX) {
-            return error_set(error, EA_INVALID, "message: has more than %d fields", MESSAGE_FIELDS_MAX);
+        if (fields == PROTOBUF_FIELDS_MAX) {
+            return error_set(error, EA_INVALID, "message: has more than %d fields", PROTOBUF_FIELDS_MAX);
         }
         if (!wire_field(&bytes, &number, &wire_type, &value)) {
             return error_set(error, EA_INVALID, "message: is not a well-formed %s", type->name);
@@ -233,8 +233,8 @@ static void unpack_free(void *arena, void *p)
     /* Ends with the arena. */
 }
 
-enum err message_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,
-                        ProtobufCMessage **out, struct error *error)
+enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,
+                         ProtobufCMessage **out, struct error *error)
 {
     enum err err = wire_check(type, bytes, error);
     if (err != EA_OK) {
@@ -248,7 +248,7 @@ enum err message_unpack(const ProtobufCMessageDescriptor *type, struct str bytes
     return EA_OK;
 }
 
-struct str message_pack(const ProtobufCMessage *message, struct arena *arena, char *room, size_t room_bytes)
+struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *room, size_t room_bytes)
 {
     size_t n = protobuf_c_message_get_packed_size(message);
     char *at = n <= room_bytes ? room : arena_alloc(arena, n);
@@ -257,7 +257,7 @@ struct str message_pack(const ProtobufCMessage *message, struct arena *arena, ch
 
 struct str protobuf_get_text(const ProtobufCMessage *message, struct str name)
 {
-    const ProtobufCFieldDescriptor *field = message_field(message->descriptor, name);
+    const ProtobufCFieldDescriptor *field = protobuf_field(message->descriptor, name);
     if (field == NULL || field->type != PROTOBUF_C_TYPE_STRING) {
         return (struct str){NULL, 0};
     }

@@ -35,7 +35,7 @@ struct change *change_new(const struct change_words *words)
     char time[WALL_TEXT_BYTES];
     char id[ID_BYTES] = "";
     struct arena arena;
-    struct jwriter json;
+    struct json_writer json;
     struct buf event = BUF_EMPTY;
     arena_init(&arena, block, sizeof block);
     wall_format(words->at, time);
@@ -52,11 +52,11 @@ struct change *change_new(const struct change_words *words)
     message.metadata = text_of(&arena, words->metadata);
     message.token = words->token;
     message.id = id;
-    struct str packed = message_pack(&message.base, &arena, NULL, 0);
-    jwriter_init(&json, &arena, NULL, 0);
-    message_json(&json, NULL, &message.base);
+    struct str packed = protobuf_pack(&message.base, &arena, NULL, 0);
+    json_writer_init(&json, &arena, NULL, 0);
+    json_encode(&json, NULL, &message.base);
     sse_encode(&event, &(struct sse_event){
-                           .id = str_of(id), .name = str_of(words->action), .data = jwriter_str(&json)});
+                           .id = str_of(id), .name = str_of(words->action), .data = json_writer_str(&json)});
 
     struct change *change =
         mem_alloc(sizeof *change + words->kind.n + words->election.n + packed.n + event.n);

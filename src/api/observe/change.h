@@ -1,7 +1,4 @@
-/*
- * What observers are told, written once for all of them: a change of leader, or a part of the present state. Shared by
- * threads, and never changed. Internal to api/.
- */
+/* An Observe event, encoded once for all observers. Immutable and reference-counted. */
 #ifndef EA_API_OBSERVE_CHANGE_H
 #define EA_API_OBSERVE_CHANGE_H
 

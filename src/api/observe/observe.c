@@ -1,4 +1,4 @@
-/* The method Observe, and what all lanes share of it: see observe.h. */
+/* Validates Observe requests, and ends the streams during a store outage or shutdown. */
 #include "api/observe/internal.h"
 
 #include <stdlib.h>

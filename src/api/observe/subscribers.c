@@ -1,4 +1,4 @@
-/* The observers of a topic on one lane: see observe.h. */
+/* Delivers snapshots and changes to the observers of a topic on one lane, and handles slow readers. */
 #include <assert.h>
 
 #include "api/access/authorize.h"

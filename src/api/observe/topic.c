@@ -1,4 +1,4 @@
-/* What is observed: see observe.h. */
+/* A topic caches the leaders of the observed elections, from store reads and change events. */
 #include <assert.h>
 
 #include "api/observe/internal.h"

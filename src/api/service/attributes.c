@@ -2,7 +2,7 @@
 #include "api/codec/pb.h"
 #include "api/service/control.h"
 #include "api/service/election.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "base/hlc.h"
 
 static struct str failure_text(const struct election_request *request)
@@ -28,7 +28,7 @@ static void on_done(struct election_request *request)
         call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
     } else if (request->op == OP_GET_CHECKPOINT) {
         PB(Checkpoint) checkpoint = GRPC__ELECTION_AGENT__V1__CHECKPOINT__INIT;
-        checkpoint.value = election_text(call, request->info.checkpoint);
+        checkpoint.value = call_text(call, request->info.checkpoint);
         call_answer(call, &checkpoint.base);
     } else {
         PB(Empty) empty = GRPC__ELECTION_AGENT__V1__EMPTY__INIT;
@@ -88,8 +88,8 @@ void attributes_set_options(struct call *call)
     const PB(SetElectionOptionsRequest) *in = (const void *)call->request;
     struct election_request *request = request_new(call, OP_SET_OPTIONS, in->kind, in->election);
     struct error error = ERROR_NONE;
-    if (election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &request->options,
-                               &error) != EA_OK) {
+    if (validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &request->options, &error) !=
+        EA_OK) {
         call_fail(call, error.code, str_of(error.text));
         return;
     }

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/codec/pb.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "base/mem.h"
 #include "core/alive.h"
 #include "core/names.h"

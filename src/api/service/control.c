@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "api/codec/pb.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "core/names.h"
@@ -19,7 +19,7 @@ struct order {
     struct order *next;
     struct call *call;
     struct loop *loop; /* the call's */
-    enum control_state state;
+    enum readiness_state state;
     enum err err;
     char why[STORE_WHY_BYTES];
 };
@@ -35,18 +35,18 @@ struct control {
     struct loop_timer timer;
 };
 
-static const char *const words[] = {[CONTROL_ACTIVE] = "active", [CONTROL_STANDBY] = "standby"};
+static const char *const words[] = {[READINESS_ACTIVE] = "active", [READINESS_STANDBY] = "standby"};
 
-static void become(struct control *control, enum control_state state)
+static void become(struct control *control, enum readiness_state state)
 {
-    enum control_state before = control_state(control->api);
+    enum readiness_state before = readiness_state(control->api);
     if (state == before) {
         return;
     }
     atomic_store_explicit(&control->api->state, (int)state, memory_order_relaxed);
-    if (state == CONTROL_STANDBY) {
+    if (state == READINESS_STANDBY) {
         log_warning("agent", "stands by: nobody is elected or extended here");
-    } else if (before == CONTROL_STANDBY) {
+    } else if (before == READINESS_STANDBY) {
         log_info("agent", "is active: it elects again");
     }
     if (control->began) {
@@ -75,12 +75,12 @@ static void on_memo(struct store_memo *memo)
 {
     struct control *control = memo->user;
     struct order *order = memo->write ? control->first : NULL;
-    bool standby = strcmp(memo->text, words[CONTROL_STANDBY]) == 0;
-    bool said = standby || strcmp(memo->text, words[CONTROL_ACTIVE]) == 0;
+    bool standby = strcmp(memo->text, words[READINESS_STANDBY]) == 0;
+    bool said = standby || strcmp(memo->text, words[READINESS_ACTIVE]) == 0;
     control->asking = false;
     if (memo->err == EA_OK) {
         standby = said ? standby : control->api->options.standby;
-        become(control, standby ? CONTROL_STANDBY : CONTROL_ACTIVE);
+        become(control, standby ? READINESS_STANDBY : READINESS_ACTIVE);
     }
     if (order != NULL) {
         control->first = order->next;
@@ -111,7 +111,7 @@ static void ask(struct control *control, const struct order *order)
 
 static void go_on(struct control *control)
 {
-    bool known = control_state(control->api) != CONTROL_UNKNOWN;
+    bool known = readiness_state(control->api) != READINESS_UNKNOWN;
     if (control->first != NULL) {
         ask(control, control->first);
     } else if (!known || control->memo.again_ms > 0) {
@@ -169,11 +169,11 @@ void control_free(struct control *control)
 
 bool control_refuses(struct call *call)
 {
-    enum control_state state = control_state(call->lane->api);
-    if (state == CONTROL_ACTIVE) {
+    enum readiness_state state = readiness_state(call->lane->api);
+    if (state == READINESS_ACTIVE) {
         return false;
     }
-    if (state == CONTROL_UNKNOWN) {
+    if (state == READINESS_UNKNOWN) {
         char why[API_WHY_BYTES];
         enum err err = readiness_check(call->lane->api, why);
         call_fail(call, err != EA_OK ? err : EA_UNAVAILABLE, str_of(why));
@@ -197,8 +197,8 @@ void control_get_status(struct call *call)
 {
     struct store_status store;
     store_status(call->lane->store, &store);
-    enum control_state state = control_state(call->lane->api);
-    bool serves = store.state == STORE_UP && state != CONTROL_UNKNOWN;
+    enum readiness_state state = readiness_state(call->lane->api);
+    bool serves = store.state == STORE_UP && state != READINESS_UNKNOWN;
     PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
     /* protobuf-c does not write to what it packs. */
     status.state = (char *)(serves ? words[state] : "unavailable");
@@ -206,10 +206,10 @@ void control_get_status(struct call *call)
     call_answer(call, &status.base);
 }
 
-static enum err check(const PB(AgentStatus) * status, enum control_state *state, struct error *error)
+static enum err check(const PB(AgentStatus) * status, enum readiness_state *state, struct error *error)
 {
-    bool standby = strcmp(status->state, words[CONTROL_STANDBY]) == 0;
-    if (!standby && strcmp(status->state, words[CONTROL_ACTIVE]) != 0) {
+    bool standby = strcmp(status->state, words[READINESS_STANDBY]) == 0;
+    if (!standby && strcmp(status->state, words[READINESS_ACTIVE]) != 0) {
         return error_set(error, EA_INVALID, "state: must be active or standby");
     }
     if (status->mode[0] != '\0' && strcmp(status->mode, "normal") != 0) {
@@ -218,7 +218,7 @@ static enum err check(const PB(AgentStatus) * status, enum control_state *state,
     if (status->active_zone[0] != '\0') {
         return error_set(error, EA_INVALID, "active_zone: must be left out: there are no zones");
     }
-    *state = standby ? CONTROL_STANDBY : CONTROL_ACTIVE;
+    *state = standby ? READINESS_STANDBY : READINESS_ACTIVE;
     return EA_OK;
 }
 
@@ -226,7 +226,7 @@ void control_set_status(struct call *call)
 {
     struct api *api = call->lane->api;
     struct error error = ERROR_NONE;
-    enum control_state state = CONTROL_UNKNOWN;
+    enum readiness_state state = READINESS_UNKNOWN;
     if (check((const PB(AgentStatus) *)(const void *)call->request, &state, &error) != EA_OK) {
         call_fail(call, error.code, str_of(error.text));
         return;

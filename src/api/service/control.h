@@ -1,7 +1,7 @@
 /*
- * Whether this agent serves or stands by. A standby elects and extends nobody. What SetStatus has said is
- * kept in the store's memo, so that every agent of the same name follows within a second, and finds it after a restart; where
- * nothing was said, default_state holds. Until the memo was read once the agent decides nothing.
+ * The Control service: switches the agent between active and standby. The state is kept in the store's
+ * memo, so it applies to all agents of the same name and survives restarts. Without a memo, default_state
+ * applies. The agent elects nobody until it has read the memo.
  */
 #ifndef EA_API_SERVICE_CONTROL_H
 #define EA_API_SERVICE_CONTROL_H

@@ -12,9 +12,9 @@
 #include "api/codec/pb.h"
 #include "api/service/control.h"
 #include "api/service/election.h"
+#include "api/service/handlers.h"
 #include "api/service/path_alias.h"
 #include "api/service/wait.h"
-#include "api/services.h"
 #include "base/mem.h"
 #include "core/lease.h"
 #include "scheduler/succession.h"
@@ -123,11 +123,10 @@ static void answer_campaigned(struct election_call *state)
         fail_late(state->call);
         return;
     }
-    result.leader = election_text(state->call, request->tenure.leader);
-    result.kind = election_text(state->call, request->kind);
+    result.leader = call_text(state->call, request->tenure.leader);
+    result.kind = call_text(state->call, request->kind);
     result.token = request->tenure.token;
-    result.metadata =
-        election_text(state->call, request->elected ? request->metadata : request->tenure.metadata);
+    result.metadata = call_text(state->call, request->elected ? request->metadata : request->tenure.metadata);
     result.fail_back_delay = request->tenure.options.fail_back_delay_ms;
     result.min_tenure = request->tenure.options.min_tenure_ms;
     result.lock_delay = request->tenure.options.lock_delay_ms;
@@ -141,7 +140,7 @@ static void answer_granted(struct election_call *state)
     value.value = true;
     value.token = state->request.tenure.token;
     if (state->successor.n > 0) {
-        value.successor = election_text(state->call, state->successor);
+        value.successor = call_text(state->call, state->successor);
     }
     bool is_seen =
         state->request.op == OP_HANDOVER && state->request.renewed; /* its candidate took it itself */
@@ -170,8 +169,8 @@ static void answer_got(struct election_call *state)
         call_fail(state->call, EA_NOT_FOUND, missing_message(&state->request));
         return;
     }
-    value.value = election_text(state->call, state->request.tenure.leader);
-    value.metadata = election_text(state->call, state->request.tenure.metadata);
+    value.value = call_text(state->call, state->request.tenure.leader);
+    value.metadata = call_text(state->call, state->request.tenure.metadata);
     value.token = state->request.tenure.token;
     call_answer(state->call, &value.base);
 }
@@ -195,10 +194,10 @@ static void answer(struct election_call *state)
     case OP_INFO:
         scheduler_add_waiters(state->call->lane->api->scheduler, &state->request,
                               loop_wall(state->call->ex->loop));
-        election_view_info(state, lease_shown_ms(state));
+        info_answer_election(state, lease_shown_ms(state));
         break;
     case OP_LIST:
-        election_view_list(state);
+        info_answer_list(state);
         break;
     default:
         assert(false);
@@ -325,7 +324,7 @@ static void decided(struct election_request *request)
             request->renewed) { /* a leader without a stream: it may have to stop */
             store_subscribe(state->call->lane->store, STORE_MESSAGES);
         }
-        if (!(is_grant(request) ? election_twin_look(state, answer) : find_successor(state))) {
+        if (!(is_grant(request) ? path_alias_check(state, answer) : find_successor(state))) {
             answer(state);
         }
     } else if (!retry(state)) {
@@ -338,7 +337,7 @@ static void refuse_moving(struct election_call *state)
 {
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
     if (state->request.op == OP_CAMPAIGN) {
-        lost.kind = election_text(state->call, state->request.kind);
+        lost.kind = call_text(state->call, state->request.kind);
         call_answer(state->call, &lost.base);
     } else {
         call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
@@ -384,35 +383,35 @@ static void run(struct call *call, enum election_op op,
 
 void election_campaign(struct call *call)
 {
-    run(call, OP_CAMPAIGN, election_check_campaign);
+    run(call, OP_CAMPAIGN, validate_campaign);
 }
 
 void election_extend(struct call *call)
 {
-    run(call, OP_EXTEND, election_check_extend);
+    run(call, OP_EXTEND, validate_extend);
 }
 
 void election_resign(struct call *call)
 {
-    run(call, OP_RESIGN, election_check_resign);
+    run(call, OP_RESIGN, validate_resign);
 }
 
 void election_handover(struct call *call)
 {
-    run(call, OP_HANDOVER, election_check_handover);
+    run(call, OP_HANDOVER, validate_handover);
 }
 
 void election_get_leader(struct call *call)
 {
-    run(call, OP_GET, election_check_get_leader);
+    run(call, OP_GET, validate_get_leader);
 }
 
 void election_list_leaders(struct call *call)
 {
-    run(call, OP_LIST, election_check_list_leaders);
+    run(call, OP_LIST, validate_list_leaders);
 }
 
 void election_get(struct call *call)
 {
-    run(call, OP_INFO, election_check_get);
+    run(call, OP_INFO, validate_get);
 }

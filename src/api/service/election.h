@@ -27,28 +27,25 @@ struct election_call {
 
 /* Each fills state->request from state->call->request. EA_INVALID and EA_NOT_ENABLED, with an error that
  * names the field and the rule. */
-enum err election_check_campaign(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_extend(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_resign(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_handover(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_get_leader(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_list_leaders(struct election_call *state, struct error *error) EA_MUST_CHECK;
-enum err election_check_get(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_campaign(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_extend(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_resign(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_handover(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_get_leader(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_list_leaders(struct election_call *state, struct error *error) EA_MUST_CHECK;
+enum err validate_get(struct election_call *state, struct error *error) EA_MUST_CHECK;
 
 /* The options of an election, as both kinds of candidacies name them. */
-enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
-                                struct strategy *out, struct error *error) EA_MUST_CHECK;
+enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
+                          struct strategy *out, struct error *error) EA_MUST_CHECK;
 
-enum err election_check_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;
+enum err validate_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;
 
 /* The message for a request that the store could not carry out; in the call's arena. */
 struct str election_store_error(const struct call *call, const struct election_request *request);
 
 /* Answers the call with what the store knows. `left_ms`: of the leader's lease. */
-void election_view_info(struct election_call *state, int64_t left_ms);
-void election_view_list(struct election_call *state);
-
-/* A terminated copy, as protobuf-c wants its strings. */
-char *election_text(const struct call *call, struct str text);
+void info_answer_election(struct election_call *state, int64_t left_ms);
+void info_answer_list(struct election_call *state);
 
 #endif

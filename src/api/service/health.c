@@ -5,7 +5,7 @@
 #include "api/call/readiness.h"
 #include "api/codec/pb.h"
 #include "api/codec/protobuf.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "base/mem.h"
 
 typedef Grpc__Health__V1__HealthCheckRequest check_request;
@@ -85,7 +85,7 @@ static void watch_tell(struct health_watch *watch, enum serving serving)
     check_response response = response_of(serving);
     char room[16];
     watch->told = serving;
-    struct str message = message_pack(&response.base, &watch->grpc->ex->arena, room, sizeof room);
+    struct str message = protobuf_pack(&response.base, &watch->grpc->ex->arena, room, sizeof room);
     watch->behind = grpc_send(watch->grpc, message) > EXCHANGE_HIGH_BYTES;
 }
 
@@ -135,7 +135,7 @@ void health_watch(struct grpc_call *grpc, struct str message)
     struct error error = ERROR_NONE;
     ProtobufCMessage *request = NULL;
     enum err err =
-        message_unpack(HEALTH_PB(health_check_request), message, &grpc->ex->arena, &request, &error);
+        protobuf_unpack(HEALTH_PB(health_check_request), message, &grpc->ex->arena, &request, &error);
     if (err != EA_OK) {
         grpc_finish(grpc, GRPC_INVALID_ARGUMENT, str_of(error.text));
         return;

@@ -1,8 +1,8 @@
 /* The Hold method: validates the request and translates what the client does into inputs of its session. */
 #include "api/codec/pb.h"
 #include "api/service/election.h"
+#include "api/service/handlers.h"
 #include "api/service/hold_session.h"
-#include "api/services.h"
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "core/names.h"
@@ -47,10 +47,9 @@ static enum err check(const struct api *api, const PB(HoldRequest) * in, struct 
         err == EA_OK ? range_check("term", in->term, options->min_term_ms, options->max_term_ms, error) : err;
     err = err == EA_OK ? range_check("priority", bid->priority, 0, PRIORITY_MAX, error) : err;
     if (err == EA_OK) {
-        err =
-            election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);
+        err = validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);
     }
-    err = err == EA_OK ? election_check_metadata(in->metadata, error) : err;
+    err = err == EA_OK ? validate_metadata(in->metadata, error) : err;
     if (err == EA_OK && in->token >= HLC_LIMIT) {
         err = error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
                         (unsigned long long)in->token);

@@ -16,13 +16,14 @@ static void tell(struct hold_session *session, PB(HoldResponse) * response)
     response->heartbeat = session->heartbeat;
     arena_init(&arena, block, sizeof block);
     if (call->dialog) {
-        (void)call_tell(call, message_pack(&response->base, &arena, NULL, 0), STR(""));
+        (void)call_tell(call, protobuf_pack(&response->base, &arena, NULL, 0), STR(""));
     } else {
-        struct jwriter json;
+        struct json_writer json;
         struct buf event = BUF_EMPTY;
-        jwriter_init(&json, &arena, NULL, 0);
-        message_json(&json, NULL, &response->base);
-        sse_encode(&event, &(struct sse_event){.name = str_of(response->action), .data = jwriter_str(&json)});
+        json_writer_init(&json, &arena, NULL, 0);
+        json_encode(&json, NULL, &response->base);
+        sse_encode(&event,
+                   &(struct sse_event){.name = str_of(response->action), .data = json_writer_str(&json)});
         (void)call_tell(call, STR(""), buf_str(&event));
         buf_fini(&event);
     }

@@ -413,7 +413,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
         return;
     }
     enum hold_due due = hold_due(&session->hold, now);
-    if (due == HOLD_RENEW && control_state(session->call->lane->api) == CONTROL_STANDBY) {
+    if (due == HOLD_RENEW && readiness_state(session->call->lane->api) == READINESS_STANDBY) {
         hold_failed(&session->hold, now); /* a standby agent lets the lease expire */
         arm(session);
     } else if (due == HOLD_RENEW) {

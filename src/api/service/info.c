@@ -1,18 +1,7 @@
-/* The answers of the service Election that have lists in them: one election in full, and the leaders of a
- * kind. */
+/* Builds the responses of GetElection and ListLeaders. */
 #include "api/codec/page_token.h"
 #include "api/codec/pb.h"
 #include "api/service/election.h"
-
-char *election_text(const struct call *call, struct str text)
-{
-    char *copy = arena_alloc(call->arena, text.n + 1);
-    if (text.n > 0) {
-        memcpy(copy, text.p, text.n);
-    }
-    copy[text.n] = '\0';
-    return copy;
-}
 
 static char *time_text(const struct call *call, struct wall t)
 {
@@ -40,7 +29,7 @@ static void add_candidates(const struct call *call, PB(ElectionInfo) * out, cons
     for (size_t i = 0; i < info->n_candidates; i++) {
         const struct election_candidate *from = &info->candidates[i];
         candidates[i] = (PB(Candidate))GRPC__ELECTION_AGENT__V1__CANDIDATE__INIT;
-        candidates[i].name = election_text(call, from->name);
+        candidates[i].name = call_text(call, from->name);
         candidates[i].priority = from->priority;
         candidates[i].last_seen = time_text(call, from->last_seen);
         candidates[i].leading = from->leading && out->leader[0] != '\0';
@@ -56,27 +45,27 @@ static void add_events(const struct call *call, PB(ElectionInfo) * out, const st
         const struct election_event *from = &info->events[i];
         events[i] = (PB(ElectionEvent))GRPC__ELECTION_AGENT__V1__ELECTION_EVENT__INIT;
         events[i].at = time_text(call, from->at);
-        events[i].action = election_text(call, str_of(election_action_word(from->action)));
+        events[i].action = call_text(call, str_of(election_action_word(from->action)));
         events[i].kind = out->kind;
         events[i].election = out->election;
-        events[i].leader = election_text(call, from->leader);
-        events[i].previous = election_text(call, from->previous);
+        events[i].leader = call_text(call, from->leader);
+        events[i].previous = call_text(call, from->previous);
         events[i].token = from->token;
     }
 }
 
-void election_view_info(struct election_call *state, int64_t left_ms)
+void info_answer_election(struct election_call *state, int64_t left_ms)
 {
     const struct call *call = state->call;
     const struct election_request *request = &state->request;
     const struct election_tenure *tenure = &request->tenure;
     PB(ElectionInfo) out = GRPC__ELECTION_AGENT__V1__ELECTION_INFO__INIT;
-    out.kind = election_text(call, request->kind);
-    out.election = election_text(call, request->election);
+    out.kind = call_text(call, request->kind);
+    out.election = call_text(call, request->election);
     if (tenure->leader.n > 0 && left_ms > 0) { /* nobody is shown as leader past the end of the term */
-        out.leader = election_text(call, tenure->leader);
+        out.leader = call_text(call, tenure->leader);
         out.token = tenure->token;
-        out.metadata = election_text(call, tenure->metadata);
+        out.metadata = call_text(call, tenure->metadata);
         out.expires_in = left_ms;
         out.term = tenure->term_ms;
         out.elected_at = time_text(call, tenure->elected_at);
@@ -90,7 +79,7 @@ void election_view_info(struct election_call *state, int64_t left_ms)
     call_answer(state->call, &out.base);
 }
 
-void election_view_list(struct election_call *state)
+void info_answer_list(struct election_call *state)
 {
     const struct call *call = state->call;
     const struct election_list *list = &state->request.list;
@@ -99,10 +88,10 @@ void election_view_list(struct election_call *state)
     out.n_leaders = list->n;
     for (size_t i = 0; i < list->n; i++) {
         leaders[i] = (PB(Leader))GRPC__ELECTION_AGENT__V1__LEADER__INIT;
-        leaders[i].election = election_text(call, list->leaders[i].election);
-        leaders[i].name = election_text(call, list->leaders[i].leader);
+        leaders[i].election = call_text(call, list->leaders[i].election);
+        leaders[i].name = call_text(call, list->leaders[i].leader);
         leaders[i].token = list->leaders[i].token;
-        leaders[i].metadata = election_text(call, list->leaders[i].metadata);
+        leaders[i].metadata = call_text(call, list->leaders[i].metadata);
     }
     if (list->more && list->n > 0) {
         out.next_page_token = (char *)page_token_of(list->leaders[list->n - 1].election, call->arena).p;

@@ -1,7 +1,7 @@
-/* The pages for probes, metrics and the API's description. */
+/* The HTTP endpoints that are not API methods: probes, metrics, openapi.yaml and the status page. */
 #include "api/call/readiness.h"
 #include "api/embedded.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "api/transport/rest.h"
 #include "base/mem.h"
 
@@ -17,12 +17,12 @@ static void page_answer(struct exchange *ex, struct str type, struct str body)
     exchange_answer(ex, 200, fields, ARRAY_LENGTH(fields), body);
 }
 
-void page_livez(struct exchange *ex, struct api_lane *lane)
+void pages_livez(struct exchange *ex, struct api_lane *lane)
 {
     page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
 }
 
-void page_readyz(struct exchange *ex, struct api_lane *lane)
+void pages_readyz(struct exchange *ex, struct api_lane *lane)
 {
     char why[API_WHY_BYTES];
     enum err err = readiness_check(lane->api, why);
@@ -33,14 +33,14 @@ void page_readyz(struct exchange *ex, struct api_lane *lane)
     }
 }
 
-void page_metrics(struct exchange *ex, struct api_lane *lane)
+void pages_metrics(struct exchange *ex, struct api_lane *lane)
 {
     const struct api_options *options = &lane->api->options;
     struct metrics_gauges gauges = {.arg = NULL};
     if (options->gather != NULL) {
         options->gather(options->user, &gauges);
     }
-    gauges.numbers[METRICS_ID_standby] = control_state(lane->api) == CONTROL_STANDBY;
+    gauges.numbers[METRICS_ID_standby] = readiness_state(lane->api) == READINESS_STANDBY;
     for (unsigned i = 0; i < options->n_lanes; i++) {
         gauges.numbers[METRICS_ID_denied] +=
             atomic_load_explicit(&lane->api->lanes[i].denied, memory_order_relaxed);
@@ -55,7 +55,7 @@ void page_metrics(struct exchange *ex, struct api_lane *lane)
     buf_fini(&text);
 }
 
-void page_openapi(struct exchange *ex, struct api_lane *lane)
+void pages_openapi(struct exchange *ex, struct api_lane *lane)
 {
     const struct http_field fields[] = {{STR("content-type"), STR("application/yaml")}};
     exchange_answer(ex, 200, fields, 1, str_from(embedded_openapi, embedded_openapi_bytes));
@@ -80,7 +80,7 @@ static const struct embedded_web *find(struct str path)
     return NULL;
 }
 
-void page_status(struct exchange *ex, struct api_lane *lane)
+void pages_status(struct exchange *ex, struct api_lane *lane)
 {
     const struct embedded_web *file = find(ex->path);
     if (file == NULL) {

@@ -76,7 +76,7 @@ static void looked(struct election_request *look)
     submit(twin, &twin->undo);
 }
 
-bool election_twin_look(struct election_call *state, void (*done)(struct election_call *state))
+bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state))
 {
     struct election_request *request = &state->request;
     struct str kind;

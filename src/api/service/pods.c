@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "api/codec/pb.h"
+#include "api/service/handlers.h"
 #include "api/service/pods.h"
-#include "api/services.h"
 #include "base/mem.h"
 #include "kube/pods.h"
 

@@ -4,7 +4,7 @@
  */
 #include "api/codec/protobuf.h"
 #include "api/embedded.h"
-#include "api/services.h"
+#include "api/service/handlers.h"
 #include "base/mem.h"
 #include "reflection.pb-c.h"
 
@@ -152,8 +152,8 @@ static enum err answer_message(struct grpc_call *grpc, struct str message, struc
                                size_t *backlog, struct error *error)
 {
     ProtobufCMessage *request = NULL;
-    enum err err = message_unpack(&grpc__reflection__v1__server_reflection_request__descriptor, message,
-                                  arena, &request, error);
+    enum err err = protobuf_unpack(&grpc__reflection__v1__server_reflection_request__descriptor, message,
+                                   arena, &request, error);
     if (err != EA_OK) {
         return err;
     }
@@ -161,7 +161,7 @@ static enum err answer_message(struct grpc_call *grpc, struct str message, struc
     response.original_request = (reflection_request *)(void *)request;
     response.valid_host = response.original_request->host;
     answer_request(&response, arena, response.original_request);
-    *backlog = grpc_send(grpc, message_pack(&response.base, arena, NULL, 0));
+    *backlog = grpc_send(grpc, protobuf_pack(&response.base, arena, NULL, 0));
     return EA_OK;
 }
 

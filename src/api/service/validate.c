@@ -1,4 +1,4 @@
-/* What clients may send to the service Election (docs/api.md). */
+/* Validates requests to the Election service and converts them to store requests. */
 #include <inttypes.h>
 
 #include "api/codec/page_token.h"
@@ -6,8 +6,6 @@
 #include "api/service/election.h"
 #include "base/hlc.h"
 
-#define PRIORITY_DEFAULT      1
-#define PRIORITY_MAX          1000000
 #define RETRIES_MAX           10
 #define RETRY_INTERVAL_MAX_MS 1000
 #define WAIT_MAX_MS           INT64_C(3600000)
@@ -58,8 +56,8 @@ static enum err check_token(const char *field, uint64_t token, uint64_t *out, st
                : error_set(error, EA_INVALID, "%s: must be below 2^53, is %" PRIu64, field, token);
 }
 
-enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
-                                struct strategy *out, struct error *error)
+enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
+                          struct strategy *out, struct error *error)
 {
     *out = (struct strategy){fail_back_delay_ms, min_tenure_ms, lock_delay_ms};
     enum err err = range_check("fail_back_delay", fail_back_delay_ms, 0, STRATEGY_MS_MAX, error);
@@ -69,7 +67,7 @@ enum err election_check_options(int32_t fail_back_delay_ms, int32_t min_tenure_m
     return err == EA_OK ? range_check("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
 }
 
-enum err election_check_metadata(const char *metadata, struct error *error)
+enum err validate_metadata(const char *metadata, struct error *error)
 {
     size_t n = strlen(metadata);
     return n <= METADATA_BYTES_MAX
@@ -81,7 +79,7 @@ enum err election_check_metadata(const char *metadata, struct error *error)
 static enum err check_metadata(struct election_call *state, const char *metadata, struct error *error)
 {
     state->request.metadata = str_of(metadata);
-    return election_check_metadata(metadata, error);
+    return validate_metadata(metadata, error);
 }
 
 static enum err check_candidacy(struct election_call *state, const PB(CampaignRequest) * in,
@@ -95,11 +93,11 @@ static enum err check_candidacy(struct election_call *state, const PB(CampaignRe
     if (err != EA_OK) {
         return err;
     }
-    return election_check_options(in->fail_back_delay, in->min_tenure, in->lock_delay,
-                                  &state->request.options, error);
+    return validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &state->request.options,
+                            error);
 }
 
-enum err election_check_campaign(struct election_call *state, struct error *error)
+enum err validate_campaign(struct election_call *state, struct error *error)
 {
     const PB(CampaignRequest) *in = REQUEST(CampaignRequest);
     enum err err = check_election(state, in->kind, in->election, error);
@@ -130,7 +128,7 @@ enum err election_check_campaign(struct election_call *state, struct error *erro
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
-enum err election_check_extend(struct election_call *state, struct error *error)
+enum err validate_extend(struct election_call *state, struct error *error)
 {
     const PB(ExtendElectedTermRequest) *in = REQUEST(ExtendElectedTermRequest);
     enum err err = check_election(state, in->kind, in->election, error);
@@ -160,7 +158,7 @@ enum err election_check_extend(struct election_call *state, struct error *error)
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
-enum err election_check_resign(struct election_call *state, struct error *error)
+enum err validate_resign(struct election_call *state, struct error *error)
 {
     const PB(ResignRequest) *in = REQUEST(ResignRequest);
     enum err err = check_election(state, in->kind, in->election, error);
@@ -173,7 +171,7 @@ enum err election_check_resign(struct election_call *state, struct error *error)
     return err;
 }
 
-enum err election_check_handover(struct election_call *state, struct error *error)
+enum err validate_handover(struct election_call *state, struct error *error)
 {
     const PB(HandoverRequest) *in = REQUEST(HandoverRequest);
     enum err err = check_election(state, in->kind, in->election, error);
@@ -197,19 +195,19 @@ enum err election_check_handover(struct election_call *state, struct error *erro
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
-enum err election_check_get_leader(struct election_call *state, struct error *error)
+enum err validate_get_leader(struct election_call *state, struct error *error)
 {
     const PB(GetLeaderRequest) *in = REQUEST(GetLeaderRequest);
     return check_election(state, in->kind, in->election, error);
 }
 
-enum err election_check_get(struct election_call *state, struct error *error)
+enum err validate_get(struct election_call *state, struct error *error)
 {
     const PB(GetElectionRequest) *in = REQUEST(GetElectionRequest);
     return check_election(state, in->kind, in->election, error);
 }
 
-enum err election_check_list_leaders(struct election_call *state, struct error *error)
+enum err validate_list_leaders(struct election_call *state, struct error *error)
 {
     const PB(ListLeadersRequest) *in = REQUEST(ListLeadersRequest);
     enum err err = check_kind(state, in->kind, error);

@@ -22,14 +22,14 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
         return;
     }
     char room[ANSWER_BYTES];
-    grpc_answer(grpc, message_pack(response, call->arena, room, sizeof room));
+    grpc_answer(grpc, protobuf_pack(response, call->arena, room, sizeof room));
 }
 
 static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
                               struct arena *arena)
 {
     (void)method;
-    return message_pack(response, arena, NULL, 0);
+    return protobuf_pack(response, arena, NULL, 0);
 }
 
 static void send_written(struct call *call, struct str written)
@@ -87,7 +87,7 @@ static void bind_unary(const struct api_method *method, struct grpc_call *grpc, 
     }
     struct error error = ERROR_NONE;
     ProtobufCMessage *request = NULL;
-    enum err err = message_unpack(call->method->request, message, call->arena, &request, &error);
+    enum err err = protobuf_unpack(call->method->request, message, call->arena, &request, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
@@ -106,7 +106,7 @@ static void on_first(struct grpc_call *grpc, struct str message)
     call->begun = true;
     call->first = mem_alloc(sizeof *call->first);
     arena_init(&call->first->arena, call->first->block, sizeof call->first->block);
-    enum err err = message_unpack(call->method->request, message, &call->first->arena, &request, &error);
+    enum err err = protobuf_unpack(call->method->request, message, &call->first->arena, &request, &error);
     grpc_consumed(grpc, message.n);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
@@ -126,7 +126,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
         return;
     }
     arena_init(&memory.arena, memory.block, sizeof memory.block);
-    enum err err = message_unpack(call->method->request, message, &memory.arena, &request, NULL);
+    enum err err = protobuf_unpack(call->method->request, message, &memory.arena, &request, NULL);
     grpc_consumed(grpc, message.n);
     if (err == EA_OK && call->on_message != NULL) {
         call->on_message(call, request);

@@ -58,7 +58,7 @@ static uint64_t fields_of(const char *pattern, const ProtobufCMessageDescriptor 
     struct str name = {NULL, 0};
     for (size_t i = 0; next_param(&pattern, &name); i++) {
         assert(i < ROUTE_PARAMS_MAX);
-        fields[i] = message_field(type, name);
+        fields[i] = protobuf_field(type, name);
         assert(fields[i] != NULL);
         bits |= UINT64_C(1) << (fields[i] - type->fields);
     }
@@ -136,21 +136,21 @@ static void answer_text(struct exchange *ex, int status, struct str json)
     exchange_answer(ex, status, fields, ARRAY_LENGTH(fields), json);
 }
 
-static void answer_json(struct exchange *ex, int status, struct jwriter *json)
+static void answer_json(struct exchange *ex, int status, struct json_writer *json)
 {
-    jwriter_end_line(json);
-    answer_text(ex, status, jwriter_str(json));
+    json_writer_end_line(json);
+    answer_text(ex, status, json_writer_str(json));
 }
 
 void rest_fail(struct exchange *ex, int status, enum err err, struct str message)
 {
     char room[ANSWER_BYTES];
-    struct jwriter json;
-    jwriter_init(&json, &ex->arena, room, sizeof room);
-    jwriter_object(&json, NULL);
-    jwriter_text(&json, "code", str_of(err_name(err)));
-    jwriter_text(&json, "message", message);
-    jwriter_end(&json);
+    struct json_writer json;
+    json_writer_init(&json, &ex->arena, room, sizeof room);
+    json_writer_object(&json, NULL);
+    json_writer_text(&json, "code", str_of(err_name(err)));
+    json_writer_text(&json, "message", message);
+    json_writer_end(&json);
     answer_json(ex, status, &json);
 }
 
@@ -167,23 +167,23 @@ static void answer_allow(struct exchange *ex, int status, struct str allow)
     }
 }
 
-static void write_response(struct jwriter *json, enum api_answer answer, const ProtobufCMessage *response)
+static void write_response(struct json_writer *json, enum api_answer answer, const ProtobufCMessage *response)
 {
     switch (answer) {
     case ANSWER_WHOLE:
     case ANSWER_EVENTS:
     case ANSWER_DIALOG:
-        message_json(json, NULL, response);
+        json_encode(json, NULL, response);
         break;
     case ANSWER_LEADER:
-        message_json_value(json, response, "leader");
+        json_encode_value(json, response, "leader");
         break;
     case ANSWER_TENURE:
-        message_json_value(json, response, NULL);
+        json_encode_value(json, response, NULL);
         break;
     case ANSWER_NOTHING:
-        jwriter_object(json, NULL);
-        jwriter_end(json);
+        json_writer_object(json, NULL);
+        json_writer_end(json);
         break;
     }
 }
@@ -191,11 +191,11 @@ static void write_response(struct jwriter *json, enum api_answer answer, const P
 static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
                               struct arena *arena)
 {
-    struct jwriter json;
-    jwriter_init(&json, arena, NULL, 0);
+    struct json_writer json;
+    json_writer_init(&json, arena, NULL, 0);
     write_response(&json, method->answer, response);
-    jwriter_end_line(&json);
-    return jwriter_str(&json);
+    json_writer_end_line(&json);
+    return json_writer_str(&json);
 }
 
 static void send_written(struct call *call, struct str written)
@@ -206,22 +206,22 @@ static void send_written(struct call *call, struct str written)
 static void send_answer(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
 {
     char room[ANSWER_BYTES];
-    struct jwriter json;
+    struct json_writer json;
     if (call->streams) {
-        rest_events_end(call, err, message);
+        sse_call_end(call, err, message);
         return;
     }
-    jwriter_init(&json, call->arena, room, sizeof room);
+    json_writer_init(&json, call->arena, room, sizeof room);
     if (err == EA_OK) {
         write_response(&json, call->method->answer, response);
     } else {
-        jwriter_object(&json, NULL);
+        json_writer_object(&json, NULL);
         if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
-            jwriter_text(&json, "leader", STR("")); /* clients look at it without looking at the status */
+            json_writer_text(&json, "leader", STR("")); /* clients look at it without looking at the status */
         }
-        jwriter_text(&json, "code", str_of(err_name(err)));
-        jwriter_text(&json, "message", message);
-        jwriter_end(&json);
+        json_writer_text(&json, "code", str_of(err_name(err)));
+        json_writer_text(&json, "message", message);
+        json_writer_end(&json);
     }
     /* Existing clients expect 400 from a standby agent for these two methods. */
     bool is_400 =
@@ -245,14 +245,14 @@ static enum err read_path(ProtobufCMessage *request, const struct rest_route *ro
                           const struct route_match *match, struct arena *arena, struct error *error)
 {
     if (route->kind_left_out) {
-        const ProtobufCFieldDescriptor *kind = message_field(request->descriptor, STR("kind"));
-        enum err err = message_set_text(request, kind, STR(KIND_DEFAULT), arena, error);
+        const ProtobufCFieldDescriptor *kind = protobuf_field(request->descriptor, STR("kind"));
+        enum err err = protobuf_set_text(request, kind, STR(KIND_DEFAULT), arena, error);
         if (err != EA_OK) {
             return err;
         }
     }
     for (size_t i = 0; i < match->n_params; i++) {
-        enum err err = message_set_text(request, route->params[i], match->params[i], arena, error);
+        enum err err = protobuf_set_text(request, route->params[i], match->params[i], arena, error);
         if (err != EA_OK) {
             return err;
         }
@@ -264,20 +264,20 @@ static enum err read_request(struct call *call, const struct rest_route *route,
                              const struct route_match *match, struct error *error)
 {
     const struct exchange *ex = call->ex;
-    ProtobufCMessage *request = message_new(call->method->request, call->arena);
+    ProtobufCMessage *request = protobuf_new(call->method->request, call->arena);
     call->request = request;
     enum err err = read_path(request, route, match, call->arena, error);
     uint64_t said = route->from_path;
     if (err == EA_OK) {
-        err = body_read_query(request, ex->query, &said, call->arena, error);
+        err = json_decode_query(request, ex->query, &said, call->arena, error);
     }
     /* Some proxies drop the body of a DELETE: then the query has the fields. */
     bool whole = call->method->verb == HTTP_GET || (ex->body.n == 0 && said != route->from_path);
     if (err == EA_OK && !whole) {
-        err = body_read(request, ex->body, &said, call->arena, error);
+        err = json_decode(request, ex->body, &said, call->arena, error);
     }
     return err == EA_OK && call->method->answer == ANSWER_EVENTS
-               ? rest_events_read(request, ex, call->arena, error)
+               ? sse_call_read(request, ex, call->arena, error)
                : err;
 }
 
@@ -285,7 +285,7 @@ static const struct call_protocol protocol = {
     .send = send_answer,
     .write = write_aside,
     .send_written = send_written,
-    .tell = rest_events_tell,
+    .tell = sse_call_send,
     .abort = abort_call,
 };
 
@@ -298,7 +298,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         return;
     }
     if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_HEAD) {
-        rest_events_head(ex); /* a stream that nobody hears would not end */
+        sse_call_head(ex); /* a stream that nobody hears would not end */
         return;
     }
     struct call *call = call_new(lane, route->method, ex);
@@ -334,16 +334,16 @@ static const struct rest_route *meant(const struct rest *rest, struct route_matc
         return route;
     }
     if (route->method->id == METHOD_GET_LEADER && match->n_params == 2 &&
-        str_eq(match->params[1], STR("events")) && rest_events_wanted(ex)) {
+        str_eq(match->params[1], STR("events")) && sse_call_wanted(ex)) {
         match->n_params = 1;
         return &rest->brief_events;
     }
     if (route->method->id == METHOD_CAMPAIGN && match->n_params == 2 &&
-        str_eq(match->params[1], STR("hold")) && (rest_events_wanted(ex) || !wants_json(ex))) {
+        str_eq(match->params[1], STR("hold")) && (sse_call_wanted(ex) || !wants_json(ex))) {
         match->n_params = 1;
         return &rest->brief_hold;
     }
-    if (route->method->id == METHOD_OBSERVE && match->n_params == 1 && !rest_events_wanted(ex) &&
+    if (route->method->id == METHOD_OBSERVE && match->n_params == 1 && !sse_call_wanted(ex) &&
         wants_json(ex)) {
         match->params[match->n_params++] = STR("events");
         return rest->in_full;

@@ -1,6 +1,4 @@
-/*
- * REST: paths, queries and JSON bodies to calls, and back; and the pages. Internal to api/.
- */
+/* The HTTP transport: routes requests to calls and pages, and encodes responses as JSON. */
 #ifndef EA_API_TRANSPORT_REST_H
 #define EA_API_TRANSPORT_REST_H
 

@@ -13,35 +13,35 @@
  * over HTTP has to reckon with. */
 #define BODY_MS 10
 
-bool rest_events_wanted(const struct exchange *ex)
+bool sse_call_wanted(const struct exchange *ex)
 {
     const struct str type = STR("text/event-stream");
     struct str accept = ex->header[HTTP_ACCEPT];
     return accept.n > 0 && memmem(accept.p, accept.n, type.p, type.n) != NULL;
 }
 
-void rest_events_head(struct exchange *ex)
+void sse_call_head(struct exchange *ex)
 {
     sse_start(ex);
     exchange_finish(ex, NULL, 0);
 }
 
-enum err rest_events_read(ProtobufCMessage *request, const struct exchange *ex, struct arena *arena,
-                          struct error *error)
+enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, struct arena *arena,
+                       struct error *error)
 {
-    const ProtobufCFieldDescriptor *field = message_field(request->descriptor, STR("last_event_id"));
+    const ProtobufCFieldDescriptor *field = protobuf_field(request->descriptor, STR("last_event_id"));
     struct str id = sse_last_id(ex);
-    return field != NULL && id.n > 0 ? message_set_text(request, field, id, arena, error) : EA_OK;
+    return field != NULL && id.n > 0 ? protobuf_set_text(request, field, id, arena, error) : EA_OK;
 }
 
-struct rest_events {
+struct sse_call {
     struct loop_timer awake;
     struct call *call;
     bool begun;
     struct buf early; /* what was told before */
 };
 
-static void begin(struct rest_events *events)
+static void begin(struct sse_call *events)
 {
     struct exchange *ex = events->call->ex;
     events->begun = true;
@@ -54,7 +54,7 @@ static void begin(struct rest_events *events)
 
 static void keep_awake(struct loop *loop, struct loop_timer *timer)
 {
-    struct rest_events *events = CONTAINER_OF(timer, struct rest_events, awake);
+    struct sse_call *events = CONTAINER_OF(timer, struct sse_call, awake);
     if (events->begun) {
         (void)sse_keep_awake(events->call->ex);
     } else {
@@ -63,9 +63,9 @@ static void keep_awake(struct loop *loop, struct loop_timer *timer)
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), AWAKE_MS));
 }
 
-size_t rest_events_tell(struct call *call, struct str packed, struct str event)
+size_t sse_call_send(struct call *call, struct str packed, struct str event)
 {
-    struct rest_events *events = call->carrier;
+    struct sse_call *events = call->carrier;
     struct exchange *ex = call->ex;
     if (events == NULL) {
         bool has_body = ex->version == 1 && ex->method == HTTP_POST;
@@ -90,24 +90,24 @@ size_t rest_events_tell(struct call *call, struct str packed, struct str event)
 /* The event has all fields of the stream's other events, so that existing clients can parse it. */
 static void send_error(struct call *call, enum err err, struct str message)
 {
-    ProtobufCMessage *event = message_new(call->method->response, call->arena);
-    if (message_set_text(event, message_field(event->descriptor, STR("action")), STR("error"), call->arena,
-                         NULL) != EA_OK) {
+    ProtobufCMessage *event = protobuf_new(call->method->response, call->arena);
+    if (protobuf_set_text(event, protobuf_field(event->descriptor, STR("action")), STR("error"), call->arena,
+                          NULL) != EA_OK) {
         return;
     }
-    struct jwriter json;
-    jwriter_init(&json, call->arena, NULL, 0);
-    jwriter_object(&json, NULL);
+    struct json_writer json;
+    json_writer_init(&json, call->arena, NULL, 0);
+    json_writer_object(&json, NULL);
     json_encode_members(&json, event);
-    jwriter_text(&json, "code", str_of(err_name(err)));
-    jwriter_text(&json, "message", message);
-    jwriter_end(&json);
-    (void)sse_send(call->ex, &(struct sse_event){.name = STR("error"), .data = jwriter_str(&json)});
+    json_writer_text(&json, "code", str_of(err_name(err)));
+    json_writer_text(&json, "message", message);
+    json_writer_end(&json);
+    (void)sse_send(call->ex, &(struct sse_event){.name = STR("error"), .data = json_writer_str(&json)});
 }
 
-void rest_events_end(struct call *call, enum err err, struct str message)
+void sse_call_end(struct call *call, enum err err, struct str message)
 {
-    struct rest_events *events = call->carrier;
+    struct sse_call *events = call->carrier;
     loop_timer_stop(call->ex->loop, &events->awake);
     if (!events->begun) {
         begin(events);

@@ -106,7 +106,7 @@ static const void *unpack(struct talk *stream, const ProtobufCMessageDescriptor 
 {
     struct error error = ERROR_NONE;
     ProtobufCMessage *message = NULL;
-    if (message_unpack(type, bytes, &stream->world->arena, &message, &error) != EA_OK) {
+    if (protobuf_unpack(type, bytes, &stream->world->arena, &message, &error) != EA_OK) {
         (void)fprintf(stderr, "ssim: an agent's answer: %s\n", error.text);
         abort();
     }
@@ -363,7 +363,7 @@ static void send_bytes(struct talk *stream, struct str bytes, bool last)
 static void send_message(struct talk *stream, const ProtobufCMessage *message, bool last)
 {
     struct arena *arena = &stream->world->arena;
-    struct str packed = message_pack(message, arena, NULL, 0);
+    struct str packed = protobuf_pack(message, arena, NULL, 0);
     char *framed = arena_alloc(arena, PREFIX_BYTES + packed.n);
     assert(packed.n < 256);
     memcpy(framed, (char[PREFIX_BYTES]){0, 0, 0, 0, (char)packed.n}, PREFIX_BYTES);

@@ -275,7 +275,7 @@ struct fake_exchange *grpc_unary(struct fixture *fx, const char *path, const Pro
                                  const char *timeout)
 {
     struct fake_exchange *fake = grpc_head(fx, path, timeout);
-    push(fake, message_pack(request, &fake->ex.arena, NULL, 0), true);
+    push(fake, protobuf_pack(request, &fake->ex.arena, NULL, 0), true);
     return fake;
 }
 
@@ -291,7 +291,7 @@ void grpc_push_bytes(struct fake_exchange *fake, struct str message)
 
 void grpc_push(struct fake_exchange *fake, const ProtobufCMessage *message)
 {
-    push(fake, message_pack(message, &fake->ex.arena, NULL, 0), false);
+    push(fake, protobuf_pack(message, &fake->ex.arena, NULL, 0), false);
 }
 
 void grpc_close(struct fake_exchange *fake)

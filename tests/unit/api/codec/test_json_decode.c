@@ -18,7 +18,7 @@ static struct arena arena;
 
 static int setup(void **state)
 {
-    body_setup();
+    json_decode_setup();
     arena_init(&arena, NULL, 0);
     return 0;
 }
@@ -47,7 +47,7 @@ static enum err read_campaign(struct str body, PB(CampaignRequest) * out, struct
     uint64_t said = path_of(EA_PB(campaign_request));
     out->kind = (char *)"default";
     out->election = (char *)"e";
-    return body_read(&out->base, body, &said, &arena, error);
+    return json_decode(&out->base, body, &said, &arena, error);
 }
 
 static PB(CampaignRequest) taken(const char *body)
@@ -132,13 +132,13 @@ static void names_may_be_written_as_in_protobufs_json(void **state)
     struct error error = ERROR_NONE;
     uint64_t said = 0;
     assert_int_equal(
-        body_read(&request.base, STR("{\"retryInterval\": 5, \"leader\": \"a\"}"), &said, &arena, &error),
+        json_decode(&request.base, STR("{\"retryInterval\": 5, \"leader\": \"a\"}"), &said, &arena, &error),
         EA_OK);
     assert_int_equal(request.retry_interval, 5);
     said = 0;
-    assert_int_equal(
-        body_read(&request.base, STR("{\"retryInterval\": 5, \"retry_interval\": 6}"), &said, &arena, &error),
-        EA_INVALID);
+    assert_int_equal(json_decode(&request.base, STR("{\"retryInterval\": 5, \"retry_interval\": 6}"), &said,
+                                 &arena, &error),
+                     EA_INVALID);
 }
 
 static void a_name_that_resembles_a_field_is_not_ignored(void **state)
@@ -329,7 +329,7 @@ static PB(ListLeadersRequest) queried(const char *query)
     struct error error = ERROR_NONE;
     uint64_t said = path_of(EA_PB(list_leaders_request));
     request.kind = (char *)"default";
-    if (body_read_query(&request.base, str_of(query), &said, &arena, &error) != EA_OK) {
+    if (json_decode_query(&request.base, str_of(query), &said, &arena, &error) != EA_OK) {
         fail_msg("%s: %s", query, error.text);
     }
     return request;
@@ -341,7 +341,7 @@ static void query_refused(const char *query, const char *message)
     struct error error = ERROR_NONE;
     uint64_t said = path_of(EA_PB(list_leaders_request));
     request.kind = (char *)"default";
-    assert_int_equal(body_read_query(&request.base, str_of(query), &said, &arena, &error), EA_INVALID);
+    assert_int_equal(json_decode_query(&request.base, str_of(query), &said, &arena, &error), EA_INVALID);
     assert_string_equal(error.text, message);
 }
 

@@ -27,10 +27,10 @@ static int teardown(void **state)
 
 static void assert_json(const ProtobufCMessage *message, const char *value, const char *expected)
 {
-    struct jwriter json;
-    jwriter_init(&json, &arena, NULL, 0);
-    message_json_value(&json, message, value);
-    assert_string_equal(arena_str(&arena, jwriter_str(&json)).p, expected);
+    struct json_writer json;
+    json_writer_init(&json, &arena, NULL, 0);
+    json_encode_value(&json, message, value);
+    assert_string_equal(arena_str(&arena, json_writer_str(&json)).p, expected);
 }
 
 static void pods_have_every_field_even_where_nothing_is_known(void **state)
@@ -78,10 +78,10 @@ static void a_shared_field_is_called_what_the_answer_means_or_left_out(void **st
     assert_json(&value.base, "value", "{\"value\":true,\"token\":\"5\",\"expires_in\":-6}");
     PB(StringValue) leader = GRPC__ELECTION_AGENT__V1__STRING_VALUE__INIT;
     leader.value = (char *)"a";
-    struct jwriter json;
-    jwriter_init(&json, &arena, NULL, 0);
-    message_json_value(&json, &leader.base, "leader");
-    assert_true(str_starts(jwriter_str(&json), STR("{\"leader\":\"a\",")));
+    struct json_writer json;
+    json_writer_init(&json, &arena, NULL, 0);
+    json_encode_value(&json, &leader.base, "leader");
+    assert_true(str_starts(json_writer_str(&json), STR("{\"leader\":\"a\",")));
 }
 
 static void a_message_may_be_a_member_and_have_lists_of_messages(void **state)
@@ -93,15 +93,15 @@ static void a_message_may_be_a_member_and_have_lists_of_messages(void **state)
     event.token = UINT64_MAX;
     info.n_events = 2;
     info.events = events;
-    struct jwriter json;
-    jwriter_init(&json, &arena, NULL, 0);
-    jwriter_object(&json, NULL);
-    message_json(&json, "info", &info.base);
-    jwriter_end(&json);
+    struct json_writer json;
+    json_writer_init(&json, &arena, NULL, 0);
+    json_writer_object(&json, NULL);
+    json_encode(&json, "info", &info.base);
+    json_writer_end(&json);
 #define EVENT                                                                                \
     "{\"at\":\"\",\"action\":\"\",\"kind\":\"\",\"election\":\"\",\"leader\":\"\\\"a\\\"\"," \
     "\"previous\":\"\",\"token\":\"18446744073709551615\",\"id\":\"\"}"
-    assert_string_equal(arena_str(&arena, jwriter_str(&json)).p,
+    assert_string_equal(arena_str(&arena, json_writer_str(&json)).p,
                         "{\"info\":{\"kind\":\"\",\"election\":\"\",\"leader\":\"\",\"token\":\"0\","
                         "\"expires_in\":0,\"term\":0,\"elected_at\":\"\",\"renewed_at\":\"\","
                         "\"candidates\":[],\"events\":[" EVENT "," EVENT "],"

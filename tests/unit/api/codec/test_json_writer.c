@@ -25,20 +25,20 @@ static int teardown(void **state)
     return 0;
 }
 
-static void assert_text(const struct jwriter *json, const char *expected)
+static void assert_text(const struct json_writer *json, const char *expected)
 {
-    assert_int_equal(jwriter_str(json).n, strlen(expected));
-    assert_memory_equal(jwriter_str(json).p, expected, strlen(expected));
+    assert_int_equal(json_writer_str(json).n, strlen(expected));
+    assert_memory_equal(json_writer_str(json).p, expected, strlen(expected));
 }
 
 /* One string in an array, written and read back by jansson. */
 static char *read_back(struct str text)
 {
-    struct jwriter json;
-    jwriter_init(&json, &arena, NULL, 0);
-    jwriter_array(&json, NULL);
-    jwriter_text(&json, NULL, text);
-    jwriter_end(&json);
+    struct json_writer json;
+    json_writer_init(&json, &arena, NULL, 0);
+    json_writer_array(&json, NULL);
+    json_writer_text(&json, NULL, text);
+    json_writer_end(&json);
     json_t *root = json_loadb(json.p, json.n, 0, NULL);
     assert_non_null(root);
     json_t *value = json_array_get(root, 0);
@@ -50,17 +50,17 @@ static char *read_back(struct str text)
 static void every_type_looks_as_the_contract_says(void **state)
 {
     char room[256];
-    struct jwriter json;
-    jwriter_init(&json, &arena, room, sizeof room);
-    jwriter_object(&json, NULL);
-    jwriter_bool(&json, "yes", true);
-    jwriter_bool(&json, "no", false);
-    jwriter_text(&json, "text", STR("a"));
-    jwriter_int(&json, "zero", 0);
-    jwriter_int(&json, "least", INT64_MIN);
-    jwriter_int(&json, "most", INT64_MAX);
-    jwriter_token(&json, "token", UINT64_MAX);
-    jwriter_end(&json);
+    struct json_writer json;
+    json_writer_init(&json, &arena, room, sizeof room);
+    json_writer_object(&json, NULL);
+    json_writer_bool(&json, "yes", true);
+    json_writer_bool(&json, "no", false);
+    json_writer_text(&json, "text", STR("a"));
+    json_writer_int(&json, "zero", 0);
+    json_writer_int(&json, "least", INT64_MIN);
+    json_writer_int(&json, "most", INT64_MAX);
+    json_writer_token(&json, "token", UINT64_MAX);
+    json_writer_end(&json);
     assert_text(&json, "{\"yes\":true,\"no\":false,\"text\":\"a\",\"zero\":0,\"least\":-9223372036854775808,"
                        "\"most\":9223372036854775807,\"token\":\"18446744073709551615\"}");
     assert_ptr_equal(json.p, room);
@@ -69,22 +69,22 @@ static void every_type_looks_as_the_contract_says(void **state)
 static void levels_nest_with_commas_where_they_belong(void **state)
 {
     char room[256];
-    struct jwriter json;
-    jwriter_init(&json, &arena, room, sizeof room);
-    jwriter_object(&json, NULL);
-    jwriter_array(&json, "empty");
-    jwriter_end(&json);
-    jwriter_array(&json, "list");
-    jwriter_object(&json, NULL);
-    jwriter_int(&json, "a", 1);
-    jwriter_end(&json);
-    jwriter_object(&json, NULL);
-    jwriter_end(&json);
-    jwriter_int(&json, NULL, 2);
-    jwriter_end(&json);
-    jwriter_object(&json, "last");
-    jwriter_end(&json);
-    jwriter_end(&json);
+    struct json_writer json;
+    json_writer_init(&json, &arena, room, sizeof room);
+    json_writer_object(&json, NULL);
+    json_writer_array(&json, "empty");
+    json_writer_end(&json);
+    json_writer_array(&json, "list");
+    json_writer_object(&json, NULL);
+    json_writer_int(&json, "a", 1);
+    json_writer_end(&json);
+    json_writer_object(&json, NULL);
+    json_writer_end(&json);
+    json_writer_int(&json, NULL, 2);
+    json_writer_end(&json);
+    json_writer_object(&json, "last");
+    json_writer_end(&json);
+    json_writer_end(&json);
     assert_text(&json, "{\"empty\":[],\"list\":[{\"a\":1},{},2],\"last\":{}}");
 }
 
@@ -92,12 +92,12 @@ static void a_text_that_outgrows_its_room_moves_to_the_arena_whole(void **state)
 {
     for (size_t room_bytes = 0; room_bytes < 80; room_bytes++) {
         char room[80];
-        struct jwriter json;
-        jwriter_init(&json, &arena, room, room_bytes);
-        jwriter_object(&json, NULL);
-        jwriter_text(&json, "first", STR("one \"two\" three"));
-        jwriter_int(&json, "second", -42);
-        jwriter_end(&json);
+        struct json_writer json;
+        json_writer_init(&json, &arena, room, room_bytes);
+        json_writer_object(&json, NULL);
+        json_writer_text(&json, "first", STR("one \"two\" three"));
+        json_writer_int(&json, "second", -42);
+        json_writer_end(&json);
         assert_text(&json, "{\"first\":\"one \\\"two\\\" three\",\"second\":-42}");
     }
 }
@@ -105,9 +105,9 @@ static void a_text_that_outgrows_its_room_moves_to_the_arena_whole(void **state)
 static void quotes_backslashes_and_controls_are_escaped(void **state)
 {
     char room[64];
-    struct jwriter json;
-    jwriter_init(&json, &arena, room, sizeof room);
-    jwriter_text(&json, NULL, STR("\"\\/\n\r\t\b\x7f\x01</script>"));
+    struct json_writer json;
+    json_writer_init(&json, &arena, room, sizeof room);
+    json_writer_text(&json, NULL, STR("\"\\/\n\r\t\b\x7f\x01</script>"));
     assert_text(&json, "\"\\\"\\\\/\\n\\r\\t\\u0008\\u007f\\u0001</script>\"");
 }
 

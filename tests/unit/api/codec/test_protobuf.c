@@ -28,7 +28,7 @@ static int teardown(void **state)
 static enum err unpack(struct str bytes, const PB(CampaignRequest) * *out, struct error *error)
 {
     ProtobufCMessage *message = NULL;
-    enum err err = message_unpack(EA_PB(campaign_request), bytes, &arena, &message, error);
+    enum err err = protobuf_unpack(EA_PB(campaign_request), bytes, &arena, &message, error);
     *out = (const PB(CampaignRequest) *)(const void *)message;
     return err;
 }
@@ -149,7 +149,7 @@ static void every_cut_of_a_message_is_refused_or_a_message(void **state)
     char name[] = "node-1";
     request.election = request.candidate = request.kind = name;
     request.term = 100000;
-    struct str whole = message_pack(&request.base, &arena, NULL, 0);
+    struct str whole = protobuf_pack(&request.base, &arena, NULL, 0);
     for (size_t n = 0; n <= whole.n; n++) {
         const PB(CampaignRequest) *out = NULL;
         char *exact = test_malloc(n + 1); /* so that a read behind the end is seen */
@@ -162,7 +162,7 @@ static void every_cut_of_a_message_is_refused_or_a_message(void **state)
 
 static void too_many_fields_are_refused_before_they_cost_memory(void **state)
 {
-    char bytes[2 * (MESSAGE_FIELDS_MAX + 1)];
+    char bytes[2 * (PROTOBUF_FIELDS_MAX + 1)];
     for (size_t i = 0; i < sizeof bytes; i += 2) {
         memcpy(bytes + i, "\x78\x01", 2); /* field 15, unknown */
     }
@@ -177,22 +177,22 @@ static void a_message_that_fits_its_room_is_packed_there(void **state)
     value.value = true;
     value.token = 1;
     value.expires_in = 2;
-    struct str packed = message_pack(&value.base, &arena, room, sizeof room);
+    struct str packed = protobuf_pack(&value.base, &arena, room, sizeof room);
     assert_ptr_equal(packed.p, room);
     assert_int_equal(packed.n, 8);
     assert_memory_equal(packed.p, "\x08\x01\xa0\x06\x01\xa8\x06\x02", 8);
-    packed = message_pack(&value.base, &arena, room, 7);
+    packed = protobuf_pack(&value.base, &arena, room, 7);
     assert_ptr_not_equal(packed.p, room);
     assert_memory_equal(packed.p, "\x08\x01\xa0\x06\x01\xa8\x06\x02", 8);
 }
 
 static void fields_are_found_by_their_names_in_the_contract(void **state)
 {
-    assert_int_equal(message_field(EA_PB(campaign_request), STR("past"))->id, 103);
-    assert_int_equal(message_field(EA_PB(handover_request), STR("token"))->id, 102);
-    assert_int_equal(message_field(EA_PB(list_leaders_request), STR("page_size"))->id, 100);
-    assert_null(message_field(EA_PB(campaign_request), STR("pas")));
-    assert_null(message_field(EA_PB(campaign_request), STR("")));
+    assert_int_equal(protobuf_field(EA_PB(campaign_request), STR("past"))->id, 103);
+    assert_int_equal(protobuf_field(EA_PB(handover_request), STR("token"))->id, 102);
+    assert_int_equal(protobuf_field(EA_PB(list_leaders_request), STR("page_size"))->id, 100);
+    assert_null(protobuf_field(EA_PB(campaign_request), STR("pas")));
+    assert_null(protobuf_field(EA_PB(campaign_request), STR("")));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

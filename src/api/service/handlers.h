@@ -1,6 +1,6 @@
-/* The functions that the rows of methods.def name. Internal to api/. */
-#ifndef EA_API_SERVICES_H
-#define EA_API_SERVICES_H
+/* The handlers that methods.def refers to. */
+#ifndef EA_API_SERVICE_HANDLERS_H
+#define EA_API_SERVICE_HANDLERS_H
 
 #include "api/call/call.h"
 
@@ -15,7 +15,6 @@ void election_get(struct call *call);
 
 /* beat.c */
 void beat_election(struct call *call);
-/* One a process; as observe_new(). */
 
 /* hold.c */
 void hold_election(struct call *call);
@@ -44,10 +43,10 @@ void health_notify(struct api_lane *lane);
 void reflection_info(struct grpc_call *grpc, struct str message);
 
 /* pages.c */
-void page_livez(struct exchange *ex, struct api_lane *lane);
-void page_readyz(struct exchange *ex, struct api_lane *lane);
-void page_metrics(struct exchange *ex, struct api_lane *lane);
-void page_openapi(struct exchange *ex, struct api_lane *lane);
-void page_status(struct exchange *ex, struct api_lane *lane);
+void pages_livez(struct exchange *ex, struct api_lane *lane);
+void pages_readyz(struct exchange *ex, struct api_lane *lane);
+void pages_metrics(struct exchange *ex, struct api_lane *lane);
+void pages_openapi(struct exchange *ex, struct api_lane *lane);
+void pages_status(struct exchange *ex, struct api_lane *lane);
 
 #endif
