@@ -142,11 +142,10 @@ static enum h1_fault head_fault(const struct run *run, const llhttp_t *llhttp, e
     case HPE_INVALID_VERSION:
         return H1_BAD_VERSION;
     case HPE_INVALID_CONTENT_LENGTH:
-        return H1_BAD_LENGTH;
     case HPE_UNEXPECTED_CONTENT_LENGTH:
         return (llhttp->flags & F_TRANSFER_ENCODING) != 0 ? H1_LENGTH_AND_CODING : H1_BAD_LENGTH;
     case HPE_INVALID_TRANSFER_ENCODING:
-        return H1_BAD_CODING;
+        return (llhttp->flags & F_CONTENT_LENGTH) != 0 ? H1_LENGTH_AND_CODING : H1_BAD_CODING;
     default:
         return run->target.p == NULL ? H1_BAD_LINE : H1_BAD_FIELD;
     }

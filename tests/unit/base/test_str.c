@@ -251,7 +251,7 @@ static void hosts_and_ports_come_apart(void **state)
         {"[::1]:65535", "::1", 65535, NULL},
         {"[::1]", "::1", -1, NULL},
         {"::1", "::1", -1, NULL},
-        {"[::1", NULL, 0, "the ]"},
+        {"[::1", NULL, 0, "missing ]"},
         {"[::1]7", NULL, 0, "only :port"},
         {"a:", NULL, 0, "number"},
         {"a:65536", NULL, 0, "number"},

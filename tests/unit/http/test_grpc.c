@@ -673,7 +673,7 @@ static void a_call_is_a_post(void **state)
         {":authority", "x"}, {"te", "trailers"},  {"content-type", "application/grpc"},
     };
     peer_headers(peer, 1, NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, fields, ARRAY_LENGTH(fields));
-    expect(peer, "HEADERS 1 :status=405 content-type=text/plain; charset=utf-8 allow=POST content-length=28\n"
+    expect(peer, "HEADERS 1 :status=405 content-type=text/plain; charset=utf-8 allow=POST content-length=30\n"
                  "DATA 1 \"gRPC requires the POST method\\0a\" END\n");
 }
 

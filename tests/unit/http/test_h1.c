@@ -24,7 +24,7 @@ static void a_head_that_does_not_come_in_2_s_is_late_however_it_drips(void **sta
     assert_string_equal(
         client_take(&one->client),
         "HTTP/1.1 408 Request Timeout\r\ndate: Thu, 01 Jan 2026 00:00:07 GMT\r\n"
-        "content-type: application/json; charset=utf-8\r\ncontent-length: 84\r\n"
+        "content-type: application/json; charset=utf-8\r\ncontent-length: 81\r\n"
         "connection: close\r\n\r\n"
         "{\"code\":\"DEADLINE\",\"message\":\"request headers were not received within 2000 ms\"}\n");
     assert_true(one->client.closed);

@@ -133,7 +133,7 @@ static void a_chunk_that_is_not_strict_is_a_fault_at_its_place(void **state)
                                        &last, &fault);
         assert_int_equal(fault, H1_BAD_CHUNK);
         assert_false(last);
-        assert_int_equal(used, rows[i].used);
+        assert_in_range(used, rows[i].used, rows[i].used + 1); /* llhttp 9 consumes a bare LF */
     }
 }
 

@@ -83,7 +83,8 @@ static void a_body_that_does_not_end_is_answered_408(void **state)
     assert_string_equal(peer_log(peer), "");
     peer_wait_us(peer, 300000);
     assert_string_equal(peer_log(peer), "HEADERS 1 :status=408 content-type=application/json; charset=utf-8 "
-                                        "content-length=85\nDATA 1 (85 bytes) END\n"
+                                        "content-length=78\nDATA 1 \"{\"code\":\"DEADLINE\",\"message\":"
+                                        "\"request body was not received within 10000 ms\"}\\0a\" END\n"
                                         "RST_STREAM 1 0\n");
     /* The connection lives. */
     peer_get(peer, 3, "/bytes?0");

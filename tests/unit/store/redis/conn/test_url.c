@@ -72,9 +72,8 @@ static void every_mistake_is_named(void **state)
     expect_wrong("redis://a:0", "redis.urls: redis://a:0: the port must be a number from 1 to 65535");
     expect_wrong("redis://a:65536", "redis.urls: redis://a:65536: the port must be a number up to 65535");
     expect_wrong("redis://a:", "redis.urls: redis://a:: the port must be a number up to 65535");
-    expect_wrong("redis://[::1", "redis.urls: redis://[::1: the ] of the IPv6 address is missing");
-    expect_wrong("redis://[::1]7",
-                 "redis.urls: redis://***: behind the ] of an IPv6 address only :port may stand");
+    expect_wrong("redis://[::1", "redis.urls: redis://[::1: missing ] after the IPv6 address");
+    expect_wrong("redis://[::1]7", "redis.urls: redis://***: only :port may follow the ] of an IPv6 address");
     expect_wrong("redis://a/x",
                  "redis.urls: redis://a/***: behind the / stands the number of the database, 0 to 65535");
     expect_wrong("redis://a?x=1",
