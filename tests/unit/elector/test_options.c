@@ -89,7 +89,7 @@ static void values_are_read_as_the_agents_are(void **state)
     assert_int_equal(options.strategy, CONTEST_RENEW);
     assert_string_equal(options.health_file, "/tmp/well ");
     assert_string_equal(options.warnings,
-                        "ELECTOR_HEALTH_FILE begins or ends with a space, which is part of it\n");
+                        "ELECTOR_HEALTH_FILE begins or ends with a space, which becomes part of the value\n");
 }
 
 static void misspelt_variables_are_warned_of_and_those_of_others_are_not(void **state)

@@ -146,7 +146,7 @@ static const struct row rows[] = {
     {CHUNKED("3\r\nhel\r\n2\r\nlo\r\n00\r\n\r\n"), 0, 200, SAID("POST", "hello"), false},
     {CHUNKED("a;x;z=\"q\"\r\n0123456789\r\n0;e\r\n\r\n"), 0, 200, SAID("POST", "0123456789"), false},
     {CHUNKED("0\r\n\r\n"), 0, 200, SAID("POST", ""), false},
-    {CHUNKED("2\r\nhi\r\n0\r\nX: y\r\nContent-Length: 7\r\n\r\n"), 0, 200, SAID("POST", "hi"), false},
+    {CHUNKED("2\r\nhi\r\n0\r\nX: y\r\nAccept: ignored\r\n\r\n"), 0, 200, SAID("POST", "hi"), false},
     {CHUNKED("5\nhello\r\n0\r\n\r\n"), 0, 400, CHUNK, true},
     {CHUNKED("5\r\nhello\n0\r\n\r\n"), 0, 400, CHUNK, true},
     {CHUNKED("5\r\nhelloXX0\r\n\r\n"), 0, 400, CHUNK, true},

@@ -18,11 +18,14 @@ static char pki[64];
 static const char make_pki[] =
     "set -e; cd %s; exec 2>log\n"
     "for n in ca other-ca; do openssl req -x509 " EC "-days 2 -subj /CN=$n -keyout $n.key -out $n.crt; done\n"
+    /* Newer OpenSSL rejects negative days, and older OpenSSL has no -not_after. */
+    "past='-not_before 20200101000000Z -not_after 20210101000000Z'\n"
+    "openssl x509 -help 2>&1 | grep -q not_after || past='-days -1'\n"
     "for n in server expired client; do\n"
     "  openssl req " EC "-subj /O=testers/CN=$n -keyout $n.key -out $n.csr\n"
     "  [ $n = client ] && echo extendedKeyUsage=clientAuth >ext || echo subjectAltName=DNS:api.test >ext\n"
-    "  [ $n = expired ] && days=-1 || days=2\n"
-    "  openssl x509 -req -in $n.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days $days -extfile ext -out "
+    "  [ $n = expired ] && dates=$past || dates='-days 2'\n"
+    "  openssl x509 -req -in $n.csr -CA ca.crt -CAkey ca.key -CAcreateserial $dates -extfile ext -out "
     "$n.crt\n"
     "done\n";
 
