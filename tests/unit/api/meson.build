@@ -45,7 +45,6 @@ foreach path : [
   'service/test_wait',
   'transport/test_grpc',
   'transport/test_rest',
-  '../scheduler/test_queue',
 ]
   name = path.split('test_')[1]
   test(

@@ -1,0 +1,9 @@
+# test_succession drives the scheduler through Hold sessions, so it needs the API.
+foreach name, dependency : {'succession': api_support_dep}
+  test(
+    'unit-scheduler-' + name,
+    executable('test_scheduler_' + name, 'test_' + name + '.c', dependencies: [dependency, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+  )
+endforeach
