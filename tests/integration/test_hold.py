@@ -141,6 +141,7 @@ def test_a_shell_goes_on_elsewhere_with_its_token(pair):  # noqa: F811
         wait_for(lambda: first.told[-1]["reason"] == "the lease moved to another stream", "what it said last to be read")
         assert there.json("GET", "/election/demo")[1]["token"] == token
         again.close()
+        assert there.json("DELETE", "/election/demo", {"leader": "a", "token": token})[0] == 200
         heir.wait("elected")
         late = Shell(there, "a", token=token)  # it is over: it stands like everybody
         wait_for(lambda: late.actions() == ["standing"], "it to stand")
@@ -219,6 +220,8 @@ def test_an_agent_that_stops_drains_its_leaders(agent):
     stopping.start()
     assert 0 < first.wait("drain").expires_in <= 2000
     stopping.join()
-    assert "drain" in shell.actions() and shell.told[-1]["reason"] == "the agent shuts down"
+    wait_for(lambda: "lost" in shell.actions(), "the last events")
+    causes = [(event["code"], event["reason"]) for event in shell.told if event["action"] in ("drain", "lost")]
+    assert causes == [("SHUTDOWN", "the agent shuts down")] * 2
     assert first.actions()[-1] == "drain"  # it may go on at another agent
     shell.close()

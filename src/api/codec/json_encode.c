@@ -78,8 +78,19 @@ static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMes
     }
     const void *at = (const char *)message + field->offset;
     assert(field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_INT32);
-    return field->type == PROTOBUF_C_TYPE_STRING ? **(const char *const *)at == '\0'
-                                                 : *(const int32_t *)at == 0;
+    if (field->type == PROTOBUF_C_TYPE_STRING) {
+        return **(const char *const *)at == '\0';
+    }
+    /* The numbers are the election options. They appear together, so that a client sees that one it requested is 0. */
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *other = &message->descriptor->fields[i];
+        at = (const char *)message + other->offset;
+        if (other->id >= FIRST_SPARSE_FIELD && other->type == PROTOBUF_C_TYPE_INT32 &&
+            *(const int32_t *)at != 0) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void write_members(struct json_writer *json, const ProtobufCMessageDescriptor *type,

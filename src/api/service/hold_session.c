@@ -81,7 +81,8 @@ static struct election_request *begin_operation(struct hold_session *session)
         .election = bid->election,
         .candidate = bid->candidate,
         .priority = bid->priority,
-        .options = bid->options,
+        /* Renewals must not restore options that an operator has cleared. */
+        .options = is_in(session, TO(STANDING)) ? bid->options : (struct strategy){0},
         .metadata = is_in(session, TO(STANDING) | TO(RESUMING)) ? session->metadata : STR(""),
         .term_ms = session->hold.term_ms,
         .past = session->past,

@@ -1,4 +1,4 @@
-/* Who makes place for whom: by priority, and by handovers that let the leader finish. */
+/* Replacing a leader: by priority, by handover, and after a disconnect. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -575,6 +575,143 @@ static void who_extends_nowhere_is_replaced_in_one_step(void **state)
     buf_fini(&said);
 }
 
+static bool body_has(const struct fake_exchange *fake, const char *text)
+{
+    return fake->body.n > 0 && memmem(fake->body.p, fake->body.n, text, strlen(text)) != NULL;
+}
+
+static struct fake_exchange *campaign(struct fixture *fx, const char *candidate, const char *fields)
+{
+    char body[200];
+    snprintf(body, sizeof body, "{\"candidate\":\"%s\",\"term\":3000%s}", candidate, fields);
+    struct fake_exchange *fake = rest_call(fx, HTTP_POST, "/election/e", body);
+    fixture_advance_ms(fx, 0);
+    return fake;
+}
+
+static void renew_as_client(struct fixture *fx, struct store *store, bool locally)
+{
+    if (locally) {
+        assert_int_equal(extend(fx), 200);
+    } else {
+        extend_at_another_agent(fx, store, "x");
+    }
+}
+
+static void a_disconnect_releases_only_a_lease_that_the_client_never_renewed(void **state)
+{
+    struct fixture *fx = *state;
+    for (unsigned i = 0; i < 8; i++) {
+        bool renews = (i & 1) != 0;
+        struct store *store = use_memory(fx);
+        struct fake_exchange *x = hold_rest(fx, "x");
+        pass_ms(fx, store, 100);
+        if (renews) {
+            renew_as_client(fx, store, (i & 2) != 0);
+        }
+        pass_ms(fx, store, (i & 4) != 0 ? 2500 : 0); /* the session's renewals overwrite the version */
+        x->ex.left = true;
+        exchange_leave(x);
+        assert_int_equal(rest_call(fx, HTTP_GET, "/election/e", NULL)->status, renews ? 200 : 404);
+        leave_memory(fx, store);
+    }
+}
+
+static void an_http_client_that_stops_renewing_is_replaced(void **state)
+{
+    struct fixture *fx = *state;
+    for (unsigned locally = 0; locally < 2; locally++) {
+        struct store *store = use_memory(fx);
+        struct fake_exchange *x = hold_rest(fx, "x");
+        pass_ms(fx, store, 4 * TERM);
+        const struct fake_exchange *b = campaign(fx, "b", ",\"wait\":60000");
+        for (int i = 0; i < 12; i++) {
+            pass_ms(fx, store, TERM / 3);
+            renew_as_client(fx, store, locally);
+        }
+        assert_false(body_has(x, "lost"));
+        pass_ms(fx, store, 2 * TERM + (locally ? 0 : TERM / 3));
+        assert_true(x->finished && body_has(x, "\"code\":\"HEARTBEAT_TIMEOUT\""));
+        assert_true(body_has(b, "\"elected\":true"));
+        leave_memory(fx, store);
+    }
+}
+
+static void a_heartbeat_is_answered_with_nearly_a_full_term(void **state)
+{
+    struct fixture *fx = *state;
+    struct store *store = use_memory(fx);
+    struct fake_exchange *a = hold_with(fx, "a", 1);
+    for (uint64_t i = 1; i <= 20; i++) {
+        pass_ms(fx, store, 880);
+        beat(a, i, false);
+        pass_ms(fx, store, 70);
+        assert_int_equal(grpc_message_count(a), i + 1);
+        const PB(HoldResponse) *reply = grpc_message_at(a, i, EA_PB(hold_response));
+        assert_int_equal(reply->heartbeat, i);
+        assert_in_range(reply->expires_in, TERM - 50, TERM);
+    }
+    END(fx, store, a);
+}
+
+static void a_waiting_campaign_does_not_renew_a_lease_that_is_being_handed_over(void **state)
+{
+    struct fixture *fx = *state;
+    struct store *store = use_memory(fx);
+    (void)campaign(fx, "x", "");
+    const struct fake_exchange *handover = hand_over(fx, "b", ",\"from\":\"x\",\"drain\":2000");
+    for (int i = 0; i < 4; i++) {
+        const struct fake_exchange *again = campaign(fx, "x", ",\"wait\":700");
+        pass_ms(fx, store, 800);
+        assert_true(body_has(again, "\"elected\":false"));
+    }
+    assert_int_equal(handover->status, 200);
+    leave_memory(fx, store);
+}
+
+static void a_handover_outlasts_a_pause_in_which_the_leader_renewed(void **state)
+{
+    struct fixture *fx = *state;
+    struct store *store = use_memory(fx);
+    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
+    const struct fake_exchange *handover = hand_over(fx, "b", ",\"from\":\"x\",\"drain\":500");
+    for (int i = 0; i < 4; i++) { /* the loop does not run */
+        struct election_request renewal = {.op = OP_EXTEND,
+                                           .kind = STR("default"),
+                                           .election = STR("e"),
+                                           .candidate = STR("x"),
+                                           .term_ms = TERM,
+                                           .deadline = MONO_NEVER,
+                                           .done = note_answer};
+        clock_fake_advance_us(&fx->clock, 2000000);
+        store_submit(store, 0, &renewal);
+        assert_int_equal(renewal.err, EA_OK);
+    }
+    pass_ms(fx, store, TERM + 100);
+    assert_int_equal(handover->status, 200);
+    leave_memory(fx, store);
+}
+
+static void an_exclusive_campaign_claims_only_a_lease_that_was_handed_over(void **state)
+{
+    struct fixture *fx = *state;
+    struct store *store = use_memory(fx);
+    const char *fields = ",\"wait\":200,\"waited\":5000,\"exclusive\":true";
+    assert_int_equal(campaign(fx, "x", ",\"exclusive\":true")->status, 400);
+    assert_int_equal(campaign(fx, "x", ",\"waited\":-1")->status, 400);
+    assert_true(body_has(campaign(fx, "x", fields), "\"elected\":true"));
+    const struct fake_exchange *namesake = campaign(fx, "x", fields);
+    pass_ms(fx, store, 300);
+    assert_true(body_has(namesake, "\"elected\":false,\"leader\":\"x\""));
+    assert_int_equal(hand_over(fx, "b", "")->status, 200);
+    pass_ms(fx, store, 300);
+    assert_true(body_has(campaign(fx, "b", fields), "\"elected\":true"));
+    namesake = campaign(fx, "b", fields);
+    pass_ms(fx, store, 300);
+    assert_true(body_has(namesake, "\"elected\":false,\"leader\":\"b\""));
+    leave_memory(fx, store);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
@@ -598,6 +735,12 @@ int main(void)
         TEST(what_a_leader_extends_at_another_agent_is_waited_for),
         TEST(who_extends_nowhere_is_replaced_in_one_step),
         TEST(who_missed_that_it_was_named_is_told_when_it_asks),
+        TEST(a_disconnect_releases_only_a_lease_that_the_client_never_renewed),
+        TEST(an_http_client_that_stops_renewing_is_replaced),
+        TEST(a_heartbeat_is_answered_with_nearly_a_full_term),
+        TEST(a_waiting_campaign_does_not_renew_a_lease_that_is_being_handed_over),
+        TEST(a_handover_outlasts_a_pause_in_which_the_leader_renewed),
+        TEST(an_exclusive_campaign_claims_only_a_lease_that_was_handed_over),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

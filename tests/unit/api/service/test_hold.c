@@ -76,6 +76,8 @@ static void a_namesake_is_waited_for(void **state)
 static bool looks_at_the_time(const struct fixture *fx)
 {
     const struct hold_session *session = CONTAINER_OF(fx->lane->holds.next, struct hold_session, of_lane);
+    assert_true(sm_table_is_sound(session->state.table, SESSION_STATES, SESSION_SILENT));
+    assert_null(hold_session_check(session));
     return wheel_started(&session->timer.entry);
 }
 

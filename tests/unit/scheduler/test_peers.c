@@ -1,0 +1,346 @@
+/* Two schedulers on one in-memory store, with a fake clock. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "scheduler/succession.h"
+#include "store/driver.h"
+
+#define AGENTS  2
+#define TERM_MS 6000
+
+struct candidate {
+    struct waiter waiter;
+    struct waiter_work work;
+    struct election_request request;
+    bool elected;
+    bool failed;
+};
+
+static struct world {
+    struct clock_fake clock;
+    struct store *store;
+    struct store_ops ops;
+    enum store_state status;
+    struct arena arena;
+    struct agent {
+        struct loop *loop;
+        struct scheduler *scheduler;
+        struct buf inbox;
+        bool paused;
+        bool standby;
+    } agents[AGENTS];
+    struct candidate candidates[4];
+    size_t n_candidates;
+    unsigned messages;
+} world;
+
+static void publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+{
+    world.messages++;
+    for (size_t i = 0; i < AGENTS; i++) {
+        buf_format(&world.agents[i].inbox, "%.*s\n", STR_ARG(text));
+    }
+}
+
+static void status(struct store *store, struct store_status *out)
+{
+    *out = (struct store_status){.state = world.status};
+}
+
+static void on_event(void *user, unsigned lane, const struct election_event *event)
+{
+    for (size_t i = 0; i < AGENTS; i++) {
+        scheduler_event(world.agents[i].scheduler, event);
+    }
+}
+
+static bool is_active(void *agent)
+{
+    return !((struct agent *)agent)->standby;
+}
+
+static void step(struct agent *agent)
+{
+    struct buf inbox = agent->inbox;
+    struct str line;
+    agent->inbox = BUF_EMPTY;
+    while (loop_step(agent->loop)) {
+    }
+    for (struct str rest = buf_str(&inbox); str_split(&rest, '\n', &line);) {
+        scheduler_message(agent->scheduler, line);
+    }
+    buf_fini(&inbox);
+    assert_null(scheduler_check(agent->scheduler));
+}
+
+/* Agent 0 runs first, so it wins every race. */
+static void run_ms(int64_t ms)
+{
+    for (; ms > 0; ms -= 10) {
+        clock_fake_advance_us(&world.clock, 10000);
+        world.ops.sweep(world.store);
+        for (size_t i = 0; i < AGENTS; i++) {
+            if (!world.agents[i].paused) {
+                step(&world.agents[i]);
+            }
+        }
+    }
+}
+
+static int setup(void **state)
+{
+    world = (struct world){.status = STORE_UP};
+    clock_fake_init(&world.clock);
+    arena_init(&world.arena, NULL, 0);
+    struct store_options options = {.driver = "memory",
+                                    .n_lanes = 1,
+                                    .clock = &world.clock.clock,
+                                    .max_term_ms = 60000,
+                                    .on_event = on_event};
+    assert_int_equal(store_open(&world.store, &options, NULL), EA_OK);
+    world.ops = *world.store->ops;
+    world.ops.sharing = STORE_SHARED;
+    world.ops.peers.publish = publish;
+    world.ops.status = status;
+    world.store->ops = &world.ops;
+    for (struct agent *agent = world.agents; agent < world.agents + AGENTS; agent++) {
+        assert_int_equal(
+            loop_new(&agent->loop, &(struct loop_options){.clock = &world.clock.clock, .seed = 1}, NULL),
+            EA_OK);
+        agent->scheduler = scheduler_new(&(struct scheduler_options){.store = world.store,
+                                                                     .loops = &agent->loop,
+                                                                     .n_lanes = 1,
+                                                                     .operation_timeout_ms = 1000,
+                                                                     .is_active = is_active,
+                                                                     .user = agent});
+    }
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    for (size_t i = 0; i < world.n_candidates; i++) {
+        if (!waiter_is(&world.candidates[i].waiter, WAITER_IDLE)) {
+            waiter_leave(&world.candidates[i].waiter);
+        }
+    }
+    world.agents[0].paused = world.agents[1].paused = false;
+    run_ms(50);
+    for (size_t i = 0; i < AGENTS; i++) {
+        scheduler_free(world.agents[i].scheduler);
+        loop_free(world.agents[i].loop);
+        buf_fini(&world.agents[i].inbox);
+    }
+    store_close(world.store);
+    arena_reset(&world.arena);
+    return 0;
+}
+
+static void on_done(struct election_request *request) {}
+
+static struct election_request request_of(const char *name, int32_t priority)
+{
+    return (struct election_request){.kind = STR("k"),
+                                     .election = STR("e"),
+                                     .candidate = str_of(name),
+                                     .priority = priority,
+                                     .term_ms = TERM_MS,
+                                     .start = world.clock.mono,
+                                     .deadline = MONO_NEVER,
+                                     .arena = &world.arena,
+                                     .done = on_done};
+}
+
+/* The leader has priority 5 and no stream. */
+static struct election_request leader_sends(enum election_op op, int32_t lock_delay_ms)
+{
+    struct election_request request = request_of("leader", 5);
+    request.op = op;
+    request.options.lock_delay_ms = lock_delay_ms;
+    store_submit(world.store, 0, &request);
+    assert_int_equal(request.err, EA_OK);
+    return request;
+}
+
+static bool successor_is(const char *name, struct strategy options)
+{
+    struct election_request renewal = leader_sends(OP_EXTEND, 0);
+    return str_eq(succession_successor(scheduler_lane(world.agents[0].scheduler, 0), &renewal, &options),
+                  str_of(name));
+}
+
+static void on_elected(struct waiter *waiter)
+{
+    CONTAINER_OF(waiter, struct candidate, waiter)->elected = true;
+}
+
+static void on_failed(struct waiter *waiter)
+{
+    CONTAINER_OF(waiter, struct candidate, waiter)->failed = waiter->request->err == EA_UNAVAILABLE;
+}
+
+static void ignore(struct waiter *waiter) {}
+
+static struct candidate *begin(unsigned agent, const char *name, int32_t priority, int32_t drain_ms)
+{
+    static const struct waiter_callbacks callbacks = {
+        .elected = on_elected, .lost = ignore, .failed = on_failed, .left = ignore};
+    struct candidate *candidate = &world.candidates[world.n_candidates++];
+    struct waiter *waiter = &candidate->waiter;
+    candidate->request = request_of(name, priority);
+    struct waiter_bid bid = waiter_bid_of(&candidate->request);
+    waiter_init(waiter, scheduler_lane(world.agents[agent].scheduler, 0), &callbacks, &bid);
+    waiter->request = &candidate->request;
+    waiter->work = &candidate->work;
+    waiter->exclusive = waiter->hands_over = drain_ms > 0;
+    waiter->drain_ms = drain_ms;
+    waiter_begin(waiter, 0);
+    run_ms(100);
+    return candidate;
+}
+
+static struct candidate *wait_at(unsigned agent, const char *name, int32_t priority)
+{
+    return begin(agent, name, priority, 0);
+}
+
+static void a_vacancy_goes_to_the_best_waiter_at_any_agent(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    const struct candidate *best = wait_at(1, "best", 6);
+    const struct candidate *worse = wait_at(0, "worse", 9);
+    leader_sends(OP_RESIGN, 0);
+    run_ms(20);
+    assert_true(best->elected && !worse->elected);
+}
+
+static void the_order_also_holds_after_a_lock_delay(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 3500);
+    const struct candidate *best = wait_at(1, "best", 6);
+    const struct candidate *worse = wait_at(0, "worse", 9);
+    run_ms(TERM_MS + 3500);
+    assert_true(best->elected && !worse->elected);
+}
+
+static void a_dead_agent_delays_the_next_waiter_briefly(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    wait_at(1, "best", 6);
+    const struct candidate *worse = wait_at(0, "worse", 9);
+    world.agents[1].paused = true;
+    leader_sends(OP_RESIGN, 0);
+    run_ms(200);
+    assert_false(worse->elected);
+    run_ms(100);
+    assert_true(worse->elected);
+}
+
+static void a_waiter_that_has_left_neither_delays_nor_preempts(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    struct candidate *best = wait_at(1, "best", 0);
+    const struct candidate *worse = wait_at(0, "worse", 9);
+    assert_true(successor_is("best", (struct strategy){0}));
+    waiter_leave(&best->waiter);
+    run_ms(10);
+    assert_true(successor_is("", (struct strategy){0}));
+    leader_sends(OP_RESIGN, 0);
+    run_ms(10);
+    assert_true(worse->elected);
+}
+
+static void the_options_delay_the_successor(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    run_ms(1000);
+    wait_at(1, "best", 0);
+    run_ms(900);
+    assert_true(successor_is("", (struct strategy){.fail_back_delay_ms = 1100}));
+    assert_true(successor_is("", (struct strategy){.min_tenure_ms = 2100}));
+    assert_true(successor_is("best", (struct strategy){.fail_back_delay_ms = 900, .min_tenure_ms = 1900}));
+}
+
+static void a_waiter_at_a_dead_or_standby_agent_is_no_successor(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    world.agents[1].standby = true;
+    wait_at(1, "best", 0);
+    assert_true(successor_is("", (struct strategy){0}));
+    world.agents[1].standby = false;
+    run_ms(1000);
+    assert_true(successor_is("best", (struct strategy){0}));
+    world.agents[1].paused = true;
+    world.messages = 0;
+    for (int i = 0; i < 20; i++) {
+        run_ms(TERM_MS / 2);
+        assert_true(successor_is("", (struct strategy){0}) || i == 0);
+    }
+    assert_in_range(world.messages, 1, 6); /* polling stops */
+}
+
+static void the_target_completes_a_handover_whose_agent_is_paused(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    const struct candidate *other = wait_at(0, "other", 5);
+    const struct candidate *target = wait_at(0, "target", 7);
+    const struct candidate *handover = begin(1, "target", 0, 1000);
+    world.agents[1].paused = true;
+    run_ms(TERM_MS);
+    assert_true(target->elected && !other->elected);
+    world.agents[1].paused = false;
+    run_ms(20);
+    assert_true(handover->elected);
+}
+
+static void a_handover_survives_a_pause_of_all_agents(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    const struct candidate *other = wait_at(0, "other", 5);
+    const struct candidate *handover = begin(1, "target", 0, 1000);
+    clock_fake_advance_us(&world.clock, TERM_MS * INT64_C(1000));
+    run_ms(50);
+    assert_true(handover->elected && !other->elected);
+}
+
+static void waiters_fail_after_three_seconds_without_the_store(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    const struct candidate *first = wait_at(0, "first", 5);
+    const struct candidate *second = wait_at(0, "second", 5);
+    world.status = STORE_DOWN;
+    run_ms(2900);
+    world.status = STORE_UP;
+    leader_sends(OP_EXTEND, 0);
+    run_ms(600);
+    world.status = STORE_DOWN;
+    run_ms(2900);
+    assert_false(first->failed || second->failed);
+    run_ms(700);
+    assert_true(first->failed && second->failed);
+    assert_true(sm_table_is_sound(first->waiter.state.table, WAITER_STATES, WAITER_IDLE));
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_vacancy_goes_to_the_best_waiter_at_any_agent),
+        TEST(the_order_also_holds_after_a_lock_delay),
+        TEST(a_dead_agent_delays_the_next_waiter_briefly),
+        TEST(a_waiter_that_has_left_neither_delays_nor_preempts),
+        TEST(the_options_delay_the_successor),
+        TEST(a_waiter_at_a_dead_or_standby_agent_is_no_successor),
+        TEST(the_target_completes_a_handover_whose_agent_is_paused),
+        TEST(a_handover_survives_a_pause_of_all_agents),
+        TEST(waiters_fail_after_three_seconds_without_the_store),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
