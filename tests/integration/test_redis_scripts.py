@@ -91,7 +91,8 @@ class Node:
             return [answer]
         if not answer[0].isdigit():
             return answer
-        token, expires, _, fence, owner_now = [*answer, answer[0], by][:5]
+        token, expires = answer[:2]
+        fence, owner_now = answer[-2:] if len(answer) > 3 else (token, by)
         return ["ok", token, owner_now, fence, expires]
 
     def look(self, who, by, px=5000):
