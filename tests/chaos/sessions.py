@@ -214,7 +214,7 @@ class Holder(Session):
     def lose(self, response, received):
         if not self.leads or response.token not in (self.token, self.past):
             self.fault(f"lost token {response.token}, and had {self.token}")
-        if self.token and response.reason in ("another candidate leads", "the lease has ended"):
+        if self.token and response.code in ("REPLACED", "LEASE_ENDED"):
             self.write("extend", received, received, status="not_found", elected=False, arg_token=self.token, words=response.reason)
         self.past, self.token, self.leads = max(self.past, response.token), 0, False
 

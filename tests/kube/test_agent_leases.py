@@ -15,9 +15,9 @@ from test_manifests import SETS
 from test_observe import events, tells_every_change  # noqa: F401
 from test_strategies import (test_a_handover_waits_for_the_leader,  # noqa: F401
                              test_the_preferred_candidate_takes_over_itself)
-from test_succession import (test_a_running_hold_follows_changed_options,  # noqa: F401
-                             test_closing_an_http_hold_honors_a_renewal_at_another_agent,
-                             test_priority_preempts_a_leader_that_renews_by_request)
+from test_scheduler import (test_a_running_hold_follows_changed_options,  # noqa: F401
+                            test_closing_an_http_hold_honors_a_renewal_at_another_agent,
+                            test_priority_preempts_a_leader_that_renews_by_request)
 from test_redis import campaign, extend, leader_of, names_of, resign, says, walk_through
 from test_wait import test_a_client_that_has_gone_is_forgotten, test_those_who_wait_are_elected_in_their_order  # noqa: F401
 
