@@ -1,0 +1,122 @@
+"""Validation of options, and their defaults from the environment."""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+import ssl
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import SplitResult, quote, urlsplit
+
+from ._errors import ConfigError
+
+_MAX_SECONDS = 2_147_483  # the API takes milliseconds as a 32-bit integer
+
+
+class Bearer:
+    """A bearer token, given directly or in a file. The token is empty if there is none."""
+
+    def __init__(self, token: str | None, file: str | os.PathLike[str] | None) -> None:
+        if not token and not file:
+            token, file = os.getenv("ELECTION_BEARER"), os.getenv("ELECTION_BEARER_FILE")
+        if token and file:
+            raise ConfigError("bearer and bearer_file are mutually exclusive")
+        self._file = file
+        self.token = self._checked("bearer", token) if token else ""
+        self.reload()
+
+    def reload(self) -> None:
+        if self._file:
+            try:
+                text = Path(self._file).read_text("utf-8-sig", errors="replace")
+            except OSError as error:
+                raise ConfigError(f"cannot read bearer_file: {error}") from error
+            self.token = self._checked(f'bearer_file "{self._file}"', text)
+
+    @staticmethod
+    def _checked(option: str, text: str) -> str:
+        if not re.fullmatch(r"[!-~]+", text.strip()):
+            raise ConfigError(f"{option}: must contain one token of printable ASCII characters")
+        return text.strip()
+
+
+@dataclass(frozen=True)
+class Config:
+    label: str
+    path: str
+    endpoints: list[SplitResult]
+    name: str
+    exact_name: bool
+    term: float
+    grace: float
+    priority: int
+    campaign_fields: dict[str, object]
+    bearer: Bearer
+    tls: ssl.SSLContext | None
+    logger: logging.Logger
+
+    @property
+    def term_ms(self) -> int:
+        return round(self.term * 1000)
+
+    @property
+    def resign_timeout(self) -> float:
+        return min(self.term / 6, 2.0)
+
+    @property
+    def close_timeout(self) -> float:
+        """One term for the work to return, then a round of resignations."""
+        return self.term + (len(self.endpoints) + 1) * self.resign_timeout
+
+
+def milliseconds(option: str, seconds: float, low: float = 0, high: float = _MAX_SECONDS) -> int:
+    if not isinstance(seconds, (int, float)) or not low <= seconds <= high:
+        raise ConfigError(f"{option}: must be between {low} and {high} seconds, got {seconds!r}")
+    return round(seconds * 1000)
+
+
+def path_segment(option: str, value: str) -> str:
+    if not value:
+        raise ConfigError(f"{option}: must not be empty")
+    return quote(value, safe="")
+
+
+def load_tls(
+    context: ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None
+) -> ssl.SSLContext | None:
+    if context and ca_file:
+        raise ConfigError("ca_file and ssl_context are mutually exclusive")
+    ca_file = ca_file or os.getenv("ELECTION_TLS_CA")
+    if context or not ca_file:
+        return context
+    try:
+        return ssl.create_default_context(cafile=ca_file)
+    except OSError as error:
+        raise ConfigError(f'cannot load ca_file "{ca_file}": {error}') from error
+
+
+def parse_endpoints(endpoints: str | Sequence[str] | None, scheme: str) -> list[SplitResult]:
+    if endpoints is None:
+        endpoints = os.getenv("ELECTION_ENDPOINTS") or "localhost:8080"
+    if isinstance(endpoints, str):
+        endpoints = endpoints.split(",")
+    urls = [_parse_endpoint(text.strip(), scheme) for text in endpoints if text.strip()]
+    if not urls:
+        raise ConfigError("endpoints: must not be empty")
+    return urls
+
+
+def _parse_endpoint(text: str, scheme: str) -> SplitResult:
+    if "@" in text:
+        raise ConfigError("endpoints: must not contain credentials; use bearer")
+    try:
+        url = urlsplit((text if "://" in text else f"{scheme}://{text}").rstrip("/"))
+        valid = url.scheme in ("http", "https") and url.hostname and url.port != 0
+    except ValueError:
+        valid = False
+    if not valid or re.search(r"[\s,?#]", text):
+        raise ConfigError(f'endpoints: expected http[s]://host[:port][/path], got "{text}"')
+    return url

@@ -1,0 +1,18 @@
+class ElectionError(Exception):
+    """Base class of the errors in this package."""
+
+
+class ConfigError(ElectionError, ValueError):
+    """An option is invalid, or the agent rejected its value."""
+
+
+class AuthError(ElectionError):
+    """The agent rejected the credentials, or a certificate could not be verified."""
+
+
+class UnavailableError(ElectionError):
+    """The agent or its store is unavailable. A retry may succeed."""
+
+
+class NotLeaderError(ElectionError):
+    """The election is vacant or has another leader. Never raised to the application."""

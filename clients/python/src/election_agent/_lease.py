@@ -1,0 +1,95 @@
+from __future__ import annotations
+
+import enum
+import math
+import os
+
+from ._timing import TICK, Flag, Stopwatch
+
+
+class CancelReason(enum.Enum):
+    """The reason why the work must stop."""
+
+    CLOSED = "closed"
+    """The application closed the election or canceled the lease."""
+    PREEMPTED = "preempted"
+    """A preferred candidate is waiting."""
+    EXPIRING = "expiring"
+    """The lease was not renewed in time. At most the grace period remains."""
+    LOST = "lost"
+    """The agent rejected a renewal, or this process is a forked child of the leader."""
+
+
+class Lease:
+    """One period of leadership. Safe to use from any thread.
+
+    A lease that you construct, for example in a unit test, is valid until you cancel it.
+    """
+
+    def __init__(self, fencing_token: int) -> None:
+        self._fencing_token = fencing_token
+        self._pid = os.getpid()
+        self._validity = (Stopwatch(), math.inf)  # one attribute, so that updates are atomic
+        self._grace = 0.0
+        self._reason: CancelReason | None = None
+        self._canceled = Flag()
+
+    @property
+    def fencing_token(self) -> int:
+        """A number that is greater than the token of every earlier leader."""
+        return self._fencing_token
+
+    @property
+    def reason(self) -> CancelReason | None:
+        """The reason why the work must stop, or None while the lease is valid."""
+        if self._pid != os.getpid():
+            return CancelReason.LOST
+        if self.remaining() <= self._grace:
+            self.cancel(CancelReason.EXPIRING)
+        return self._reason
+
+    def is_valid(self) -> bool:
+        """Return whether the work may continue. Reads the clock on every call."""
+        return self.reason is None
+
+    def remaining(self) -> float:
+        """Return the seconds until the lease expires, including the grace period."""
+        sent, seconds = self._validity
+        return max(0.0, seconds - sent.elapsed()) if self._pid == os.getpid() else 0.0
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Return True as soon as the work must stop, or False after `timeout` seconds."""
+        watch = Stopwatch()
+        while self.is_valid():
+            left = math.inf if timeout is None else timeout - watch.elapsed()
+            if left <= 0:
+                return False
+            self._canceled.wait(min(left, self.remaining() - self._grace, TICK))
+        return True
+
+    def cancel(self, reason: CancelReason = CancelReason.CLOSED) -> None:
+        """Signal the work to stop. A running election then resigns and campaigns again."""
+        if self._reason is None:
+            self._reason = reason
+            self._canceled.set()
+
+
+class RenewableLease(Lease):
+    """The candidate's side of a lease."""
+
+    def __init__(self, fencing_token: int, grace: float) -> None:
+        super().__init__(fencing_token)
+        self._grace = grace
+
+    def age(self) -> float:
+        return self._validity[0].elapsed()
+
+    def extend(self, sent: Stopwatch, seconds: float) -> None:
+        # is_valid() cancels an overdue lease first, so a late response cannot revive it.
+        if self.is_valid() or self.remaining() > 0:
+            self._validity = (sent, seconds)
+
+    def revoke(self, reason: CancelReason) -> None:
+        self._reason = self._reason or reason
+        self._validity = (Stopwatch(), 0.0)
+        self._canceled.set()
