@@ -1,0 +1,84 @@
+package election
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime"
+	"testing"
+	"time"
+)
+
+// connect returns an election that must be vacant at the end of the test.
+func connect(t *testing.T) *Election {
+	t.Helper()
+	agent := os.Getenv("EA_TEST_AGENT")
+	if agent == "" {
+		t.Skip("set EA_TEST_AGENT to the URL of an agent")
+	}
+	e, err := New(t.Name(), Options{Endpoints: []string{agent}, Term: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if leader, err := e.Leader(context.Background()); !errors.Is(err, ErrNoLeader) {
+			t.Errorf("Leader() = %v, %v; want ErrNoLeader", leader, err)
+		}
+	})
+	return e
+}
+
+func TestPanicResignsAndReachesTheCaller(t *testing.T) {
+	e := connect(t)
+	defer func() {
+		if got := recover(); got != "boom" {
+			t.Errorf("recover() = %v, want boom", got)
+		}
+	}()
+	_ = e.Run(context.Background(), func(context.Context, *Lease) error { panic("boom") })
+}
+
+func TestRunReturnsTheContextError(t *testing.T) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	err := connect(t).Run(ctx, func(ctx context.Context, _ *Lease) error {
+		cancel()
+		<-ctx.Done()
+		return nil
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("Run() = %v, want context.Canceled", err)
+	}
+}
+
+func TestStartIsExclusiveAndCloseIsFinal(t *testing.T) {
+	e := connect(t)
+	result := e.Start(nil)
+	for !e.IsLeader() {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if err := <-e.Start(nil); !errors.Is(err, ErrRunning) {
+		t.Errorf("second Start() = %v, want ErrRunning", err)
+	}
+	if err := errors.Join(e.Close(), <-result, <-e.Start(nil)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLateRenewalDoesNotReviveTheLease(t *testing.T) {
+	var now time.Duration
+	clock := Clock(func() (time.Duration, time.Duration) { return 0, now })
+	lease := NewLease(context.Background(), 1)
+	lease.extend(clock.start(), time.Second)
+	now += time.Second
+	lease.extend(clock.start(), time.Second)
+	if lease.IsValid() || lease.Remaining() != 0 {
+		t.Errorf("IsValid() = %v, Remaining() = %v", lease.IsValid(), lease.Remaining())
+	}
+}
+
+func TestBootClockIsReadableOnLinux(t *testing.T) {
+	if uptime, ok := bootTime(); (ok && uptime > 0) != (runtime.GOOS == "linux") {
+		t.Errorf("bootTime() = %v, %v", uptime, ok)
+	}
+}

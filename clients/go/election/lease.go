@@ -1,0 +1,91 @@
+package election
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+)
+
+// Reasons why the work is canceled, as reported by [context.Cause].
+var (
+	// ErrClosed means that the application called [Election.Close].
+	ErrClosed = errors.New("election: closed")
+	// ErrPreempted means that a preferred candidate is waiting.
+	ErrPreempted = errors.New("election: preempted")
+	// ErrExpiring means that the lease was not renewed in time. At most the grace period remains.
+	ErrExpiring = errors.New("election: lease expiring")
+	// ErrLost means that the agent rejected a renewal.
+	ErrLost = errors.New("election: lease lost")
+)
+
+// Timers stop during suspend, so the clocks are read at least this often.
+const tick = 250 * time.Millisecond
+
+// A Lease is one period of leadership. It is safe for concurrent use.
+type Lease struct {
+	token  int64
+	grace  time.Duration
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	mu       sync.Mutex
+	sent     stopwatch // started before the last successful renewal was sent
+	validity time.Duration
+}
+
+// NewLease returns a lease that is valid until ctx is done, for unit tests of a [Work] function.
+func NewLease(ctx context.Context, fencingToken int64) *Lease {
+	l := &Lease{token: fencingToken, sent: systemClock().start(), validity: math.MaxInt64}
+	l.ctx, l.cancel = context.WithCancelCause(ctx)
+	return l
+}
+
+// FencingToken returns a number that is greater than the token of every earlier leader.
+func (l *Lease) FencingToken() int64 { return l.token }
+
+// IsValid reports whether the work may continue. It reads the clock on every call.
+func (l *Lease) IsValid() bool {
+	if l.Remaining() <= l.grace {
+		l.cancel(ErrExpiring)
+	}
+	return l.ctx.Err() == nil
+}
+
+// Remaining returns the time until the lease expires, including the grace period.
+func (l *Lease) Remaining() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(0, l.validity-l.sent())
+}
+
+func (l *Lease) age() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sent()
+}
+
+func (l *Lease) extend(sent stopwatch, validity time.Duration) {
+	// IsValid cancels an overdue lease first, so a late response cannot revive it.
+	if l.IsValid() || l.Remaining() > 0 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.sent, l.validity = sent, validity
+	}
+}
+
+func (l *Lease) revoke(cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.validity = 0
+	l.cancel(cause)
+}
+
+// wait blocks until the lease is canceled, and returns the cause.
+func (l *Lease) wait() error {
+	for l.IsValid() {
+		sleep(l.ctx.Done(), min(tick, l.Remaining()-l.grace))
+	}
+	return context.Cause(l.ctx)
+}

@@ -1,0 +1,163 @@
+package election
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Options configures an [Election]. Every field is optional.
+type Options struct {
+	// Endpoints are the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080.
+	Endpoints []string
+	// Kind is the namespace of the election. Default: "default".
+	Kind string
+	// Name is the candidate name, which gets a random suffix. Default: the host name.
+	Name string
+	// ExactName omits the suffix. Two processes with the same exact name both lead.
+	ExactName bool
+	// Term is the lease duration. Default: 15 seconds.
+	Term time.Duration
+	// Grace is how long before the lease expires the work is canceled. Default: Term/6.
+	Grace time.Duration
+	// Priority ranks the candidate. A lower number preempts the leader. Default: 1.
+	Priority *int
+	// Metadata is text that others can read while this candidate leads, such as its address.
+	Metadata string
+
+	// FailBackDelay is how long a preferred candidate waits before it preempts the leader.
+	FailBackDelay time.Duration
+	// MinTenure is how long a new leader is protected from preemption.
+	MinTenure time.Duration
+	// LockDelay is how long the election stays vacant after a lease expires.
+	LockDelay time.Duration
+
+	// Bearer is a bearer token. Default: $ELECTION_BEARER.
+	Bearer string
+	// BearerFile is a token file, which is reread after a 401. Default: $ELECTION_BEARER_FILE.
+	BearerFile string
+	// CAFile contains CA certificates in PEM format. Default: $ELECTION_TLS_CA.
+	CAFile string
+	// TLSConfig replaces CAFile, for example to present a client certificate.
+	TLSConfig *tls.Config
+
+	// Logger receives leadership changes and failures. Default: [slog.Default].
+	Logger *slog.Logger
+	// Clock replaces the system clocks in tests.
+	Clock Clock
+}
+
+// resolve fills in the defaults and validates the result.
+func (o *Options) resolve(election string) (err error) {
+	setDefault(&o.Kind, "default")
+	setDefault(&o.Term, 15*time.Second)
+	setDefault(&o.Grace, o.Term/6)
+	setDefault(&o.Logger, slog.Default())
+	o.Logger = o.Logger.With("election", o.Kind+"/"+election)
+	priority := 1
+	if o.Priority != nil {
+		priority = *o.Priority
+	}
+	o.Priority = &priority
+	if o.Clock == nil {
+		o.Clock = systemClock()
+	}
+	if o.Name == "" && !o.ExactName {
+		if o.Name, err = os.Hostname(); err != nil {
+			return fmt.Errorf("cannot determine the default Name: %w", err)
+		}
+	}
+	if len(o.Endpoints) == 0 {
+		list := os.Getenv("ELECTION_ENDPOINTS")
+		setDefault(&list, "localhost:8080")
+		o.Endpoints = strings.Split(list, ",")
+	}
+	if o.Bearer == "" && o.BearerFile == "" {
+		o.Bearer, o.BearerFile = os.Getenv("ELECTION_BEARER"), os.Getenv("ELECTION_BEARER_FILE")
+	}
+	if o.TLSConfig == nil {
+		setDefault(&o.CAFile, os.Getenv("ELECTION_TLS_CA"))
+	}
+	switch {
+	case election == "":
+		return errors.New("election name must not be empty")
+	case o.Name == "":
+		return errors.New("option ExactName requires a Name")
+	case o.Term < time.Millisecond:
+		return fmt.Errorf("option Term must be at least 1ms, got %v", o.Term)
+	case o.Grace < 0 || o.Grace > o.Term/3:
+		return fmt.Errorf("option Grace must be between 0 and %v, got %v", o.Term/3, o.Grace)
+	case o.Bearer != "" && o.BearerFile != "":
+		return errors.New("options Bearer and BearerFile are mutually exclusive")
+	case o.CAFile != "" && o.TLSConfig != nil:
+		return errors.New("options CAFile and TLSConfig are mutually exclusive")
+	}
+	return nil
+}
+
+func setDefault[T comparable](field *T, value T) {
+	var zero T
+	if *field == zero {
+		*field = value
+	}
+}
+
+func (o *Options) loadTLS() (*tls.Config, error) {
+	if o.CAFile == "" {
+		return o.TLSConfig.Clone(), nil
+	}
+	pem, err := os.ReadFile(o.CAFile)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read CAFile: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("no PEM certificate in CAFile %q", o.CAFile)
+	}
+	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
+}
+
+func (o *Options) loadBearer() (string, error) {
+	token, source := o.Bearer, "Bearer"
+	if o.BearerFile != "" {
+		data, err := os.ReadFile(o.BearerFile)
+		if err != nil {
+			return "", fmt.Errorf("cannot read BearerFile: %w", err)
+		}
+		token, source = string(data), fmt.Sprintf("BearerFile %q", o.BearerFile)
+	} else if token == "" {
+		return "", nil
+	}
+	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
+	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r < '!' || r > '~' }) {
+		return "", fmt.Errorf("%s must contain one token of printable ASCII characters", source)
+	}
+	return token, nil
+}
+
+// parseEndpoint returns the endpoint with a scheme and without a trailing slash.
+func parseEndpoint(text, defaultScheme string) (string, error) {
+	if strings.Contains(text, "@") {
+		return "", errors.New("option Endpoints must not contain credentials; use Bearer")
+	}
+	invalid := fmt.Errorf("option Endpoints: expected http[s]://host[:port][/path], got %q", text)
+	if !strings.Contains(text, "://") {
+		text = defaultScheme + "://" + text
+	}
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" || strings.ContainsAny(text, " ,?#") ||
+		(u.Scheme != "http" && u.Scheme != "https") {
+		return "", invalid
+	}
+	if _, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() != "" && err != nil {
+		return "", invalid
+	}
+	return strings.TrimRight(text, "/"), nil
+}

@@ -1,0 +1,3 @@
+module election-agent.example/clients/go
+
+go 1.21
