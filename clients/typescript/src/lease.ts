@@ -1,0 +1,87 @@
+import { ElectionError } from './errors'
+import { sleep, startStopwatch, type Stopwatch } from './timing'
+
+// Timers stop during suspend, so the clocks are read at least this often.
+const TICK_MS = 250
+
+/** The function that only the leader runs. It must settle once `lease.signal` is aborted. */
+export type Work<T> = (lease: Lease) => T | PromiseLike<T>
+
+/**
+ * The reason why the work must stop.
+ *
+ * - `closed`: the application closed the election or canceled the lease.
+ * - `preempted`: a preferred candidate is waiting.
+ * - `expiring`: the lease was not renewed in time. At most the grace period remains.
+ * - `lost`: the agent rejected a renewal.
+ */
+export type CancelReason = 'closed' | 'preempted' | 'expiring' | 'lost'
+
+/** The value of `lease.signal.reason`. */
+export class LeaseCanceledError extends ElectionError {
+  override name = 'AbortError'
+
+  constructor(readonly reason: CancelReason) {
+    super(`lease canceled: ${reason}`)
+  }
+}
+
+/**
+ * One period of leadership. Its members can be destructured.
+ * A lease that you construct, for example in a unit test, is valid until you cancel it.
+ */
+export class Lease {
+  readonly #controller = new AbortController()
+  #sent = startStopwatch()
+  #validityMs = Infinity
+  #graceMs = 0
+
+  /** Aborted with a {@link LeaseCanceledError} when the work must stop. */
+  readonly signal: AbortSignal = this.#controller.signal
+
+  /** @param fencingToken A number that is greater than the token of every earlier leader. */
+  constructor(readonly fencingToken: number) {}
+
+  /** Whether the work may continue. Unlike `signal`, correct while the event loop is blocked. */
+  readonly isValid = (): boolean => {
+    if (this.remaining() <= this.#graceMs) this.cancel('expiring')
+    return !this.signal.aborted
+  }
+
+  /** The milliseconds until the lease expires, including the grace period. */
+  readonly remaining = (): number => Math.max(0, this.#validityMs - this.#sent())
+
+  /** Signals the work to stop. A running election then resigns and campaigns again. */
+  readonly cancel = (reason: CancelReason = 'closed'): void => {
+    if (!this.signal.aborted) this.#controller.abort(new LeaseCanceledError(reason))
+  }
+
+  /** @internal */
+  age(): number {
+    return this.#sent()
+  }
+
+  /** @internal */
+  extend(sent: Stopwatch, validityMs: number, graceMs: number): void {
+    // isValid() cancels an overdue lease first, so a late response cannot revive it.
+    if (this.isValid() || this.remaining() > 0) {
+      this.#sent = sent
+      this.#validityMs = validityMs
+      this.#graceMs = graceMs
+    }
+  }
+
+  /** @internal */
+  revoke(reason: CancelReason): void {
+    this.#validityMs = 0
+    this.cancel(reason)
+  }
+
+  /** @internal */
+  async canceled(): Promise<CancelReason> {
+    while (this.isValid()) {
+      await sleep(Math.min(TICK_MS, this.remaining() - this.#graceMs), this.signal)
+    }
+    return (this.signal.reason as LeaseCanceledError).reason
+  }
+}

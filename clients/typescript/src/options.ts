@@ -1,0 +1,164 @@
+import { X509Certificate } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { type ConnectionOptions, createSecureContext } from 'node:tls'
+import { inspect } from 'node:util'
+
+import { ConfigError, messageOf } from './errors'
+
+const MAX_MS = 2 ** 30 // leaves room below the limit of setTimeout
+
+/** The subset of `console` that the election uses. */
+export type Logger = Record<'info' | 'warn' | 'error', (message: string) => void>
+
+export interface ElectionOptions {
+  /** Agent URLs. Default: `$ELECTION_ENDPOINTS`, or `localhost:8080`. */
+  endpoints?: string | readonly string[]
+  /** The namespace of the election. Default: `default`. */
+  kind?: string
+  /** The candidate name, which gets a random suffix. Default: the host name. */
+  name?: string
+  /** Omits the suffix. Two processes with the same exact name both lead. */
+  exactName?: boolean
+  /** The lease duration. Default: 15000. */
+  termMs?: number
+  /** How long before the lease expires the work is canceled. Default: `termMs / 6`. */
+  graceMs?: number
+  /** A candidate with a lower number preempts the leader. Default: 1. */
+  priority?: number
+  /** Text that others can read while this candidate leads, such as its address. */
+  metadata?: string
+  /** How long a preferred candidate waits before it preempts the leader. */
+  failBackDelayMs?: number
+  /** How long a new leader is protected from preemption. */
+  minTenureMs?: number
+  /** How long the election stays vacant after a lease expires. */
+  lockDelayMs?: number
+  /** A bearer token. Default: `$ELECTION_BEARER`. */
+  bearer?: string
+  /** A token file, which is reread after a 401. Default: `$ELECTION_BEARER_FILE`. */
+  bearerFile?: string
+  /** CA certificates in PEM format. Default: `$ELECTION_TLS_CA`. */
+  caFile?: string
+  /** Replaces `caFile`, for example to present a client certificate. */
+  tls?: ConnectionOptions
+  /** Default: warnings and errors go to the console. */
+  logger?: Logger
+}
+
+export type Config = ReturnType<typeof resolveOptions>
+
+/** Fills in the defaults and validates the result. */
+export function resolveOptions(election: string, options: ElectionOptions) {
+  const {
+    endpoints = process.env.ELECTION_ENDPOINTS || 'localhost:8080',
+    kind = 'default',
+    name,
+    exactName = false,
+    termMs = 15_000,
+    graceMs = termMs / 6,
+    priority = 1,
+    metadata = '',
+    failBackDelayMs = 0,
+    minTenureMs = 0,
+    lockDelayMs = 0,
+    bearer,
+    bearerFile,
+    caFile,
+    tls: tlsOptions,
+    logger,
+    ...unknown
+  } = options
+  const [misspelled] = Object.keys(unknown)
+  if (misspelled) throw new ConfigError(`unknown option "${misspelled}"`)
+  if (exactName && !name) throw new ConfigError('exactName requires a name')
+  const tls = loadTls(tlsOptions, caFile)
+  return {
+    path: `/election/${pathSegment('kind', kind)}/${pathSegment('election', election)}`,
+    endpoints: parseEndpoints(endpoints, tls ? 'https' : 'http'),
+    name: name || hostname(),
+    exactName,
+    termMs: duration('termMs', termMs, 6),
+    graceMs: duration('graceMs', graceMs, 1, termMs / 3),
+    resignTimeoutMs: Math.min(termMs / 6, 2000),
+    priority,
+    campaignFields: {
+      metadata,
+      fail_back_delay: duration('failBackDelayMs', failBackDelayMs),
+      min_tenure: duration('minTenureMs', minTenureMs),
+      lock_delay: duration('lockDelayMs', lockDelayMs),
+    },
+    loadBearer: bearerLoader(bearer, bearerFile),
+    tls,
+    log: createLog(`${kind}/${election}`, logger),
+  }
+}
+
+function createLog(election: string, logger?: Logger) {
+  const target = logger ?? console
+  return (level: keyof Logger, message: string, fields: Record<string, string | number> = {}) => {
+    if (!logger && level === 'info') return
+    const pairs = Object.entries({ election, ...fields })
+    try {
+      target[level](`${message}: ${pairs.map(([k, v]) => `${k}=${JSON.stringify(v)}`).join(' ')}`)
+    } catch {
+      // A failing logger must not stop renewals or cause an unhandled rejection.
+    }
+  }
+}
+
+function duration(option: string, ms: number, min = 0, max = MAX_MS): number {
+  if (Number.isFinite(ms) && ms >= min && ms <= max) return Math.round(ms)
+  throw new ConfigError(`${option}: must be between ${min} and ${max} ms, got ${inspect(ms)}`)
+}
+
+function pathSegment(option: string, value: string): string {
+  if (typeof value === 'string' && value) return encodeURIComponent(value)
+  throw new ConfigError(`${option}: must be a string that is not empty`)
+}
+
+function parseEndpoints(endpoints: string | readonly string[], scheme: string): URL[] {
+  const list = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
+  const texts = list.map((text) => text.trim()).filter(Boolean)
+  if (texts.length === 0) throw new ConfigError('endpoints: must not be empty')
+  return texts.map((text) => {
+    if (text.includes('@')) {
+      throw new ConfigError('endpoints: must not contain credentials; use bearer')
+    }
+    const url = text.includes('://') ? text : `${scheme}://${text}`
+    if (/^https?:[^\s,?#]+$/i.test(url) && URL.canParse(url)) return new URL(url)
+    throw new ConfigError(`endpoints: expected http[s]://host[:port][/path], got "${text}"`)
+  })
+}
+
+function load<T>(option: string, read: () => T): T {
+  try {
+    return read()
+  } catch (cause) {
+    throw new ConfigError(`cannot load ${option}: ${messageOf(cause)}`, { cause })
+  }
+}
+
+function loadTls(tls?: ConnectionOptions, caFile?: string): ConnectionOptions | undefined {
+  if (tls && caFile) throw new ConfigError('caFile and tls are mutually exclusive')
+  if (tls) return load('tls', () => ({ secureContext: createSecureContext(tls), ...tls }))
+  const file = caFile || process.env.ELECTION_TLS_CA
+  if (!file) return undefined
+  return load(`caFile "${file}"`, () => {
+    const ca = readFileSync(file)
+    new X509Certificate(ca) // node:tls silently ignores an invalid CA
+    return { ca }
+  })
+}
+
+function bearerLoader(bearer?: string, file?: string): () => string {
+  if (!bearer && !file) ({ ELECTION_BEARER: bearer, ELECTION_BEARER_FILE: file } = process.env)
+  if (bearer && file) throw new ConfigError('bearer and bearerFile are mutually exclusive')
+  if (!bearer && !file) return () => ''
+  const option = file ? `bearerFile "${file}"` : 'bearer'
+  return () => {
+    const token = (file ? load(option, () => readFileSync(file, 'utf8')) : String(bearer)).trim()
+    if (/^[!-~]+$/.test(token)) return token
+    throw new ConfigError(`${option}: must contain one token of printable ASCII characters`)
+  }
+}
