@@ -1,0 +1,194 @@
+package electionagent.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.lang.System.Logger;
+import java.net.InetAddress;
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.net.URLEncoder;
+import java.net.UnknownHostException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+
+/** The validated options, with their defaults filled in. */
+final class Config {
+  private static final long MAX_MILLIS = Integer.MAX_VALUE;
+
+  final List<URI> urls;
+  final String name;
+  final boolean exactName;
+  final long termMillis;
+  final long graceMillis;
+  final long resignTimeoutMillis;
+  final int priority;
+  final Map<String, Object> campaignFields;
+  final SSLContext tls;
+  final Clocks clocks;
+  private final String bearer;
+  private final Path bearerFile;
+  private final Logger logger;
+  private final String label;
+
+  Config(Election.Builder options) {
+    name = options.name.isEmpty() ? hostName() : options.name;
+    exactName = options.exactName;
+    require(!exactName || !options.name.isEmpty(), "exactName requires a name");
+    termMillis = millis("term", options.term, 1, MAX_MILLIS);
+    graceMillis =
+        options.grace == null ? termMillis / 6 : millis("grace", options.grace, 1, termMillis / 3);
+    resignTimeoutMillis = Math.min(termMillis / 6, 2000);
+    priority = options.priority;
+    campaignFields =
+        Map.of(
+            "term", termMillis,
+            "priority", priority,
+            "metadata", options.metadata,
+            "fail_back_delay", millis("failBackDelay", options.failBackDelay, 0, MAX_MILLIS),
+            "min_tenure", millis("minTenure", options.minTenure, 0, MAX_MILLIS),
+            "lock_delay", millis("lockDelay", options.lockDelay, 0, MAX_MILLIS));
+    boolean given = !options.bearer.isEmpty() || options.bearerFile != null;
+    bearer = given ? options.bearer : env("ELECTION_BEARER").orElse("");
+    bearerFile =
+        given ? options.bearerFile : env("ELECTION_BEARER_FILE").map(Path::of).orElse(null);
+    require(bearer.isEmpty() || bearerFile == null, "bearer and bearerFile are mutually exclusive");
+    tls = loadTls(options);
+    urls = parseEndpoints(options, tls == null ? "http" : "https");
+    clocks = options.clocks;
+    logger = options.logger;
+    label = Json.quote(options.kind + "/" + options.election);
+  }
+
+  void log(Logger.Level level, String message) {
+    logger.log(level, () -> message + ": election=" + label);
+  }
+
+  void log(Logger.Level level, String message, String key, Object value) {
+    logger.log(level, () -> message + ": election=" + label + " " + key + "=" + value);
+  }
+
+  /** Returns the bearer token, which is empty if there is none. */
+  String loadBearer() {
+    if (bearerFile == null) {
+      return bearer.isEmpty() ? "" : checkedToken("bearer", bearer);
+    }
+    try {
+      String text = new String(Files.readAllBytes(bearerFile), UTF_8);
+      return checkedToken("bearerFile \"" + bearerFile + "\"", text);
+    } catch (IOException e) {
+      throw new ConfigException("cannot read bearerFile: " + e, e);
+    }
+  }
+
+  private static String checkedToken(String option, String text) {
+    String token = text.replace("\ufeff", "").strip(); // byte order mark
+    require(
+        token.matches("[!-~]+"), option + ": must contain one token of printable ASCII characters");
+    return token;
+  }
+
+  private static SSLContext loadTls(Election.Builder options) {
+    if (options.sslContext != null) {
+      require(options.caFile == null, "caFile and sslContext are mutually exclusive");
+      return options.sslContext;
+    }
+    return Optional.ofNullable(options.caFile)
+        .or(() -> env("ELECTION_TLS_CA").map(Path::of))
+        .map(Config::trusting)
+        .orElse(null);
+  }
+
+  private static SSLContext trusting(Path caFile) {
+    try (var in = Files.newInputStream(caFile)) {
+      var roots = KeyStore.getInstance(KeyStore.getDefaultType());
+      roots.load(null, null);
+      for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(in)) {
+        roots.setCertificateEntry("ca-" + roots.size(), certificate);
+      }
+      if (roots.size() == 0) {
+        throw new CertificateException("no certificate found");
+      }
+      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      trust.init(roots);
+      var context = SSLContext.getInstance("TLS");
+      context.init(null, trust.getTrustManagers(), null);
+      return context;
+    } catch (IOException | GeneralSecurityException e) {
+      throw new ConfigException("cannot load caFile \"" + caFile + "\": " + e, e);
+    }
+  }
+
+  private static List<URI> parseEndpoints(Election.Builder options, String scheme) {
+    String list =
+        options.endpoints == null
+            ? env("ELECTION_ENDPOINTS").orElse("localhost:8080")
+            : String.join(",", options.endpoints);
+    String path =
+        "/election/" + segment("kind", options.kind) + "/" + segment("election", options.election);
+    List<URI> urls =
+        Arrays.stream(list.split(","))
+            .filter(text -> !text.isBlank())
+            .map(text -> parseEndpoint(text.strip(), scheme, path))
+            .toList();
+    require(!urls.isEmpty(), "endpoints: must not be empty");
+    return urls;
+  }
+
+  private static URI parseEndpoint(String text, String scheme, String path) {
+    require(!text.contains("@"), "endpoints: must not contain credentials; use bearer");
+    String invalid = "endpoints: expected http[s]://host[:port][/path], got \"" + text + "\"";
+    String base = (text.contains("://") ? text : scheme + "://" + text).replaceAll("/+$", "");
+    require(base.matches("(?i)https?://[^?#]+"), invalid);
+    try {
+      URI url = new URI(base + path).parseServerAuthority();
+      require(url.getHost() != null && url.getPort() <= 65535, invalid);
+      return url;
+    } catch (URISyntaxException e) {
+      throw new ConfigException(invalid + ": " + e.getReason(), e);
+    }
+  }
+
+  private static String segment(String option, String value) {
+    require(!value.isEmpty(), option + ": must not be empty");
+    return URLEncoder.encode(value, UTF_8).replace("+", "%20");
+  }
+
+  private static long millis(String option, Duration value, long min, long max) {
+    long millis = TimeUnit.MILLISECONDS.convert(value);
+    require(
+        min <= millis && millis <= max,
+        option + ": must be between " + min + " and " + max + " ms, got " + millis);
+    return millis;
+  }
+
+  private static String hostName() {
+    try {
+      return InetAddress.getLocalHost().getHostName();
+    } catch (UnknownHostException e) {
+      return env("HOSTNAME").orElse("localhost");
+    }
+  }
+
+  private static Optional<String> env(String variable) {
+    return Optional.ofNullable(System.getenv(variable)).filter(value -> !value.isEmpty());
+  }
+
+  private static void require(boolean condition, String message) {
+    if (!condition) {
+      throw new ConfigException(message);
+    }
+  }
+}

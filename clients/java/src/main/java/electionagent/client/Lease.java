@@ -1,0 +1,98 @@
+package electionagent.client;
+
+import electionagent.client.Clocks.Stopwatch;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/** One period of leadership. This class is thread-safe. */
+public final class Lease {
+  // Timers stop during suspend, so the clocks are read at least this often.
+  private static final long TICK_MILLIS = 250;
+
+  private final long fencingToken;
+  private final long graceMillis;
+  private final CompletableFuture<CancelReason> canceled = new CompletableFuture<>();
+  private Stopwatch sent = Clocks.SYSTEM.start();
+  private long validityMillis = Long.MAX_VALUE;
+  private Thread worker;
+
+  /**
+   * Creates a lease that is valid until it is canceled, for unit tests of a {@link Work}.
+   */
+  public Lease(long fencingToken) {
+    this(fencingToken, 0);
+  }
+
+  Lease(long fencingToken, long graceMillis) {
+    this.fencingToken = fencingToken;
+    this.graceMillis = graceMillis;
+  }
+
+  /** Returns a number that is greater than the token of every earlier leader. */
+  public long fencingToken() {
+    return fencingToken;
+  }
+
+  /** Returns whether the work may continue. Reads the clock on every call. */
+  public boolean isValid() {
+    return reason().isEmpty();
+  }
+
+  /** Returns the reason why the work must stop, or an empty value while the lease is valid. */
+  public synchronized Optional<CancelReason> reason() {
+    if (remaining().toMillis() <= graceMillis) {
+      cancel(CancelReason.EXPIRING);
+    }
+    return Optional.ofNullable(canceled.getNow(null));
+  }
+
+  /** Returns the time until the lease expires, including the grace period. */
+  public synchronized Duration remaining() {
+    return Duration.ofMillis(Math.max(0, validityMillis - sent.elapsedMillis()));
+  }
+
+  /** Signals the work to stop. A running election then resigns and campaigns again. */
+  public void cancel() {
+    cancel(CancelReason.CLOSED);
+  }
+
+  // The lock orders the interrupt before isValid() returns false, so cleanup code can clear it.
+  synchronized void cancel(CancelReason reason) {
+    if (canceled.complete(reason) && worker != null) {
+      worker.interrupt();
+    }
+  }
+
+  synchronized void interruptOnCancel(Thread worker) {
+    this.worker = worker;
+  }
+
+  synchronized boolean isWorkerThread() {
+    return worker == Thread.currentThread();
+  }
+
+  CancelReason awaitCancellation() throws InterruptedException {
+    while (isValid()) {
+      Threads.await(canceled, Math.min(TICK_MILLIS, remaining().toMillis() - graceMillis));
+    }
+    return canceled.join();
+  }
+
+  synchronized long ageMillis() {
+    return sent.elapsedMillis();
+  }
+
+  synchronized void extend(Stopwatch sent, long validityMillis) {
+    // isValid() cancels an overdue lease first, so a late response cannot revive it.
+    if (isValid() || !remaining().isZero()) {
+      this.sent = sent;
+      this.validityMillis = validityMillis;
+    }
+  }
+
+  synchronized void revoke(CancelReason reason) {
+    validityMillis = 0;
+    cancel(reason);
+  }
+}

@@ -1,0 +1,57 @@
+package electionagent.client;
+
+import java.net.URI;
+import java.util.Map;
+
+/** The body of a successful response. Missing fields read as empty or zero. */
+record Reply(Map<String, Object> fields) {
+  /** Returns the reply, or throws the exception that corresponds to the response. */
+  static Reply decode(URI url, String method, int status, String body) {
+    var reply = new Reply(parseOrEmpty(body));
+    if (status == 200 && reply.isComplete(method)) {
+      return reply;
+    }
+    Object detail = reply.fields.getOrDefault("message", "unexpected response");
+    String message = url + ": HTTP " + status + ": " + detail;
+    if (status == 401 || status == 403) {
+      throw new AuthException(message);
+    }
+    // A status without a code may come from a proxy, and implies nothing about the lease.
+    throw switch (reply.string("code")) {
+      case "HELD", "NOT_FOUND" -> new NotLeaderException(message);
+      case "INVALID", "TOO_LARGE", "UNKNOWN_METHOD" -> new ConfigException(message);
+      default -> new UnavailableException(message);
+    };
+  }
+
+  boolean elected() {
+    return Boolean.TRUE.equals(fields.get("elected"));
+  }
+
+  String string(String key) {
+    return fields.get(key) instanceof String value ? value : "";
+  }
+
+  long number(String key) {
+    try {
+      return Long.parseLong(String.valueOf(fields.get(key)));
+    } catch (NumberFormatException e) {
+      return 0;
+    }
+  }
+
+  private boolean isComplete(String method) {
+    if (method.equals("POST") && !elected()) {
+      return Boolean.FALSE.equals(fields.get("elected"));
+    }
+    return method.equals("DELETE") || number("token") > 0;
+  }
+
+  private static Map<String, Object> parseOrEmpty(String body) {
+    try {
+      return Json.parse(body);
+    } catch (IllegalArgumentException e) {
+      return Map.of();
+    }
+  }
+}
