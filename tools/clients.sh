@@ -1,0 +1,60 @@
+#!/usr/bin/env bash
+# Builds the packages of the client libraries.
+# Usage: clients.sh DIRECTORY [python] [typescript] [go] [java]   (default: all four)
+set -euo pipefail
+mkdir -p "${1:?usage: clients.sh DIRECTORY [LANGUAGE...]}"
+out=$(realpath "$1")
+shift
+root=$(realpath "$(dirname "$0")/..")
+version=$(sed -n "s/^  version: '\(.*\)',/\1/p" "$root/meson.build")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# Each function runs in a copy of clients/LANGUAGE and prints the path of the package.
+
+build_python() {
+    /usr/bin/python3 -m build --wheel --no-isolation --outdir "$out" >&2
+    ls "$out/election_agent_client-$version-py3-none-any.whl"
+}
+
+build_typescript() {
+    ln -s "$root/clients/typescript/node_modules" .
+    npm pack --offline --pack-destination "$out" >&2
+    ls "$out/election-agent-client-$version.tgz"
+}
+
+# The layout is that of a module proxy, for GOPROXY=file://DIRECTORY/go.
+build_go() {
+    local module dir
+    module=$(sed -n 's/^module //p' go.mod)
+    dir=$out/go/$module/@v
+    mkdir -p "$dir" "$work/zip/$module@v$version"
+    cp -r . "$work/zip/$module@v$version"
+    cp go.mod "$dir/v$version.mod"
+    echo "v$version" >"$dir/list"
+    echo "{\"Version\":\"v$version\"}" >"$dir/v$version.info"
+    rm -f "$dir/v$version.zip"
+    (cd "$work/zip" && zip -qrD "$dir/v$version.zip" .)
+    ls "$dir/v$version.zip"
+}
+
+build_java() {
+    local name=$out/election-agent-client-$version
+    grep -q "<version>$version<" pom.xml || { echo "pom.xml: expected version $version" >&2; return 1; }
+    find src/main -name '*.java' -exec javac --release 17 -encoding UTF-8 -g -d classes {} +
+    install -D -m 644 LICENSE classes/META-INF/LICENSE
+    jar --create --file "$name.jar" --module-version "$version" -C classes .
+    cp pom.xml "$name.pom"
+    ls "$name.jar"
+}
+
+[ $# -gt 0 ] || set -- python typescript go java
+for language; do
+    declare -F "build_$language" >/dev/null ||
+        { echo "unknown language \"$language\"; use python, typescript, go or java" >&2; exit 2; }
+    tar -C "$root/clients" --exclude=node_modules --exclude=dist -c "$language" | tar -C "$work" -x
+    cp "$root/LICENSE" "$work/$language"
+    # Bash would ignore `set -e` in a foreground command whose status is tested.
+    (cd "$work/$language" && "build_$language") 2>"$work/log" &
+    wait $! || { cat "$work/log" >&2; exit 1; }
+done
