@@ -728,6 +728,12 @@ paths:
         description: Resume after the event with this `id`. If the agent still has the missed changes,
           it sends them instead of a snapshot. The HTTP header `Last-Event-ID` is equivalent.
         schema: {type: string}
+      - name: include_vacant
+        in: query
+        required: false
+        description: In a snapshot of several elections, also send `vacant` for each election that has
+          no leader but has a candidate waiting at this agent.
+        schema: {type: boolean}
       responses:
         '200':
           description: Server-sent events. The schema describes the data of one event.
@@ -739,7 +745,12 @@ paths:
         '400': {$ref: '#/components/responses/INVALID'}
         '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
         '403': {$ref: '#/components/responses/DENIED'}
-        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '412':
+          description: '`UNAVAILABLE`: the store is unavailable. Open streams end once that has lasted
+            3 seconds.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
         '429': {$ref: '#/components/responses/EXHAUSTED'}
         '503': {$ref: '#/components/responses/LEAVING'}
         default: {$ref: '#/components/responses/Other'}
@@ -775,6 +786,12 @@ paths:
         description: Resume after the event with this `id`. If the agent still has the missed changes,
           it sends them instead of a snapshot. The HTTP header `Last-Event-ID` is equivalent.
         schema: {type: string}
+      - name: include_vacant
+        in: query
+        required: false
+        description: In a snapshot of several elections, also send `vacant` for each election that has
+          no leader but has a candidate waiting at this agent.
+        schema: {type: boolean}
       responses:
         '200':
           description: Server-sent events. The schema describes the data of one event.
@@ -786,7 +803,12 @@ paths:
         '400': {$ref: '#/components/responses/INVALID'}
         '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
         '403': {$ref: '#/components/responses/DENIED'}
-        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '412':
+          description: '`UNAVAILABLE`: the store is unavailable. Open streams end once that has lasted
+            3 seconds.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
         '429': {$ref: '#/components/responses/EXHAUSTED'}
         '503': {$ref: '#/components/responses/LEAVING'}
         default: {$ref: '#/components/responses/Other'}
@@ -1176,7 +1198,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     UNAVAILABLE:
-      description: '`UNAVAILABLE`: the store cannot decide.'
+      description: '`UNAVAILABLE`: store unavailable.'
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
@@ -1186,7 +1208,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     LEAVING:
-      description: '`LEAVING`: the agent shuts down.'
+      description: '`LEAVING`: the agent is shutting down.'
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}

@@ -174,12 +174,12 @@ static const char *read_who(struct rule *rule, struct str word)
     rule->by_cert = str_starts(word, CERT);
     if (rule->by_cert) {
         rule->name = str_from(word.p + CERT.n, word.n - CERT.n);
-        return rule->name.n > 0 ? NULL : "behind \"cert:\" comes a name of the client's certificate";
+        return rule->name.n > 0 ? NULL : "expected a certificate name after \"cert:\"";
     }
     return read_digest(word, rule->digest)
                ? NULL
-               : "a line begins with the SHA-256 of a token, 64 hexadecimal digits, or with cert:NAME "
-                 "(election-agent --new-token makes both, token and line)";
+               : "expected the SHA-256 of a token (64 hexadecimal digits) or cert:NAME; "
+                 "election-agent --new-token generates a token and its line";
 }
 
 static const char *read_role(struct rule *rule, struct str word)
@@ -190,7 +190,7 @@ static const char *read_role(struct rule *rule, struct str word)
             return NULL;
         }
     }
-    return "the second word is a role: observer, candidate or admin";
+    return "expected a role: observer, candidate or admin";
 }
 
 /* Words for what is wrong; NULL: nothing. */
@@ -205,7 +205,7 @@ static const char *read_rule(struct rule *rule, struct str who, struct str rest)
         return wrong;
     }
     if (!next_word(&rest, &rule->kind) || str_starts(rule->kind, AS)) {
-        return "behind the role comes the kind of the elections, * for all";
+        return "expected a kind after the role, or * for all kinds";
     }
     rule->election = STR("*");
     for (unsigned i = 0; next_word(&rest, &word); i++) {
@@ -214,7 +214,7 @@ static const char *read_rule(struct rule *rule, struct str who, struct str rest)
         } else if (i == 0 && !str_starts(word, AS)) {
             rule->election = word;
         } else {
-            return "behind the kind come at most a pattern of elections and as=CANDIDATE";
+            return "expected at most an election pattern and as=CANDIDATE after the kind";
         }
     }
     return NULL;
@@ -253,7 +253,7 @@ enum err auth_new(struct auth **out, struct str text, const char *file, struct e
 {
     *out = NULL;
     if (memchr(text.p, '\0', text.n) != NULL) { /* what stands behind it would not count */
-        return error_set(error, EA_CONFIG, "%s: it has NUL characters: save it as plain text", file);
+        return error_set(error, EA_CONFIG, "%s: file contains NUL characters; save it as plain text", file);
     }
     struct auth *auth = mem_zalloc(sizeof *auth);
     atomic_init(&auth->references, 1);

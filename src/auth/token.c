@@ -65,7 +65,7 @@ enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct 
     unsigned char encoded[SECRET_BYTES / 3 * 4 + 5];
     struct auth_caller caller = {.has_token = false};
     if (RAND_bytes(secret, sizeof secret) != 1) {
-        return error_set(error, EA_IO, "the system has no random numbers to give");
+        return error_set(error, EA_IO, "cannot generate a token: the random number generator failed");
     }
     (void)EVP_EncodeBlock(encoded, secret, sizeof secret);
     (void)snprintf(token, AUTH_TOKEN_BYTES, "%s%.43s", PREFIX, (const char *)encoded);

@@ -25,19 +25,34 @@ enum err name_check_kind(struct str kind, struct error *error)
 
 enum err name_check(const char *field, struct str name, struct error *error)
 {
-    if (name.n < 1 || name.n > NAME_BYTES_MAX || !str_is_utf8(name) || str_has_control(name)) {
+    if (name.n == 0) {
+        return error_set(error, EA_INVALID, "%s: required field is missing or empty", field);
+    }
+    if (name.n > NAME_BYTES_MAX || !str_is_utf8(name) || str_has_control(name)) {
         return error_set(error, EA_INVALID, "%s: must be 1 to %d bytes of UTF-8 without control characters",
                          field, NAME_BYTES_MAX);
     }
     return EA_OK;
 }
 
-enum err range_check(const char *field, int64_t v, int64_t min, int64_t max, struct error *error)
+static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t max, const char *unit,
+                             struct error *error)
 {
     if (v < min || v > max) {
         const char *missing = v == 0 ? " or missing" : ""; /* protobuf does not tell the two apart */
-        return error_set(error, EA_INVALID, "%s: must be %" PRId64 " to %" PRId64 ", is %" PRId64 "%s", field,
-                         min, max, v, missing);
+        return error_set(error, EA_INVALID,
+                         "%s: must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64 "%s", field, min,
+                         max, unit, v, missing);
     }
     return EA_OK;
+}
+
+enum err range_check(const char *field, int64_t v, int64_t min, int64_t max, struct error *error)
+{
+    return check_bounds(field, v, min, max, "", error);
+}
+
+enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max, struct error *error)
+{
+    return check_bounds(field, v, min, max, " milliseconds", error);
 }

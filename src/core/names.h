@@ -29,4 +29,8 @@ enum err name_check(const char *field, struct str name, struct error *error) EA_
 enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
                      struct error *error) EA_MUST_CHECK;
 
+/* The same for a duration; the message includes the unit. */
+enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max,
+                        struct error *error) EA_MUST_CHECK;
+
 #endif

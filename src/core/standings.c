@@ -160,6 +160,12 @@ bool standings_change(struct standings *standings, const struct election_event *
 
 /* --- showing --- */
 
+bool standings_is_led(const struct standings *standings, struct str kind, struct str election)
+{
+    const struct standing *standing = find(standings, kind, election);
+    return standing != NULL && standing->led;
+}
+
 struct walk {
     void (*visit)(void *arg, const struct standing *standing);
     void *arg;

@@ -49,6 +49,8 @@ bool standings_change(struct standings *standings, const struct election_event *
 bool standings_row(struct standings *standings, struct str kind, const struct election_leader *row,
                    struct wall since);
 
+bool standings_is_led(const struct standings *standings, struct str kind, struct str election);
+
 /*
  * Visits the elections that somebody leads, some at a call: cursor 0 starts, the returned one goes on, 0 ends. What is
  * led during the whole walk is visited at least once, whatever changes meanwhile.

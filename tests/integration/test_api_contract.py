@@ -92,3 +92,36 @@ def test_options_and_checkpoints_are_shared_by_agents(pair):  # noqa: F811
     assert here.json("DELETE", "/election/job", {"leader": "node-1"})[0] == 200
     assert error(here.json("PUT", checkpoint, {"leader": "node-1", "token": token, "value": "x"})) == (404, "NOT_FOUND")
     assert there.json("GET", checkpoint) == (200, {"value": value})
+
+
+def test_first_mistakes_are_explained(agent):
+    assert agent.json("POST", "/election/job", {**CAMPAIGN, "term": 10})[1]["message"] == \
+        "term: must be between 1000 and 3600000 milliseconds, got 10"
+    assert agent.json("PATCH", "/election/job", CAMPAIGN)[1]["message"] == "leader: required field is missing or empty"
+
+
+def test_observers_receive_metadata(pair):  # noqa: F811
+    here, there = pair
+    assert there.json("POST", "/election/job", {**CAMPAIGN, "metadata": "a:1"})[1]["elected"]
+    wait_for(lambda: [row.get("metadata") for row in here.json("GET", "/elections")[1]["leaders"]] == ["a:1"], "the list")
+    with Events(here, "/election/default/job/events") as one, Events(here, "/elections/*/events") as every:
+        assert one.wait("leads job node-1").told[0]["metadata"] == "a:1"
+        assert every.wait("leads job node-1", "complete").told[0]["metadata"] == "a:1"
+        assert there.json("PUT", "/election/job", {"leader": "node-2", "term": 60000, "metadata": "b:2"})[0] == 200
+        wait_for(lambda: one.told[-1]["leader"] == "node-2", "the handover")
+        assert one.told[-1]["metadata"] == "b:2"
+
+
+def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(agent):
+    assert agent.json("POST", "/election/led", CAMPAIGN)[1]["elected"]
+    wait_for(lambda: agent.json("POST", "/election/locked", {**CAMPAIGN, "term": 1000, "lock_delay": 600000})[0] == 200, "a grant")
+    wait_for(lambda: agent.json("GET", "/election/locked")[0] == 404, "the lease to expire")
+    body = json.dumps({"candidate": "b", "term": 60000})
+    with Events(agent, "/election/led/hold", "-d", body) as one, Events(agent, "/election/locked/hold", "-d", body) as two:
+        wait_for(lambda: one.told and two.told, "the candidates to wait")
+        for target, expected in {"*/events": ["leads led node-1"],
+                                 "*/events?include_vacant=true": ["leads led node-1", "vacant locked"],
+                                 "default/events?include_vacant=true&prefix=le": ["leads led node-1"],
+                                 "other/events?include_vacant=true": []}.items():
+            with Events(agent, "/elections/" + target) as events:
+                events.wait(*expected, "complete")

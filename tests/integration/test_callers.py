@@ -202,7 +202,7 @@ def test_a_caller_that_floods_meets_its_own_limit_and_costs_nobody_else_anything
     assert ask(agent, callers, "worker", "POST", "/election/orders/a", TAKE)[0] == 200
     answers = [ask(agent, callers, "worker", "GET", "/election/orders/a") for _ in range(40)]
     refused = [json.loads(body)["message"] for status, _, body in answers if status == 429]
-    assert refused and set(refused) == {"too many requests of one caller: limits.caller_rate is reached"}
+    assert refused and set(refused) == {"too many requests from one caller: limits.caller_rate is reached"}
     page = ask(agent, callers, "boss", "GET", "/metrics")[2]
     assert f'election_agent_limited_total{{agent="election-agent",limit="limits.caller_rate"}} {len(refused)}' in page
     assert ask(agent, callers, "worker", "PATCH", "/election/orders/a", {"leader": "worker-1", "term": 60000})[0] == 200, "a leader extends"

@@ -18,7 +18,7 @@ def tell(agent, state):
 
 def test_a_standby_answers_and_decides_nothing(agents):
     agent = agents(DEFAULT_STATE="standby").start()  # it is ready: its clients are to be answered
-    wait_for(lambda: says(agent, "stands by"), "its words")
+    wait_for(lambda: says(agent, "agent in standby"), "its words")
     assert campaign(agent, "job", "a") == (200, {"elected": False, "leader": "", "kind": "default", "token": "0", "expires_in": 0})
     assert extend(agent, "job", "a")[0] == 400
     assert resign(agent, "job", "a")[0] == 418
@@ -68,4 +68,4 @@ def test_agents_of_one_name_change_together(agents, servers):  # noqa: F811
     wait_for(lambda: nodes[0].call("HGET", "ela/info/node", "status zone-1"), "the agents to tell the empty server")
     nodes[1].kill()
     late = agents("late", **on(nodes), NAME="zone-1").spawn()
-    wait_for(lambda: says(late, "stands by"), "the state")
+    wait_for(lambda: says(late, "agent in standby"), "the state")

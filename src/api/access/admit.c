@@ -24,8 +24,8 @@ static void refuse_now(struct loop *loop, struct loop_timer *timer)
         call_refuse(late->call, EA_LEAVING, late->limit, "connections"); /* another agent may have room */
     } else {
         call_refuse(late->call, EA_EXHAUSTED, late->limit,
-                    late->limit == METRICS_LIMIT_CALLER_RATE ? "requests of one caller"
-                                                             : "connections of one caller");
+                    late->limit == METRICS_LIMIT_CALLER_RATE ? "requests from one caller"
+                                                             : "connections from one caller");
     }
 }
 
@@ -93,7 +93,7 @@ static bool begin_lasting(struct call *call)
     }
     call_refuse(call, EA_EXHAUSTED,
                 verdict == QUOTA_CALLER ? METRICS_LIMIT_CALLER_STREAMS : METRICS_LIMIT_ALL_STREAMS,
-                verdict == QUOTA_CALLER ? "streams of one caller" : "streams");
+                verdict == QUOTA_CALLER ? "streams from one caller" : "streams");
     return false;
 }
 

@@ -46,7 +46,7 @@ static bool is_plain(const ProtobufCFieldDescriptor *field)
 
 static const char *whole_number(const ProtobufCFieldDescriptor *field)
 {
-    return is_plain(field) ? "a whole number" : "a whole number of milliseconds";
+    return is_plain(field) ? "an integer" : "an integer of milliseconds";
 }
 
 /* 10000.0 and 1e4 are whole numbers, too. */
@@ -143,7 +143,7 @@ static enum err set_text(const struct setter *set, const ProtobufCFieldDescripto
     char is[48];
     str_escape(str_of(before), was, sizeof was);
     str_escape(text, is, sizeof is);
-    return error_set(set->error, EA_INVALID, "%s: must be \"%s\", as the path or the query says, got \"%s\"",
+    return error_set(set->error, EA_INVALID, "%s: must be \"%s\" to match the path or query, got \"%s\"",
                      field->name, was, is);
 }
 
@@ -153,7 +153,7 @@ static enum err set_int(const struct setter *set, const ProtobufCFieldDescriptor
     int64_t before = field->type == PROTOBUF_C_TYPE_INT64 ? *(const int64_t *)at : *(const int32_t *)at;
     if ((*set->said & bit_of(set, field)) != 0 && v != before) {
         return error_set(set->error, EA_INVALID,
-                         "%s: must be %" PRId64 ", as the path or the query says, got %" PRId64, field->name,
+                         "%s: must be %" PRId64 " to match the path or query, got %" PRId64, field->name,
                          before, v);
     }
     *set->said |= bit_of(set, field);
@@ -165,7 +165,7 @@ static enum err set_token(const struct setter *set, const ProtobufCFieldDescript
     uint64_t before = *(uint64_t *)(void *)((char *)set->message + field->offset);
     if ((*set->said & bit_of(set, field)) != 0 && token != before) {
         return error_set(set->error, EA_INVALID,
-                         "%s: must be %" PRIu64 ", as the path or the query says, got %" PRIu64, field->name,
+                         "%s: must be %" PRIu64 " to match the path or query, got %" PRIu64, field->name,
                          before, token);
     }
     *set->said |= bit_of(set, field);
@@ -177,7 +177,7 @@ static enum err set_bool(const struct setter *set, const ProtobufCFieldDescripto
 {
     bool before = *(protobuf_c_boolean *)(void *)((char *)set->message + field->offset) != 0;
     if ((*set->said & bit_of(set, field)) != 0 && value != before) {
-        return error_set(set->error, EA_INVALID, "%s: must be as the query says", field->name);
+        return error_set(set->error, EA_INVALID, "%s: must match the query", field->name);
     }
     *set->said |= bit_of(set, field);
     protobuf_set_bool(set->message, field, value);
@@ -199,7 +199,7 @@ static enum err read_token(const struct setter *set, const ProtobufCFieldDescrip
     }
     char room[48];
     return error_set(set->error, EA_INVALID,
-                     "%s: must be a string of digits or a whole number below 2^53, got %s", field->name,
+                     "%s: must be a string of digits or an integer below 2^53, got %s", field->name,
                      json_is_string(value) ? "another string" : show(value, room));
 }
 
@@ -229,7 +229,7 @@ static enum err read_value(const struct setter *set, const ProtobufCFieldDescrip
                                       : error_set(set->error, EA_INVALID, "%s: must be true or false, got %s",
                                                   field->name, show(value, room));
     default:
-        return error_set(set->error, EA_INTERNAL, "%s: has a type that JSON bodies do not have", field->name);
+        return error_set(set->error, EA_INTERNAL, "%s: unsupported field type", field->name);
     }
 }
 
@@ -256,7 +256,7 @@ static enum err syntax_error(const json_error_t *at, struct error *error)
 {
     char text[2 * JSON_ERROR_TEXT_LENGTH];
     str_escape(str_of(at->text), text, sizeof text);
-    return error_set(error, EA_INVALID, "bad JSON: line %d, column %d: %s", at->line, at->column, text);
+    return error_set(error, EA_INVALID, "invalid JSON: line %d, column %d: %s", at->line, at->column, text);
 }
 
 /* Programs on Windows write a byte order mark, and some UTF-16 (whose text begins with a brace and a zero, or a mark
@@ -282,7 +282,7 @@ static enum err read_object(const struct setter *set, struct str body)
         return err;
     }
     if (str_trim(body).n == 0) {
-        return error_set(set->error, EA_INVALID, "must be a JSON object, got nothing");
+        return error_set(set->error, EA_INVALID, "must be a JSON object, got an empty body");
     }
     json_error_t at;
     json_t *object = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES | JSON_DECODE_ANY, &at);

@@ -1,4 +1,4 @@
-/* Shorter words for the names protobuf-c makes of package and message. Internal to api/. */
+/* Short aliases for the names that protobuf-c generates. */
 #ifndef EA_API_CODEC_PB_H
 #define EA_API_CODEC_PB_H
 

@@ -67,7 +67,7 @@ enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str 
             if (!camel) {
                 char said[48];
                 str_escape(name, said, sizeof said);
-                return error_set(error, EA_INVALID, "%s: is written \"%s\"", type->fields[i].name, said);
+                return error_set(error, EA_INVALID, "%s: misspelled as \"%s\"", type->fields[i].name, said);
             }
             *out = &type->fields[i];
         }
@@ -88,7 +88,7 @@ static void *member(ProtobufCMessage *message, const ProtobufCFieldDescriptor *f
 static enum err text_check(const char *field, struct str text, struct error *error)
 {
     if (text.n > 0 && memchr(text.p, 0, text.n) != NULL) {
-        return error_set(error, EA_INVALID, "%s: must not have a zero byte", field);
+        return error_set(error, EA_INVALID, "%s: must not contain a NUL byte", field);
     }
     if (!str_is_utf8(text)) {
         return error_set(error, EA_INVALID, "%s: must be valid UTF-8", field);
@@ -116,8 +116,7 @@ enum err protobuf_set_int(ProtobufCMessage *message, const ProtobufCFieldDescrip
     }
     assert(field->type == PROTOBUF_C_TYPE_INT32 && field->label != PROTOBUF_C_LABEL_REPEATED);
     if (value < INT32_MIN || value > INT32_MAX) {
-        return error_set(error, EA_INVALID, "%s: must be a number of 32 bits, got %" PRId64, field->name,
-                         value);
+        return error_set(error, EA_INVALID, "%s: must be a 32-bit integer, got %" PRId64, field->name, value);
     }
     *(int32_t *)member(message, field) = (int32_t)value;
     return EA_OK;

@@ -81,10 +81,11 @@ struct observer {
     struct str prefix;
     struct change_id last; /* number 0: the present state is wanted */
     uint64_t cursor;       /* in the present state */
-    bool filtered;         /* its caller may observe only part of the topic */
-    bool lagged;           /* and has to be told */
-    uint64_t told;         /* a change, in this turn of observe_lane.turns; */
-    size_t waiting;        /* so many bytes waited then */
+    bool include_vacant;
+    bool filtered;  /* its caller may observe only part of the topic */
+    bool lagged;    /* and has to be told */
+    uint64_t told;  /* a change, in this turn of observe_lane.turns; */
+    size_t waiting; /* so many bytes waited then */
 };
 
 struct observe_lane {

@@ -30,7 +30,7 @@ static enum err check(const PB(ObserveRequest) * in, struct error *error)
     }
     if (err == EA_OK && prefix.n > 0) {
         err = in->election[0] != '\0'
-                  ? error_set(error, EA_INVALID, "prefix: must be empty when an election is named")
+                  ? error_set(error, EA_INVALID, "prefix: must be empty when election is set")
                   : name_check("prefix", prefix, error);
     }
     return err;
@@ -60,6 +60,7 @@ void observe_elections(struct call *call)
     }
     struct observer *observer = arena_zalloc(call->arena, sizeof *observer);
     observer->call = call;
+    observer->include_vacant = in->include_vacant;
     observer->prefix = str_of(in->prefix);
     if (!change_id_read(str_of(in->last_event_id), &observer->last)) {
         observer->last.number = 0; /* somebody else's: the present state tells more */

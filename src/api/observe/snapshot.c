@@ -1,17 +1,18 @@
 /* Builds what an observer receives first: a snapshot of its topic, or the changes that it has missed. */
 #include "api/observe/internal.h"
 #include "base/mem.h"
+#include "scheduler/scheduler.h"
 
 /* Parts of the present state in one go, and how much of the standings is looked through for them. */
 #define PARTS_A_STEP 64
 #define LOOKS_A_STEP 4096
 
-static bool topic_has(const struct topic *topic, const struct change *change)
+static bool topic_has(const struct topic *topic, struct str kind, struct str election)
 {
-    if (topic->election.n > 0 && !str_eq(topic->election, change->election)) {
+    if (topic->election.n > 0 && !str_eq(topic->election, election)) {
         return false;
     }
-    return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, change->kind);
+    return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, kind);
 }
 
 static void add_part(struct observe_lane *lane, struct change *part)
@@ -60,6 +61,21 @@ static void present_standing(void *arg, const struct standing *standing)
              }));
 }
 
+static void present_if_vacant(void *arg, struct str kind, struct str election)
+{
+    const struct presenting *presenting = arg;
+    const struct topic *topic = presenting->observer->group->topic;
+    if (topic_has(topic, kind, election) && !standings_is_led(&topic->standings, kind, election) &&
+        subscribers_wants(presenting->observer, kind, election)) {
+        add_part(presenting->lane, change_new(&(struct change_words){
+                                       .action = CHANGE_VACANT,
+                                       .at = loop_wall(presenting->lane->lane->loop),
+                                       .kind = kind,
+                                       .election = election,
+                                   }));
+    }
+}
+
 /* An observer comes back: what it has missed, if all of that is remembered. */
 static bool resume(struct observe_lane *lane, const struct topic *topic, const struct observer *observer)
 {
@@ -77,7 +93,8 @@ static bool resume(struct observe_lane *lane, const struct topic *topic, const s
     }
     for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
         struct change *change = observe->recent[i % RECENT_CHANGES];
-        if (topic_has(topic, change) && subscribers_wants(observer, change->kind, change->election)) {
+        if (topic_has(topic, change->kind, change->election) &&
+            subscribers_wants(observer, change->kind, change->election)) {
             change_use(change);
             add_part(lane, change);
         }
@@ -100,6 +117,10 @@ bool snapshot_step(struct observe_lane *lane, const struct topic *topic, struct 
     for (unsigned looks = 0; looks < LOOKS_A_STEP && lane->n_parts < PARTS_A_STEP; looks++) {
         observer->cursor = standings_walk(&topic->standings, observer->cursor, present_standing, &presenting);
         if (observer->cursor == 0) {
+            if (!presenting.alone && observer->include_vacant) {
+                /* Lock order: the scheduler never calls Observe while it holds its own lock. */
+                scheduler_each_waiting(lane->lane->api->scheduler, present_if_vacant, &presenting);
+            }
             if (!presenting.alone) {
                 add_word(lane, topic, CHANGE_COMPLETE, true);
             } else if (lane->n_parts == before) {

@@ -245,7 +245,7 @@ static void read_failed(struct reading *reading)
     lock(reading->lane->observe);
     if (topic->state == TOPIC_READING) {
         struct error error;
-        (void)error_set(&error, request->err, "the store cannot decide: %.*s", STR_ARG(why));
+        (void)error_set(&error, request->err, "store unavailable: %.*s", STR_ARG(why));
         fail(reading->lane->observe, topic, &error);
     }
     read_over(reading);

@@ -16,9 +16,7 @@ static struct str failure_text(const struct election_request *request)
     if (request->err == EA_HELD) {
         return STR("checkpoint rejected: leader or token does not match the current lease");
     }
-    return request->why.n > 0
-               ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->why))
-               : str_of(err_text(request->err));
+    return election_store_error(request->user, request);
 }
 
 static void on_done(struct election_request *request)

@@ -102,7 +102,7 @@ static enum err check(struct election_beat *sign, const PB(BeatRequest) * in, st
     err = err == EA_OK ? name_check("election", sign->election, error) : err;
     err = err == EA_OK ? name_check("candidate", sign->candidate, error) : err;
     err = err == EA_OK ? range_check("priority", sign->priority, 0, PRIORITY_MAX, error) : err;
-    return err == EA_OK ? range_check("live", in->live, 1, LIVE_MAX_MS, error) : err;
+    return err == EA_OK ? range_check_ms("live", in->live, 1, LIVE_MAX_MS, error) : err;
 }
 
 void beat_election(struct call *call)

@@ -45,9 +45,9 @@ static void become(struct control *control, enum readiness_state state)
     }
     atomic_store_explicit(&control->api->state, (int)state, memory_order_relaxed);
     if (state == READINESS_STANDBY) {
-        log_warning("agent", "stands by: nobody is elected or extended here");
+        log_warning("agent", "agent in standby; campaigns and renewals are rejected");
     } else if (before == READINESS_STANDBY) {
-        log_info("agent", "is active: it elects again");
+        log_info("agent", "agent is active; campaigns and renewals are accepted");
     }
     if (control->began) {
         readiness_changed(control->api);
@@ -188,7 +188,9 @@ bool control_refuses(struct call *call)
     } else if (!call->by_path && call->method->response == no.base.descriptor) {
         call_answer(call, &no.base);
     } else {
-        call_fail(call, EA_STANDBY, STR("this agent stands by, and decides nothing"));
+        /* Older versions of electctl match "stands by". */
+        call_fail(call, EA_STANDBY,
+                  STR("agent in standby: it stands by and does not change leases; use an active agent"));
     }
     return true;
 }
@@ -213,10 +215,10 @@ static enum err check(const PB(AgentStatus) * status, enum readiness_state *stat
         return error_set(error, EA_INVALID, "state: must be active or standby");
     }
     if (status->mode[0] != '\0' && strcmp(status->mode, "normal") != 0) {
-        return error_set(error, EA_INVALID, "mode: must be normal, or left out: there are no zones");
+        return error_set(error, EA_INVALID, "mode: must be normal or omitted; zones are not supported");
     }
     if (status->active_zone[0] != '\0') {
-        return error_set(error, EA_INVALID, "active_zone: must be left out: there are no zones");
+        return error_set(error, EA_INVALID, "active_zone: must be omitted; zones are not supported");
     }
     *state = standby ? READINESS_STANDBY : READINESS_ACTIVE;
     return EA_OK;

@@ -114,7 +114,7 @@ static void watch_cancelled(struct grpc_call *grpc)
 /* An agent that drains ends the streams, so that their clients go elsewhere. */
 static void watch_finish(struct grpc_call *grpc)
 {
-    grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the agent shuts down"));
+    grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the agent is shutting down"));
 }
 
 static void watch_drained(struct grpc_call *grpc)
@@ -125,7 +125,7 @@ static void watch_drained(struct grpc_call *grpc)
     if (atomic_load(&watch->lane->api->draining)) {
         watch_finish(grpc);
     } else {
-        grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the connection is to close: watch again"));
+        grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the connection is closing; reconnect"));
     }
 }
 

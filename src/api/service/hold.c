@@ -43,8 +43,8 @@ static enum err check(const struct api *api, const PB(HoldRequest) * in, struct 
     enum err err = name_check_kind(bid->kind, error);
     err = err == EA_OK ? name_check("election", bid->election, error) : err;
     err = err == EA_OK ? name_check("candidate", bid->candidate, error) : err;
-    err =
-        err == EA_OK ? range_check("term", in->term, options->min_term_ms, options->max_term_ms, error) : err;
+    err = err == EA_OK ? range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error)
+                       : err;
     err = err == EA_OK ? range_check("priority", bid->priority, 0, PRIORITY_MAX, error) : err;
     if (err == EA_OK) {
         err = validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);

@@ -59,11 +59,11 @@ static void looked(struct election_request *look)
     char name[4 * NAME_BYTES_MAX + 1];
     str_escape(leader, text, sizeof text);
     str_escape(look->election, name, sizeof name);
-    twin->message = arena_format(
-        twin->state->call->arena,
-        "held by \"%s\" as election \"%s\" of kind %.*s: one of you is asked for through a proxy "
-        "that decodes %%2F; name the kind in the path, too (/election/default/...)",
-        text, name, STR_ARG(look->kind));
+    twin->message =
+        arena_format(twin->state->call->arena,
+                     "held by \"%s\" as election \"%s\" of kind %.*s: the names collide behind a proxy "
+                     "that decodes %%2F; include the kind in the path (/election/default/...)",
+                     text, name, STR_ARG(look->kind));
     twin->undo = (struct election_request){
         .op = OP_RESIGN,
         .kind = request->kind,

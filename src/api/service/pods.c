@@ -224,7 +224,8 @@ void pods_get(struct call *call)
     const PB(GetPodsRequest) *request = (const PB(GetPodsRequest) *)call->request;
     struct error error = ERROR_NONE;
     if (options->kube == NULL) {
-        call_fail(call, EA_NOT_ENABLED, STR("Kubernetes is not enabled in this agent"));
+        call_fail(call, EA_NOT_ENABLED,
+                  STR("Kubernetes is not enabled in this agent; set kube.enable to true"));
         return;
     }
     enum err err = check(request, &error);
@@ -284,7 +285,7 @@ void pods_end(struct api *api)
             struct pods_call *pods = api->lanes[i].pods;
             assert(!pods->posted);
             kube_pods_cancel(&pods->query);
-            call_fail(pods->call, EA_UNAVAILABLE, STR("the agent shuts down"));
+            call_fail(pods->call, EA_UNAVAILABLE, STR("the agent is shutting down"));
             free_call(pods);
         }
     }

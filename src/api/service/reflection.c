@@ -139,8 +139,7 @@ static void answer_request(reflection_response *response, struct arena *arena, r
         answer_services(response, arena);
         break;
     default:
-        answer_error(response, arena, GRPC_INVALID_ARGUMENT,
-                     "the request asks for nothing that is known here");
+        answer_error(response, arena, GRPC_INVALID_ARGUMENT, "unsupported reflection request");
         break;
     }
 }
@@ -179,7 +178,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
     if (err != EA_OK) {
         grpc_finish(grpc, GRPC_INVALID_ARGUMENT, str_of(error.text));
     } else if (backlog > REFLECTION_BACKLOG_BYTES) {
-        grpc_finish(grpc, GRPC_RESOURCE_EXHAUSTED, STR("read the answers before asking on"));
+        grpc_finish(grpc, GRPC_RESOURCE_EXHAUSTED, STR("too many unread responses"));
     } else if (backlog > EXCHANGE_HIGH_BYTES) {
         stream->withheld += message.n;
     } else {

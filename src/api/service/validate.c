@@ -44,7 +44,7 @@ static enum err check_term(struct election_call *state, int32_t term_ms, struct 
 {
     const struct api_options *options = &state->call->lane->api->options;
     state->request.term_ms = term_ms;
-    return range_check("term", term_ms, options->min_term_ms, options->max_term_ms, error);
+    return range_check_ms("term", term_ms, options->min_term_ms, options->max_term_ms, error);
 }
 
 /* Tokens are below 2^53 (base/hlc.h): one that is not never was one. */
@@ -53,18 +53,18 @@ static enum err check_token(const char *field, uint64_t token, uint64_t *out, st
     *out = token;
     return token < HLC_LIMIT
                ? EA_OK
-               : error_set(error, EA_INVALID, "%s: must be below 2^53, is %" PRIu64, field, token);
+               : error_set(error, EA_INVALID, "%s: must be below 2^53, got %" PRIu64, field, token);
 }
 
 enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
                           struct strategy *out, struct error *error)
 {
     *out = (struct strategy){fail_back_delay_ms, min_tenure_ms, lock_delay_ms};
-    enum err err = range_check("fail_back_delay", fail_back_delay_ms, 0, STRATEGY_MS_MAX, error);
+    enum err err = range_check_ms("fail_back_delay", fail_back_delay_ms, 0, STRATEGY_MS_MAX, error);
     if (err == EA_OK) {
-        err = range_check("min_tenure", min_tenure_ms, 0, STRATEGY_MS_MAX, error);
+        err = range_check_ms("min_tenure", min_tenure_ms, 0, STRATEGY_MS_MAX, error);
     }
-    return err == EA_OK ? range_check("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
+    return err == EA_OK ? range_check_ms("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
 }
 
 enum err validate_metadata(const char *metadata, struct error *error)
@@ -115,11 +115,11 @@ enum err validate_campaign(struct election_call *state, struct error *error)
     }
     if (err == EA_OK) {
         state->wait_ms = in->wait;
-        err = range_check("wait", in->wait, 0, WAIT_MAX_MS, error);
+        err = range_check_ms("wait", in->wait, 0, WAIT_MAX_MS, error);
     }
     if (err == EA_OK) {
         state->waited_ms = in->waited < INT32_MAX ? in->waited : INT32_MAX; /* longer than any delay */
-        err = range_check("waited", in->waited, 0, INT64_MAX, error);
+        err = range_check_ms("waited", in->waited, 0, INT64_MAX, error);
     }
     state->exclusive = in->exclusive;
     if (err == EA_OK && in->exclusive && in->wait == 0) {
@@ -147,7 +147,7 @@ enum err validate_extend(struct election_call *state, struct error *error)
     }
     if (err == EA_OK) {
         state->retry_interval_ms = in->retry_interval;
-        err = range_check("retry_interval", in->retry_interval, 0, RETRY_INTERVAL_MAX_MS, error);
+        err = range_check_ms("retry_interval", in->retry_interval, 0, RETRY_INTERVAL_MAX_MS, error);
     }
     if (err == EA_OK && in->priority_given_case ==
                             GRPC__ELECTION_AGENT__V1__EXTEND_ELECTED_TERM_REQUEST__PRIORITY_GIVEN_PRIORITY) {
@@ -190,7 +190,7 @@ enum err validate_handover(struct election_call *state, struct error *error)
     }
     if (err == EA_OK) {
         state->drain_ms = in->drain;
-        err = range_check("drain", in->drain, 0, state->call->lane->api->options.max_term_ms, error);
+        err = range_check_ms("drain", in->drain, 0, state->call->lane->api->options.max_term_ms, error);
     }
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }

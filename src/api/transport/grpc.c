@@ -138,7 +138,7 @@ static void on_client_end(struct grpc_call *grpc)
 {
     struct call *call = grpc->user;
     if (!call->begun) {
-        call_fail(call, EA_INVALID, STR("message: must come before the stream ends"));
+        call_fail(call, EA_INVALID, STR("the stream ended before its first message"));
     } else if (call->on_end != NULL) {
         call->on_end(call);
     }

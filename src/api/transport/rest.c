@@ -365,7 +365,7 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
 {
     if (rest == lane->api->rest && ex->method == HTTP_POST && grpc_server_has(lane->grpc, ex->path)) {
         rest_fail(ex, 415, EA_INVALID,
-                  STR("a gRPC method: it takes content-type application/grpc; for JSON see /openapi.yaml"));
+                  STR("this gRPC method requires content-type application/grpc; for JSON see /openapi.yaml"));
     } else {
         rest_fail(ex, 404, EA_UNKNOWN_METHOD, STR("no such path"));
     }

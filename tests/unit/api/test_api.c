@@ -225,7 +225,7 @@ static void draining_is_seen_on_every_lane(void **state)
     assert_true(api_ready(agent->api, why));
     api_set_draining(agent->api);
     assert_false(api_ready(agent->api, why));
-    assert_string_equal(why, "the agent shuts down");
+    assert_string_equal(why, "the agent is shutting down");
     for (unsigned i = 0; i < LANES; i++) {
         struct client client;
         client_connect(&client, agent, i);

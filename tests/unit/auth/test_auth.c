@@ -118,17 +118,17 @@ static void a_wrong_line_is_named_and_not_shown(void **state)
         const char *text;
         const char *words;
     } cases[] = {
-        {"# x\nmy-secret-token admin *\n", "tokens:2: a line begins with the SHA-256 of a token"},
-        {ONE "0 admin *\n", "tokens:1: a line begins with"},
-        {"cert: admin *\n", "behind \"cert:\" comes a name"},
-        {ONE " root *\n", "tokens:1: the second word is a role: observer, candidate or admin"},
-        {ONE "\n", "the second word is a role"},
-        {ONE " admin\n", "behind the role comes the kind"},
-        {ONE " admin # all\n", "behind the role comes the kind"},
-        {ONE " admin as=x\n", "behind the role comes the kind"},
-        {ONE " admin * * *\n", "behind the kind come at most"},
-        {ONE " admin * as=\n", "behind the kind come at most"},
-        {ONE " admin * as=a as=b\n", "behind the kind come at most"},
+        {"# x\nmy-secret-token admin *\n", "tokens:2: expected the SHA-256 of a token"},
+        {ONE "0 admin *\n", "tokens:1: expected"},
+        {"cert: admin *\n", "expected a certificate name"},
+        {ONE " root *\n", "tokens:1: expected a role: observer, candidate or admin"},
+        {ONE "\n", "expected a role"},
+        {ONE " admin\n", "expected a kind"},
+        {ONE " admin # all\n", "expected a kind"},
+        {ONE " admin as=x\n", "expected a kind"},
+        {ONE " admin * * *\n", "expected at most"},
+        {ONE " admin * as=\n", "expected at most"},
+        {ONE " admin * as=a as=b\n", "expected at most"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct auth *auth;
@@ -168,7 +168,7 @@ static void what_stands_behind_a_nul_is_not_left_out_in_silence(void **state)
     struct auth *auth;
     struct error error = ERROR_NONE;
     assert_int_equal(auth_new(&auth, str_from(text, sizeof text - 1), "tokens", &error), EA_CONFIG);
-    assert_string_equal(error.text, "tokens: it has NUL characters: save it as plain text");
+    assert_string_equal(error.text, "tokens: file contains NUL characters; save it as plain text");
     assert_null(auth);
 }
 

@@ -35,7 +35,7 @@ static void refuse_name(struct str name)
     struct error error = ERROR_NONE;
     assert_int_equal(name_check("candidate", name, &error), EA_INVALID);
     assert_int_equal(error.code, EA_INVALID);
-    assert_string_equal(error.text, NAME_RULE);
+    assert_string_equal(error.text, name.n > 0 ? NAME_RULE : "candidate: required field is missing or empty");
     assert_int_equal(name_check("candidate", name, NULL), EA_INVALID);
 }
 
@@ -110,23 +110,23 @@ static void the_message_names_the_field(void **state)
 {
     struct error error = ERROR_NONE;
     assert_int_equal(name_check("election", str_from(NULL, 0), &error), EA_INVALID);
-    assert_string_equal(error.text, "election: must be 1 to 253 bytes of UTF-8 without control characters");
+    assert_string_equal(error.text, "election: required field is missing or empty");
 }
 
 static void a_number_within_its_bounds_is_taken(void **state)
 {
-    assert_int_equal(range_check("term", 1000, 1000, 3600000, NULL), EA_OK);
-    assert_int_equal(range_check("term", 3600000, 1000, 3600000, NULL), EA_OK);
-    assert_int_equal(range_check("term", INT64_MIN, INT64_MIN, INT64_MAX, NULL), EA_OK);
+    assert_int_equal(range_check_ms("term", 1000, 1000, 3600000, NULL), EA_OK);
+    assert_int_equal(range_check_ms("term", 3600000, 1000, 3600000, NULL), EA_OK);
+    assert_int_equal(range_check_ms("term", INT64_MIN, INT64_MIN, INT64_MAX, NULL), EA_OK);
 }
 
 static void a_number_out_of_bounds_is_refused_with_field_bounds_and_value(void **state)
 {
     struct error error = ERROR_NONE;
-    assert_int_equal(range_check("term", 999, 1000, 3600000, &error), EA_INVALID);
-    assert_string_equal(error.text, "term: must be 1000 to 3600000, is 999");
+    assert_int_equal(range_check_ms("term", 999, 1000, 3600000, &error), EA_INVALID);
+    assert_string_equal(error.text, "term: must be between 1000 and 3600000 milliseconds, got 999");
     assert_int_equal(range_check("retries", -1, 0, 10, &error), EA_INVALID);
-    assert_string_equal(error.text, "retries: must be 0 to 10, is -1");
+    assert_string_equal(error.text, "retries: must be between 0 and 10, got -1");
     assert_int_equal(range_check("retries", 11, 0, 10, NULL), EA_INVALID);
 }
 

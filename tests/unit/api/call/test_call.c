@@ -205,7 +205,7 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 150);
     assert_answer(refused, 429,
-                  "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections of one caller: "
+                  "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections from one caller: "
                   "limits.caller_connections is reached\"}");
     for (int i = 0; i < 3; i++) {
         api_leave(fx->lane, &guests[i]);

@@ -120,9 +120,9 @@ static void what_the_path_says_may_be_said_again_but_not_otherwise(void **state)
     /* As protobuf's JSON may have it: fields that hold nothing. */
     assert_string_equal(taken("{\"kind\": \"\", \"election\": \"\"}").election, "e");
     refused("{\"kind\": \"billing\"}",
-            "body: kind: must be \"default\", as the path or the query says, got \"billing\"");
+            "body: kind: must be \"default\" to match the path or query, got \"billing\"");
     refused("{\"election\": \"\\\"\"}",
-            "body: election: must be \"e\", as the path or the query says, got \"\\\"\"");
+            "body: election: must be \"e\" to match the path or query, got \"\\\"\"");
     refused("{\"kind\": 7}", "body: kind: must be a string, got 7");
 }
 
@@ -148,7 +148,7 @@ static void a_name_that_resembles_a_field_is_not_ignored(void **state)
         char body[64];
         char message[64];
         snprintf(body, sizeof body, "{\"%s\": null}", names[i]);
-        snprintf(message, sizeof message, "body: past: is written \"%s\"", names[i]);
+        snprintf(message, sizeof message, "body: past: misspelled as \"%s\"", names[i]);
         refused(body, message);
     }
     taken("{\"pass\": 1, \"pas\": 1, \"pastt\": 1, \"\": 1, \"_\": 1}");
@@ -190,8 +190,8 @@ static const struct {
     const char *message;
 } bad[] = {
     /* not an object */
-    {"", "body: must be a JSON object, got nothing"},
-    {" \r\n\t", "body: must be a JSON object, got nothing"},
+    {"", "body: must be a JSON object, got an empty body"},
+    {" \r\n\t", "body: must be a JSON object, got an empty body"},
     {"[]", "body: must be a JSON object, got an array"},
     {"\"candidate\"", "body: must be a JSON object, got a string"},
     {"17", "body: must be a JSON object, got 17"},
@@ -200,78 +200,79 @@ static const struct {
     {"false", "body: must be a JSON object, got false"},
     {"null", "body: must be a JSON object, got null"},
     /* not JSON */
-    {"{", "body: bad JSON: line 1, column 1: string or '}' expected near end of file"},
-    {"{\"term\": 1000", "body: bad JSON: line 1, column 13: '}' expected near end of file"},
-    {"{\"term\": 1000,}", "body: bad JSON: line 1, column 15: string or '}' expected near '}'"},
-    {"{\"term\" 1000}", "body: bad JSON: line 1, column 12: ':' expected near '1000'"},
-    {"{term: 1000}", "body: bad JSON: line 1, column 5: string or '}' expected near 'term'"},
-    {"{'term': 1000}", "body: bad JSON: line 1, column 2: string or '}' expected near '''"},
-    {"candidate=a&term=1000", "body: bad JSON: line 1, column 9: invalid token near 'candidate'"},
-    {"{\n\"term\": nope}", "body: bad JSON: line 2, column 12: invalid token near 'nope'"},
-    {"{\"term\": \"1\n000\"}", "body: bad JSON: line 1, column 11: unexpected newline near '\\\"1'"},
+    {"{", "body: invalid JSON: line 1, column 1: string or '}' expected near end of file"},
+    {"{\"term\": 1000", "body: invalid JSON: line 1, column 13: '}' expected near end of file"},
+    {"{\"term\": 1000,}", "body: invalid JSON: line 1, column 15: string or '}' expected near '}'"},
+    {"{\"term\" 1000}", "body: invalid JSON: line 1, column 12: ':' expected near '1000'"},
+    {"{term: 1000}", "body: invalid JSON: line 1, column 5: string or '}' expected near 'term'"},
+    {"{'term': 1000}", "body: invalid JSON: line 1, column 2: string or '}' expected near '''"},
+    {"candidate=a&term=1000", "body: invalid JSON: line 1, column 9: invalid token near 'candidate'"},
+    {"{\n\"term\": nope}", "body: invalid JSON: line 2, column 12: invalid token near 'nope'"},
+    {"{\"term\": \"1\n000\"}", "body: invalid JSON: line 1, column 11: unexpected newline near '\\\"1'"},
     /* behind the end, twice */
-    {"{} {}", "body: bad JSON: line 1, column 4: end of file expected near '{'"},
-    {"{}x", "body: bad JSON: line 1, column 3: end of file expected near 'x'"},
+    {"{} {}", "body: invalid JSON: line 1, column 4: end of file expected near '{'"},
+    {"{}x", "body: invalid JSON: line 1, column 3: end of file expected near 'x'"},
     {"{\"term\": 1000, \"term\": 1000}",
-     "body: bad JSON: line 1, column 21: duplicate object key near '\\\"term\\\"'"},
-    {"{\"x\": 1, \"x\": 2}", "body: bad JSON: line 1, column 12: duplicate object key near '\\\"x\\\"'"},
+     "body: invalid JSON: line 1, column 21: duplicate object key near '\\\"term\\\"'"},
+    {"{\"x\": 1, \"x\": 2}", "body: invalid JSON: line 1, column 12: duplicate object key near '\\\"x\\\"'"},
     /* numbers that are none */
-    {"{\"term\": NaN}", "body: bad JSON: line 1, column 12: invalid token near 'NaN'"},
-    {"{\"term\": Infinity}", "body: bad JSON: line 1, column 17: invalid token near 'Infinity'"},
-    {"{\"term\": -Infinity}", "body: bad JSON: line 1, column 10: invalid token near '-'"},
-    {"{\"term\": 01000}", "body: bad JSON: line 1, column 10: invalid token near '0'"},
-    {"{\"term\": +1000}", "body: bad JSON: line 1, column 10: invalid token near '+'"},
-    {"{\"term\": 0x1000}", "body: bad JSON: line 1, column 11: '}' expected near 'x'"},
-    {"{\"term\": 1e400}", "body: bad JSON: line 1, column 14: real number overflow near '1e400'"},
+    {"{\"term\": NaN}", "body: invalid JSON: line 1, column 12: invalid token near 'NaN'"},
+    {"{\"term\": Infinity}", "body: invalid JSON: line 1, column 17: invalid token near 'Infinity'"},
+    {"{\"term\": -Infinity}", "body: invalid JSON: line 1, column 10: invalid token near '-'"},
+    {"{\"term\": 01000}", "body: invalid JSON: line 1, column 10: invalid token near '0'"},
+    {"{\"term\": +1000}", "body: invalid JSON: line 1, column 10: invalid token near '+'"},
+    {"{\"term\": 0x1000}", "body: invalid JSON: line 1, column 11: '}' expected near 'x'"},
+    {"{\"term\": 1e400}", "body: invalid JSON: line 1, column 14: real number overflow near '1e400'"},
     {"{\"term\": 9223372036854775808}",
-     "body: bad JSON: line 1, column 28: too big integer near '9223372036854775808'"},
+     "body: invalid JSON: line 1, column 28: too big integer near '9223372036854775808'"},
     /* numbers that are not whole */
-    {"{\"term\": 1.5}", "body: term: must be a whole number of milliseconds, got 1.5"},
-    {"{\"term\": 1e300}", "body: term: must be a whole number of milliseconds, got 1e+300"},
-    {"{\"priority\": 0.5}", "body: priority: must be a whole number, got 0.5"},
-    {"{\"wait\": -0.25}", "body: wait: must be a whole number of milliseconds, got -0.25"},
-    {"{\"term\": 2147483648}", "body: term: must be a number of 32 bits, got 2147483648"},
-    {"{\"term\": -2147483649}", "body: term: must be a number of 32 bits, got -2147483649"},
+    {"{\"term\": 1.5}", "body: term: must be an integer of milliseconds, got 1.5"},
+    {"{\"term\": 1e300}", "body: term: must be an integer of milliseconds, got 1e+300"},
+    {"{\"priority\": 0.5}", "body: priority: must be an integer, got 0.5"},
+    {"{\"wait\": -0.25}", "body: wait: must be an integer of milliseconds, got -0.25"},
+    {"{\"term\": 2147483648}", "body: term: must be a 32-bit integer, got 2147483648"},
+    {"{\"term\": -2147483649}", "body: term: must be a 32-bit integer, got -2147483649"},
     /* other types */
-    {"{\"term\": \"\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": \"1.5\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": \"+1\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": \" 1\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": \"0x10\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": \"nan\"}", "body: term: must be a whole number of milliseconds, got a string"},
-    {"{\"term\": true}", "body: term: must be a whole number of milliseconds, got true"},
-    {"{\"term\": [1000]}", "body: term: must be a whole number of milliseconds, got an array"},
-    {"{\"term\": {}}", "body: term: must be a whole number of milliseconds, got an object"},
+    {"{\"term\": \"\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": \"1.5\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": \"+1\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": \" 1\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": \"0x10\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": \"nan\"}", "body: term: must be an integer of milliseconds, got a string"},
+    {"{\"term\": true}", "body: term: must be an integer of milliseconds, got true"},
+    {"{\"term\": [1000]}", "body: term: must be an integer of milliseconds, got an array"},
+    {"{\"term\": {}}", "body: term: must be an integer of milliseconds, got an object"},
     {"{\"candidate\": 1}", "body: candidate: must be a string, got 1"},
     {"{\"candidate\": false}", "body: candidate: must be a string, got false"},
     {"{\"candidate\": [\"a\"]}", "body: candidate: must be a string, got an array"},
     {"{\"metadata\": {}}", "body: metadata: must be a string, got an object"},
     /* tokens */
     {"{\"past\": 9007199254740992}",
-     "body: past: must be a string of digits or a whole number below 2^53, got 9007199254740992"},
-    {"{\"past\": -1}", "body: past: must be a string of digits or a whole number below 2^53, got -1"},
-    {"{\"past\": 1.5}", "body: past: must be a string of digits or a whole number below 2^53, got 1.5"},
+     "body: past: must be a string of digits or an integer below 2^53, got 9007199254740992"},
+    {"{\"past\": -1}", "body: past: must be a string of digits or an integer below 2^53, got -1"},
+    {"{\"past\": 1.5}", "body: past: must be a string of digits or an integer below 2^53, got 1.5"},
     {"{\"past\": \"\"}",
-     "body: past: must be a string of digits or a whole number below 2^53, got another string"},
+     "body: past: must be a string of digits or an integer below 2^53, got another string"},
     {"{\"past\": \"-1\"}",
-     "body: past: must be a string of digits or a whole number below 2^53, got another string"},
+     "body: past: must be a string of digits or an integer below 2^53, got another string"},
     {"{\"past\": \" 1\"}",
-     "body: past: must be a string of digits or a whole number below 2^53, got another string"},
+     "body: past: must be a string of digits or an integer below 2^53, got another string"},
     {"{\"past\": \"18446744073709551616\"}",
-     "body: past: must be a string of digits or a whole number below 2^53, got another string"},
-    {"{\"past\": true}", "body: past: must be a string of digits or a whole number below 2^53, got true"},
+     "body: past: must be a string of digits or an integer below 2^53, got another string"},
+    {"{\"past\": true}", "body: past: must be a string of digits or an integer below 2^53, got true"},
     /* strings */
     {"{\"candidate\": \"\\ud800\"}",
-     "body: bad JSON: line 1, column 22: invalid Unicode '\\\\uD800' near '\\\"\\\\ud800\\\"'"},
-    {"{\"candidate\": \"\\ud800\\u0041\"}", "body: bad JSON: line 1, column 28: invalid Unicode "
+     "body: invalid JSON: line 1, column 22: invalid Unicode '\\\\uD800' near '\\\"\\\\ud800\\\"'"},
+    {"{\"candidate\": \"\\ud800\\u0041\"}", "body: invalid JSON: line 1, column 28: invalid Unicode "
                                             "'\\\\uD800\\\\u0041' near '\\\"\\\\ud800\\\\u0041\\\"'"},
     {"{\"candidate\": \"\\udc00\"}",
-     "body: bad JSON: line 1, column 22: invalid Unicode '\\\\uDC00' near '\\\"\\\\udc00\\\"'"},
+     "body: invalid JSON: line 1, column 22: invalid Unicode '\\\\uDC00' near '\\\"\\\\udc00\\\"'"},
     {"{\"candidate\": \"\\u0000\"}",
-     "body: bad JSON: line 1, column 22: \\\\u0000 is not allowed without JSON_ALLOW_NUL near "
+     "body: invalid JSON: line 1, column 22: \\\\u0000 is not allowed without JSON_ALLOW_NUL near "
      "'\\\"\\\\u0000\\\"'"},
-    {"{\"candidate\": \"\\x41\"}", "body: bad JSON: line 1, column 17: invalid escape near '\\\"\\\\x'"},
-    {"{\"candidate\": \"a\tb\"}", "body: bad JSON: line 1, column 16: control character 0x9 near '\\\"a'"},
+    {"{\"candidate\": \"\\x41\"}", "body: invalid JSON: line 1, column 17: invalid escape near '\\\"\\\\x'"},
+    {"{\"candidate\": \"a\tb\"}",
+     "body: invalid JSON: line 1, column 16: control character 0x9 near '\\\"a'"},
 };
 
 static void a_bad_body_is_refused_with_what_is_wrong_and_where(void **state)
@@ -284,13 +285,14 @@ static void a_bad_body_is_refused_with_what_is_wrong_and_where(void **state)
 static void bytes_that_are_not_utf8_are_refused(void **state)
 {
     refused("{\"candidate\": \"\xff\"}",
-            "body: bad JSON: line 1, column 15: unable to decode byte 0xff near '\\\"'");
+            "body: invalid JSON: line 1, column 15: unable to decode byte 0xff near '\\\"'");
     refused("{\"candidate\": \"\xed\xa0\x80\"}",
-            "body: bad JSON: line 1, column 15: unable to decode byte 0xed near '\\\"'");
-    refused("{\"\xc0\x80\": 1}", "body: bad JSON: line 1, column 2: unable to decode byte 0xc0 near '\\\"'");
+            "body: invalid JSON: line 1, column 15: unable to decode byte 0xed near '\\\"'");
+    refused("{\"\xc0\x80\": 1}",
+            "body: invalid JSON: line 1, column 2: unable to decode byte 0xc0 near '\\\"'");
     refused_bytes(STR("{\"candidate\": \"a\0b\"}"),
-                  "body: bad JSON: line 1, column 16: control character 0x0 near '\\\"a'");
-    refused_bytes(STR("\0[]"), "body: bad JSON: line 1, column 1: invalid token near end of file");
+                  "body: invalid JSON: line 1, column 16: control character 0x0 near '\\\"a'");
+    refused_bytes(STR("\0[]"), "body: invalid JSON: line 1, column 1: invalid token near end of file");
 }
 
 static void nesting_is_bounded(void **state)
@@ -299,7 +301,7 @@ static void nesting_is_bounded(void **state)
     memset(deep, '[', sizeof deep);
     memcpy(deep, "{\"x\":", 5);
     refused_bytes(str_from(deep, sizeof deep),
-                  "body: bad JSON: line 1, column 2053: maximum parsing depth reached near '['");
+                  "body: invalid JSON: line 1, column 2053: maximum parsing depth reached near '['");
 }
 
 static void a_message_quotes_hostile_bytes_escaped_and_cut(void **state)
@@ -360,18 +362,17 @@ static void a_query_sets_the_fields_it_names(void **state)
 
 static void a_bad_query_is_refused_with_what_is_wrong(void **state)
 {
-    query_refused("page_size=ten", "query: page_size: must be a whole number");
-    query_refused("page_size=1.5", "query: page_size: must be a whole number");
-    query_refused("page_size=", "query: page_size: must be a whole number");
-    query_refused("page_size", "query: page_size: must be a whole number");
-    query_refused("page_size=4294967296", "query: page_size: must be a number of 32 bits, got 4294967296");
-    query_refused("PageSize=1", "query: page_size: is written \"PageSize\"");
-    query_refused("kind=k", "query: kind: must be \"default\", as the path or the query says, got \"k\"");
-    query_refused("page_size=1&page_size=2",
-                  "query: page_size: must be 1, as the path or the query says, got 2");
+    query_refused("page_size=ten", "query: page_size: must be an integer");
+    query_refused("page_size=1.5", "query: page_size: must be an integer");
+    query_refused("page_size=", "query: page_size: must be an integer");
+    query_refused("page_size", "query: page_size: must be an integer");
+    query_refused("page_size=4294967296", "query: page_size: must be a 32-bit integer, got 4294967296");
+    query_refused("PageSize=1", "query: page_size: misspelled as \"PageSize\"");
+    query_refused("kind=k", "query: kind: must be \"default\" to match the path or query, got \"k\"");
+    query_refused("page_size=1&page_size=2", "query: page_size: must be 1 to match the path or query, got 2");
     query_refused("page_token=%4", "query: page_token: has a malformed percent escape");
     query_refused("page_token=%zz", "query: page_token: has a malformed percent escape");
-    query_refused("page_token=a%00b", "query: page_token: must not have a zero byte");
+    query_refused("page_token=a%00b", "query: page_token: must not contain a NUL byte");
     query_refused("page_token=%ff", "query: page_token: must be valid UTF-8");
 }
 

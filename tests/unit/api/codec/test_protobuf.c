@@ -108,11 +108,11 @@ static void a_zero_byte_in_a_string_is_refused_by_the_fields_name(void **state)
 {
     refused(STR("\x12\x03"
                 "a\0b"),
-            "candidate: must not have a zero byte");
-    refused(STR("\xaa\x06\x01\0"), "metadata: must not have a zero byte");
+            "candidate: must not contain a NUL byte");
+    refused(STR("\xaa\x06\x01\0"), "metadata: must not contain a NUL byte");
     refused(STR("\x12\x01\0\x12\x01"
                 "b"),
-            "candidate: must not have a zero byte");
+            "candidate: must not contain a NUL byte");
 }
 
 static void broken_utf8_in_a_string_is_refused_by_the_fields_name(void **state)

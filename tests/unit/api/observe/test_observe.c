@@ -239,8 +239,8 @@ static void a_store_that_cannot_tell_is_no_empty_present(void **state)
     request->why = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
     fixture_advance_ms(fx, 1);
-    assert_grpc(one, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
-    assert_answer(two, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
+    assert_grpc(one, GRPC_FAILED_PRECONDITION, "store unavailable: no quorum");
+    assert_answer(two, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable: no quorum\"}");
     struct fake_exchange *again = observe(fx, (struct wish){.election = "e"});
     answer(fx, "a", 1);
     assert_string_equal(told(again), "leads e a 1");
@@ -296,7 +296,7 @@ static void what_cannot_be_observed_is_refused(void **state)
     assert_grpc(observe(fx, (struct wish){.kind = "*", .election = "e"}), GRPC_INVALID_ARGUMENT,
                 "election: must be empty when the kind is \"*\"");
     assert_grpc(observe(fx, (struct wish){.election = "e", .prefix = "e"}), GRPC_INVALID_ARGUMENT,
-                "prefix: must be empty when an election is named");
+                "prefix: must be empty when election is set");
 }
 
 static void a_draining_agent_ends_the_streams(void **state)
@@ -307,10 +307,10 @@ static void a_draining_agent_ends_the_streams(void **state)
     answer(fx, "a", 1);
     api_set_draining(fx->api);
     fixture_advance_ms(fx, 1);
-    assert_grpc(one, GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(one, GRPC_UNAVAILABLE, "the agent is shutting down");
     assert_true(sse->finished);
     assert_int_equal(sse->status, 200);
-    assert_grpc(observe(fx, (struct wish){.election = "e"}), GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(observe(fx, (struct wish){.election = "e"}), GRPC_UNAVAILABLE, "the agent is shutting down");
 }
 
 static void a_lease_that_returns_after_expiry_is_read_again(void **state)
@@ -360,7 +360,7 @@ static void a_long_store_outage_ends_streams_and_drops_the_cache(void **state)
     struct fake_exchange *one = observe(fx, wish);
     answer(fx, "a", 1);
     set_store(fx, STORE_DOWN, 2900);
-    assert_grpc(observe(fx, wish), GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
+    assert_grpc(observe(fx, wish), GRPC_FAILED_PRECONDITION, "store unavailable: no quorum");
     set_store(fx, STORE_UP, 5000);
     assert_false(one->finished);
 
@@ -368,8 +368,8 @@ static void a_long_store_outage_ends_streams_and_drops_the_cache(void **state)
     set_store(fx, STORE_DOWN, 2000);
     set_store(fx, STORE_DOWN, 1100);
     answer(fx, "late", 1);
-    assert_grpc(one, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
-    assert_grpc(reading, GRPC_FAILED_PRECONDITION, "the store cannot decide: no quorum");
+    assert_grpc(one, GRPC_FAILED_PRECONDITION, "store unavailable: no quorum");
+    assert_grpc(reading, GRPC_FAILED_PRECONDITION, "store unavailable: no quorum");
     set_store(fx, STORE_UP, 1);
     one = observe(fx, wish);
     answer(fx, "b", 2);

@@ -37,12 +37,12 @@ static void what_is_wrong_is_refused_by_its_name(void **state)
         const char *body;
         const char *words;
     } rows[] = {
-        {"{\"candidate\":\"a\"}",
-         "{\"code\":\"INVALID\",\"message\":\"live: must be 1 to 60000, is 0 or missing\"}"},
+        {"{\"candidate\":\"a\"}", "{\"code\":\"INVALID\",\"message\":\"live: must be between 1 and 60000 "
+                                  "milliseconds, got 0 or missing\"}"},
         {"{\"candidate\":\"a\",\"live\":60001}",
-         "{\"code\":\"INVALID\",\"message\":\"live: must be 1 to 60000, is 60001\"}"},
+         "{\"code\":\"INVALID\",\"message\":\"live: must be between 1 and 60000 milliseconds, got 60001\"}"},
         {"{\"candidate\":\"a\",\"live\":1,\"priority\":-1}",
-         "{\"code\":\"INVALID\",\"message\":\"priority: must be 0 to 1000000, is -1\"}"},
+         "{\"code\":\"INVALID\",\"message\":\"priority: must be between 0 and 1000000, got -1\"}"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_answer(beat(fx, rows[i].body), 400, rows[i].words);

@@ -498,7 +498,7 @@ static const struct {
 } failures[] = {
     {EA_NOT_FOUND, "", GRPC_NOT_FOUND, 404, "the election has no leader; campaign again"},
     {EA_HELD, "", GRPC_ALREADY_EXISTS, 409, "held by z"},
-    {EA_UNAVAILABLE, "", GRPC_FAILED_PRECONDITION, 412, "the store cannot decide"},
+    {EA_UNAVAILABLE, "", GRPC_FAILED_PRECONDITION, 412, "store unavailable"},
     {EA_UNAVAILABLE, "it is starting", GRPC_FAILED_PRECONDITION, 412, "store unavailable: it is starting"},
     {EA_FULL, "", GRPC_RESOURCE_EXHAUSTED, 429, "the store is full"},
     {EA_FULL, "1000000 elections", GRPC_RESOURCE_EXHAUSTED, 429, "1000000 elections"},

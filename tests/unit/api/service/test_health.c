@@ -123,12 +123,12 @@ static void a_draining_agent_is_not_serving_and_ends_the_streams(void **state)
     fixture_advance_ms(fx, 1);
     assert_int_equal(grpc_message_count(ready), 2);
     assert_int_equal(status_at(ready, 1), NOT_SERVING);
-    assert_grpc(ready, GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(ready, GRPC_UNAVAILABLE, "the agent is shutting down");
     assert_int_equal(grpc_message_count(live), 1);
-    assert_grpc(live, GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(live, GRPC_UNAVAILABLE, "the agent is shutting down");
     struct fake_exchange *late = ask(fx, WATCH, "readiness");
     assert_int_equal(status_at(late, 0), NOT_SERVING);
-    assert_grpc(late, GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(late, GRPC_UNAVAILABLE, "the agent is shutting down");
     assert_int_equal(check(fx, "readiness"), NOT_SERVING);
 }
 

@@ -328,7 +328,7 @@ static void an_agent_that_shuts_down_lets_its_leaders_finish(void **state)
     beat(a, 1, true);
     decide(fx, OP_RESIGN, EA_OK, "", 0);
     assert_string_equal(told(a), "elected a 2; drain a 2: the agent shuts down; lost a 2: resigned");
-    assert_grpc(a, GRPC_UNAVAILABLE, "the agent shuts down");
+    assert_grpc(a, GRPC_UNAVAILABLE, "the agent is shutting down");
 }
 
 /* Over HTTP it may believe in an extension that it asked for itself. */

@@ -33,11 +33,11 @@ static void the_agent_is_ready_while_its_store_decides(void **state)
                   "{\"code\":\"UNAVAILABLE\",\"message\":\"the store is starting\"}");
     fx->store.status = (struct store_status){STORE_DOWN, "no quorum"};
     assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503,
-                  "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide: no quorum\"}");
+                  "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable: no quorum\"}");
     fx->store.status = (struct store_status){STORE_UP, ""};
     api_set_draining(fx->api);
     assert_answer(rest_call(fx, HTTP_GET, "/readyz", NULL), 503,
-                  "{\"code\":\"LEAVING\",\"message\":\"the agent shuts down\"}");
+                  "{\"code\":\"LEAVING\",\"message\":\"the agent is shutting down\"}");
     fixture_advance_ms(fx, 1); /* delivers the news */
 }
 

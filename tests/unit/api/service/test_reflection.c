@@ -161,8 +161,7 @@ static void questions_are_answered_in_order_on_one_stream(void **state)
     assert_int_equal(grpc_message_count(stream), 3);
     assert_int_equal(answer_at(stream, 0)->message_response_case, ANSWER(LIST_SERVICES_RESPONSE));
     assert_file(answer_at(stream, 1), "health.proto");
-    assert_error(answer_at(stream, 2), GRPC_INVALID_ARGUMENT,
-                 "the request asks for nothing that is known here");
+    assert_error(answer_at(stream, 2), GRPC_INVALID_ARGUMENT, "unsupported reflection request");
     assert_false(stream->finished);
     grpc_close(stream);
     assert_grpc(stream, GRPC_OK, "");
@@ -194,7 +193,7 @@ static void who_does_not_read_is_not_read_from_and_then_told_off(void **state)
     assert_int_equal(stream->consumed, 2 * wire);
     stream->waiting = 5 * EXCHANGE_HIGH_BYTES;
     grpc_push(stream, &request.base);
-    assert_grpc(stream, GRPC_RESOURCE_EXHAUSTED, "read the answers before asking on");
+    assert_grpc(stream, GRPC_RESOURCE_EXHAUSTED, "too many unread responses");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)

@@ -27,7 +27,8 @@ struct refusal {
 
 #define KIND_RULE      "kind: must be 1 to 63 characters of A-Z a-z 0-9 . _ -"
 #define NAME_RULE(f)   f ": must be 1 to 253 bytes of UTF-8 without control characters"
-#define TERM_RULE(v)   "term: must be 1000 to 3600000, is " v
+#define MISSING(f)     f ": required field is missing or empty"
+#define TERM_RULE(v)   "term: must be between 1000 and 3600000 milliseconds, got " v
 #define VALID_CAMPAIGN "\"candidate\":\"a\",\"term\":1000"
 #define VALID_LEADER   "\"leader\":\"a\",\"term\":1000"
 
@@ -38,14 +39,14 @@ static const struct refusal refusals[] = {
     {HTTP_POST, "/election/k/" LONG_254, "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
     {HTTP_POST, "/election/k/a%0Ab", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
     {HTTP_POST, "/election/k/a%C2%85b", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
-    {HTTP_POST, "/election/k/a%00b", "{" VALID_CAMPAIGN "}", 400, "election: must not have a zero byte"},
+    {HTTP_POST, "/election/k/a%00b", "{" VALID_CAMPAIGN "}", 400, "election: must not contain a NUL byte"},
     {HTTP_POST, "/election/k/a%ff", "{" VALID_CAMPAIGN "}", 400, "election: must be valid UTF-8"},
     {HTTP_GET, "/election/k%20/e", NULL, 400, KIND_RULE},
     {HTTP_GET, "/election/a%7Fb", NULL, 400, NAME_RULE("election")},
     {HTTP_GET, "/elections/k%2Fk", NULL, 400, KIND_RULE},
     /* campaign */
-    {HTTP_POST, "/election/e", "{}", 400, NAME_RULE("candidate")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"\",\"term\":1000}", 400, NAME_RULE("candidate")},
+    {HTTP_POST, "/election/e", "{}", 400, MISSING("candidate")},
+    {HTTP_POST, "/election/e", "{\"candidate\":\"\",\"term\":1000}", 400, MISSING("candidate")},
     {HTTP_POST, "/election/e", "{\"candidate\":\"a\\nb\",\"term\":1000}", 400, NAME_RULE("candidate")},
     {HTTP_POST, "/election/e", "{\"candidate\":\"" LONG_254 "\",\"term\":1000}", 400, NAME_RULE("candidate")},
     {HTTP_POST, "/election/e", "{\"candidate\":\"a\"}", 400, TERM_RULE("0 or missing")},
@@ -53,39 +54,43 @@ static const struct refusal refusals[] = {
     {HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":3600001}", 400, TERM_RULE("3600001")},
     {HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":-1}", 400, TERM_RULE("-1")},
     {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":-1}", 400,
-     "priority: must be 0 to 1000000, is -1"},
+     "priority: must be between 0 and 1000000, got -1"},
     {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":1000001}", 400,
-     "priority: must be 0 to 1000000, is 1000001"},
+     "priority: must be between 0 and 1000000, got 1000001"},
     {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"past\":\"9007199254740992\"}", 400,
-     "past: must be below 2^53, is 9007199254740992"},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":-1}", 400, "wait: must be 0 to 3600000, is -1"},
+     "past: must be below 2^53, got 9007199254740992"},
+    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":-1}", 400,
+     "wait: must be between 0 and 3600000 milliseconds, got -1"},
     {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":3600001}", 400,
-     "wait: must be 0 to 3600000, is 3600001"},
+     "wait: must be between 0 and 3600000 milliseconds, got 3600001"},
     /* extend */
-    {HTTP_PATCH, "/election/e", "{\"term\":1000}", 400, NAME_RULE("leader")},
+    {HTTP_PATCH, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
     {HTTP_PATCH, "/election/e", "{\"leader\":\"a\"}", 400, TERM_RULE("0 or missing")},
     {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
-     "token: must be below 2^53, is 9007199254740992"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":11}", 400, "retries: must be 0 to 10, is 11"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":-1}", 400, "retries: must be 0 to 10, is -1"},
+     "token: must be below 2^53, got 9007199254740992"},
+    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":11}", 400,
+     "retries: must be between 0 and 10, got 11"},
+    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":-1}", 400,
+     "retries: must be between 0 and 10, got -1"},
     {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":1001}", 400,
-     "retry_interval: must be 0 to 1000, is 1001"},
+     "retry_interval: must be between 0 and 1000 milliseconds, got 1001"},
     {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":-5}", 400,
-     "retry_interval: must be 0 to 1000, is -5"},
+     "retry_interval: must be between 0 and 1000 milliseconds, got -5"},
     /* resign */
-    {HTTP_DELETE, "/election/e", "{}", 400, NAME_RULE("leader")},
+    {HTTP_DELETE, "/election/e", "{}", 400, MISSING("leader")},
     {HTTP_DELETE, "/election/e", "{\"leader\":\"a\",\"token\":\"18446744073709551615\"}", 400,
-     "token: must be below 2^53, is 18446744073709551615"},
+     "token: must be below 2^53, got 18446744073709551615"},
     /* handover */
-    {HTTP_PUT, "/election/e", "{\"term\":1000}", 400, NAME_RULE("leader")},
+    {HTTP_PUT, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
     {HTTP_PUT, "/election/e", "{\"leader\":\"a\",\"term\":1}", 400, TERM_RULE("1")},
     {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"from\":\"a\\u0007\"}", 400, NAME_RULE("from")},
     {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
-     "token: must be below 2^53, is 9007199254740992"},
-    {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"drain\":-1}", 400, "drain: must be 0 to 3600000, is -1"},
+     "token: must be below 2^53, got 9007199254740992"},
+    {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"drain\":-1}", 400,
+     "drain: must be between 0 and 3600000 milliseconds, got -1"},
     /* list */
-    {HTTP_GET, "/elections?page_size=-1", NULL, 400, "page_size: must be 0 to 1000, is -1"},
-    {HTTP_GET, "/elections?page_size=1001", NULL, 400, "page_size: must be 0 to 1000, is 1001"},
+    {HTTP_GET, "/elections?page_size=-1", NULL, 400, "page_size: must be between 0 and 1000, got -1"},
+    {HTTP_GET, "/elections?page_size=1001", NULL, 400, "page_size: must be between 0 and 1000, got 1001"},
     {HTTP_GET, "/elections?page_token=a%0a", NULL, 400, NAME_RULE("page_token")},
 };
 
@@ -151,8 +156,9 @@ static void the_bounds_of_terms_are_the_settings(void **state)
 {
     struct fixture *fx = *state;
     fixture_restart(fx, wider_terms);
-    assert_answer(rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":99}"), 400,
-                  "{\"code\":\"INVALID\",\"message\":\"term: must be 100 to 200, is 99\"}");
+    assert_answer(
+        rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":99}"), 400,
+        "{\"code\":\"INVALID\",\"message\":\"term: must be between 100 and 200 milliseconds, got 99\"}");
     rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":100}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
 }
@@ -173,7 +179,7 @@ static void grpc_refuses_with_the_same_words(void **state)
     struct fixture *fx = *state;
     PB(CampaignRequest) in = GRPC__ELECTION_AGENT__V1__CAMPAIGN_REQUEST__INIT;
     assert_grpc(grpc_unary(fx, "/grpc.election_agent.v1.Election/Campaign", &in.base, NULL),
-                GRPC_INVALID_ARGUMENT, NAME_RULE("election"));
+                GRPC_INVALID_ARGUMENT, MISSING("election"));
     in.election = in.candidate = (char *)"e";
     assert_grpc(grpc_unary(fx, "/grpc.election_agent.v1.Election/Campaign", &in.base, NULL),
                 GRPC_INVALID_ARGUMENT, TERM_RULE("0 or missing"));

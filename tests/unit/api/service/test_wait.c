@@ -336,7 +336,7 @@ static void a_handover_is_answered_though_the_store_cannot_decide(void **state)
     const char *body = "{\"leader\":\"b\",\"term\":5000,\"drain\":1000}";
     struct fake_exchange *moves = rest_call(fx, HTTP_PUT, "/election/default/e", body);
     keep_answering(fx, moves, EA_UNAVAILABLE);
-    assert_answer(moves, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"the store cannot decide\"}");
+    assert_answer(moves, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable\"}");
 }
 
 static void a_handover_that_elects_nobody_is_answered(void **state)
@@ -396,9 +396,9 @@ static void a_draining_agent_sends_those_who_wait_away(void **state)
     decide(fx, asked(fx, OP_CAMPAIGN, "a"), "x", 1, 9000);
     api_set_draining(fx->api);
     fixture_advance_ms(fx, 0);
-    assert_answer(a, 503, "{\"code\":\"LEAVING\",\"message\":\"the agent shuts down\"}");
+    assert_answer(a, 503, "{\"code\":\"LEAVING\",\"message\":\"the agent is shutting down\"}");
     assert_answer(wait_for(fx, "a", 1, 60000), 503,
-                  "{\"code\":\"LEAVING\",\"message\":\"the agent shuts down\"}");
+                  "{\"code\":\"LEAVING\",\"message\":\"the agent is shutting down\"}");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)

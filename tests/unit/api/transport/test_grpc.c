@@ -40,7 +40,7 @@ static void a_message_that_is_none_is_invalid(void **state)
     assert_grpc(grpc_unary_bytes(fx, "/grpc.election_agent.v1.Election/Campaign",
                                  STR("\x12\x02"
                                      "a\0")),
-                GRPC_INVALID_ARGUMENT, "candidate: must not have a zero byte");
+                GRPC_INVALID_ARGUMENT, "candidate: must not contain a NUL byte");
     assert_int_equal(fx->store.n, 0);
 }
 
@@ -48,7 +48,7 @@ static void pods_are_unimplemented(void **state)
 {
     struct fixture *fx = *state;
     assert_grpc(grpc_unary_bytes(fx, "/grpc.election_agent.v1.Election/GetPods", STR("")), GRPC_UNIMPLEMENTED,
-                "Kubernetes is not enabled in this agent");
+                "Kubernetes is not enabled in this agent; set kube.enable to true");
 }
 
 static void the_status_follows_the_store(void **state)

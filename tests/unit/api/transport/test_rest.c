@@ -148,13 +148,13 @@ static void a_bad_body_is_400_and_reaches_no_store(void **state)
     struct fixture *fx = *state;
     assert_answer(
         rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":1.5}"), 400,
-        "{\"code\":\"INVALID\",\"message\":\"body: term: must be a whole number of milliseconds, got 1.5\"}");
+        "{\"code\":\"INVALID\",\"message\":\"body: term: must be an integer of milliseconds, got 1.5\"}");
     assert_answer(rest_call(fx, HTTP_DELETE, "/election/e", NULL), 400,
-                  "{\"code\":\"INVALID\",\"message\":\"body: must be a JSON object, got nothing\"}");
-    assert_answer(
-        rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"\\u0001\x01\"}"), 400,
-        "{\"code\":\"INVALID\",\"message\":\"body: bad JSON: line 1, column 17: control character 0x1 near "
-        "'\\\\\\\"\\\\\\\\u0001'\"}");
+                  "{\"code\":\"INVALID\",\"message\":\"body: must be a JSON object, got an empty body\"}");
+    assert_answer(rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"\\u0001\x01\"}"), 400,
+                  "{\"code\":\"INVALID\",\"message\":\"body: invalid JSON: line 1, column 17: control "
+                  "character 0x1 near "
+                  "'\\\\\\\"\\\\\\\\u0001'\"}");
     assert_int_equal(fx->store.n, 0);
 }
 
@@ -162,7 +162,8 @@ static void pods_are_not_enabled(void **state)
 {
     struct fixture *fx = *state;
     assert_answer(rest_call(fx, HTTP_GET, "/kube/n/d/pods", NULL), 501,
-                  "{\"code\":\"NOT_ENABLED\",\"message\":\"Kubernetes is not enabled in this agent\"}");
+                  "{\"code\":\"NOT_ENABLED\",\"message\":\"Kubernetes is not enabled in this agent; set "
+                  "kube.enable to true\"}");
 }
 
 static void an_answer_too_long_for_the_stack_is_whole(void **state)
