@@ -25,7 +25,8 @@ struct mono retention_due(const struct entry *entry)
         kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the margin covers clock differences */
     }
     /* A lock delay and a hold-off both depend on the record. */
-    return mono_max(mono_add_ms(view->written, kept_ms), mono_max(view->locked, view_holdoff_end(view, 0)));
+    return mono_max(mono_add_ms(view->written, kept_ms),
+                    mono_max(view_locked(view), view_holdoff_end(view, 0)));
 }
 
 static void set_counted(bool *flag, size_t *count, bool value)

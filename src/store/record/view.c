@@ -46,18 +46,19 @@ static void unseat(struct view *view, struct mono now)
 static struct mono lock_from(const struct view *view, struct mono ended)
 {
     struct mono open = {0};
-    return view->options.lock_delay_ms > 0 ? mono_add_ms(ended, view->options.lock_delay_ms) : open;
+    return ended.us != 0 && view->options.lock_delay_ms > 0 ? mono_add_ms(ended, view->options.lock_delay_ms)
+                                                            : open;
 }
 
 struct mono view_locked(const struct view *view)
 {
-    return view->led ? lock_from(view, view->expires) : view->locked;
+    return lock_from(view, view->led ? view->expires : view->lapsed);
 }
 
 static void end(struct view *view, enum election_action action, struct wall at, struct mono now)
 {
     struct mono open = {0};
-    view->locked = action == ACTION_EXPIRED ? lock_from(view, mono_min(view->expires, now)) : open;
+    view->lapsed = action == ACTION_EXPIRED ? mono_min(view->expires, now) : open;
     unseat(view, now);
     tell(view, action, at, str_from(NULL, 0));
 }
@@ -129,7 +130,7 @@ static void seat(struct view *view, const struct cas_record *record, struct mono
 {
     struct str holder = str_of(record->holder);
     view->led = true;
-    view->locked = (struct mono){0};
+    view->lapsed = (struct mono){0};
     view->token = (uint64_t)record->token;
     view->elected_at = record->acquired;
     memcpy(view->leader, holder.p, holder.n);
@@ -176,8 +177,8 @@ static void take_holder(struct view *view, const struct cas_record *record, bool
 static void take_end(struct view *view, const struct cas_record *record, struct mono now, struct wall wall)
 {
     int64_t ago_us = wall.us - record->renewed.us;
-    if (view->locked.us == 0 && record->last == ACTION_EXPIRED) {
-        view->locked = lock_from(view, mono_add_us(now, ago_us > 0 ? -ago_us : 0));
+    if (view->lapsed.us == 0 && record->last == ACTION_EXPIRED) {
+        view->lapsed = mono_add_us(now, ago_us > 0 ? -ago_us : 0);
     }
 }
 

@@ -46,7 +46,8 @@ struct view {
     struct mono seen; /* when its leader was last heard of */
     int32_t priority;
     struct strategy options;
-    struct mono locked; /* not led: until then only the last leader is elected; 0: it was no expiry */
+    struct mono
+        lapsed; /* not led: when the last lease expired, which starts the lock delay; 0: it did not expire */
 
     struct cas_history history;
     void (*on_event)(void *arg, const struct election_event *event);
