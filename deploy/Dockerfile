@@ -29,7 +29,7 @@ ENTRYPOINT ["/usr/bin/elector"]
 # Base image for `electctl run` (see examples/run/Dockerfile), with a shell and apt-get.
 FROM debian:12-slim AS electctl
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates libhiredis0.14 libjansson4 libssl3 libuv1 \
+    && apt-get install -y --no-install-recommends ca-certificates libhiredis0.14 libjansson4 libpq5 libssl3 libuv1 \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/usr/bin/electctl /usr/bin/
 USER 65532:65532

@@ -12,7 +12,9 @@ printf '%s\n' "root:x:0:0:root:/:/sbin/nologin" "$name:x:$user:$user::/:/sbin/no
 printf '%s\n' "root:x:0:" "$name:x:$user:" >"$root/etc/group"
 echo "hosts: files dns" >"$root/etc/nsswitch.conf"
 
-files=$(ldd "$@" | grep -o '/[^ :]* (0x' | cut -d' ' -f1 | sort -u)
+# The agent loads libpq with dlopen(), which ldd cannot see.
+[ "$name" != election-agent ] || loaded=$(pkg-config --variable=libdir libpq)/libpq.so.5
+files=$([ -z "${loaded:-}" ] || echo "$loaded"; ldd "$@" ${loaded:-} | grep -o '/[^ :]* (0x' | cut -d' ' -f1 | sort -u)
 for file in $files; do
     mkdir -p "$root$(dirname "$file")"
     cp -L "$file" "$root$file"

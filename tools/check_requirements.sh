@@ -5,7 +5,7 @@ set -euo pipefail
 read -ra cc <<<"${CC:-cc}"
 programs=("${cc[0]}" meson ninja pkg-config python3 protoc protoc-c)
 libraries=(
-    "libuv >= 1.44" "libnghttp2 >= 1.52" "libprotobuf-c >= 1.4" "libssl >= 3.0" "hiredis >= 0.14" "jansson >= 2.13" "lmdb >= 0.9.24"
+    "libuv >= 1.44" "libnghttp2 >= 1.52" "libprotobuf-c >= 1.4" "libssl >= 3.0" "hiredis >= 0.14" "libpq >= 10" "jansson >= 2.13" "lmdb >= 0.9.24"
     "cmocka >= 1.1.5" "libcurl >= 7.87" libxxhash yaml-0.1 zlib
 )
 

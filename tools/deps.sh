@@ -7,16 +7,16 @@ cd "$(dirname "$0")/.."
 build=(
     gcc libc6-dev make meson ninja-build pkg-config python3 git
     libuv1-dev libnghttp2-dev "libllhttp-dev|node-llhttp" libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
-    libssl-dev libcurl4-openssl-dev libjansson-dev libyaml-dev liblmdb-dev libxxhash-dev zlib1g-dev libcmocka-dev libhiredis-dev
+    libssl-dev libcurl4-openssl-dev libjansson-dev libyaml-dev liblmdb-dev libxxhash-dev zlib1g-dev libcmocka-dev libhiredis-dev libpq-dev
     curl # not to build, but to try what `make run` started
 )
 test=(
     clang-format
     python3-pytest python3-pytest-xdist python3-grpcio python3-kubernetes python3-yaml python3-protobuf protobuf-compiler-grpc
-    nodejs npm nginx-light haproxy python3-requests redis-server redis-tools procps openssl g++
+    nodejs npm nginx-light haproxy python3-requests redis-server redis-tools postgresql pgbouncer procps openssl g++
 )
 all=(
-    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 flake8 mypy libpq-dev mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
+    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables libfaketime
 )
 
 deb=(debhelper dpkg-dev fakeroot lintian)

@@ -56,6 +56,7 @@ static bool settle(struct bench *bench)
 static void move_time(struct bench *bench, int64_t us)
 {
     clock_fake_advance_us(&bench->clock, us);
+    test_database_advance_us(us);
     if (bench->servers != NULL) {
         servers_advance_us(bench->servers, us);
     }
@@ -168,6 +169,7 @@ static void open_store(struct bench *bench)
 static void close_store(struct bench *bench)
 {
     store_close(bench->store);
+    test_database_settle();
     for (unsigned i = 0; i < bench->lanes && bench->row->loops; i++) {
         loop_free(bench->loops[i]);
     }
@@ -220,12 +222,16 @@ void bench_restart(struct bench *bench, unsigned lanes)
 void bench_choose(const struct row *row)
 {
     chosen = row;
+    if (row->database != NULL) {
+        test_database_start(row->database);
+    }
     apiserver = row->api_server ? apiserver_start() : NULL;
     chosen_servers = row->plan != NULL ? servers_start(row->plan) : NULL;
 }
 
 void bench_dismiss(void)
 {
+    test_database_stop();
     if (apiserver != NULL) {
         apiserver_stop(apiserver);
     }

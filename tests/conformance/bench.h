@@ -21,6 +21,7 @@
 #include "base/clock.h"
 #include "core/names.h"
 #include "core/request.h"
+#include "database.h"
 #include "servers.h"
 #include "store/driver.h"
 
@@ -53,6 +54,7 @@ struct row {
     /* Tests that the store by its nature can't pass, and why. */
     const struct exclusion *excluded; /* ends with an empty row; NULL: none */
     const struct servers_plan *plan;  /* NULL: it has no servers beside it */
+    const char *database;             /* see test_database_start(); NULL: none */
     /* What store_options.own shall be; lives as long as the bench. NULL: it has nothing of its own. */
     const void *(*own)(struct bench *bench);
 };

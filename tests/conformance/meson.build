@@ -11,6 +11,7 @@ conformance_exe = executable(
   'conformance',
   'apiserver.c',
   'bench.c',
+  'database.c',
   'main.c',
   'rows.c',
   'servers.c',
@@ -28,6 +29,7 @@ conformance_exe = executable(
   'test_servers.c',
   include_directories: src_inc,
   c_args: [
+    '-DHARNESS_PARENT="@0@"'.format(meson.project_source_root() / 'tests/integration'),
     '-DSERVER_CLOCK_LIBRARY="@0@"'.format(server_clock.full_path()),
   ],
   link_depends: server_clock,

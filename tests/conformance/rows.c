@@ -53,6 +53,11 @@ static const void *api_server(struct bench *bench)
     return apiserver_options(bench->apiserver);
 }
 
+static const void *database(struct bench *bench)
+{
+    return test_database_options();
+}
+
 static const void *redis_servers(struct bench *bench)
 {
     return servers_options(bench->servers);
@@ -63,6 +68,8 @@ static const void *redis_servers(struct bench *bench)
 #define KUBERNETES                                                                                        \
     .ops = &store_kubernetes_ops, .own = api_server, .loops = true, .api_server = true, .survives = true, \
     .excluded = kept_alone
+#define POSTGRES \
+    .ops = &store_postgres_ops, .own = database, .loops = true, .survives = true, .excluded = kept_by_servers
 #define PLAN(...) (&(const struct servers_plan){__VA_ARGS__})
 #define REDIS(n)                                                                                  \
     .ops = &store_redis_ops, .own = redis_servers, .lanes = (n), .loops = true, .survives = true, \
@@ -77,6 +84,8 @@ static const struct row rows[] = {
     {.name = "embedded-no-file", .ops = &store_embedded_ops, .own = no_file, .lanes = 2, .loops = true},
     {.name = "kubernetes", KUBERNETES, .lanes = 1},
     {.name = "kubernetes-3-lanes", KUBERNETES, .lanes = 3},
+    {.name = "postgres", POSTGRES, .lanes = 1, .database = "direct"},
+    {.name = "postgres-pooled", POSTGRES, .lanes = 3, .database = "pooled"},
     {.name = "redis", REDIS(1), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 3, .each = 1)},
     {.name = "redis-1-node", REDIS(1), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 1, .each = 1)},
     {.name = "redis-3-lanes", REDIS(3), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 3, .each = 1)},

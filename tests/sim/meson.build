@@ -32,4 +32,5 @@ test(
   suite: 'lint',
 )
 subdir('quorum')
+subdir('record')
 subdir('session')

@@ -26,8 +26,9 @@ static void a_name_that_is_none_is_refused_with_those_there_are(void **state)
     struct error error = ERROR_NONE;
     assert_int_equal(store_open(&store, &options, &error), EA_CONFIG);
     assert_int_equal(error.code, EA_CONFIG);
-    assert_string_equal(error.text,
-                        "unknown store \"redos\\n\"; valid stores: embedded, kubernetes, memory, redis");
+    assert_string_equal(
+        error.text,
+        "unknown store \"redos\\n\"; valid stores: embedded, kubernetes, memory, postgres, redis");
     assert_null(store);
 }
 

@@ -1,0 +1,211 @@
+/* Queued reads and writes as one transaction (R5). Each statement takes its operations as one JSON array. */
+#include "store/postgres/internal.h"
+
+#define URGENT_SHARE 90 /* of a batch, while other operations are waiting */
+#define SWEEP_MS     30000
+
+/* clang-format off */
+#define OPS       "json_to_recordset($1) b(op int, key text, old text, value text)"
+#define IN_EPOCH  " WHERE EXISTS (SELECT FROM $E e WHERE id = $I AND " PG_EPOCH_IS_VALID ")"
+#define NEW_ROWS  "key, value, pg_current_xact_id(), $I::uuid, clock_timestamp() FROM " OPS IN_EPOCH
+#define STAMP     "version = pg_current_xact_id(), epoch = $I, written = clock_timestamp()"
+#define RETURNING " RETURNING r.key AS written, " PG_VERSION ";"
+/* A locked row is a conflict, so that it delays no other renewal. */
+#define MATCHING  "WITH m AS MATERIALIZED (SELECT b.key, b.value FROM " OPS ", LATERAL (SELECT FROM $R r" \
+                  " WHERE r.key = b.key AND " PG_VERSION " = b.old FOR UPDATE SKIP LOCKED) l" IN_EPOCH ") "
+#define MATCHED   "r.key = ANY (ARRAY(SELECT key FROM m))"
+
+static const char *const write_sql[PG_NO_WRITE] = {
+    [PG_INSERT] = "INSERT INTO $R AS r SELECT " NEW_ROWS " ORDER BY key ON CONFLICT DO NOTHING" RETURNING,
+    [PG_PUT] = "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " ORDER BY key, op DESC"
+               " ON CONFLICT (key) DO UPDATE SET value = excluded.value, " STAMP RETURNING,
+    [PG_UPDATE] = MATCHING "UPDATE $R r SET value = m.value, " STAMP " FROM m WHERE r.key = m.key AND " MATCHED RETURNING,
+    [PG_DELETE] = MATCHING "DELETE FROM $R r WHERE " MATCHED RETURNING,
+};
+
+/* The lock limits a process to one abandoned backend while commits wait for a missing synchronous standby. */
+static const char begin_write_sql[] =
+    "SELECT pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"
+    " WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END;";
+
+static const char read_sql[] =
+    "SELECT b.op, " PG_ROW " FROM json_to_recordset($1) b(op int, low text, high text), LATERAL"
+    " (SELECT * FROM $R WHERE key BETWEEN b.low AND b.high ORDER BY written DESC LIMIT 100) r ORDER BY b.op;";
+
+static const char notify_sql[] = "SELECT count(pg_notify('$C', key)) FROM json_array_elements_text($1) key;";
+
+static const char sweep_sql[] =
+    "DELETE FROM $R WHERE key = ANY (ARRAY(SELECT key FROM $R WHERE (key LIKE 'alive/%' OR key LIKE 'message/%')"
+    " AND written < now() - interval '60 s' LIMIT 10000 FOR UPDATE SKIP LOCKED));";
+/* clang-format on */
+
+/* --- the queues --- */
+
+struct pg_op *pg_op_queue(struct postgres *pg, enum pg_write write, bool urgent)
+{
+    struct pg_op *op = mem_zalloc(sizeof *op);
+    op->write = write;
+    list_insert(urgent ? &pg->urgent : &pg->queue, &op->link);
+    pg->n_queued++;
+    pg_session_wake(pg);
+    return op;
+}
+
+static void finish(struct postgres *pg, struct pg_op *op)
+{
+    if (op->done != NULL) {
+        op->done(pg, op);
+    }
+    buf_fini(&op->key);
+    buf_fini(&op->value);
+    mem_free(op);
+}
+
+static struct pg_op *unqueue(struct postgres *pg, struct list *link)
+{
+    list_remove(link);
+    pg->n_queued--;
+    return CONTAINER_OF(link, struct pg_op, link);
+}
+
+void pg_op_cancel(struct postgres *pg, struct pg_op *op)
+{
+    op->done = NULL;
+    if (!op->sent) {
+        finish(pg, unqueue(pg, &op->link));
+    }
+}
+
+void pg_queue_fail(struct postgres *pg, const char *why)
+{
+    /* Bounded, because a callback may queue a retry. */
+    for (size_t n = pg->n_queued; n > 0 && pg->n_queued > 0; n--) {
+        struct pg_op *op = unqueue(pg, list_is_empty(&pg->queue) ? pg->urgent.next : pg->queue.next);
+        op->outcome = CAS_FAILED;
+        op->why = why;
+        finish(pg, op);
+    }
+}
+
+/* --- the message --- */
+
+static void take(struct postgres *pg, struct list *queue, size_t limit)
+{
+    while (pg->n_batch < limit && !list_is_empty(queue)) {
+        struct pg_op *op = unqueue(pg, queue->next);
+        op->sent = true;
+        op->outcome = op->write == PG_NO_WRITE ? CAS_DONE : CAS_CONFLICT;
+        pg->batch[pg->n_batch++] = op;
+    }
+}
+
+/* `elements` has a comma before each element. It is released. */
+static void add_statement(struct postgres *pg, const char *template, struct buf *elements)
+{
+    if (elements->n > 0) {
+        elements->p[0] = '[';
+        buf_add_str(elements, STR("]"));
+        pg_add(pg, template, buf_str(elements));
+    }
+    buf_fini(elements);
+}
+
+void pg_batch_build(struct postgres *pg)
+{
+    struct buf writes[PG_NO_WRITE] = {{NULL, 0, 0}};
+    struct buf reads = BUF_EMPTY;
+    struct buf notified = BUF_EMPTY;
+    bool writing = false;
+    take(pg, &pg->urgent, URGENT_SHARE);
+    take(pg, &pg->queue, PG_BATCH_MAX);
+    take(pg, &pg->urgent, PG_BATCH_MAX);
+    for (size_t i = 0; i < pg->n_batch; i++) {
+        const struct pg_op *op = pg->batch[i]; /* its key needs no JSON escaping: see pg_escape() */
+        if (op->write != PG_NO_WRITE) {
+            struct buf *out = &writes[op->write];
+            buf_format(out, ",{\"op\":%zu,\"key\":\"%.*s\",\"old\":\"%s\",\"value\":", i, STR_ARG(op->key),
+                       op->version);
+            buf_add_json(out, buf_str(&op->value));
+            buf_add_str(out, STR("}"));
+            writing = true;
+        }
+        if (op->read_bytes > 0) {
+            struct str low = str_from(op->key.p, op->read_bytes);
+            buf_format(&reads, ",{\"op\":%zu,\"low\":\"%.*s\",\"high\":\"%.*s%s\"}", i, STR_ARG(low),
+                       STR_ARG(low), low.n < op->key.n ? "~" : "");
+        }
+        if (op->notify) {
+            buf_format(&notified, ",\"%.*s\"", STR_ARG(op->key));
+        }
+    }
+    if (writing) {
+        pg_add(pg, begin_write_sql, str_of(pg->process));
+    }
+    for (size_t i = 0; i < PG_NO_WRITE; i++) {
+        add_statement(pg, write_sql[i], &writes[i]);
+    }
+    if (writing && !(pg->verified && mono_before(loop_now(pg->cas.loop), pg->sweep_at))) {
+        pg->sweep_at = mono_add_ms(loop_now(pg->cas.loop), SWEEP_MS);
+        pg_add(pg, sweep_sql, STR(""));
+    }
+    add_statement(pg, notify_sql, &notified);
+    add_statement(pg, read_sql, &reads);
+}
+
+/* --- the response --- */
+
+static void take_written(struct postgres *pg, const PGresult *rows, int row)
+{
+    struct str key = pg_field(rows, row, 0);
+    for (size_t i = 0; i < pg->n_batch; i++) {
+        struct pg_op *op = pg->batch[i];
+        if (op->outcome == CAS_CONFLICT && str_eq(buf_str(&op->key), key)) {
+            op->outcome = CAS_DONE;
+            (void)snprintf(op->version, sizeof op->version, "%.*s", STR_ARG(pg_field(rows, row, 1)));
+        }
+    }
+}
+
+static void take_read(struct postgres *pg, const PGresult *rows, int row)
+{
+    uint64_t i;
+    if (str_to_u64(pg_field(rows, row, PG_TAG), &i) && i < pg->n_batch && pg->batch[i]->n_rows++ == 0) {
+        pg->batch[i]->rows = rows;
+        pg->batch[i]->first_row = row;
+    }
+}
+
+void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct str column = str_of(libpq.fname(results[i], 0));
+        for (int row = 0; row < libpq.ntuples(results[i]); row++) {
+            if (str_eq(column, STR("written"))) {
+                take_written(pg, results[i], row);
+            } else if (str_eq(column, STR("op"))) {
+                take_read(pg, results[i], row);
+            }
+        }
+    }
+    for (size_t i = 0; i < pg->n_batch; i++) {
+        finish(pg, pg->batch[i]);
+    }
+    pg->n_batch = 0;
+}
+
+void pg_batch_abort(struct postgres *pg, const char *why)
+{
+    for (size_t i = 0; i < pg->n_batch; i++) {
+        struct pg_op *op = pg->batch[i];
+        if (op->write == PG_NO_WRITE && op->done != NULL) {
+            op->sent = false;
+            list_insert(&pg->queue, &op->link);
+            pg->n_queued++;
+        } else {
+            op->outcome = CAS_UNKNOWN;
+            op->why = why;
+            finish(pg, op);
+        }
+    }
+    pg->n_batch = 0;
+}

@@ -1,0 +1,23 @@
+/* Keys and values of the records table. Both are printable ASCII, so the database's encoding does not matter. Pure logic. */
+#ifndef EA_STORE_POSTGRES_CODEC_H
+#define EA_STORE_POSTGRES_CODEC_H
+
+#include "base/buf.h"
+#include "store/record/record.h"
+
+extern const struct cas_format pg_format;
+
+/* Appends `text`, percent-encoded. */
+void pg_escape(struct buf *out, struct str text);
+/* The result points into `out`. It is empty if `text` is malformed. */
+struct str pg_unescape(struct str text, struct buf *out);
+
+/* "election/KIND/NAME". Only the exact form that pg_key_write() produces is read. */
+void pg_key_write(struct str kind, struct str election, struct buf *out);
+bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
+
+void pg_value_write(const struct cas_record *record, struct buf *out);
+/* Sets out->invalid if the value cannot be used. Release `out` with cas_record_fini(). */
+void pg_value_read(struct str value, struct cas_record *out);
+
+#endif

@@ -1,0 +1,36 @@
+/* Options and entry points of the PostgreSQL store (docs/stores/postgresql.md). */
+#ifndef EA_STORE_POSTGRES_OPTIONS_H
+#define EA_STORE_POSTGRES_OPTIONS_H
+
+#include "base/buf.h"
+#include "store/store.h"
+
+#define POSTGRES_PREFIX_DEFAULT "ela"
+
+struct postgres_options {
+    const char *url;
+    const char *prefix; /* "PREFIX" or "SCHEMA.PREFIX" */
+    int64_t holdoff_ms;
+    /* If `election` is set, only that election is cached, listed and observed. */
+    struct str kind;
+    struct str election;
+};
+
+extern const struct store_ops store_postgres_ops;
+
+void *postgres_settings(const struct config *config, struct arena *arena);
+
+bool postgres_is_url(const char *url);
+
+/* Appends a script that creates the tables and grants `role` access to them. */
+enum err postgres_schema(const char *prefix, const char *role, struct buf *out,
+                         struct error *error) EA_MUST_CHECK;
+
+enum postgres_grade { POSTGRES_OK, POSTGRES_NOTE, POSTGRES_WRONG };
+typedef void postgres_finding(void *user, enum postgres_grade grade, const char *text);
+
+/* Checks the database without writing to it. Blocks for some seconds at most. EA_CONFIG: invalid options. */
+enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
+                          struct error *error) EA_MUST_CHECK;
+
+#endif

@@ -1,0 +1,179 @@
+/*
+ * Rows other than elections. They are overwritten without a version check, and safety does not depend on them.
+ *
+ *   message/PROCESS/SLOT        store_publish(); a row, because notifications do not pass through a pooler
+ *   alive/KIND/NAME/CANDIDATE   store_beat(): the priority, or empty after the candidate has left
+ *   memo/NAME                   store_memo()
+ */
+#include "store/postgres/internal.h"
+
+#define MESSAGE_SLOTS 4096
+#define QUEUED_MAX    10000 /* messages and heartbeats are dropped beyond this */
+#define MEMO_AGAIN_MS 1000
+
+struct live_candidate {
+    char name[NAME_BYTES_MAX + 1];
+    int32_t priority;
+    int64_t age_us;
+};
+
+/* A message or heartbeat in transit between its lane and lane 0. */
+struct transit {
+    struct loop_message message;
+    struct postgres *pg;
+    struct buf text; /* the message, or the heartbeat's key */
+    size_t prefix_bytes;
+    unsigned lane;
+    struct election_beat beat; /* its strings are no longer valid */
+    struct live_candidate *live;
+    size_t n_live;
+};
+
+static struct transit *transit_new(struct store *store, void (*deliver)(struct loop *, struct loop_message *))
+{
+    struct transit *transit = mem_zalloc(sizeof *transit);
+    transit->pg = postgres_of(store);
+    transit->message.deliver = deliver;
+    transit->pg->cas.open++;
+    return transit;
+}
+
+static void transit_free(struct transit *transit)
+{
+    transit->pg->cas.open--;
+    buf_fini(&transit->text);
+    mem_free(transit->live);
+    mem_free(transit);
+}
+
+/* --- messages --- */
+
+static void on_published(struct postgres *pg, struct pg_op *op)
+{
+    pg->poll_due = true; /* this process receives its own messages too */
+}
+
+static void queue_message(struct loop *loop, struct loop_message *message)
+{
+    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    struct postgres *pg = transit->pg;
+    if (pg->n_queued < QUEUED_MAX) {
+        struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
+        buf_format(&op->key, "message/%s/%04u", pg->process, pg->published++ % MESSAGE_SLOTS);
+        pg_escape(&op->value, buf_str(&transit->text));
+        op->notify = true;
+        op->done = on_published;
+    }
+    transit_free(transit);
+}
+
+void pg_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+{
+    struct transit *transit = transit_new(store, queue_message);
+    buf_add_str(&transit->text, text);
+    loop_post(transit->pg->cas.loop, &transit->message);
+}
+
+/* --- heartbeats --- */
+
+static void report_live(struct loop *loop, struct loop_message *message)
+{
+    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    for (size_t i = 0; i < transit->n_live; i++) {
+        const struct live_candidate *live = &transit->live[i];
+        transit->beat.seen(transit->beat.user, str_of(live->name), live->priority, live->age_us);
+    }
+    if (transit->beat.done != NULL) {
+        transit->beat.done(transit->beat.user);
+    }
+    transit_free(transit);
+}
+
+static void on_beat(struct postgres *pg, struct pg_op *op)
+{
+    struct transit *transit = op->user;
+    struct buf text = BUF_EMPTY;
+    transit->live = mem_zalloc((size_t)op->n_rows * sizeof *transit->live);
+    for (int row = op->first_row; row < op->first_row + op->n_rows; row++) {
+        struct error ignored;
+        uint64_t priority;
+        struct str key = pg_field(op->rows, row, PG_KEY);
+        struct str name =
+            key.n > op->read_bytes ? pg_unescape(str_of(key.p + op->read_bytes), &text) : STR("");
+        int64_t age_us = pg_age_us(op->rows, row, PG_AGE);
+        if (age_us <= transit->beat.live_us && str_to_u64(pg_field(op->rows, row, PG_VALUE), &priority) &&
+            priority <= INT32_MAX && name_check("candidate", name, &ignored) == EA_OK) {
+            struct live_candidate *live = &transit->live[transit->n_live++];
+            memcpy(live->name, name.p, name.n);
+            live->priority = (int32_t)priority;
+            live->age_us = age_us;
+        }
+    }
+    buf_fini(&text);
+    loop_post(pg->cas.lanes[transit->lane], &transit->message);
+}
+
+static void queue_beat(struct loop *loop, struct loop_message *message)
+{
+    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    struct postgres *pg = transit->pg;
+    message->deliver = report_live;
+    if (pg->n_queued >= QUEUED_MAX) {
+        loop_post(pg->cas.lanes[transit->lane], message);
+        return;
+    }
+    struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
+    buf_add_str(&op->key, buf_str(&transit->text));
+    if (transit->beat.stands) {
+        buf_format(&op->value, "%d", transit->beat.priority);
+    }
+    op->read_bytes = transit->prefix_bytes;
+    op->done = on_beat;
+    op->user = transit;
+}
+
+void pg_beat(struct store *store, unsigned lane, const struct election_beat *beat)
+{
+    struct transit *transit = transit_new(store, queue_beat);
+    transit->lane = lane;
+    transit->beat = *beat;
+    buf_format(&transit->text, "alive/%.*s/", STR_ARG(beat->kind));
+    pg_escape(&transit->text, beat->election);
+    buf_add_str(&transit->text, STR("/"));
+    transit->prefix_bytes = transit->text.n;
+    pg_escape(&transit->text, beat->candidate);
+    if (lane == 0) {
+        queue_beat(transit->pg->cas.loop, &transit->message); /* joins a final resignation's batch */
+    } else {
+        loop_post(transit->pg->cas.loop, &transit->message);
+    }
+}
+
+/* --- the memo --- */
+
+static void on_memo(struct postgres *pg, struct pg_op *op)
+{
+    struct store_memo *memo = op->user;
+    memo->again_ms = MEMO_AGAIN_MS;
+    memo->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
+    (void)snprintf(memo->why, sizeof memo->why, "%s", op->why != NULL ? op->why : "");
+    if (memo->err == EA_OK) {
+        struct buf buffer = BUF_EMPTY;
+        struct str text =
+            pg_unescape(op->n_rows > 0 ? pg_field(op->rows, op->first_row, PG_VALUE) : STR(""), &buffer);
+        (void)snprintf(memo->text, sizeof memo->text, "%.*s", STR_ARG(text));
+        buf_fini(&buffer);
+    }
+    memo->done(memo);
+}
+
+void pg_memo(struct store *store, struct store_memo *memo)
+{
+    struct pg_op *op = pg_op_queue(postgres_of(store), memo->write ? PG_PUT : PG_NO_WRITE, false);
+    buf_add_str(&op->key, STR("memo/"));
+    pg_escape(&op->key, str_of(memo->name));
+    pg_escape(&op->value, memo->write ? str_of(memo->text) : STR(""));
+    op->read_bytes = op->key.n;
+    op->done = on_memo;
+    op->user = memo;
+}

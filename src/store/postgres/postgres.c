@@ -1,0 +1,152 @@
+/* The store's operations, and the record engine's back end. */
+#include <inttypes.h>
+
+#include "metrics/id.h"
+#include "store/postgres/internal.h"
+#include "store/postgres/options.h"
+
+void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struct cas_record *out)
+{
+    struct str version = pg_field(rows, row, PG_ROW_VERSION);
+    pg_value_read(pg_field(rows, row, PG_VALUE), out);
+    (void)snprintf(out->version, sizeof out->version, "%.*s", STR_ARG(version));
+    out->inherited = !str_ends(version, str_of(pg->sql.epoch));
+    out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE); /* another server's clock wrote it */
+}
+
+static void on_done(struct postgres *pg, struct pg_op *op)
+{
+    struct cas_record record = {.owned = NULL};
+    if (op->n_rows > 0) {
+        pg_row_read(pg, op->rows, op->first_row, &record);
+    } else if (op->outcome == CAS_DONE && op->value.n > 0) {
+        pg_value_read(buf_str(&op->value), &record);
+        memcpy(record.version, op->version, sizeof record.version);
+    }
+    cas_call_done(op->user, &(struct cas_result){.outcome = op->outcome,
+                                                 .record = record.version[0] != '\0' ? &record : NULL,
+                                                 .why = op->why});
+    cas_record_fini(&record);
+}
+
+static struct pg_op *queue_call(struct cas_store *cas, struct cas_call *call, enum pg_write write,
+                                const char *version)
+{
+    struct pg_op *op = pg_op_queue(postgres_of(&cas->store), write, call->urgent);
+    buf_add_str(&op->key, str_of(call->key));
+    (void)snprintf(op->version, sizeof op->version, "%s", version);
+    op->notify = call->changes_leader; /* never for a renewal: NOTIFY serializes commits */
+    op->done = on_done;
+    op->user = call;
+    call->state = op;
+    return op;
+}
+
+static void read_record(struct cas_store *cas, struct cas_call *call)
+{
+    queue_call(cas, call, PG_NO_WRITE, "")->read_bytes = strlen(call->key);
+}
+
+static void write_record(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
+{
+    enum pg_write write = record->version[0] != '\0' ? PG_UPDATE : PG_INSERT;
+    pg_value_write(record, &queue_call(cas, call, write, record->version)->value);
+}
+
+static void remove_record(struct cas_store *cas, struct cas_call *call, const char *version)
+{
+    (void)queue_call(cas, call, PG_DELETE, version);
+}
+
+static void cancel(struct cas_store *cas, struct cas_call *call)
+{
+    pg_op_cancel(postgres_of(&cas->store), call->state);
+}
+
+static const struct cas_backend backend = {
+    .format = &pg_format,
+    .timeout_text = "PostgreSQL did not respond before the request's deadline",
+    .contention_text =
+        "the election's row is locked or keeps changing; check pg_stat_activity for an open transaction",
+    .full_text =
+        "election limit reached: 20000 elections have a leader or a checkpoint; use another key prefix",
+    .key = pg_key_write,
+    .read = read_record,
+    .write = write_record,
+    .remove = remove_record,
+    .cancel = cancel,
+};
+
+static void metrics(struct store *store, const struct store_metrics *out)
+{
+    struct store_status status;
+    cas_status(store, &status);
+    if (out->node != NULL) {
+        out->node(out->arg, store->ops->name,
+                  status.state == STORE_UP         ? 0
+                  : status.state == STORE_STARTING ? 1
+                                                   : 2);
+    }
+    if (out->numbers != NULL) {
+        out->numbers[METRICS_ID_epoch_changes] = postgres_of(store)->epoch_changes;
+        out->numbers[METRICS_ID_polling_only] = postgres_of(store)->pooled;
+    }
+}
+
+static enum err check(const struct store_options *options, struct error *error)
+{
+    const struct postgres_options *own = options->own;
+    struct pg_sql sql;
+    return libpq_prepare(own->url, error) != EA_OK ? EA_CONFIG : pg_sql_init(&sql, own->prefix, error);
+}
+
+static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
+{
+    const struct postgres_options *own = options->own;
+    struct postgres *pg = mem_zalloc(sizeof *pg);
+    enum err err = libpq_prepare(own->url, error);
+    err = err != EA_OK ? err : pg_sql_init(&pg->sql, own->prefix, error);
+    err = err != EA_OK
+              ? err
+              : cas_open(&pg->cas, &store_postgres_ops, &backend, options, "connecting to PostgreSQL", error);
+    if (err != EA_OK) {
+        mem_free(pg);
+        return err;
+    }
+    pg->url = mem_text(str_of(own->url));
+    pg->holdoff_ms = own->holdoff_ms;
+    (void)snprintf(pg->process, sizeof pg->process, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
+    if (own->election.n > 0) {
+        pg_key_write(own->kind, own->election, &pg->scope);
+    }
+    pg_session_open(pg);
+    *out = &pg->cas.store;
+    return EA_OK;
+}
+
+static void close_store(struct store *store)
+{
+    struct postgres *pg = postgres_of(store);
+    pg->cas.closing = true;
+    pg_session_close(pg);
+    cas_close(&pg->cas);
+    buf_fini(&pg->sql.text);
+    buf_fini(&pg->scope);
+    mem_free(pg->url);
+    mem_free(pg);
+}
+
+const struct store_ops store_postgres_ops = {
+    .name = "postgres",
+    .sharing = STORE_SHARED,
+    .settings = postgres_settings,
+    .check = check,
+    .open = open_store,
+    .close = close_store,
+    .submit = cas_submit,
+    .status = cas_status,
+    .count = cas_count,
+    .metrics = metrics,
+    .memo = pg_memo,
+    .peers = {.publish = pg_publish, .beat = pg_beat},
+};

@@ -1,0 +1,11 @@
+#include "config/config.h"
+#include "store/postgres/options.h"
+
+void *postgres_settings(const struct config *config, struct arena *arena)
+{
+    struct postgres_options *own = arena_alloc(arena, sizeof *own);
+    *own = (struct postgres_options){.url = config->store_urls.items[0],
+                                     .prefix = config->key_prefix,
+                                     .holdoff_ms = config->store_holdoff_us / 1000};
+    return own;
+}

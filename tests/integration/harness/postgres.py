@@ -1,0 +1,155 @@
+"""PostgreSQL and PgBouncer on free loopback ports, run by an unprivileged user.
+
+As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serves until its standard input is closed.
+"""
+import os
+import pathlib
+import pwd
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+from harness.ports import free_port
+from harness.program import Program, wait_for
+
+PASSWORD = "s3cret-of-app"
+SETTINGS = {"listen_addresses": "127.0.0.1", "unix_socket_directories": "", "fsync": "off", "shared_buffers": "32MB"}
+
+
+def program(name):
+    """EA_TEST_POSTGRES selects the bin directory of another version."""
+    versions = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), reverse=True)
+    path = [os.environ.get("EA_TEST_POSTGRES"), *map(str, versions), os.environ["PATH"], "/usr/sbin"]
+    found = shutil.which(name, path=":".join(filter(None, path)))
+    assert found, f"{name} is not installed; run tools/deps.sh test"
+    return found
+
+
+class Server(Program):
+    """Both servers refuse to run as root, so their files are outside pytest's private directory."""
+
+    def __init__(self):
+        super().__init__()
+        self.port = free_port()
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="election-postgres-"))
+        self.options = {"cwd": self.directory}
+        if os.getuid() == 0:
+            nobody = pwd.getpwnam("nobody")
+            self.options.update(user=nobody.pw_uid, group=nobody.pw_gid, extra_groups=[])
+        self.own(self.directory)
+
+    def own(self, path):
+        os.chown(path, self.options.get("user", -1), self.options.get("group", -1))
+
+    def write(self, name, text):
+        path = self.directory / name
+        path.write_text(text)
+        path.chmod(0o600)
+        self.own(path)
+        return path
+
+    def url(self, database="app", user="app", password=PASSWORD):
+        return f"postgres://{user}:{password}@127.0.0.1:{self.port}/{database}"
+
+    def tool(self, name, *arguments, stdin=""):
+        done = subprocess.run([program(name), *map(str, arguments)], input=stdin, capture_output=True, text=True, timeout=120, **self.options)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip()
+
+    def serve(self, ready, *command, **env):
+        self.log.clear()
+        self.run(*command, env={**os.environ, **env}, **self.options)
+        wait_for(lambda: ready in self.output or not self.running(), f"{self.name} to start", 20)
+        assert self.running(), self.output
+        return self
+
+    def shut_down(self, number=signal.SIGINT):
+        if self.running():
+            self.signal(number)
+            self.ended(60)
+
+    def stop(self, seconds=20):
+        self.shut_down(signal.SIGQUIT)
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+
+class Postgres(Server):
+    """The role `app` owns the database `app` and needs a password. With `primary`, this is a standby of that server."""
+
+    name = "PostgreSQL"
+
+    def __init__(self, primary=None, **settings):
+        super().__init__()
+        self.settings = {**SETTINGS, "port": self.port, **settings}
+        self.new = primary is None
+        if primary:
+            self.tool("pg_basebackup", "-d", primary.url(user="postgres"), "-D", "data", "-R", "-c", "fast", "--no-sync")
+        else:
+            self.tool("initdb", "-D", "data", "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "--wal-segsize=1")
+            self.write("data/pg_hba.conf", "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 md5\n")
+
+    def use_tls(self, certificate, key):
+        self.write("data/server.crt", pathlib.Path(certificate).read_text())
+        self.write("data/server.key", pathlib.Path(key).read_text())
+        self.settings["ssl"] = "on"
+        return self
+
+    def start(self, **env):
+        self.serve("is ready to accept", program("postgres"), "-D", "data", *(f"--{k}={v}" for k, v in self.settings.items()), **env)
+        if self.new:
+            self.new = False
+            self.sql(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app;", "postgres")
+        return self
+
+    def sql(self, script, database="app", user="postgres"):
+        return self.tool("psql", "-XqAt", "-v", "ON_ERROR_STOP=1", self.url(database, user), stdin=script)
+
+    def configure(self, name, value):
+        self.sql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf();")
+        wait_for(lambda: self.sql(f"SHOW {name}") == value, f"{name} to change")
+
+    def crash(self):
+        """kill -9 of a server process: the postmaster ends all others and recovers from the WAL."""
+        before = self.output.count("is ready to accept")
+        os.kill(int(self.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")), signal.SIGKILL)
+        wait_for(lambda: self.output.count("is ready to accept") > before, "crash recovery")
+
+
+class PgBouncer(Server):
+    """In transaction mode, and with round robin, so that consecutive transactions get different sessions."""
+
+    name = "PgBouncer"
+
+    def __init__(self, postgres):
+        super().__init__()
+        self.write("users", f'"app" "{PASSWORD}"\n')
+        self.write("pgbouncer.ini", "\n".join([
+            "[databases]", f"* = host=127.0.0.1 port={postgres.port}", "[pgbouncer]", "listen_addr = 127.0.0.1", f"listen_port = {self.port}",
+            "unix_socket_dir =", "auth_type = md5", "auth_file = users", "pool_mode = transaction", "server_round_robin = 1", "min_pool_size = 3",
+            "server_login_retry = 0.2", "log_connections = 0", "log_disconnections = 0", ""]))
+
+    def start(self):
+        return self.serve("process up", program("pgbouncer"), "pgbouncer.ini")
+
+    def shut_down(self, number=None):
+        super().shut_down(signal.SIGKILL)
+
+
+def main():
+    with Postgres() as postgres, PgBouncer(postgres) as pooler:
+        # The conformance suite shadows clock_timestamp().
+        postgres.start().sql("ALTER DATABASE app SET search_path = public, pg_catalog")
+        print((pooler.start() if sys.argv[1] == "pooled" else postgres).url(), flush=True)
+        sys.stdin.read()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,231 @@
+/* The simulated database, and the back end that connects each process to it with one message in flight. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "rsim.h"
+#include "store/postgres/codec.h"
+#include "store/record/internal.h"
+
+#define POLL_MS 250
+
+static const struct election_id election = {"default", "e", 7, 1};
+
+struct mono after_delay(struct mono from)
+{
+    return mono_add_ms(from, world.calm ? 0 : rng_range(&world.rng, 0, one_in(25) ? 2500 : 20));
+}
+
+/* --- the database --- */
+
+static struct row *current(void)
+{
+    return &world.commits[world.n_commits - 1];
+}
+
+void database_replicate(void)
+{
+    world.commits[0] = *current();
+    world.n_commits = 1;
+}
+
+void database_fail_over(size_t lost)
+{
+    world.n_commits -= lost < world.n_commits ? lost : world.n_commits - 1;
+    world.epoch++;
+    world.epoch_began = world.clock.mono;
+}
+
+static void commit(struct row row)
+{
+    if (world.n_commits == COMMITS_MAX) {
+        memmove(&world.commits[0], &world.commits[1], --world.n_commits * sizeof row);
+    }
+    (void)snprintf(row.version, sizeof row.version, "%u@%u", ++world.xid, world.epoch);
+    row.epoch = world.epoch;
+    row.written = world.clock.mono;
+    world.commits[world.n_commits++] = row;
+}
+
+static void execute(struct message *message)
+{
+    if (!message->active || message->executed || !is_due(message->arrives)) {
+        return;
+    }
+    if (!(message->write && world.mutation == MUTATION_WRITE_IGNORES_EPOCH) &&
+        message->epoch != world.epoch) {
+        message->epoch = world.epoch;
+    } else if (message->write && strcmp(message->row.version, current()->version) != 0) {
+        message->outcome = CAS_CONFLICT;
+    } else if (message->write) {
+        commit(message->row);
+    }
+    message->executed = true;
+    message->row = *current();
+    message->age_us = mono_sub(world.clock.mono, current()->written);
+    message->epoch_began = world.epoch_began;
+}
+
+/* --- the back end --- */
+
+static struct process *process_of(struct cas_store *cas)
+{
+    return CONTAINER_OF(cas, struct process, cas);
+}
+
+static void queue_read(struct cas_store *cas, struct cas_call *call)
+{
+    process_of(cas)->queued = (struct message){.active = true, .call = call};
+}
+
+static void queue_write(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
+{
+    struct message *message = &process_of(cas)->queued;
+    struct buf value = BUF_EMPTY;
+    *message = (struct message){.active = true, .write = true, .call = call};
+    pg_value_write(record, &value);
+    (void)snprintf(message->row.value, sizeof message->row.value, "%.*s", STR_ARG(value));
+    memcpy(message->row.version, record->version, sizeof record->version);
+    buf_fini(&value);
+}
+
+static void cancel(struct cas_store *cas, struct cas_call *call)
+{
+    process_of(cas)->queued.active = false;
+    process_of(cas)->sent.call = NULL;
+}
+
+static void send_next(struct process *process)
+{
+    struct message *message = &process->sent;
+    if (process->must_load || is_due(process->poll_at)) {
+        *message = (struct message){.active = true, .poll = true};
+    } else if (process->queued.active) {
+        *message = process->queued;
+        process->queued.active = false;
+    } else {
+        return;
+    }
+    message->epoch = process->epoch;
+    message->arrives = after_delay(world.clock.mono);
+    message->times_out = !world.calm && !message->poll && one_in(15);
+    message->returns = after_delay(message->times_out ? world.clock.mono : message->arrives);
+}
+
+static void abandon(const struct message *message)
+{
+    world.abandoned[rng_below(&world.rng, ARRAY_LENGTH(world.abandoned))] = *message;
+}
+
+static void feed(struct process *process, const struct message *message, const struct cas_record *record)
+{
+    bool load = message->epoch != process->epoch;
+    process->must_load = false;
+    process->poll_at = mono_add_ms(world.clock.mono, POLL_MS);
+    if (load) {
+        process->epoch = message->epoch;
+        cas_cache_begin_epoch(&process->cas,
+                              (struct cas_epoch){message->epoch > 1, message->epoch_began, world.holdoff_ms});
+        cas_cache_load_begin(&process->cas);
+    }
+    if (record != NULL) {
+        cas_cache_see(&process->cas, "election/default/e", &election, record);
+    }
+    if (load) {
+        cas_cache_load_end(&process->cas);
+    }
+}
+
+static void receive(struct process *process)
+{
+    struct message message = process->sent;
+    struct cas_record record;
+    process->sent.active = false;
+    pg_value_read(str_of(message.row.value), &record);
+    memcpy(record.version, message.row.version, sizeof record.version);
+    record.inherited = message.row.epoch < message.epoch;
+    /* The server's clock may step forward at any time after a process has started. */
+    record.age_us = record.inherited ? 0 : message.age_us + (process->cas.synced && one_in(10) ? 5000000 : 0);
+    struct cas_result result = {message.outcome, message.row.value[0] != '\0' ? &record : NULL,
+                                "simulated failure", 0};
+    if (message.poll) {
+        feed(process, &message, result.record);
+    } else if (message.times_out || message.epoch != process->epoch) {
+        abandon(&message);
+        process->must_load = true;
+        result.outcome = message.write ? CAS_UNKNOWN : CAS_FAILED;
+    }
+    if (message.call != NULL) {
+        world.acknowledging = message.write && result.outcome == CAS_DONE;
+        cas_call_done(message.call, &result);
+        world.acknowledging = false;
+    }
+    cas_record_fini(&record);
+}
+
+void database_tick(void)
+{
+    for (size_t i = 0; i < ARRAY_LENGTH(world.abandoned); i++) {
+        execute(&world.abandoned[i]);
+    }
+    for (struct process *process = world.processes; process < world.processes + PROCESSES; process++) {
+        execute(&process->sent);
+        if (process->sent.active && is_due(process->sent.returns)) {
+            receive(process);
+        }
+        if (!process->sent.active) {
+            send_next(process);
+        }
+    }
+}
+
+/* --- processes --- */
+
+/* Like the API, this drops an event that begins a lease which is known to have ended. */
+static void on_event(void *user, unsigned lane, const struct election_event *event)
+{
+    struct process *process = user;
+    if (event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER) {
+        process->ended = event->token > process->ended ? event->token : process->ended;
+        process->observed = 0;
+    } else if (event->token > process->ended) {
+        process->observed = event->token;
+    }
+}
+
+static void on_lagged(void *user, struct str kind, struct str name)
+{
+    struct process *process = user;
+    const struct view *view = &cas_cache_entry(&process->cas, kind, name)->view;
+    if (world.mutation != MUTATION_R1_NO_LAGGED) {
+        process->ended = 0;
+        process->observed = view->led ? view->token : 0;
+    }
+}
+
+void process_start(struct process *process)
+{
+    static const struct store_ops ops = {.name = "simulated", .status = cas_status};
+    static struct cas_backend backend = {.format = &pg_format,
+                                         .key = pg_key_write,
+                                         .read = queue_read,
+                                         .write = queue_write,
+                                         .cancel = cancel};
+    struct store_options options = {.lanes = &world.loop,
+                                    .n_lanes = 1,
+                                    .max_term_ms = INT32_MAX,
+                                    .on_event = on_event,
+                                    .on_lagged = on_lagged,
+                                    .user = process};
+    backend.reads_are_durable = world.mutation == MUTATION_R4_READ_CONFIRMS;
+    *process = (struct process){.must_load = true, .observed = UINT64_MAX};
+    if (cas_open(&process->cas, &ops, &backend, &options, "starting", NULL) != EA_OK) {
+        abort();
+    }
+}
+
+void process_restart(struct process *process)
+{
+    abandon(&process->sent);
+    cas_close(&process->cas);
+    process_start(process);
+}
