@@ -67,6 +67,14 @@ static void on_event(void *user, unsigned lane, const struct election_event *eve
     }
 }
 
+static void on_lagged(void *user, struct str kind, struct str election)
+{
+    struct agent *agent = user;
+    if (agent->api != NULL) {
+        api_lagged(agent->api, kind, election);
+    }
+}
+
 static void on_say(void *user, struct str text)
 {
     struct agent *agent = user;
@@ -180,6 +188,7 @@ static enum err open_store(struct agent *agent, const struct agent_seams *seams,
         .clock = &clock_system,
         .max_term_ms = config->lease_max_term_us / 1000,
         .on_event = on_event,
+        .on_lagged = on_lagged,
         .on_say = on_say,
         .on_status = on_status,
         .user = agent,
