@@ -16,7 +16,7 @@ def read(agent):
 
 
 def test_the_embedded_store_keeps_both_after_a_kill(agents):
-    agent = agents(THREADS=3)
+    agent = agents(THREADS=3).start()
     assert campaign(agent, "job", "a", 60000, metadata="10.0.0.1:80")[1]["elected"]
     assert write(agent, "line 1\nline 2, 100%")[0] == 200
     agent.kill()
@@ -39,7 +39,7 @@ def test_a_checkpoint_that_cannot_be_written_is_not_acknowledged(agent):
 def test_a_read_restores_the_checkpoint_on_a_redis_node_that_lost_it(agents, servers, layout):
     key = "ela/info/checkpoint/default/job"
     nodes = servers(3)
-    agent = agents(**on(nodes, REDIS_KEY_LAYOUT=layout))
+    agent = agents(**on(nodes, REDIS_KEY_LAYOUT=layout)).start()
     all_count(agent, nodes)
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     assert write(agent, "done")[0] == resign(agent, "job", "a")[0] == 200
