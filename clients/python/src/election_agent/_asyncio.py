@@ -3,12 +3,12 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, InvalidStateError
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from ._election import BaseElection, Leader, run_in_thread
 from ._lease import Lease
-from ._timing import Flag
 
 T = TypeVar("T")
 
@@ -78,22 +78,29 @@ def _run_task(
 
     run_coroutine_threadsafe() would report a cancellation before the task's cleanup has run.
     """
-    created: Future[asyncio.Task[T | None]] = Future()
-    finished, wake = Flag(), Flag()
+    finished: Future[asyncio.Task[T | None]] = Future()
+    stop: Future[None] = Future()
 
     async def guarded() -> T | None:
         return await work(lease) if lease.is_valid() else None  # the loop may have been blocked
 
+    # When asyncio.run() cancels all tasks, it also cancels this one. That spares the work a second
+    # cancellation, which would interrupt its cleanup.
+    async def cancel_on_stop(task: asyncio.Task[T | None]) -> None:
+        await asyncio.wrap_future(stop)
+        task.cancel()
+
     def create() -> None:
         task = loop.create_task(guarded(), name="election-work")
-        task.add_done_callback(lambda _: finished.set())
-        created.set_result(task)
+        canceler = loop.create_task(cancel_on_stop(task), name="election-canceler")
+        task.add_done_callback(lambda _: canceler.cancel())
+        task.add_done_callback(finished.set_result)
 
-    loop.call_soon_threadsafe(create)
-    task = created.result()
-    with finished.on_set(wake.set), lease._canceled.on_set(wake.set):
-        wake.wait()
-    if not finished.is_set:
-        loop.call_soon_threadsafe(task.cancel)
-        finished.wait()
+    def request_stop() -> None:
+        with suppress(InvalidStateError):
+            stop.set_result(None)
+
+    with lease._canceled.on_set(request_stop):
+        loop.call_soon_threadsafe(create)
+        task = finished.result()
     return None if task.cancelled() else task.result()

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 # Timers stop during suspend, so no wait lasts longer than this without reading the clocks.
 TICK = 0.25
@@ -15,7 +15,8 @@ TICK = 0.25
 
 def _boot_time() -> float:
     if sys.platform == "linux":
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
+        with suppress(OSError):
+            return time.clock_gettime(time.CLOCK_BOOTTIME)
     return time.time()
 
 
