@@ -14,6 +14,7 @@
 #   make crowd      The same for 50 libelection processes: CROWD_SECONDS (1200), CROWD_SEED
 #   make install    Install hardened programs, library, unit and docs in DESTDIR/PREFIX (/usr/local)
 #   make uninstall  Undo the last `make install` from this checkout
+#   make clients    Build the Python, TypeScript, Go and Java packages in build/clients
 #   make deb        Build Debian packages of the last commit in build/deb
 #   make dist       Build a source tarball of the last commit in build/dist
 #   make clean      Remove build/ and build-*/
@@ -30,7 +31,7 @@ CHAOS_SECONDS ?= 1200
 CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 
-.PHONY: help run test test-all build lint format docs bench fuzz sim chaos crowd install uninstall deb dist clean deps deps-test deps-all
+.PHONY: help run test test-all build lint format docs bench fuzz sim chaos crowd install uninstall clients deb dist clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -92,6 +93,10 @@ install: deps
 # Earlier versions installed from $(BUILD).
 uninstall:
 	@tools/install.sh --undo $(patsubst %/.installed,%,$(firstword $(wildcard $(INSTALL_DIR)/.installed $(BUILD)/.installed) $(INSTALL_DIR)))
+
+clients:
+	@tools/deps.sh clients
+	@tools/clients.sh $(BUILD)/clients
 
 deb:
 	@tools/deps.sh build deb

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs missing Debian packages for the named sets: build, test (`make test`), deb (`make deb`), all (everything else).
+# Installs missing Debian packages for the named sets: build, test (`make test`), deb (`make deb`), clients (`make clients`),
+# all (everything else).
 # "a|b" is a if the release has it, otherwise b. Without apt, only checks the build requirements.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,6 +20,10 @@ all=(
     clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables libfaketime
 )
 
+clients=(python3-build flit nodejs npm zip default-jdk-headless)
+# For the client libraries' linters, and to run the code in docs/clients.
+all+=("${clients[@]}" checkstyle junit5 python3-pip python3-flask gunicorn python3-psycopg2 libpostgresql-jdbc-java golang-github-lib-pq-dev)
+
 deb=(debhelper dpkg-dev fakeroot lintian)
 
 wanted=()
@@ -27,8 +32,9 @@ for set in "$@"; do
     build) wanted+=("${build[@]}") ;;
     test) wanted+=("${test[@]}") ;;
     all) wanted+=("${all[@]}" "${deb[@]}") ;;
+    clients) wanted+=("${clients[@]}") ;;
     deb) wanted+=("${deb[@]}") ;;
-    *) echo "deps.sh: unknown set '$set' (build, test, all, deb)" >&2; exit 2 ;;
+    *) echo "deps.sh: unknown set '$set' (build, test, all, deb, clients)" >&2; exit 2 ;;
     esac
 done
 
@@ -37,6 +43,7 @@ present() {
     dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'ok installed' && return 0
     case $1 in
     nodejs) command -v node >/dev/null ;;
+    default-jdk-headless) [[ $(javac --version 2>&1) =~ javac\ (1[7-9]|[2-9][0-9]) ]] ;;
     npm) command -v npm >/dev/null ;;
     git | make | gcc | curl) command -v "$1" >/dev/null ;;
     *) return 1 ;;
@@ -96,27 +103,26 @@ if [ ${#missing[@]} -gt 0 ]; then
     done
 fi
 
-# The JavaScript client of the integration tests; those that need it are skipped without.
-case " $* " in
-*" test "*)
-    js=tests/integration/js
-    if [ -f $js/package-lock.json ] && ! cmp -s $js/package-lock.json $js/node_modules/.installed; then
-        echo "Installing npm packages for the tests"
-        if said=$(cd $js && npm ci --loglevel=error --no-audit --no-fund --fetch-retries=1 2>&1); then
-            cp $js/package-lock.json $js/node_modules/.installed
+install_npm_packages() { # DIRECTORY
+    local output
+    if [ -f "$1/package-lock.json" ] && ! cmp -s "$1/package-lock.json" "$1/node_modules/.installed"; then
+        echo "Installing npm packages in $1"
+        if output=$(cd "$1" && npm ci --loglevel=error --no-audit --no-fund --fetch-retries=1 2>&1); then
+            cp "$1/package-lock.json" "$1/node_modules/.installed"
         else
-            grep -m 3 '^npm ERR!' <<<"$said" >&2 || true
+            grep -im 3 '^npm err' <<<"$output" >&2 || true
             echo "npm ci failed; the JavaScript tests will be skipped. If a proxy uses a private CA," \
                 "set NODE_EXTRA_CA_CERTS to its certificate file." >&2
         fi
     fi
-    ;;
-esac
+}
+case " $* " in *" test "*) install_npm_packages tests/integration/js ;; esac
+case " $* " in *" all "* | *" clients "*) install_npm_packages clients/typescript ;; esac
 
 # What Debian 12 does not have, or not in this version, into this checkout: servers, proxies, Helm, an engine for compose files, Go. Tests that need them
 # are skipped without.
 servers=(kubernetes-server=1.34 kubernetes-helm valkey-server=9 redis-server=8 redis-server=6.2 podman aardvark-dns docker-compose traefik caddy grpcurl
-    go-nocgo)
+    go-nocgo golangci-lint ruff)
 case " $* " in
 *" all "*)
     for server in "${servers[@]}"; do
