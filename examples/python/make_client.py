@@ -1,6 +1,6 @@
-"""Makes the client of api/election_agent.proto for the example beside it, which so runs in a checkout as it is.
+"""Generates the gRPC stubs on import, so that hold.py runs from a checkout.
 
-A program of yours makes its client once, when it is built: docs/use.md says how.
+A real application generates them once, at build time. See docs/clients/protocol.md.
 """
 import importlib
 import pathlib

@@ -1,51 +1,66 @@
 #!/usr/bin/env bash
 # only-leader.sh ELECTION TERM_MS -- COMMAND ARGS...
 #
-# Where electctl is installed, `electctl run` does this, and more: see examples/run. This needs bash 4.4, curl and Linux.
+# Runs COMMAND if this host wins ELECTION (NAME or KIND/NAME), with the fencing token in ELECTION_TOKEN.
+# Exits with the status of COMMAND, or with 0 if another host is the leader.
 #
-# Runs COMMAND if this machine wins ELECTION, with the fencing token in ELECTION_TOKEN; ends with its exit code, or with 0 if another
-# machine leads. The term is extended as long as anything runs that COMMAND has started, and resigned afterwards. When the leadership is
-# lost, or could not be extended, all of that is asked to end (SIGTERM) a second before its time is over, and then ended.
-# ELECTION is a name, or KIND/NAME. AGENT names the agent (http://localhost:8080), CANDIDATE this machine (its host name).
+# The lease is renewed while COMMAND or any of its children runs, and released afterward. If the lease is lost or cannot be renewed,
+# these processes receive SIGTERM up to a second before it expires, and then SIGKILL.
+#
+#     AGENT                  agent URL (default: http://localhost:8080)
+#     CANDIDATE              candidate name (default: the host name)
+#     ELECTION_BEARER        bearer token
+#     ELECTION_BEARER_FILE   file that contains the bearer token
+#     ELECTION_TLS_CA        CA certificates for an https URL
+#
+# Requires bash 4.4, curl and Linux. Prefer `electctl run` where it is installed: see examples/run.
 set -euo pipefail
 [ $# -ge 4 ] && [ "$3" = -- ] || { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 agent=${AGENT:-http://localhost:8080}
 agent=${agent%/} election=$1 term=$2
-for character in ' %20' '?%3F' '#%23'; do # what a URL would end at
+for character in ' %20' '?%3F' '#%23'; do # these would end the URL path
     election=${election//"${character:0:1}"/${character:1}}
 done
 shift 3
-read -r chance </proc/sys/kernel/random/uuid
-# A name that no earlier run had: what that one has sent last may still be on its way.
-candidate=${CANDIDATE:-$(hostname)}.${chance%%-*}
+read -r uuid </proc/sys/kernel/random/uuid
+# A unique name, because a request from an earlier run may still be in flight.
+candidate=${CANDIDATE:-$(hostname)}.${uuid%%-*}
 grace=$((term < 5000 ? term / 5 : 1000))
 
-# Sets `now`: milliseconds, in steps of ten, that never go back and count a suspended machine's time.
+# Sets `now` to the monotonic time in milliseconds, including suspend. The resolution is 10 ms.
 now() {
     read -r now _ </proc/uptime
     now=$((10#${now/./} * 10))
 }
 
-# METHOD BODY LIMIT_MS: sets `status` (000: no answer), `answer` and `until`, the end of what it grants: counted from before the sending.
-ask() {
+# Reaches curl through a pipe, because other local users can see arguments.
+authorization() {
+    local bearer=${ELECTION_BEARER:-}
+    [ -z "${ELECTION_BEARER_FILE:-}" ] || bearer=$(<"$ELECTION_BEARER_FILE")
+    bearer=${bearer#$'\xef\xbb\xbf'} # byte order mark
+    [ -z "$bearer" ] || echo "Authorization: Bearer ${bearer//[[:space:]]/}"
+}
+
+# METHOD BODY TIMEOUT_MS: sets `status` (000 without a response), `response`, and the lease deadline `until`.
+request() {
     now
     sent=$now
-    answer=$(curl -sS --max-time "$(seconds "$3")" -X "$1" -H 'Content-Type: application/json' -d "$2" -w '\n%{http_code}' \
-        "$agent/election/$election") || true
-    status=${answer##*$'\n'} answer=${answer%$'\n'*}
+    response=$(curl -sS --max-time "$(seconds "$3")" -X "$1" -H 'Content-Type: application/json' -d "$2" -w '\n%{http_code}' \
+        -H @<(authorization) ${ELECTION_TLS_CA:+--cacert "$ELECTION_TLS_CA"} "$agent/election/$election") || true
+    status=${response##*$'\n'} response=${response%$'\n'*}
     until=$((sent + $(field expires_in) - 10))
 }
 field() {
     local value
-    value=$(sed -n "s/.*\"$1\":\"\{0,1\}\([^\",}]*\).*/\1/p" <<<"$answer")
+    value=$(sed -n "s/.*\"$1\":\"\{0,1\}\([^\",}]*\).*/\1/p" <<<"$response")
     echo "${value:-0}"
 }
 seconds() { printf '%d.%03d' $(($1 / 1000)) $(($1 % 1000)); }
 
-# Runs the command in a session of its own, and ends all of it when its time is over, which descriptor 3 names anew with each extension.
-# This is a process of its own, so that the time ends also when the rest of this script hangs or is killed.
+# Runs the command in its own session and kills it at the deadline. Descriptor 3 delivers a new deadline after each renewal.
+# This is a separate process, so the deadline holds even if the rest of the script hangs or is killed.
 keep() { # GRACE UNTIL COMMAND...: prints the exit code
-    local grace=$1 until=$2 later command code=0 asked=
+    local grace=$1 until=$2 later command code=0 signaled=
     shift 2
     setsid "$@" </dev/null >&4 3<&- 4>&- &
     command=$!
@@ -55,8 +70,8 @@ keep() { # GRACE UNTIL COMMAND...: prints the exit code
         now
         if [ "$now" -ge "$until" ]; then
             kill -KILL -- "-$command"
-        elif [ -z "$asked" ] && [ "$now" -ge $((until - grace)) ]; then
-            asked=1
+        elif [ -z "$signaled" ] && [ "$now" -ge $((until - grace)) ]; then
+            signaled=1
             kill -TERM -- "-$command"
         fi
     done 2>/dev/null
@@ -64,39 +79,39 @@ keep() { # GRACE UNTIL COMMAND...: prints the exit code
     echo "$code"
 }
 
-# An agent that restarts, or can't decide now, is asked again, for as long as a term.
+# Retry for up to one term while the agent or its store is unavailable.
 now
-patience=$((now + term))
-while ask POST "{\"candidate\":\"$candidate\",\"term\":$term}" 5000 && [ "$status" != 200 ]; do
+retry_until=$((now + term))
+while request POST "{\"candidate\":\"$candidate\",\"term\":$term}" 5000 && [ "$status" != 200 ]; do
     now
     case $status in
-    000 | 412 | 429 | 5??) [ "$now" -ge $patience ] || { sleep 1; continue; } ;;
+    000 | 412 | 429 | 5??) [ "$now" -ge $retry_until ] || { sleep 1; continue; } ;;
     esac
-    echo "$agent does not decide on $election: $answer" >&2
+    echo "campaign for $election failed at $agent: $response" >&2
     exit 1
 done
 if [ "$(field elected)" != true ]; then
-    echo "$(field leader) leads $election" >&2
+    echo "$(field leader) is the leader of $election" >&2
     exit 0
 fi
 ELECTION_TOKEN=$(field token)
 export ELECTION_TOKEN
 
-exec 3<> <(:) 4>&1 # a pipe to keep(), and where the command writes
+exec 3<> <(:) 4>&1 # a pipe to keep(), and the command's stdout
 exec 5< <(exec setsid bash -c "$(declare -f now keep); keep \"\$@\"" keep $grace $until "$@")
 keeper=$!
-trap 'kill -TERM $keeper' INT TERM HUP # and the term is extended until the command has ended
+trap 'kill -TERM $keeper' INT TERM HUP # renewals continue until the command exits
 
-# Extends after a third of the time; without an answer, or a decision, again and again while it lasts.
+# Renew after a third of the lease, and retry failures until it expires.
 valid=$until due=$((sent + (until - sent) / 3)) code=
 while
     now
     read -r -t "$(seconds $((due > now ? due - now : 1)))" -u 5 code
-    [ $? -gt 128 ] # the command has not ended
+    [ $? -gt 128 ] # the command is still running
 do
     now
     left=$((valid - now))
-    [ $left -le 0 ] || ask PATCH "{\"leader\":\"$candidate\",\"term\":$term,\"token\":\"$ELECTION_TOKEN\"}" $((left < term / 3 ? left : term / 3))
+    [ $left -le 0 ] || request PATCH "{\"leader\":\"$candidate\",\"term\":$term,\"token\":\"$ELECTION_TOKEN\"}" $((left < term / 3 ? left : term / 3))
     now
     if [ "$now" -ge $valid ] || [ "$status" = 404 ] || [ "$status" = 409 ]; then
         echo "leadership of $election is lost" >&2
@@ -110,5 +125,5 @@ do
         due=$((now + term / 10))
     fi
 done
-ask DELETE "{\"leader\":\"$candidate\",\"token\":\"$ELECTION_TOKEN\"}" 5000
+request DELETE "{\"leader\":\"$candidate\",\"token\":\"$ELECTION_TOKEN\"}" 5000
 exit "${code:-1}"

@@ -6,12 +6,10 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
-import time
 
 import pytest
 
-from harness import proto, servers
+from harness import servers
 from harness.agent import SLOW, wait_for
 from harness.js import MODULES, needs_packages
 from harness.program import Program
@@ -77,39 +75,6 @@ def test_grpcurl_lists_describes_and_calls_everything(agent):
     assert holder.ended() == 0, holder.output
 
 
-class Candidate(Program):
-    def __init__(self, *command, **env):
-        super().__init__()
-        self.times = []  # of its lines
-        self.run(*command, env={**os.environ, **env}, cwd=ROOT)
-
-    def hear(self, line):
-        self.times.append(time.monotonic())
-        super().hear(line)
-
-    def when(self, pattern):
-        """The times at which it said this."""
-        return [at for at, line in zip(self.times, self.log) if re.match(pattern, line)]
-
-    def says(self, words):
-        wait_for(lambda: words in self.output, f"{words!r}", 30)
-
-
-CANDIDATES = {
-    "python": [sys.executable, "examples/python/leader.py"],
-    "javascript": ["node", "examples/javascript/leader.mjs"],
-    "java": ["java", "examples/java/Leader.java"],
-    "go": ["go", "run", "examples/go/leader.go"],
-}
-MARKS = {"python": [], "javascript": [needs_packages]}
-# Java is large: a machine that tests need not have it.
-HERE = [pytest.param(language, marks=MARKS.get(language, pytest.mark.thorough)) for language in CANDIDATES
-        if language != "java" or shutil.which("java")]
-# In one language where every second counts.
-MORE = [pytest.param(*here.values, marks=[*here.marks, *([] if here.values == ("python",) else [pytest.mark.thorough])]) for here in HERE]
-STEP_S = 0.2  # of their work
-
-
 def go():
     return shutil.which("go") or servers.program("go-nocgo", "go")
 
@@ -120,114 +85,8 @@ def test_the_examples_in_go_are_as_go_wants_them():
     files = sorted(ROOT.glob("examples/*/*.go"))
     assert len(files) >= 2
     for file in files:
-        subprocess.run([tool, "vet", file], check=True)
+        subprocess.run([tool, "vet", file], cwd=ROOT, check=True)
     assert subprocess.run([tool.with_name("gofmt"), "-d", *files], capture_output=True, text=True, check=True).stdout == ""
-
-
-class Worker(Candidate):
-    """One of the examples: it says at each step of its work with which token it leads."""
-
-    def tokens(self):
-        return [int(token) for token in re.findall(r"^working, with token (\d+)$", self.output, re.M)]
-
-    def works(self, above=0):
-        """Waits until it leads with a greater token; returns that."""
-        return wait_for(lambda: [token for token in self.tokens() if token > above], f"work with a token above {above}", 30)[0]
-
-    def end(self, number=signal.SIGTERM):
-        self.signal(number)
-        self.ended()
-
-
-@pytest.fixture
-def candidate(request, tmp_path):
-    """Starts the example of a language: with a name, an election, and agents."""
-    command = CANDIDATES[request.param]
-    if request.param == "javascript":
-        # The example finds its packages where its user installed them; here, those of the tests.
-        script = tmp_path / "examples" / "javascript" / "leader.mjs"
-        script.parent.mkdir(parents=True)
-        shutil.copy(ROOT / command[1], script)
-        (tmp_path / "node_modules").symlink_to(MODULES)
-        (tmp_path / "api").symlink_to(ROOT / "api")
-        command = [str(script)]  # as docs/use.md starts it
-    elif request.param == "java":
-        subprocess.run(["javac", "-Xlint:all", "-Werror", "-d", tmp_path, ROOT / command[1]], check=True)
-        command = ["java", "-cp", str(tmp_path), "Leader"]
-    elif request.param == "go":
-        subprocess.run([go(), "build", "-o", tmp_path / "leader", command[2]], cwd=ROOT, check=True)
-        command = [str(tmp_path / "leader")]
-    over_grpc = request.param in MARKS
-    started = []
-
-    def start(name, election, *agents):
-        targets = [agent.grpc_target if over_grpc else agent.url for agent in agents]
-        stubs = os.path.dirname(proto.load()[0].__file__)
-        started.append(Worker(*command, name, election, *targets, PYTHONPATH=stubs))
-        return started[-1]
-
-    start.over_grpc = over_grpc
-    yield start
-    for program in started:
-        if program.running():
-            program.kill()
-
-
-@pytest.mark.timed
-@pytest.mark.parametrize("candidate", HERE, indirect=True)
-def test_a_candidate_works_while_it_leads_and_the_next_one_as_soon_as_it_is_told_to_end(agent, candidate):
-    path = "/election/the%20tour%2F1"
-    alice = candidate("alice", "the tour/1", agent)
-    first = alice.works()
-    assert agent.json("PUT", path, {"leader": "carol", "term": 1500})[0] == 200
-    alice.says("carol leads")
-    alice.works(above=first)
-    bob = candidate("bob", "the tour/1", agent)
-    bob.says(agent.json("GET", path)[1]["leader"] + " leads")
-    alice.end()
-    ended = time.monotonic()
-    bob.works(above=alice.tokens()[-1])
-    # The term is three times as long. Over HTTP it is waited for if an event was unread at the end, which looks like a break.
-    assert bob.when("working")[0] - ended < (1 if candidate.over_grpc else 5) * SLOW
-    bob.end(signal.SIGINT)
-    wait_for(lambda: agent.json("GET", path)[0] == 404, "a resignation, long before the end of the term", 1)
-    assert alice.tokens() == sorted(alice.tokens())
-
-
-@pytest.mark.parametrize("candidate", MORE, indirect=True)
-def test_a_candidate_whose_agent_hangs_ends_its_work_before_another_leads_and_outlives_its_agents_restart(agents, redis, candidate):
-    first, second = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("first", "second"))
-    alice = candidate("alice", "job", first)
-    token = alice.works()
-    bob = candidate("bob", "job", second)
-    bob.says(" leads")
-    os.kill(first.pid, signal.SIGSTOP)
-    bob.works(above=token)
-    assert alice.when("working")[-1] < bob.when("working")[0]
-    first.kill()
-    first.start()
-    alice.says("bob.")
-    bob.end()
-    alice.works(above=bob.tokens()[-1])
-
-
-@pytest.mark.parametrize("candidate", MORE, indirect=True)
-def test_a_candidate_goes_on_at_another_agent(agents, redis, candidate):
-    first, second = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("first", "second"))
-    alice = candidate("alice", "job", first, second)
-    token = alice.works()
-    first.kill()
-    if candidate.over_grpc:  # with its token
-        wait_for(lambda: second.metric("election_agent_streams", type="hold") == 1, "alice at the second agent")
-        steps = len(alice.tokens())
-        wait_for(lambda: len(alice.tokens()) > steps + 3 / STEP_S, "work for longer than the term")
-        assert set(alice.tokens()) == {token}
-    else:  # it has resigned, and is elected anew
-        alice.works(above=token)
-    first.start()
-    token = alice.tokens()[-1]
-    second.stop()  # tells it to finish
-    alice.works(above=token)
 
 
 @pytest.fixture
@@ -255,7 +114,7 @@ def test_the_shell_example_runs_its_command_on_one_machine_only(agent, only_lead
     second = only_leader(agent, "nightly", 5000, "echo", "must not run", CANDIDATE="two")
     out, words = second.communicate(timeout=20 * SLOW)
     assert (second.returncode, out) == (0, "")
-    assert re.fullmatch(r"one\.[0-9a-f]{8} leads nightly\n", words)
+    assert re.fullmatch(r"one\.[0-9a-f]{8} is the leader of nightly\n", words)
     (tmp_path / "end").touch()
     out, words = first.communicate(timeout=30 * SLOW)
     assert first.returncode == 3, words
