@@ -1,6 +1,7 @@
 /*
- * libelection in C++: leader NAME [REDIS_URL,...]. Leadership as an object: it stands from its construction to its
- * destruction, and calls a function while it leads.
+ * An RAII wrapper for libelection. Usage: leader NAME [REDIS_URL,...]
+ *
+ * A Leadership object campaigns for as long as it exists, and calls a function while it is the leader.
  *
  *     c++ -std=c++17 leader.cpp -o leader $(pkg-config --cflags --libs election)
  */
@@ -18,7 +19,7 @@
 class Leadership
 {
   public:
-    /* A view of the context that the library gives; good until the work returns. */
+    /* A view of the library's context. Valid until the work returns. */
     class Term
     {
       public:
@@ -27,7 +28,7 @@ class Leadership
         {
             return election_context_token(context);
         }
-        /* Waits; false: the leadership is over, return. */
+        /* Sleeps. Returns false as soon as leadership ends. */
         bool lasts(std::chrono::milliseconds wait) const
         {
             return election_context_wait(context, wait.count()) == ELECTION_TIMEOUT;
@@ -38,14 +39,14 @@ class Leadership
     };
     using Work = std::function<void(const Term &)>;
 
-    /* Texts of the configuration are copied. Throws std::runtime_error with what is wrong, and what would be right. */
-    Leadership(election_config config, Work to_do) : work(std::move(to_do))
+    /* Copies the strings in `config`. Throws std::runtime_error if it is invalid. */
+    Leadership(election_config config, Work callback) : work(std::move(callback))
     {
-        char words[ELECTION_WORDS_BYTES];
+        char message[ELECTION_WORDS_BYTES];
         config.on_start = start;
         config.user = this;
-        if (election_run(&handle, &config, words, sizeof words) != ELECTION_OK) {
-            throw std::runtime_error(words);
+        if (election_run(&handle, &config, message, sizeof message) != ELECTION_OK) {
+            throw std::runtime_error(message);
         }
     }
     ~Leadership()
@@ -56,7 +57,7 @@ class Leadership
     Leadership &operator=(const Leadership &) = delete;
 
   private:
-    /* No exception may pass through the library's C: it ends the leadership instead. */
+    /* An exception must not unwind through C code, so it ends leadership instead. */
     static int start(void *user, election_context *context) noexcept
     {
         try {
@@ -74,11 +75,11 @@ class Leadership
 
 int main(int argc, char **argv)
 try {
-    sigset_t ends;
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, nullptr); // for sigwait() below
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, nullptr); // for sigwait() below
 
     election_config config;
     election_config_init(&config);
@@ -88,12 +89,12 @@ try {
     Leadership leadership(config, [](const Leadership::Term &term) {
         std::cout << "leading with token " << term.token() << std::endl;
         while (term.lasts(std::chrono::seconds(1))) {
-            // work, in steps much shorter than the lease
+            // Do the work here, in steps much shorter than the lease.
         }
-        std::cout << "leading no more" << std::endl;
+        std::cout << "stopped leading" << std::endl;
     });
-    int ended;
-    sigwait(&ends, &ended);
+    int received;
+    sigwait(&signals, &received);
     return 0;
 } catch (const std::exception &error) {
     std::cerr << error.what() << std::endl;

@@ -1,8 +1,9 @@
 /*
- * A file that only the leader appends to, safe also against a leader that was stopped in the middle of a write and
- * comes back too late: fenced NAME FILE [REDIS_URL,...]. Every line begins with the token of the leader that wrote it,
- * and an append is refused when the file has a line with a higher one, so the file's tokens never go down. Whatever is
- * written to (a database, an object store, a device) can be guarded like that if it can compare and write in one step.
+ * Appends to a file with a fencing token. Usage: fenced NAME FILE [REDIS_URL,...]
+ *
+ * Each line starts with the writer's token, and an append is rejected if the file has a higher one.
+ * This stops a former leader that was paused just before its write. The same technique protects any
+ * resource that can compare and write atomically, such as a database or an object store.
  *
  *     cc fenced.c -o fenced $(pkg-config --cflags --libs election)
  */
@@ -20,8 +21,10 @@
 
 #define LINE_BYTES 256
 
-/* The token of the last whole line (0: there is none), and whether half a line follows it, from a machine that went
- * down while it wrote. -1 and errno. */
+/*
+ * Reads the token of the last complete line, or 0 if there is none. Sets `torn` if a crash left a
+ * partial line after it. Returns -1 and sets errno on failure.
+ */
 static int last_token(int fd, uint64_t *token, bool *torn)
 {
     char tail[2 * LINE_BYTES + 1];
@@ -36,7 +39,7 @@ static int last_token(int fd, uint64_t *token, bool *torn)
     *token = 0;
     char *line = tail;
     for (char *next; (next = strchr(line, '\n')) != NULL; line = next + 1) {
-        if (line != tail || from == 0) { /* the first of the tail has lost its beginning */
+        if (line != tail || from == 0) { /* the first line in the buffer may be truncated */
             *token = strtoull(line, NULL, 10);
         }
     }
@@ -44,9 +47,9 @@ static int last_token(int fd, uint64_t *token, bool *torn)
 }
 
 /*
- * The resource's side of fencing: compares and writes under the file's lock. 0; ESTALE if a later leader has written;
- * or the errno of what failed. A process that is stopped while it has the lock holds up the others: what guards a
- * resource for many machines had better be a server.
+ * Compares and writes under the file lock. Returns 0, ESTALE if a newer leader has written, or
+ * another errno value. A process that is paused with the lock blocks all others, so a resource that
+ * several hosts share should do this check in a server.
  */
 static int fenced_append(const char *path, uint64_t token, const char *text)
 {
@@ -71,7 +74,7 @@ static int fenced_append(const char *path, uint64_t token, const char *text)
             error = EIO;
         }
     }
-    if (close(fd) != 0 && error == 0) { /* and unlocks */
+    if (close(fd) != 0 && error == 0) { /* also releases the lock */
         error = errno;
     }
     return error;
@@ -91,8 +94,8 @@ static int lead(void *user, struct election_context *context)
         int error = fenced_append(work->path, token, work->name);
         if (error != 0) {
             printf("token %" PRIu64 ": %s\n", token,
-                   error == ESTALE ? "refused, a later leader has written" : strerror(error));
-            return 1; /* steps down, and stands again after a tick */
+                   error == ESTALE ? "rejected, a newer leader has written" : strerror(error));
+            return 1; /* step down, and campaign again after one tick */
         }
     } while (election_context_wait(context, 100) == ELECTION_TIMEOUT);
     return 0;
@@ -100,20 +103,20 @@ static int lead(void *user, struct election_context *context)
 
 int main(int argc, char **argv)
 {
-    char words[ELECTION_WORDS_BYTES];
+    char message[ELECTION_WORDS_BYTES];
     struct election_config config;
     struct election *election;
-    sigset_t ends;
+    sigset_t signals;
 
     if (argc < 3) {
         fprintf(stderr, "usage: %s NAME FILE [REDIS_URL,...]\n", argv[0]);
         return 2;
     }
     struct work work = {.name = argv[1], .path = argv[2]};
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, NULL); /* for sigwait() below */
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL); /* for sigwait() below */
 
     election_config_init(&config);
     config.project = "fenced-file";
@@ -122,10 +125,10 @@ int main(int argc, char **argv)
     config.lease_ttl_ms = 1000;
     config.on_start = lead;
     config.user = &work;
-    if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
-        fprintf(stderr, "%s\n", words);
+    if (election_run(&election, &config, message, sizeof message) != ELECTION_OK) {
+        fprintf(stderr, "%s\n", message);
         return 1;
     }
-    sigwait(&ends, &(int){0});
+    sigwait(&signals, &(int){0});
     return election_free(election) != ELECTION_OK;
 }

@@ -1,11 +1,12 @@
 /*
- * A row of PostgreSQL that only the leader writes, safe also against a former leader whose statement arrives too late:
- * fenced-postgres NAME CONNECTION [REDIS_URL,...], with a CONNECTION such as "host=db dbname=billing". The row has the
- * highest token that has written it, and the statement that writes compares in the same step.
+ * Updates a PostgreSQL row with a fencing token. Usage: fenced-postgres NAME CONNECTION [REDIS_URL,...]
+ *
+ * CONNECTION is a libpq string such as "host=db dbname=billing". The row stores the highest token that
+ * has written it. The UPDATE compares tokens, so a late statement from a former leader has no effect.
  *
  *     cc fenced_postgres.c -o fenced-postgres $(pkg-config --cflags --libs election libpq)
  *
- * The table, once:
+ * Create the table first:
  *
  *     CREATE TABLE shard (id text PRIMARY KEY, token bigint NOT NULL, value text NOT NULL);
  *     INSERT INTO shard VALUES ('orders', 0, '');
@@ -17,10 +18,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A statement that hangs must not outlive the lease by much: what it writes is refused then, but nobody works. */
+/* Without timeouts, a hung statement would block the leader indefinitely. */
 #define LIMITS "connect_timeout=2 tcp_user_timeout=2000 options='-c statement_timeout=1000' "
 
-/* 0: written. 1: refused, a later leader has written. -1: not known, the words are on standard error. */
+/* Returns 0 on success, 1 if a newer leader has written, or -1 after printing an error. */
 static int fenced_write(PGconn *db, uint64_t token, const char *value)
 {
     char number[24];
@@ -59,19 +60,19 @@ static int lead(void *user, struct election_context *context)
         written = fenced_write(db, token, work->name);
     } while (written == 0 && election_context_wait(context, 200) == ELECTION_TIMEOUT);
     if (written == 1) {
-        printf("token %" PRIu64 ": refused, a later leader has written\n", token);
+        printf("token %" PRIu64 ": rejected, a newer leader has written\n", token);
     }
 out:
     PQfinish(db);
-    return written; /* not 0: steps down, so that a node that reaches the database can lead */
+    return written; /* nonzero steps down, so a node that can reach the database takes over */
 }
 
 int main(int argc, char **argv)
 {
-    char words[ELECTION_WORDS_BYTES];
+    char message[ELECTION_WORDS_BYTES];
     struct election_config config;
     struct election *election;
-    sigset_t ends;
+    sigset_t signals;
 
     if (argc < 3) {
         fprintf(stderr, "usage: %s NAME CONNECTION [REDIS_URL,...]\n", argv[0]);
@@ -79,10 +80,10 @@ int main(int argc, char **argv)
     }
     struct work work = {.name = argv[1]};
     (void)snprintf(work.connection, sizeof work.connection, LIMITS "%s", argv[2]);
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, NULL); /* for sigwait() below */
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL); /* for sigwait() below */
 
     election_config_init(&config);
     config.project = "fenced-postgres";
@@ -90,10 +91,10 @@ int main(int argc, char **argv)
     config.redis_urls = argc > 3 ? argv[3] : "redis://127.0.0.1:6379";
     config.on_start = lead;
     config.user = &work;
-    if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
-        fprintf(stderr, "%s\n", words);
+    if (election_run(&election, &config, message, sizeof message) != ELECTION_OK) {
+        fprintf(stderr, "%s\n", message);
         return 1;
     }
-    sigwait(&ends, &(int){0});
+    sigwait(&signals, &(int){0});
     return election_free(election) != ELECTION_OK;
 }

@@ -12,7 +12,7 @@ static int lead(void *user, struct election_context *context)
     do { /* work in steps that are much shorter than the 3 s lease */
         printf("leading with token %llu\n", (unsigned long long)election_context_token(context));
     } while (election_context_wait(context, 1000) == ELECTION_TIMEOUT);
-    printf("leading no more\n");
+    printf("stopped leading\n");
     return 0;
 }
 
@@ -21,12 +21,12 @@ int main(int argc, char **argv)
     char words[ELECTION_WORDS_BYTES];
     struct election_config config;
     struct election *election;
-    sigset_t ends;
+    sigset_t signals;
 
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, NULL); /* for sigwait() below */
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL); /* for sigwait() below */
 
     election_config_init(&config);
     config.project = "minimal";
@@ -39,6 +39,6 @@ int main(int argc, char **argv)
         fprintf(stderr, "%s\n", words);
         return 1;
     }
-    sigwait(&ends, &(int){0});                     /* wait for Ctrl-C or SIGTERM */
+    sigwait(&signals, &(int){0});                  /* wait for Ctrl-C or SIGTERM */
     return election_free(election) != ELECTION_OK; /* resigns, so failover is immediate */
 }

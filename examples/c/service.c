@@ -1,8 +1,10 @@
 /*
- * A service of systemd of which one on many machines works: service NAME [REDIS_URL,...], with election-service.service
- * beside this file. It is ready when it takes part, as leader or not; `systemctl status` shows which:
+ * A systemd service that works on one host at a time. Usage: service NAME [REDIS_URL,...]
  *
- *     Status: "leading with token 1790000000000000"        Status: "standing by, alpha leads"
+ * The unit is election-service.service. The service reports readiness once it has joined the election,
+ * and `systemctl status` shows its role:
+ *
+ *     Status: "leading with token 1790000000000000"        Status: "standing by, leader: alpha"
  *
  *     cc service.c -o election-service $(pkg-config --cflags --libs election)
  */
@@ -18,8 +20,8 @@
 #include <unistd.h>
 
 /*
- * What sd_notify() of libsystemd does: a datagram to the socket that systemd names. The protocol is documented and
- * promised not to change (sd_notify(3)), so these lines spare a service another library. Without systemd: nothing.
+ * Implements the stable protocol of sd_notify(3), which avoids a dependency on libsystemd.
+ * Does nothing outside systemd.
  */
 static void notify(const char *state)
 {
@@ -30,7 +32,7 @@ static void notify(const char *state)
         return;
     }
     memcpy(to.sun_path, path, n);
-    to.sun_path[0] = path[0] == '@' ? '\0' : path[0]; /* of the abstract name space */
+    to.sun_path[0] = path[0] == '@' ? '\0' : path[0]; /* abstract namespace */
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     socklen_t bytes = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n);
     if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL, (struct sockaddr *)&to, bytes) < 0) {
@@ -41,15 +43,15 @@ static void notify(const char *state)
     }
 }
 
-static void tell(void *user, const struct election_change *change)
+static void report(void *user, const struct election_change *change)
 {
     char state[ELECTION_NAME_BYTES + 64];
     if (change->self) {
         (void)snprintf(state, sizeof state, "STATUS=leading with token %llu",
                        (unsigned long long)change->token);
     } else {
-        (void)snprintf(state, sizeof state, "STATUS=standing by, %s leads",
-                       change->leader[0] != '\0' ? change->leader : "nobody");
+        (void)snprintf(state, sizeof state, "STATUS=standing by, leader: %s",
+                       change->leader[0] != '\0' ? change->leader : "none");
     }
     notify(state);
 }
@@ -57,37 +59,37 @@ static void tell(void *user, const struct election_change *change)
 static int lead(void *user, struct election_context *context)
 {
     while (election_context_wait(context, 1000) == ELECTION_TIMEOUT) {
-        /* the service's work, in steps much shorter than the lease */
+        /* Do the work here, in steps much shorter than the lease. */
     }
     return 0;
 }
 
 int main(int argc, char **argv)
 {
-    char words[ELECTION_WORDS_BYTES];
+    char message[ELECTION_WORDS_BYTES];
     struct election_config config;
     struct election *election;
-    sigset_t ends;
+    sigset_t signals;
 
-    sigemptyset(&ends);
-    sigaddset(&ends, SIGINT);
-    sigaddset(&ends, SIGTERM);
-    sigprocmask(SIG_BLOCK, &ends, NULL); /* for sigwait() below */
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL); /* for sigwait() below */
 
-    notify("STATUS=standing by, nobody is known to lead"); /* before the first tell() */
+    notify("STATUS=standing by, leader unknown"); /* before the first report() */
     election_config_init(&config);
     config.project = "election-service";
     config.node_id = argv[1];
     config.redis_urls = argc > 2 ? argv[2] : "redis://127.0.0.1:6379";
     config.on_start = lead;
-    config.on_change = tell;
-    config.logger = election_log_stderr; /* which the journal keeps */
-    if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
-        fprintf(stderr, "%s\n", words);
+    config.on_change = report;
+    config.logger = election_log_stderr; /* systemd sends stderr to the journal */
+    if (election_run(&election, &config, message, sizeof message) != ELECTION_OK) {
+        fprintf(stderr, "%s\n", message);
         return 1;
     }
     notify("READY=1");
-    sigwait(&ends, &(int){0});
+    sigwait(&signals, &(int){0});
     notify("STOPPING=1");
     return election_free(election) != ELECTION_OK;
 }

@@ -1,6 +1,6 @@
-// Says at each change whether this pod leads, with Spring WebFlux. No test runs this file.
+// Prints each leadership change of this pod, using Spring WebFlux. No test runs this file.
 //
-// ELECTOR_SSE_URL names the elector (http://localhost:6060/sse), POD_NAME this pod (the host name).
+// ELECTOR_SSE_URL is the sidecar (default: http://localhost:6060/sse). POD_NAME defaults to the host name.
 import java.net.InetAddress
 import java.time.Duration
 import org.springframework.core.ParameterizedTypeReference
@@ -16,13 +16,13 @@ fun main() {
     val me = System.getenv("POD_NAME") ?: InetAddress.getLocalHost().hostName
     val events = WebClient.create(url).get().retrieve()
         .bodyToFlux(object : ParameterizedTypeReference<ServerSentEvent<Leader>>() {})
-        .timeout(Duration.ofSeconds(40))                      // comments are events, too
+        .timeout(Duration.ofSeconds(40))                      // keepalive comments count as events
         .flatMap { event -> Mono.justOrEmpty(event.data()?.name) }
         .onErrorResume { Mono.empty() }
-    Flux.concat(events, Mono.just("")) // the stream is over: does not lead
+    Flux.concat(events, Mono.just("")) // a closed stream ends leadership
         .repeatWhen { it.delayElements(Duration.ofSeconds(1)) }
         .map { it == me }
         .distinctUntilChanged()
-        .doOnNext { leads -> println(if (leads) "I lead" else "I do not lead") }
+        .doOnNext { leads -> println(if (leads) "leader" else "not leader") }
         .blockLast()
 }

@@ -1,7 +1,7 @@
 /*
- * Says whether this pod leads, by asking its elector: cc leader.c -o leader -lcurl
+ * Queries the elector sidecar and prints whether this pod is the leader: cc leader.c -o leader -lcurl
  *
- * ELECTOR_GET_URL names the elector (http://localhost:6060/), POD_NAME this pod (the host name).
+ * ELECTOR_GET_URL is the sidecar (default: http://localhost:6060/). POD_NAME defaults to the host name.
  */
 #include <curl/curl.h>
 #include <stdbool.h>
@@ -10,27 +10,27 @@
 #include <string.h>
 #include <unistd.h>
 
-struct answer {
+struct response {
     char text[1024];
     size_t n;
 };
 
 static size_t keep(char *bytes, size_t size, size_t n, void *user)
 {
-    struct answer *answer = user;
-    if (size * n >= sizeof answer->text - answer->n) {
-        return 0; /* too long to be an elector's: fails the transfer */
+    struct response *response = user;
+    if (size * n >= sizeof response->text - response->n) {
+        return 0; /* abort an oversized response */
     }
-    memcpy(answer->text + answer->n, bytes, size * n);
-    answer->n += size * n;
+    memcpy(response->text + response->n, bytes, size * n);
+    response->n += size * n;
     return size * n;
 }
 
 static bool leads(const char *url, const char *me)
 {
-    struct answer answer = {.n = 0};
+    struct response response = {.n = 0};
     char wanted[300];
-    /* Names of pods need no escapes in JSON, so the text can be compared as it is. */
+    /* Pod names need no JSON escaping, so a substring match is exact. */
     snprintf(wanted, sizeof wanted, "\"name\":\"%s\"", me);
     CURL *curl = curl_easy_init();
     if (curl == NULL) {
@@ -40,10 +40,10 @@ static bool leads(const char *url, const char *me)
     curl_easy_setopt(curl, CURLOPT_TIMEOUT, 2L);
     curl_easy_setopt(curl, CURLOPT_FAILONERROR, 1L);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, keep);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &answer);
-    bool heard = curl_easy_perform(curl) == CURLE_OK;
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &response);
+    bool ok = curl_easy_perform(curl) == CURLE_OK;
     curl_easy_cleanup(curl);
-    return heard && strstr(answer.text, wanted) != NULL;
+    return ok && strstr(response.text, wanted) != NULL;
 }
 
 int main(void)
@@ -53,8 +53,8 @@ int main(void)
     char host[256] = "";
     gethostname(host, sizeof host - 1);
     curl_global_init(CURL_GLOBAL_DEFAULT);
-    puts(leads(url != NULL ? url : "http://localhost:6060/", me != NULL ? me : host) ? "I lead"
-                                                                                     : "I do not lead");
+    puts(leads(url != NULL ? url : "http://localhost:6060/", me != NULL ? me : host) ? "leader"
+                                                                                     : "not leader");
     curl_global_cleanup();
     return 0;
 }

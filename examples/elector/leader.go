@@ -1,6 +1,6 @@
-// Says whether this pod leads, by asking its elector: go run leader.go
+// Queries the elector sidecar and prints whether this pod is the leader: go run leader.go
 //
-// ELECTOR_GET_URL names the elector (http://localhost:6060/), POD_NAME this pod (the host name).
+// ELECTOR_GET_URL is the sidecar (default: http://localhost:6060/). POD_NAME defaults to the host name.
 package main
 
 import (
@@ -14,15 +14,15 @@ import (
 var client = http.Client{Timeout: 2 * time.Second}
 
 func leads(url, me string) bool {
-	answer, err := client.Get(url)
+	response, err := client.Get(url)
 	if err != nil {
-		return false // not heard: does not lead
+		return false // without a response, assume that another pod leads
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	var leader struct {
 		Name string `json:"name"`
 	}
-	return answer.StatusCode == http.StatusOK && json.NewDecoder(answer.Body).Decode(&leader) == nil && leader.Name == me
+	return response.StatusCode == http.StatusOK && json.NewDecoder(response.Body).Decode(&leader) == nil && leader.Name == me
 }
 
 func main() {
@@ -34,8 +34,8 @@ func main() {
 		me, _ = os.Hostname()
 	}
 	if leads(url, me) {
-		fmt.Println("I lead")
+		fmt.Println("leader")
 	} else {
-		fmt.Println("I do not lead")
+		fmt.Println("not leader")
 	}
 }

@@ -1,23 +1,23 @@
 #!/usr/bin/env node
-// Says whether this pod leads, at once and at each change, until Ctrl-C or SIGTERM. Node 18 and later, no packages.
+// Prints the current leader and every change until Ctrl-C or SIGTERM. Requires Node.js 18 or later.
 //
-// ELECTOR_SSE_URL names the elector (http://localhost:6060/sse), POD_NAME this pod (the host name).
+// ELECTOR_SSE_URL is the sidecar (default: http://localhost:6060/sse). POD_NAME defaults to the host name.
 import { hostname } from 'node:os'
 
 const url = process.env.ELECTOR_SSE_URL ?? 'http://localhost:6060/sse'
 const me = process.env.POD_NAME || hostname()
-const SILENCE_MS = 40_000 // the elector says something every 15 s
+const SILENCE_MS = 40_000 // the elector sends a keepalive every 15 s
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
-// The lines of one subscription. Ends or throws when the elector cannot be heard any more.
+// Yields the lines of one subscription. Returns or throws when the connection is lost.
 async function* lines() {
   const hangUp = new AbortController()
   let silence = setTimeout(() => hangUp.abort(), SILENCE_MS)
   try {
-    const answer = await fetch(url, { signal: hangUp.signal })
-    if (!answer.ok) throw new Error(`${url}: ${answer.status}`)
+    const response = await fetch(url, { signal: hangUp.signal })
+    if (!response.ok) throw new Error(`${url}: ${response.status}`)
     let rest = ''
-    for await (const piece of answer.body.pipeThrough(new TextDecoderStream())) {
+    for await (const piece of response.body.pipeThrough(new TextDecoderStream())) {
       clearTimeout(silence)
       silence = setTimeout(() => hangUp.abort(), SILENCE_MS)
       const whole = (rest + piece).split('\n')
@@ -30,7 +30,7 @@ async function* lines() {
   }
 }
 
-// Yields who leads, '' for nobody; null when it is not known.
+// Yields the leader's name, '' if there is no leader, or null if the elector is unreachable.
 async function* leaders() {
   for (;;) {
     try {
@@ -38,7 +38,7 @@ async function* leaders() {
         if (line.startsWith('data:')) yield JSON.parse(line.slice(5)).name
       }
     } catch (error) {
-      console.error(`${error.message}; trying again`)
+      console.error(`${error.message}; retrying`)
     }
     yield null
     await sleep(1000)
@@ -51,7 +51,7 @@ let leads = false
 for await (const leader of leaders()) {
   const was = leads
   leads = leader === me
-  if (leads && !was) console.log(`I, ${me}, lead`) // begin the work here
-  else if (was && !leads) console.log('I lead no more') // end it here, at once
-  if (leader && !leads) console.log(`${leader} leads`)
+  if (leads && !was) console.log(`${me} acquired leadership`) // start the work here
+  else if (was && !leads) console.log('lost leadership') // stop the work here, immediately
+  if (leader && !leads) console.log(`leader: ${leader}`)
 }

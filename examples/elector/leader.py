@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Says whether this pod leads, at once and at each change, until Ctrl-C or SIGTERM. Python's standard library alone.
+"""Prints the current leader and every change until Ctrl-C or SIGTERM. Uses only the standard library.
 
-ELECTOR_SSE_URL names the elector (http://localhost:6060/sse), POD_NAME this pod (the host name)."""
+ELECTOR_SSE_URL is the sidecar (default: http://localhost:6060/sse). POD_NAME defaults to the host name."""
 import http.client
 import json
 import os
@@ -12,11 +12,11 @@ import urllib.request
 
 URL = os.environ.get("ELECTOR_SSE_URL", "http://localhost:6060/sse")
 ME = os.environ.get("POD_NAME") or socket.gethostname()
-SILENCE_S = 40  # the elector says something every 15 s
+SILENCE_S = 40  # the elector sends a keepalive every 15 s
 
 
 def leaders():
-    """Yields who leads, "" for nobody; None when it is not known, because the elector cannot be heard."""
+    """Yields the leader's name, "" if there is no leader, or None if the elector is unreachable."""
     while True:
         try:
             with urllib.request.urlopen(URL, timeout=SILENCE_S) as events:
@@ -34,11 +34,11 @@ def main():
     for leader in leaders():
         was, leads = leads, leader == ME
         if leads and not was:
-            print(f"I, {ME}, lead", flush=True)  # begin the work here
+            print(f"{ME} acquired leadership", flush=True)  # start the work here
         elif was and not leads:
-            print("I lead no more", flush=True)  # end it here, at once
+            print("lost leadership", flush=True)  # stop the work here, immediately
         if leader and not leads:
-            print(f"{leader} leads", flush=True)
+            print(f"leader: {leader}", flush=True)
 
 
 signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""libelection without C, by ctypes: elected.py NAME [REDIS_URL,...]. Ctrl-C moves leadership at once."""
+"""Calls libelection through ctypes to use Redis without an agent. Usage: elected.py NAME [REDIS_URL,...]"""
 import ctypes as c
 import signal
 import sys
@@ -25,8 +25,8 @@ def lead(_, context):
     context = c.c_void_p(context)
     print("leading with token", token(context), flush=True)
     while lib.election_context_wait(context, c.c_int64(1000)) == TIMEOUT:
-        pass  # work, in steps much shorter than the lease; what it raises must be caught, and 1 returned
-    print("leading no more", flush=True)
+        pass  # Do the work here, in steps much shorter than the lease. Catch exceptions and return 1.
+    print("stopped leading", flush=True)
     return 0
 
 
@@ -35,8 +35,8 @@ token.restype = c.c_uint64
 signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM})
 config = Config(size=c.sizeof(Config), project=b"python", node_id=sys.argv[1].encode(), on_start=lead,
                 redis_urls=(sys.argv[2] if len(sys.argv) > 2 else "redis://127.0.0.1:6379").encode())
-election, words = c.c_void_p(), c.create_string_buffer(256)
-if lib.election_run(c.byref(election), c.byref(config), words, c.c_size_t(len(words))) != 0:
-    sys.exit(words.value.decode())
+election, message = c.c_void_p(), c.create_string_buffer(256)
+if lib.election_run(c.byref(election), c.byref(config), message, c.c_size_t(len(message))) != 0:
+    sys.exit(message.value.decode())
 signal.sigwait({signal.SIGINT, signal.SIGTERM})
 sys.exit(lib.election_free(election))

@@ -17,7 +17,7 @@ LEASE_TTL = 3.0  # seconds; the library's defaults, which the minimal example le
 TICK = 0.5 * 1.2
 MACHINE = 1.5  # what a busy machine may add
 LEADING = r"leading with token (\d+)"
-REFUSED = r"token (\d+): refused, a later leader has written"
+REFUSED = r"token (\d+): rejected, a newer leader has written"
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def start():
 
 def token(terminal):
     """Of the leadership that it has begun and not ended; 0: it does not lead."""
-    lines = re.findall(rf"^(?:{LEADING}|leading no more)$", terminal.output, re.M)
+    lines = re.findall(rf"^(?:{LEADING}|stopped leading)$", terminal.output, re.M)
     return int(lines[-1]) if lines and lines[-1] and terminal.running() else 0
 
 
@@ -57,7 +57,7 @@ def test_leadership_moves_at_once_on_ctrl_c_and_within_the_lease_on_kill_9(redis
     first_token = token(first)
     began = time.monotonic()
     assert first.ctrl_c() == 0, first.output
-    assert first.output.endswith("leading no more\n")
+    assert first.output.endswith("stopped leading\n")
     second = the_leader(nodes)
     assert time.monotonic() - began < (LEASE_TTL - TICK) * SLOW  # it did not wait for the lease to lapse
     second_token = token(second)
@@ -97,7 +97,7 @@ def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start):
     main = start("priority", "main", 1, redis.url)
     tokens.append(int(main.says(LEADING)[1]))
     assert f"stopped, token {tokens[0]}\n" in spare.output  # its work had ended when the other's began
-    spare.says("main leads")
+    spare.says("leader: main")
     after = len(spare.output)
     main.kill()
     tokens.append(int(spare.says(LEADING, after)[1]))
@@ -113,7 +113,7 @@ def test_one_program_goes_either_way_to_the_same_election(redis, agents, start):
     direct = start("either", "direct", "--redis", redis.url)
     direct.says(LEADING)
     other = start("either", "other", "--agent", f"127.0.0.1:{agent.http_port}")
-    other.says("direct leads")
+    other.says("leader: direct")
     assert direct.ctrl_c() == 0
     assert int(other.says(LEADING)[1]) > int(re.search(LEADING, direct.output)[1])
     assert subprocess.run([BUILD / "example-either", "a", "--file", "x"], capture_output=True, timeout=10 * SLOW).returncode == 2
@@ -182,17 +182,17 @@ class Manager:
 def test_a_service_tells_systemd_when_it_is_ready_and_who_leads(redis, start, tmp_path, name_space):
     a, b = Manager(str(tmp_path / "a")), Manager(f"\0{tmp_path}/b" if name_space == "abstract" else str(tmp_path / "b"))
     first = start("service", "alpha", redis.url, NOTIFY_SOCKET=str(tmp_path / "a"))
-    a.hears("STATUS=standing by, nobody is known to lead", "READY=1")
+    a.hears("STATUS=standing by, leader unknown", "READY=1")
     a.hears(r"STATUS=leading with token \d+")
     second = start("service", "beta", redis.url, NOTIFY_SOCKET=("@" if name_space == "abstract" else "") + str(tmp_path / "b"))
-    heard = b.hears("STATUS=standing by, alpha leads")
+    heard = b.hears("STATUS=standing by, leader: alpha")
     assert "READY=1" in heard  # a stand-by is ready, too
     first.signal(signal.SIGTERM)
     a.hears("STOPPING=1")
     assert first.ended() == 0
     b.hears(r"STATUS=leading with token \d+")
     redis.kill()
-    b.hears("STATUS=standing by, nobody leads")
+    b.hears("STATUS=standing by, leader: none")
     assert second.running()
 
 

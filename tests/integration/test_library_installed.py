@@ -54,7 +54,7 @@ def leads():
         made.append(terminal)
         terminal.says(r"leading with token \d{16}")
         assert terminal.ctrl_c() == 0
-        assert "leading no more\n" in terminal.output
+        assert "stopped leading\n" in terminal.output
         return terminal
 
     yield run
@@ -209,7 +209,7 @@ def test_a_row_of_postgres_refuses_a_former_leader(tree, redis, fenced_postgres)
         token = int(leader.says(r"(?:a|b) leads with token (\d+)")[1])
         wait_for(lambda: database.sql("SELECT token FROM shard") == str(token), "its write")
         database.sql(f"UPDATE shard SET token = {token + 10**12}, value = 'later'")
-        assert int(leader.says(r"token (\d+): refused, a later leader has written")[1]) == token
+        assert int(leader.says(r"token (\d+): rejected, a newer leader has written")[1]) == token
         assert database.sql("SELECT value FROM shard") == "later"
         assert all(node.ctrl_c() == 0 for node in nodes)
     finally:

@@ -52,11 +52,11 @@ def test_an_application_hears_that_it_leads_and_that_it_leads_no_more(kube, elec
     wait_for(first.leads, "it leads")
     second = electors(kube, "pod-1", strategy="renew")
     one, other = applications(first), applications(second)
-    one.says("I, pod-0, lead")
-    other.says("pod-0 leads")
+    one.says("pod-0 acquired leadership")
+    other.says("leader: pod-0")
     first.stop()
-    one.says("I, pod-0, lead", "I lead no more")
-    other.says("pod-0 leads", "I, pod-1, lead")
+    one.says("pod-0 acquired leadership", "lost leadership")
+    other.says("leader: pod-0", "pod-1 acquired leadership")
     one.interrupt()
     other.interrupt()
 
@@ -65,9 +65,9 @@ def test_an_application_that_cannot_hear_its_elector_leads_no_more(kube, elector
     elector = electors(kube, "pod-0")
     wait_for(elector.leads, "it leads")
     application = applications(elector)
-    application.says("I, pod-0, lead")
+    application.says("pod-0 acquired leadership")
     elector.kill()
-    application.says("I, pod-0, lead", "I lead no more")
+    application.says("pod-0 acquired leadership", "lost leadership")
     application.interrupt()
 
 
@@ -104,10 +104,10 @@ def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_pa
         env = {**os.environ, "ELECTOR_GET_URL": elector.url, "POD_NAME": pod}
         return subprocess.run(command(tmp_path), env=env, capture_output=True, text=True, check=True, timeout=20 * SLOW).stdout
 
-    wait_for(lambda: says("pod-0") == "I lead\n", "an answer in time", 30)  # a busy machine may keep it waiting for more than its limit
-    assert says("pod") == "I do not lead\n"
+    wait_for(lambda: says("pod-0") == "leader\n", "an answer in time", 30)  # a busy machine may keep it waiting for more than its limit
+    assert says("pod") == "not leader\n"
     elector.kill()
-    assert says("pod-0") == "I do not lead\n"
+    assert says("pod-0") == "not leader\n"
 
 
 def test_the_document_lists_every_flag_with_its_variable_and_its_default():
