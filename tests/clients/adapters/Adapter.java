@@ -1,0 +1,175 @@
+import electionagent.client.Election;
+import electionagent.client.ElectionException;
+import electionagent.client.Lease;
+import java.io.BufferedReader;
+import java.io.File;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
+import java.io.InputStreamReader;
+import java.nio.file.Path;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import javax.net.ssl.KeyManagerFactory;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+
+/** Conformance adapter for Java. harness/sdk.py describes the protocol. */
+public class Adapter {
+  static final Map<String, String> args = new HashMap<>();
+  static FileOutputStream journal;
+  static Election election;
+  static volatile Lease current;
+  static volatile String order;
+  static volatile long stopDelay;
+  static volatile long[] offsets = {0, 0};
+
+  static void emit(String event, Object... pairs) {
+    var line = new StringBuilder("{\"event\":\"" + event + "\"");
+    for (int i = 0; i < pairs.length; i += 2) {
+      line.append(",\"").append(pairs[i]).append("\":");
+      if (pairs[i + 1] instanceof String text) {
+        line.append('"').append(text.replace("\\", "\\\\").replace("\"", "\\\"").replace("\n", "\\n")).append('"');
+      } else {
+        line.append(pairs[i + 1]);
+      }
+    }
+    System.out.print(line.append("}\n"));
+  }
+
+  static void report(Throwable e) {
+    String type = e.getClass().getSimpleName().replace("Exception", "").toLowerCase();
+    emit("error", "type", e instanceof ElectionException ? type : "other", "message", e.getMessage());
+  }
+
+  static long now() {
+    return System.nanoTime() / 1_000_000;
+  }
+
+  static Duration ms(String text) {
+    return Duration.ofMillis(Long.parseLong(text));
+  }
+
+  static SSLContext mutualTls(String identity, String caFile) throws Exception {
+    char[] password = "test".toCharArray();
+    var store = KeyStore.getInstance(new File(identity + ".p12"), password);
+    try (var in = new FileInputStream(caFile)) {
+      store.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(in));
+    }
+    var keys = KeyManagerFactory.getInstance("PKIX");
+    keys.init(store, password);
+    var trust = TrustManagerFactory.getInstance("PKIX");
+    trust.init(store);
+    var context = SSLContext.getInstance("TLS");
+    context.init(keys.getKeyManagers(), trust.getTrustManagers(), null);
+    return context;
+  }
+
+  static Election build() throws Exception {
+    var builder = Election.builder(args.get("election"));
+    if (args.containsKey("identity")) {
+      builder.sslContext(mutualTls(args.get("identity"), args.remove("ca_file")));
+    }
+    args.forEach((key, value) -> {
+      switch (key) {
+        case "endpoints" -> builder.endpoints(value.split(","));
+        case "kind" -> builder.kind(value);
+        case "name" -> builder.name(value);
+        case "exact_name" -> builder.exactName(true);
+        case "term" -> builder.term(ms(value));
+        case "grace" -> builder.grace(ms(value));
+        case "priority" -> builder.priority(Integer.parseInt(value));
+        case "metadata" -> builder.metadata(value);
+        case "fail_back_delay" -> builder.failBackDelay(ms(value));
+        case "min_tenure" -> builder.minTenure(ms(value));
+        case "lock_delay" -> builder.lockDelay(ms(value));
+        case "bearer" -> builder.bearer(value);
+        case "bearer_file" -> builder.bearerFile(Path.of(value));
+        case "ca_file" -> builder.caFile(Path.of(value));
+        case "fake_clock" -> builder.clocks(() -> now() + offsets[0], () -> now() + offsets[1]);
+        default -> { }
+      }
+    });
+    return builder.build();
+  }
+
+  static void work(Lease lease) throws Exception {
+    current = lease;
+    byte[] entry = (lease.fencingToken() + "\n").getBytes();
+    emit("started", "token", lease.fencingToken());
+    try {
+      for (; order == null; Thread.sleep(20)) {
+        if (args.containsKey("signal_only") || lease.isValid()) {
+          journal.write(entry);
+        }
+      }
+      if (order.equals("fail")) {
+        throw new Exception("work failed");
+      }
+    } catch (InterruptedException e) {
+      emit("canceled", "reason", lease.reason().orElseThrow().name().toLowerCase());
+      for (long end = now() + stopDelay; now() < end && order == null; Thread.sleep(20)) {
+        if (!lease.remaining().isZero()) {
+          journal.write(entry);
+        }
+      }
+      throw e;
+    } finally {
+      order = null;
+      emit("stopped");
+    }
+  }
+
+  static void run(Election running) {
+    try {
+      running.run(Adapter::work);
+      emit("finished");
+    } catch (Exception e) {
+      report(e);
+    }
+  }
+
+  static void execute(String... words) throws Exception {
+    switch (words[0]) {
+      case "run" -> {
+        Election built = election = build();
+        new Thread(() -> run(built)).start();
+      }
+      case "close" -> {
+        election.close();
+        emit("closed");
+      }
+      case "return", "fail" -> order = words[0];
+      case "leader" -> election.leader().ifPresentOrElse(
+          l -> emit("leader", "name", l.name(), "fencing_token", l.fencingToken(), "metadata", l.metadata()),
+          () -> emit("leader"));
+      default -> {
+        if (words[0].equals("stop_delay")) {
+          stopDelay = Long.parseLong(words[1]);
+        } else if (words[0].equals("jump_clock")) {
+          offsets = new long[] {Long.parseLong(words[1]), Long.parseLong(words[2])};
+        }
+        emit("state", "leader", election.isLeader(), "remaining", current == null ? 0 : current.remaining().toMillis());
+      }
+    }
+  }
+
+  public static void main(String[] arguments) throws Exception {
+    for (String argument : arguments) {
+      String[] pair = argument.split("=", 2);
+      args.put(pair[0], pair[1]);
+    }
+    journal = new FileOutputStream(args.get("journal"), true);
+    var input = new BufferedReader(new InputStreamReader(System.in));
+    for (String line; (line = input.readLine()) != null; ) {
+      try {
+        execute(line.split(" "));
+      } catch (ElectionException e) {
+        report(e);
+      }
+    }
+    System.exit(0);
+  }
+}

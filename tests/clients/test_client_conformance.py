@@ -1,0 +1,289 @@
+"""The contract of the client libraries under faults. The `rig` fixture also checks every test for overlapping leaders."""
+import json
+import shutil
+import threading
+import time
+
+import pytest
+
+from fault_proxy import delay, disconnect, forward, hang, replace, trickle
+from harness import sdk
+from harness.agent import free_port, wait_for
+from harness.events import Events
+
+pytestmark = pytest.mark.thorough
+
+# asyncio shares its transport with the threaded client, so it only runs the scenarios that involve the work.
+with_asyncio = pytest.mark.parametrize("language", [*sdk.LANGUAGES, "asyncio"])
+
+TERM = 6000  # must be renewed during the test, and tolerates a delay of 3 s
+SHORT_TERM = 3000  # must expire during the test
+
+
+def test_keeps_leading_when_agents_are_killed_frozen_and_restarted(rig):
+    first, second, third = rig.cluster(3)
+    leader = rig.leader(first, second, third, term=9000)
+    first.kill()
+    second.pause()
+    rig.keeps_leading(leader)
+    rig.agent = first.start()
+    third.stop()
+    rig.keeps_leading(leader)
+
+
+def test_keeps_leading_when_connections_close_and_the_proxy_dies(rig):
+    leader = rig.leader(rig.proxy, rig.agent, term=TERM)
+    rig.proxy.drop_connections()
+    rig.keeps_leading(leader)
+    rig.proxy.kill()
+    rig.keeps_leading(leader)
+
+
+def test_keeps_leading_through_responses_that_are_not_rejections(rig):
+    faults = [replace(404, "<h1>Not Found</h1>"), replace(409, '{"message":"conflict"}'), replace(502, ""), replace(307, ""),
+              replace(412, '{"code":"UNAVAILABLE"}'), replace(429, '{"code":"EXHAUSTED"}'), replace(400, '{"code":"STANDBY"}'),
+              replace(403, '{"code":"DENIED"}'), replace(404, '{"code":"UNKNOWN_METHOD"}'), replace(200, "Sign in"), replace(200, "null"),
+              replace(200, '{"token":[]}'), replace(200, '{"a":' + "[" * 5000), replace(200, " " * 100000), disconnect]
+    leader = rig.leader(*[rig.proxy] * 20, term=12000)  # no backoff within a round of endpoints
+    rig.proxy.faults["PATCH"] = faults
+    wait_for(lambda: not faults, "every fault to be used")
+    leader.logs("connection to agent restored")
+    assert leader.query()["leader"] and not leader.all("canceled")
+    assert leader.output.count("request to agent failed") == 1
+    assert {request.path for request in rig.proxy.requests} == {rig.PATH}
+
+
+def test_skips_endpoints_that_are_down_or_in_standby(rig):
+    standby = rig.new_agent(DEFAULT_STATE="standby").start()
+    leader = rig.leader(f"127.0.0.1:{free_port()}", standby, rig.agent)
+    assert int(rig.lease()["token"]) == leader.token
+
+
+def test_backs_off_while_the_only_agent_is_in_standby(rig):
+    rig.agent = rig.new_agent(DEFAULT_STATE="standby").start()
+    candidate = rig.candidate()
+    wait_for(lambda: len(rig.proxy.requests) >= 4, "retries")
+    assert rig.proxy.requests[3].at - rig.proxy.requests[1].at >= 0.19
+    assert rig.agent.json("PUT", "/status", {"state": "active"})[0] == 200
+    candidate.expect("started")
+
+
+@with_asyncio
+def test_stops_before_the_lease_expires_and_campaigns_again(rig):
+    """The work relies on the cancellation signal alone, while renewals are trickled, dropped and ignored."""
+    leader = rig.leader(term=TERM, grace=TERM // 3, signal_only=1)
+    name = rig.lease()["leader"]
+    rig.proxy.faults["PATCH"], rig.proxy.default = [trickle, disconnect], hang
+    rig.proxy.faults["POST"] = [forward]
+    rig.rival_wins()
+    assert leader.all("stopped") and leader.expect("canceled")["reason"] == "expiring"
+    assert len(rig.proxy.sent("PATCH")) >= 3, "a trickled response must time out"
+    assert not leader.query()["leader"]
+    rig.proxy.faults.clear()
+    rig.proxy.default = forward
+    rig.rival_resigns()
+    assert leader.expect("started")["token"] > leader.token
+    assert rig.lease()["leader"] != name and rig.proxy.sent("POST")[-1].body["past"] >= leader.token
+
+
+def test_a_grant_that_arrives_after_its_term_starts_no_work(rig):
+    deliver = threading.Event()
+    rig.proxy.faults["POST"] = [delay(deliver.wait)]
+    candidate = rig.candidate(term=1000)
+    wait_for(lambda: rig.agent.json("GET", "/elections/default/job")[1].get("events"), "the grant")
+    rig.rival_wins()
+    deliver.set()
+    wait_for(lambda: len(rig.proxy.sent("POST")) > 1, "the next campaign")
+    assert not candidate.all("started")
+
+
+def test_the_deadline_counts_from_before_the_request(rig):
+    rig.proxy.faults["PATCH"] = [delay(lambda: time.sleep(1))]
+    leader = rig.leader(term=30000)
+    at_agent = rig.lease()["expires_in"]
+    assert 0 < leader.query()["remaining"] <= at_agent, "the client's deadline is later than the agent's"
+
+
+def fake_clock(language):
+    """The other adapters patch their runtime's clocks."""
+    return {"fake_clock": 1} if language in ("go", "java") else {}
+
+
+def test_a_renewal_that_arrives_after_its_term_starts_no_work(rig, language):
+    deliver = threading.Event()
+    rig.proxy.faults.update(PATCH=[delay(deliver.wait)], POST=[forward, hang])
+    candidate = rig.candidate(**fake_clock(language))
+    wait_for(lambda: rig.proxy.sent("PATCH"), "the first renewal")
+    candidate.query("jump_clock 0 600000")
+    deliver.set()
+    wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
+    assert not candidate.all("started")
+
+
+@with_asyncio
+@pytest.mark.parametrize("jump", ["0 600000", "600000 -600000"], ids=["suspend", "clock-set-back"])
+def test_either_clock_ends_leadership(rig, language, jump):
+    leader = rig.leader(**fake_clock(language))
+    assert leader.query("stop_delay 600000")["leader"]
+    assert not leader.query(f"jump_clock {jump}")["leader"], "isLeader() did not read the clock"
+    assert leader.expect("canceled")["reason"] == "expiring"
+    assert not leader.query("jump_clock 0 0")["leader"]
+
+
+def test_a_paused_process_is_not_leader_when_it_resumes(rig):
+    rig.stale_writes_allowed = 1  # the pause can fall between the check and the write
+    leader = rig.leader(term=SHORT_TERM)
+    leader.pause()
+    rig.rival_wins()
+    leader.send("query")
+    leader.go_on()
+    assert not leader.expect("state")["leader"]
+    leader.expect("stopped")
+
+
+@pytest.mark.parametrize("language", ["typescript", "asyncio"])
+def test_a_blocked_event_loop_sees_the_loss_immediately(rig):
+    leader = rig.leader(term=SHORT_TERM)
+    rig.proxy.default = disconnect
+    leader.send(f"block {SHORT_TERM}")
+    rig.rival_wins()
+    assert not leader.expect("state")["leader"]
+    leader.expect("stopped")
+
+
+@with_asyncio
+def test_close_hands_over_between_candidates_with_equal_names(rig):
+    leader = rig.leader(name="host")
+    follower = rig.candidate(name="host")
+    follower.logs("waiting for leadership")
+    assert not follower.query()["leader"]
+    leader.close()
+    assert [event["event"] for event in leader.all("stopped", "closed")] == ["stopped", "closed"]
+    assert leader.expect("canceled")["reason"] == "closed"
+    leader.expect("finished")
+    leader.close()
+    assert follower.expect("started")["token"] > leader.token
+
+
+@with_asyncio
+def test_close_while_waiting_closes_the_connection(rig):
+    disconnected = threading.Event()
+    rig.rival_wins()
+    rig.proxy.faults["POST"] = [forward, lambda exchange: (hang(exchange), disconnected.set())]
+    follower = rig.candidate()
+    wait_for(lambda: len(rig.proxy.sent("POST")) == 2, "the long poll")
+    follower.send("close")
+    assert disconnected.wait(15)  # the poll itself would time out after 25 s
+    follower.expect("finished")
+    assert rig.lease()["leader"] == "rival"
+
+
+def test_close_releases_a_grant_that_is_in_flight(rig):
+    rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), hang(exchange))]
+    candidate = rig.candidate()
+    wait_for(rig.lease, "the grant")
+    candidate.close()
+    rig.rival_wins()
+
+
+@with_asyncio
+def test_resigns_only_after_slow_work_has_returned(rig):
+    leader = rig.leader()
+    leader.query("stop_delay 1500")
+    leader.send("close")
+    rig.rival_wins()
+    leader.expect("stopped")
+    rig.check()
+
+
+@with_asyncio
+def test_stuck_work_is_covered_for_one_term_and_close_is_bounded(rig):
+    leader = rig.leader(term=SHORT_TERM)
+    leader.query("stop_delay 600000")
+    leader.close()
+    leader.logs("work did not stop within one term")
+    wait_for(lambda: not rig.lease(), "the lease to expire")
+    canceled = leader.expect("canceled")["at"]
+    assert {request.method for request in rig.proxy.requests if request.at > canceled} == {"PATCH"}
+
+
+@with_asyncio
+def test_work_that_returns_or_fails_ends_the_run(rig):
+    leader = rig.leader()
+    rig.proxy.faults["DELETE"] = [replace(502, "")]
+    leader.send("return")
+    leader.expect("finished")
+    assert not rig.lease()
+    leader.send("run")
+    leader.expect("started")
+    leader.send("fail")
+    error = leader.expect("error")
+    assert error["type"] == "other" and "work failed" in error["message"]
+    assert not rig.lease() and not leader.all("canceled")
+
+
+def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
+    leader = rig.leader(term=SHORT_TERM, name="worker-1", exact_name=1)
+    assert rig.lease()["leader"] == "worker-1"
+    rig.proxy.faults.update(PATCH=[replace(404, '{"code":"NOT_FOUND"}')], DELETE=[replace(502, "")] * 2)
+    leader.logs("resignation failed")
+    failed = rig.proxy.sent("DELETE")[-1].at
+    started = leader.expect("started")
+    assert started["token"] > leader.token and started["at"] - failed >= SHORT_TERM / 1000 - 0.01
+
+
+def test_handover_with_drain_completes_when_the_work_has_stopped(rig):
+    leader = rig.leader(term=TERM)
+    assert rig.agent.json("PUT", rig.PATH, {"leader": "rival", "term": 600000, "drain": 600000})[0] == 200
+    rig.rival_wins()
+    assert leader.expect("canceled")["reason"] == "lost"
+    assert wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")[-1].body["token"] == leader.token
+
+
+def test_priority_preempts_across_agents_and_languages(rig, language):
+    """fail_back_delay spans several of the preferred candidate's long polls."""
+    other = sdk.adapter_command(sdk.LANGUAGES[sdk.LANGUAGES.index(language) - 1])
+    first, second = rig.cluster(2)
+    leader = rig.leader(first, term=TERM, fail_back_delay=4000)
+    leader.query("stop_delay 200")
+    began = time.monotonic()
+    preferred = rig.leader(second, command=other, term=SHORT_TERM, priority=0, fail_back_delay=4000, metadata="primary")
+    canceled = leader.expect("canceled")
+    assert canceled["reason"] == "preempted" and canceled["at"] - began >= 4
+    assert preferred.token > leader.token and rig.lease()["metadata"] == "primary"
+
+
+def test_priority_works_with_hold_in_both_directions(rig):
+    leader = rig.leader(term=TERM, priority=5)
+    with Events(rig.agent, rig.PATH + "/hold", "-d", json.dumps({"candidate": "holder", "term": 60000, "priority": 3})) as holder:
+        assert leader.expect("canceled")["reason"] == "preempted"
+        wait_for(lambda: any(event["action"] == "elected" for event in holder.told), "the holder to be elected")
+        preferred = rig.candidate(priority=0)
+        wait_for(lambda: any(event["action"] == "drain" for event in holder.told), "the holder to be preempted")
+    preferred.expect("started")
+
+
+# The TypeScript package has one thread, which makes the effect of each bug deterministic.
+BUGS = {
+    "counting from the response": (
+        "lease.js", "this.#sent = sent", "this.#sent = timing_1.startStopwatch()",
+        test_the_deadline_counts_from_before_the_request, "later than the agent's"),
+    "resigning before the work returns": (
+        "candidate.js", "await lease.canceled();", "await lease.canceled(); await this.#release();",
+        test_resigns_only_after_slow_work_has_returned, "two leaders"),
+    "caching isLeader": (
+        "election.js", "lease?.isValid() ?? false", "lease?.signal.aborted === false",
+        lambda rig: test_either_clock_ends_leadership(rig, "typescript", "0 600000"), "did not read the clock"),
+}
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_driver_catches_a_deliberate_bug(bare_rig, tmp_path, bug):
+    name, correct, broken, scenario, finding = BUGS[bug]
+    home = shutil.copytree(sdk.project("typescript"), tmp_path / "mutant")
+    file = home / "node_modules/election-agent-client/dist" / name
+    assert file.read_text().count(correct) == 1
+    file.write_text(file.read_text().replace(correct, broken))
+    bare_rig.command = ["node", home / "adapter.mjs"]
+    with pytest.raises(AssertionError, match=finding):
+        scenario(bare_rig)

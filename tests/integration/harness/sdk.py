@@ -1,0 +1,179 @@
+"""The client libraries as installed packages, and the adapters that drive them.
+
+An adapter (tests/clients/adapters) takes options as KEY=VALUE arguments, with durations in milliseconds. While it leads, it appends its
+fencing token to the file `journal` every 20 ms. It reads commands on stdin and prints events as JSON lines.
+
+    run                       create an election and run it: started, canceled, stopped, and finally finished or error
+    close                     close the election: closed
+    return, fail              make the work return or fail
+    leader                    look up the leader: leader or error
+    query                     report isLeader() and remaining(): state
+    stop_delay MS             keep working for this long after a cancellation: state
+    block MS                  block the event loop: state
+    jump_clock MS MS          set the offsets of the monotonic clock and the boot clock: state
+"""
+import collections
+import fcntl
+import functools
+import hashlib
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from harness import servers
+from harness.program import Program, wait_for
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+SOURCES = ROOT / "tests/clients/adapters"
+EXAMPLES = {"python": ROOT / "examples/python/leader.py", "typescript": ROOT / "examples/javascript/leader.mjs",
+            "go": ROOT / "examples/go/leader.go", "java": ROOT / "examples/java/Leader.java"}
+LANGUAGES = list(EXAMPLES)
+GO_MODULE = "election-agent.example/clients/go"
+JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # halves the CPU time of a short run
+JAVA = ["java", *JVM]
+JAVAC = ["javac", *(f"-J{flag}" for flag in JVM), "-Xlint:all,-path", "-Werror", "-encoding", "UTF-8"]
+
+
+def environment(**variables):
+    inherited = {key: value for key, value in os.environ.items() if not key.startswith(("ELECTION_", "PYTHONPATH"))}
+    offline = {"GOPROXY": "off", "GOSUMDB": "off", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
+    return {**inherited, **offline, "LC_ALL": "C.UTF-8", **{key: str(value) for key, value in variables.items()}}
+
+
+def execute(*command, cwd, **variables):
+    result = subprocess.run(list(map(str, command)), cwd=cwd, env=environment(**variables), capture_output=True, text=True, timeout=500)
+    assert result.returncode == 0, f"{command}:\n{result.stdout}{result.stderr}"
+    return result.stdout
+
+
+def go():
+    return servers.program("go-nocgo", "go")
+
+
+def make_venv(directory):
+    """Debian's packages stay visible, for pip, flit_core and the frameworks in the documentation."""
+    execute("/usr/bin/python3", "-m", "venv", "--without-pip", "--system-site-packages", "venv", cwd=directory)
+    return directory / "venv/bin/python"
+
+
+def install(language, home):
+    if language == "typescript" and not (ROOT / "clients/typescript/node_modules").exists():
+        pytest.skip("the TypeScript compiler is not installed; run tools/deps.sh clients")
+    package = execute(ROOT / "tools/clients.sh", "packages", language, cwd=home).strip()
+    shutil.copy(EXAMPLES[language], home)
+    if language == "python":
+        execute(make_venv(home), "-m", "pip", "install", "--no-index", package, cwd=home)
+        shutil.copy(SOURCES / "adapter.py", home)
+    elif language == "typescript":
+        (home / "package.json").write_text("{}")
+        execute("npm", "install", "--offline", "--no-audit", package, cwd=home)
+        shutil.copy(SOURCES / "adapter.mjs", home)
+    elif language == "go":
+        shutil.copy(SOURCES / "adapter.go", home)
+        for step in (["mod", "init", "adapter"], ["get", GO_MODULE], ["build", "adapter.go"], ["build", "leader.go"]):
+            execute(go(), *step, cwd=home, GOPROXY=(home / "packages/go").as_uri(), GOMODCACHE=home / "modules")
+    else:
+        shutil.copy(package, home / "client.jar")
+        execute(*JAVAC, "-cp", "client.jar", "-d", ".", SOURCES / "Adapter.java", "Leader.java", cwd=home)
+
+
+def fingerprint(language):
+    files = [pathlib.Path(__file__), ROOT / "tools/clients.sh", EXAMPLES[language], *SOURCES.glob("*.*")]
+    for directory, children, names in os.walk(ROOT / "clients" / language):
+        children[:] = set(children) - {"node_modules", "dist", "__pycache__"}
+        files += [pathlib.Path(directory, name) for name in names]
+    return hashlib.sha256(b"".join(file.read_bytes() for file in sorted(files))).hexdigest()
+
+
+@functools.cache
+def project(language):
+    """Returns a directory outside the checkout where the package is installed. Test processes share it until the sources change."""
+    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
+    home = cache / "election-agent-tests" / hashlib.sha256(bytes(ROOT)).hexdigest()[:12] / language
+    home.parent.mkdir(parents=True, exist_ok=True)
+    with open(home.with_suffix(".lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        stamp = home / fingerprint(language)
+        if not stamp.exists():
+            shutil.rmtree(home, ignore_errors=True)
+            home.mkdir()
+            install(language, home)
+            stamp.touch()
+    return home
+
+
+def command(language, program):
+    """`program` is "adapter", or "leader" for the example."""
+    home = project(language)
+    return {"python": [home / "venv/bin/python", home / f"{program}.py"], "typescript": ["node", home / f"{program}.mjs"], "go": [home / program],
+            "java": [*JAVA, "-cp", f"{home}/client.jar:{home}", program.title()]}[language]
+
+
+def adapter_command(language):
+    """`language` is one of LANGUAGES, or "asyncio"."""
+    return [*command("python", "adapter"), "asyncio=1"] if language == "asyncio" else command(language, "adapter")
+
+
+class Adapter(Program):
+    """A running adapter. Each event gets the time of its arrival as `at`."""
+
+    name = "the adapter"
+
+    def __init__(self, command, env=None, **options):
+        super().__init__()
+        self.events = []
+        self.consumed = collections.Counter()
+        arguments = [f"{key}={value}" for key, value in options.items() if value is not None]
+        self.run(*command, *arguments, stdin=subprocess.PIPE, env=environment(**(env or {})))
+        self.send("run")
+
+    def hear(self, line):
+        super().hear(line)
+        if line.startswith("{"):
+            self.events.append({**json.loads(line), "at": time.monotonic()})
+
+    def send(self, command):
+        print(command, file=self.process.stdin, flush=True)
+
+    def all(self, *names):
+        return [event for event in list(self.events) if event["event"] in names]
+
+    def expect(self, name):
+        """Waits for the next event of this type."""
+        try:
+            wait_for(lambda: len(self.all(name)) > self.consumed[name] or not self.reader.is_alive(), name)
+            event = self.all(name)[self.consumed[name]]
+        except (AssertionError, IndexError):
+            raise AssertionError(f"no {name!r} event:\n{self.output[-4000:]}") from None
+        self.consumed[name] += 1
+        return event
+
+    def logs(self, text, times=1):
+        wait_for(lambda: self.output.count(text) >= times, f"the log message {text!r}")
+
+    def query(self, command="query"):
+        self.send(command)
+        return self.expect("state")
+
+    def close(self):
+        self.send("close")
+        self.expect("closed")
+
+    def check_callbacks(self):
+        calls = [event["event"] for event in self.all("started", "stopped")]
+        assert calls == (["started", "stopped"] * len(calls))[:len(calls)], self.output
+
+
+def stale_writes(journal):
+    """Returns the tokens that were written after a greater one."""
+    highest, stale = 0, []
+    for token in map(int, journal.read_text().split("\n")[:-1]):
+        highest = max(highest, token)
+        if token < highest:
+            stale.append(token)
+    return stale
