@@ -2,7 +2,7 @@
 """One table: the agent beside nginx, measured in turn in the same run.
 
     bench/run.py                      everything, about half an hour
-    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,live,library,load,flood,etcd
+    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd
 
 nginx answers `return 200` with one worker: about the least that a server can do for a request. Each case runs in rounds, ours and
 nginx's in turn, and the medians are printed, so that a machine whose speed drifts does not favour one of them. CPU is user + system time
@@ -27,6 +27,7 @@ from typing import cast
 import etcd_compare
 import failover
 import flood
+import handover
 import library
 import live
 import own_load
@@ -341,10 +342,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=int, default=4, help="of each measurement")
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each case")
-    parser.add_argument("--runs", type=int, default=200, help="failover, library, etcd: failovers of each kind")
+    parser.add_argument("--runs", type=int, default=200, help="failover, handover, library, etcd: failovers of each kind")
     parser.add_argument("--live-runs", type=int, default=500, help="live: the same")
     parser.add_argument("--cases", default="", help="redis: only cases with this in their name")
-    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,live,library,load,flood,etcd")
+    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd")
     options = parser.parse_args()
     wanted = options.only.split(",")
     tmp = tempfile.mkdtemp(prefix="election-agent-bench-")
@@ -379,6 +380,8 @@ def main():
             redis_store.bench(make_agent, options, tmp)
         if "failover" in wanted:
             failover.bench_failover(make_agent, options, tmp)
+        if "handover" in wanted:
+            handover.bench(options.runs)
         if "live" in wanted:
             live.bench(make_agent, options, tmp)
         if "library" in wanted:
