@@ -348,6 +348,19 @@ static void note_version(struct hold_session *session, const struct election_ten
     }
 }
 
+/* Whether to end the stream so that the client moves its lease to an agent that still has the store. HTTP clients are left alone:
+ * a program learns of the outage from its own renewals, and curl cannot move. */
+static bool should_fail_over(const struct hold_session *session)
+{
+    struct store *store = session->call->lane->store;
+    struct store_status status;
+    if (session->failures < 2 || !session->call->dialog || session->fast_release || !store_is_shared(store)) {
+        return false;
+    }
+    store_status(store, &status);
+    return status.state == STORE_DOWN;
+}
+
 static void on_renewed(struct election_request *request)
 {
     struct hold_session *session = request->user;
@@ -360,6 +373,11 @@ static void on_renewed(struct election_request *request)
         hold_failed(&session->hold, now_of(session));
     }
     session->uncertain = err != EA_OK;
+    session->failures = err == EA_UNAVAILABLE ? (uint8_t)(session->failures + 1) : 0;
+    if (should_fail_over(session)) {
+        end(session, err, election_store_error(session->call, request));
+        return;
+    }
     end_operation(session);
     if (err == EA_HELD || err == EA_NOT_FOUND) {
         lose(session, err == EA_HELD ? HOLD_CODE_REPLACED : HOLD_CODE_LEASE_ENDED);
@@ -449,6 +467,7 @@ static void on_elected(struct waiter *waiter)
         tenure.version.by == 0 && tenure.version.at != 0; /* the store reported the grant to others too */
     session->uncertain = false;
     session->foreign = 0;
+    session->failures = 0;
     succession_lead(waiter, tenure.token);
     hold_event_elected(session, &tenure.options);
     consider(session, &tenure.options);

@@ -76,6 +76,7 @@ struct hold_session {
     uint64_t heartbeat; /* the number of the last one */
     uint64_t reported;  /* the fencing token in the last `standing` */
     uint8_t foreign;    /* consecutive renewals that found the lease renewed by someone else */
+    uint8_t failures;   /* consecutive failed renewals */
     bool promised;      /* the client may have a lease deadline that did not come from this stream */
     bool uncertain;     /* a changed version is expected, and is no sign of life */
     bool busy;          /* a store operation of the session itself is in flight */

@@ -351,6 +351,32 @@ static void an_agent_that_shuts_down_resigns_for_nobody(void **state)
     a->body.n--;
 }
 
+static void discard(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+{
+}
+
+static void a_leader_is_sent_to_another_agent_when_the_store_is_down(void **state)
+{
+    struct fixture *fx = *state;
+    static struct store_ops shared;
+    shared = *fx->store.base.ops;
+    shared.sharing = STORE_SHARED;
+    shared.peers.publish = discard;
+    fx->store.base.ops = &shared;
+    struct fake_exchange *a = lead_grpc(fx, 2);
+    fixture_advance_ms(fx, TERM / 2);
+    for (int i = 0; i < 2; i++) { /* failures alone do not end the stream */
+        decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
+        fixture_advance_ms(fx, TERM / 10 + 1);
+    }
+    assert_false(a->finished);
+    fx->store.status.state = STORE_DOWN;
+    decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
+    assert_grpc(a, GRPC_FAILED_PRECONDITION, err_text(EA_UNAVAILABLE));
+    assert_string_equal(told(a), "elected a 2");
+    assert_int_equal(fx->store.n, 0); /* the lease is not resigned */
+}
+
 /* --- weather, on a store that decides --- */
 
 #define CLIENTS 6
@@ -583,6 +609,7 @@ int main(void)
         TEST(what_is_closed_after_its_validity_resigns_nothing),
         TEST(an_agent_that_shuts_down_lets_its_leaders_finish),
         TEST(an_agent_that_shuts_down_resigns_for_nobody),
+        TEST(a_leader_is_sent_to_another_agent_when_the_store_is_down),
         TEST(no_weather_makes_two_leaders),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
