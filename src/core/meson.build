@@ -23,6 +23,7 @@ core_lib = static_library(
     'quorum/command.c',
     'quorum/extend.c',
     'quorum/handover.c',
+    'quorum/holdoff.c',
     'quorum/join.c',
     'quorum/leader.c',
     'quorum/line.c',

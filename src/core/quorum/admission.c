@@ -11,6 +11,7 @@
  *       all reachable are blank: a fresh deployment: final marker ───────────────► ready
  *       else the same: floor = their maximum and our clock: final ───────────────► ready
  *       which goes for the last of them, too, as long as the others are too few to be its witnesses
+ *       a single node is not restocked; it waits out its hold-off (holdoff.c)
  *
  * A census is one read of every connected node. Everything is decided on reads of the present census, and everything is
  * written under the condition that the marker is the one that was read: what happened to a node in between (a
@@ -74,6 +75,7 @@ static void mark(struct quorum *q, struct node *node, struct quorum_marker next,
     node->cmd.floor = floor;
     node->cmd.ceiling = ceiling;
     node->cmd.max_term_ms = max_term_ms;
+    node->cmd.holdoff = holdoff_is_active(q) && next.nonce == node->marker.nonce ? holdoff_update(q) : NULL;
     node_send(q, node, QUORUM_NODE_MARK);
 }
 
@@ -82,8 +84,12 @@ static void mark_recovering(struct quorum *q, struct node *node, const char *why
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.there || node->marker.blank);
+    blank = blank && (q->n > 1 || !q->was_ready); /* or a new agent would skip the hold-off */
     uint64_t nonce = rng_next(&q->rng);
-    node_move(q, node, QUORUM_NODE_CHECKING, why);
+    if (!node->evicted || node->marker.nonce == 0 ||
+        node_state(node) != QUORUM_NODE_RECOVERING) { /* renewals continue while it keeps evicting */
+        node_move(q, node, QUORUM_NODE_CHECKING, why);
+    }
     node_unsure(node);
     node->nonce = nonce != 0 ? nonce : 1;
     mark(q, node, marker_of(node, node->nonce, blank), 0, 0, 0);
@@ -119,9 +125,15 @@ const char quorum_why_recovering[] =
     "its memory is not proven: it helps nobody to win until what runs has been put back there, which begins "
     "after redis.operation_timeout and takes a moment";
 
+static const char why_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
+static const char why_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
+
 /* As long as it takes when all goes well; then the longest term, unless what runs can be put back after all. */
 int64_t admission_wait_ms(const struct quorum *q, const struct node *node)
 {
+    if (holdoff_is_active(q)) {
+        return holdoff_left_ms(q);
+    }
     int64_t passed_ms = mono_sub(q->now.mono, node->since) / 1000;
     int64_t soon_ms = 2 * q->options.operation_timeout_ms;
     int64_t wait_ms = passed_ms < soon_ms ? soon_ms / 2 : wait_us(node->wait_ms) / 1000;
@@ -134,7 +146,7 @@ static void tell_wait(struct quorum *q, struct node *node)
     char why[200];
     int64_t wait_ms = admission_wait_ms(q, node);
     bool late = mono_sub(q->now.mono, node->since) / 1000 >= 2 * q->options.operation_timeout_ms;
-    if (node->told || !late || node->whole || wait_ms == 0 || q->hooks.node == NULL) {
+    if (q->n == 1 || node->told || !late || node->whole || wait_ms == 0 || q->hooks.node == NULL) {
         return;
     }
     node->told = true;
@@ -166,7 +178,10 @@ static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
     if (node_state(node) == QUORUM_NODE_READY) {
         node_move(q, node, QUORUM_NODE_CHECKING, "another agent found its memory in doubt");
     }
-    node_move(q, node, QUORUM_NODE_RECOVERING, quorum_why_recovering);
+    node_move(q, node, QUORUM_NODE_RECOVERING,
+              node->evicted ? why_evicted
+              : q->n == 1   ? why_holdoff
+                            : quorum_why_recovering);
 }
 
 /* The marker names the replication's id, which is another one by now. Who reads it may know the id of a moment ago, and
@@ -190,19 +205,27 @@ void admission_read(struct quorum *q, struct node *node, const struct quorum_rep
     node->marker = reply->marker;
     node->floor = reply->floor;
     node->ceiling = reply->ceiling;
+    node->read_us = reply->node_us;
+    node->recent_term_ms = reply->recent_term_ms;
+    node->synced_ms = reply->synced_ms;
+    node->holdoff = reply->holdoff;
     bool longer = reply->max_term_ms > node->max_term_ms;
     node->max_term_ms = reply->max_term_ms;
     q->seen_term_ms = max_term(q->seen_term_ms, reply->max_term_ms);
     node->census = node->cmd_census;
     bool ours = of_this_server(node, &reply->marker);
     bool final = ours && reply->marker.nonce == 0;
+    node->evicted = ours && (reply->evicted || (node->evicted && !final));
     if (!ours) {
         mark_recovering(q, node,
                         reply->marker.there ? "it has restarted, or its data is another server's"
                                             : "it remembers nothing");
     } else if (stepped && (final || same)) {
         mark_recovering(q, node, "its clock stepped: leases may have ended early");
+    } else if (reply->evicted) {
+        mark_recovering(q, node, why_evicted);
     } else if (final) {
+        q->recent_term_ms = reply->recent_term_ms;
         node_move(q, node, QUORUM_NODE_READY,
                   q->memory_was_lost
                       ? "ready, after a majority's memory was lost: from there on clocks order the tokens"
@@ -330,15 +353,18 @@ static void bring_on_unvouched(struct quorum *q, struct node *node, const struct
     uint64_t clock = max_token(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
     clock = clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US ? clock + QUORUM_AHEAD_US : clock;
     uint64_t floor = max_token(c->any_floor, clock);
+    bool unrecorded = holdoff_is_active(q) && holdoff_update(q) != NULL;
+    bool over = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0 : node->whole || waited(q, node, wait_ms);
     node->wait_ms = wait_ms;
     if (fresh) {
         HOLDS(q, I21, c->ready == 0 && c->blank == c->recovering && node->marker.blank);
         mark(q, node, marker_of(node, 0, false), 0, 0, 0);
-    } else if (node->whole || waited(q, node, wait_ms)) {
+    } else if (over) {
         HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
         q->memory_was_lost = true;
         mark(q, node, marker_of(node, 0, false), floor, floor, c->any_term_ms);
-    } else if (node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
+    } else if (unrecorded ||
+               node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
         mark(q, node, node->marker, 0, 0, longest_ms);
     }
 }

@@ -297,6 +297,14 @@ void attempt_block(struct quorum *q, struct attempt *a, enum phase resume)
     a->resume = resume;
     attempt_move(a, PHASE_BLOCKED);
     q->n_blocked++;
+    a->blocked = true;
+}
+
+static void unblock(struct quorum *q, struct attempt *a)
+{
+    q->n_blocked -= a->blocked ? 1 : 0;
+    a->blocked = false;
+    a->awaits_term = false;
 }
 
 void attempt_unblock_all(struct quorum *q)
@@ -305,7 +313,7 @@ void attempt_unblock_all(struct quorum *q)
     for (struct attempt *a = q->attempts; a != NULL && q->n_blocked > 0; a = next) {
         next = a->next;
         if (attempt_phase(a) == PHASE_BLOCKED) {
-            q->n_blocked--;
+            unblock(q, a);
             a->ops->start(q, a);
             attempt_settle(q, a);
         }
@@ -321,7 +329,11 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct slot *s, const st
     if (reply->answer == QUORUM_AMNESIAC && !s->recovering) {
         node_suspect(q, node);
     }
-    a->ops->note(q, a, s, reply);
+    if (s->cmd.verb == QUORUM_TERM) {
+        holdoff_note_term(q, a, reply);
+    } else {
+        a->ops->note(q, a, s, reply);
+    }
     s->mended = s->mended || (s->cmd.verb == QUORUM_REPAIR && reply->answer == QUORUM_OK);
     if (a->won || (a->request == NULL && q->faults.undo_before_reply)) {
         s->held = HELD_NONE;
@@ -331,8 +343,11 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct slot *s, const st
     if (a->request != NULL && !owing && wants_asking(q, a, s)) {
         a->ops->ask(q, a, s);
     }
-    if (a->request != NULL) {
-        a->ops->judge(q, a, s, reply);
+    if (a->awaits_term) {
+        unblock(q, a);
+        a->ops->start(q, a);
+    } else if (a->request != NULL) {
+        a->ops->judge(q, a, s->cmd.verb != QUORUM_TERM ? s : NULL, reply);
     } else if (!owing && !s->out && node_usable(node)) {
         a->ops->after(q, a, s);
     }
@@ -437,7 +452,7 @@ void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const cha
     a->request = NULL;
     a->names.metadata = STR("");
     wheel_stop(&q->wheel, &a->timer);
-    q->n_blocked -= attempt_phase(a) == PHASE_BLOCKED ? 1 : 0;
+    unblock(q, a);
     attempt_move(a, PHASE_OVER);
     while (request != NULL) { /* and those that joined */
         struct election_request *next = request->next;
@@ -508,6 +523,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
         .elected_at = {(int64_t)token}, /* an estimate: tokens come from the hybrid clock */
         .renewed_at = q->now.wall,
     };
+    q->recent_term_ms = a->term_ms > q->recent_term_ms ? a->term_ms : q->recent_term_ms;
     running_put(q, &a->names, a->claim, a->valid_until);
     attempt_answer(q, a, EA_OK, NULL);
     if (attempt_pending(q, a) > 0) {

@@ -298,6 +298,9 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
         answer(q, a, EA_UNAVAILABLE, why_late); /* I6; scenario 16 */
         return;
     }
+    if (!holdoff_confirms(q, a)) {
+        return;
+    }
     struct election_event event = {
         .at = q->now.wall,
         .action = ACTION_ELECTED,
@@ -617,6 +620,9 @@ static void campaign_judge(struct quorum *q, struct attempt *a, struct slot *jus
 
 static void begin(struct quorum *q, struct attempt *a)
 {
+    if (!holdoff_admits(q, a)) {
+        return;
+    }
     if (a->claim.owner.clock == 0) {
         a->claim.owner = quorum_owner_new(q);
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
@@ -646,7 +652,7 @@ static void retry(struct quorum *q, struct attempt *a)
     }
     if (ready < q->majority || a->n_tried == QUORUM_CLAIMS_MAX) {
         wait_and_retry(q, a);
-    } else {
+    } else if (holdoff_admits(q, a)) {
         start_set(q, a);
     }
 }

@@ -18,8 +18,8 @@
  * QUORUM_DROPPED. One that was sent is waited for until the connection ends.
  *
  * The end of a connection. All its commands are answered QUORUM_LOST (sent) or QUORUM_DROPPED (not sent),
- * then quorum_node_down() is called. What was sent may have run, or may still run later, until the server has
- * killed the old connection (CLIENT KILL ID), which the next connection does first of all.
+ * then quorum_node_down() is called. What was sent may have run, or may still run later, at any time. The
+ * next connection tries to kill the old one (CLIENT KILL ID), but safety does not depend on that.
  */
 #ifndef EA_CORE_QUORUM_COMMAND_H
 #define EA_CORE_QUORUM_COMMAND_H
@@ -79,6 +79,15 @@ bool quorum_marker_is(const struct quorum_marker *a, const struct quorum_marker 
 /* It was written for that process, under that nonce (0: it is final). */
 bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
 
+/* The last possible data loss of a deployment's only node (holdoff.c). Times are on the node's clock. */
+struct quorum_holdoff {
+    uint64_t nonce;    /* of the recovering marker; 0: no loss is recorded */
+    int64_t start_ms;  /* the loss happened before this time */
+    int64_t synced_ms; /* the node's data is complete up to this time */
+    int64_t term_ms;   /* the term assumed for every election */
+    int64_t factor;    /* how many terms to wait: 2 after a promotion, otherwise 1 */
+};
+
 /* The names of an attempt: the election is addressed by (kind, election). Each at most NAME_BYTES_MAX bytes
  * (kind: KIND_BYTES_MAX), see core/names.h. `hash` is of (kind, election), the same in every agent and
  * release: in sharding mode it picks the shard. */
@@ -104,6 +113,7 @@ struct quorum_names {
  *   F         max(fence, floor), a missing one counting as 0.
  *   amnesiac  the node's marker is not one of its run id (that of the hello facts of the connection that carries
  *             the command) without a nonce. The replication's id is not looked at: it changes when a first replica comes.
+ *             A node is also amnesiac if it has evicted a key since a new nonce was last written.
  *   write(name, t, owner): lease = name, tenure = (t, owner, name), both with PX = max(term_ms, what is
  *             left of this name's own lease).
  *   refresh:  the fence expires 7 days after the lease again.
@@ -122,6 +132,7 @@ struct quorum_names {
     VERB(RESTORE, "restore", true)               \
     VERB(RESTORE_EXPIRY, "restore_expiry", true) \
     VERB(READ, "read", false)                    \
+    VERB(TERM, "term", true)                     \
     VERB(NODE_READ, "node_read", true)           \
     VERB(NODE_MARK, "node_mark", true)           \
     VERB(NODE_RAISE, "node_raise", true)         \
@@ -207,15 +218,18 @@ const char *quorum_verb_word(enum quorum_verb verb); /* "claim" */
  *                -> NONE fence, fence_alone; NAME name, token, left_ms (-1: not known), owner, fence, fence_alone;
  *                AMNESIAC fence, fence_alone: if exact, by an amnesiac node where no T is: also where a bare lease is, which
  *                may have been set since it forgot.
+ * TERM           -> OK max_term_ms (the term of the election's last grant, or 0), expires_ms (the end of its last
+ *                lease; -1: unknown).
  *
  * Nodes (cluster: the slot of this quorum object). Never more than one of these is under way per node.
  *
  * NODE_READ      -> OK marker, floor, ceiling, max_term_ms (a missing one is 0), node_us (the server's
- *                clock, TIME).
+ *                clock, TIME), evicted. A single node also returns holdoff, synced_ms (the time of the last
+ *                NODE_RAISE) and recent_term_ms (at least every term that was running then or written since).
  * NODE_MARK      (marker_old, marker, floor, ceiling, max_term_ms) the marker is not exactly marker_old:
  *                CHANGED, and nothing is written. Else floor, ceiling and max_term become at least the
  *                given (0: left alone) and the marker is `marker`, unless equal; none of the four expires:
- *                OK.
+ *                OK. `holdoff` is stored too, if given.
  *                -> as NODE_READ, with the values as they are now, both for OK and for CHANGED.
  * NODE_RAISE     (ceiling, max_term_ms) amnesiac: AMNESIAC. Else both become at least the given: OK.
  *                -> OK ceiling, max_term_ms as they are now; AMNESIAC.
@@ -256,6 +270,7 @@ struct quorum_command {
             uint64_t ceiling;
             int64_t max_term_ms;
             uint64_t cursor;
+            const struct quorum_holdoff *holdoff; /* NULL: unchanged */
         };
     };
 
@@ -307,6 +322,10 @@ struct quorum_reply {
     uint64_t ceiling;
     int64_t max_term_ms;
     int64_t node_us;
+    bool evicted;
+    int64_t recent_term_ms;
+    int64_t synced_ms;
+    struct quorum_holdoff holdoff;
     uint64_t cursor;
     const struct quorum_election *elections;
     size_t n_elections;

@@ -245,6 +245,13 @@ static bool held_without_tenure(struct quorum *q, struct attempt *a, const struc
     return false;
 }
 
+/* The only node has lost a lease that this agent is about to restore (mend.c). */
+static bool is_being_restored(const struct quorum *q, const struct attempt *a)
+{
+    const struct running *r = q->n == 1 ? running_find(q, &a->names) : NULL;
+    return r != NULL && r->claim.token == a->known && r->lacking != 0;
+}
+
 /* No q nodes hold one token under our owner, nor will by the answers that can still come to the looks. */
 static void judge_thin(struct quorum *q, struct attempt *a, const struct slot *just,
                        const struct quorum_reply *reply)
@@ -264,7 +271,7 @@ static void judge_thin(struct quorum *q, struct attempt *a, const struct slot *j
     if (possible && t.pending + t.refilling > 0) {
         return;
     }
-    if (t.missing >= q->majority) {
+    if (t.missing >= q->majority && !is_being_restored(q, a)) {
         running_drop(q, &a->names, a->names.candidate);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (t.pending + t.refilling == 0 && !held_without_tenure(q, a, just, reply)) {

@@ -28,6 +28,16 @@ struct quorum;
     FAULT(claim_all_at_once)   /* a tenure is replaced while another attempt may complete it */             \
     FAULT(undo_before_reply)   /* a silent node's undo is forgotten */                                      \
     FAULT(refill_unchecked)    /* a tenure is refilled without looking at F and at who is missing */        \
+    FAULT(holdoff_one_term)    /* a promotion is waited out for one term only */                            \
+    FAULT(holdoff_adopts)      /* a campaign can adopt a lease during a hold-off */                         \
+    FAULT(holdoff_no_request)  /* the requested term is ignored */                                          \
+    FAULT(holdoff_no_election) /* the stored term of the election is ignored */                             \
+    FAULT(holdoff_no_recent)   /* the terms of other elections are ignored */                               \
+    FAULT(holdoff_no_setting)  /* store.holdoff is ignored */                                               \
+    FAULT(holdoff_uncapped)    /* one long term delays all elections */                                     \
+    FAULT(holdoff_stale_terms) /* terms that have expired still count */                                    \
+    FAULT(holdoff_restarts)    /* each agent starts the hold-off again */                                   \
+    FAULT(holdoff_not_carried) /* a second loss discards the running hold-off */                            \
     FAULT(count_recovering)    /* recovering nodes count like ready ones */
 
 struct quorum_faults {

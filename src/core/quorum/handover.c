@@ -14,6 +14,9 @@ static const char *const why_late = "no validity was left when the answer was kn
 
 static void handover_start(struct quorum *q, struct attempt *a)
 {
+    if (!holdoff_admits(q, a)) {
+        return;
+    }
     if (a->claim.owner.clock == 0) {
         a->claim.owner = quorum_owner_new(q);
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
@@ -109,6 +112,9 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
     bool led = was_led(q, a);
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
         attempt_fail(q, a, EA_UNAVAILABLE, why_late);
+        return;
+    }
+    if (!holdoff_confirms(q, a)) {
         return;
     }
     struct election_event event = {

@@ -10,6 +10,7 @@
  *   join.c       equal reads and extends are asked once
  *   node.c       what we think of each node, one command about it at a time; raising ahead
  *   admission.c  how a node without proven memory comes back
+ *   holdoff.c    the wait after the only node may have lost leases
  *   check.c      what must hold between two calls
  *   running.c    what runs through us
  *   mend.c       puts back what nodes lack;  restock.c  all of it, on nodes whose memory is in doubt
@@ -71,6 +72,12 @@ struct node {
     uint64_t floor;
     uint64_t ceiling;
     int64_t max_term_ms;
+
+    int64_t recent_term_ms;
+    int64_t read_us; /* its clock */
+    int64_t synced_ms;
+    struct quorum_holdoff holdoff;
+    bool evicted; /* that caused the present recovery */
 
     /* Recovering: what was proven under this nonce stands on the node; how long to wait from `since`, unless what runs
      * was put back before (restock.c): then it is whole. */
@@ -199,6 +206,8 @@ struct attempt {
     bool again;                   /* handover: with a higher token */
     bool queued;                  /* behind a head, or on the list of heads that start: not freed */
     bool dead;                    /* on quorum->dead */
+    bool blocked;                 /* counted in quorum->n_blocked */
+    bool awaits_term;             /* blocked until the next reply: see holdoff_admits() */
     bool undo_counted;
     unsigned round;
     unsigned n_tried;
@@ -213,6 +222,8 @@ struct attempt {
     struct wall wall;
     int32_t term_ms;
     int32_t priority;
+    uint64_t holdoff_nonce; /* the hold-off for which stored_term_ms was read */
+    int64_t stored_term_ms;
     uint64_t past;
     uint64_t known;            /* extend, resign, mend: the token that we have reason to expect; 0: none */
     struct quorum_claim claim; /* the owner of this attempt, and its token */
@@ -295,10 +306,13 @@ struct quorum {
     struct mono census_at;
     struct mono reachable_since; /* when a server last came up: the start of the patience for the others */
     bool memory_was_lost;
-    bool was_ready;       /* a node, since this object was made: then nothing is fresh any more */
-    bool proving;         /* see below */
-    bool rejecting;       /* quorum_set_rejecting() */
-    int64_t seen_term_ms; /* the longest that any node ever remembered */
+    bool was_ready;                /* a node, since this object was made: then nothing is fresh any more */
+    bool proving;                  /* see below */
+    bool rejecting;                /* quorum_set_rejecting() */
+    int64_t seen_term_ms;          /* the longest that any node ever remembered */
+    struct quorum_holdoff holdoff; /* being written */
+    int64_t recent_term_ms;        /* as the only node last reported it while ready, or granted here since */
+    struct mono holdoff_until;     /* the latest end that a rejected request was given */
     /* Raising ahead: what is wanted; what is being proven, by reads sent after `proof_seq`; what stands. */
     uint64_t want_ceiling;
     int64_t want_term_ms;
@@ -556,6 +570,20 @@ void node_unsure(struct node *node);
 /* A majority has forgotten: nothing is proven any more. */
 void node_unsure_all(struct quorum *q);
 void node_poll(struct quorum *q);
+
+/* --- holdoff.c --- */
+
+/* The only node is recovering, and the deployment is not new. */
+bool holdoff_is_active(const struct quorum *q);
+/* The time left of the wait that applies to all elections. */
+int64_t holdoff_left_ms(const struct quorum *q);
+/* The record that the recovering node must store; NULL if it is up to date. */
+const struct quorum_holdoff *holdoff_update(struct quorum *q);
+/* Call before a campaign or handover sends anything. If false, the attempt is now blocked or answered. */
+bool holdoff_admits(struct quorum *q, struct attempt *a);
+/* Call before it succeeds, since a hold-off may have started meanwhile. If false, the attempt is answered. */
+bool holdoff_confirms(struct quorum *q, struct attempt *a);
+void holdoff_note_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply);
 
 /* --- admission.c --- */
 

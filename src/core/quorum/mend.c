@@ -154,8 +154,8 @@ static struct tally tally_slots(const struct quorum *q, const struct attempt *a,
         bool forgot = s->recovering && s->seen.token == 0 && s->fence_alone <= token;
         t.most_holding += holds || forgot ? 1 : 0;
         t.ready_holding += holds && !s->recovering ? 1 : 0;
-        /* A floor on a recovering node is a copy that says nothing of this election. */
-        t.above = t.above || (!holds && (s->recovering ? s->fence_alone : s->fence) > token);
+        /* A floor on a recovering node is a copy that says nothing of this election. Nor does that of a single node, whose hold-off covers the lease. */
+        t.above = t.above || (!holds && (s->recovering || q->n == 1 ? s->fence_alone : s->fence) > token);
         t.left_ms = holds && s->left_ms > t.left_ms ? s->left_ms : t.left_ms;
     }
     return t;

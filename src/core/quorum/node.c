@@ -72,7 +72,8 @@ static void schedule_poll(struct quorum *q)
 {
     unsigned coming = node_count(q, QUORUM_NODE_CHECKING) + node_count(q, QUORUM_NODE_RECOVERING);
     bool any = coming + node_count(q, QUORUM_NODE_READY) > 0;
-    struct mono at = mono_add_ms(q->now.mono, coming > 0 ? QUORUM_CENSUS_MS : QUORUM_POLL_MS);
+    bool waiting = holdoff_is_active(q) && q->n_thin == 0 && holdoff_left_ms(q) > QUORUM_POLL_MS;
+    struct mono at = mono_add_ms(q->now.mono, coming > 0 && !waiting ? QUORUM_CENSUS_MS : QUORUM_POLL_MS);
     wheel_start(&q->wheel, &q->poll, any ? at : MONO_NEVER);
 }
 

@@ -345,6 +345,9 @@ void quorum_status(const struct quorum *q, struct quorum_status *out)
         .claims_low = q->claims_low,
         .repairs = q->repairs,
         .thin = q->n_thin,
+        .holding_off = holdoff_is_active(q),
+        .wait_ms =
+            mono_before(q->now.mono, q->holdoff_until) ? mono_sub(q->holdoff_until, q->now.mono) / 1000 : 0,
     };
     for (unsigned i = 0; i < q->n; i++) {
         int64_t wait_ms = admission_wait_ms(q, &q->nodes[i]);

@@ -66,7 +66,8 @@ struct quorum_hello {
     char run_id[QUORUM_ID_BYTES];
     char replication_id[QUORUM_ID_BYTES];
     bool master;
-    bool evicts; /* maxmemory is set and its policy is not noeviction */
+    bool evicts;          /* maxmemory is set, and the policy can evict any key, including the marker */
+    bool evicts_volatile; /* it evicts only keys with an expiry, which the scripts detect */
     /* Its replication's id is no heritage of another one (master_replid2 is zero). The id of a master changes when its
      * first replica comes, which a backup is too, and when the last one is long gone: nothing is lost by that. Of one that
      * was a replica itself and was made master the former id is known. */
@@ -76,6 +77,9 @@ struct quorum_hello {
 
 /* Why such a server can be no node, in words; NULL: it can. */
 const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_eviction);
+
+/* The time left of a hold-off at `node_ms` on the node's clock, for an election with this term. */
+int64_t quorum_holdoff_left_ms(const struct quorum_holdoff *holdoff, int64_t term_ms, int64_t node_ms);
 
 struct quorum_hooks {
     void (*send)(void *arg, struct quorum_command *command);
@@ -98,6 +102,7 @@ struct quorum_options {
     uint64_t seed;                /* of random waits, nonces and hashes */
     int64_t operation_timeout_ms; /* redis.operation_timeout */
     int64_t max_term_ms;          /* lease.max_term */
+    int64_t holdoff_ms;           /* store.holdoff */
     bool allow_eviction;          /* redis.allow_eviction */
     bool shared;                  /* foreign agents lead with the same lease keys, by name alone */
     unsigned running_max;         /* tenures of ours that are remembered while they run; 0: a million */
@@ -163,6 +168,7 @@ struct quorum_status {
     unsigned ready;
     unsigned recovering;
     unsigned quorum;      /* how many decide */
+    bool holding_off;     /* the only node is recovering: it renews leases but grants none */
     bool memory_was_lost; /* by a majority at once, since this object was made */
     uint64_t attempts;    /* under way, also those only waiting for their undos */
     uint64_t undos;       /* attempts whose undo is not answered yet */

@@ -129,7 +129,7 @@ void restock_poll(struct quorum *q)
     unsigned ready = node_count(q, QUORUM_NODE_READY);
     unsigned recovering = node_count(q, QUORUM_NODE_RECOVERING);
     bool heard = ready >= q->witnesses || ready + recovering == q->n;
-    if (restock->on || !heard || mono_before(q->now.mono, restock->next_at)) {
+    if (q->n == 1 || restock->on || !heard || mono_before(q->now.mono, restock->next_at)) {
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {

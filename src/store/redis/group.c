@@ -244,10 +244,13 @@ static bool weigh(struct redis_group *group, const struct quorum_status *status)
     unsigned refusing = 0;
     for (size_t i = 0; i < lane->store->n_nodes; i++) {
         const struct redis_seat *seat = &group->seats[i];
-        refusing += seat->state == QUORUM_NODE_READY && seat->server != NULL && seat->server->refuses;
+        bool serves = seat->state == QUORUM_NODE_READY || status->holding_off;
+        refusing += serves && seat->server != NULL && seat->server->refuses;
     }
-    bool up = status->ready >= status->quorum + refusing;
-    quorum_set_rejecting(group->quorum, !up && status->ready >= status->quorum);
+    /* The agent stays ready during a hold-off, so that load balancers still deliver renewals. */
+    unsigned serving = status->holding_off ? 1 : status->ready;
+    bool up = serving >= status->quorum + refusing;
+    quorum_set_rejecting(group->quorum, !up && serving >= status->quorum);
     return up;
 }
 
@@ -368,6 +371,7 @@ struct redis_group *group_new(struct redis_lane *lane, unsigned index)
         .seed = rng_next(loop_rng(lane->loop)),
         .operation_timeout_ms = store->redis.operation_timeout_ms,
         .max_term_ms = store->options.max_term_ms,
+        .holdoff_ms = store->redis.holdoff_ms,
         .allow_eviction = store->redis.allow_eviction,
         .shared = store->keys.layout != REDIS_FLAT,
         .running_max = small ? CLUSTER_RUNNING : 0,

@@ -29,7 +29,7 @@ static bool note(struct redis_health *health, enum quorum_node_state state, cons
 }
 
 static void tell(struct redis_store *store, struct redis_health *health, const struct redis_conn *conn,
-                 enum quorum_node_state state, const char *why)
+                 enum quorum_node_state state, const char *why, int64_t holdoff_ms)
 {
     const char *name = conn->options.address->text;
     uv_mutex_lock(&store->lock);
@@ -53,6 +53,10 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
                  LOG_TEXT("was", quorum_node_state_word(before)));
     } else if (state == QUORUM_NODE_CHECKING) {
         log_debug("redis", "node is being looked at", LOG_TEXT("node", name), LOG_TEXT("why", why));
+    } else if (holdoff_ms > 0) {
+        log_warning("redis", "hold-off in effect; leases can be renewed but not granted",
+                    LOG_TEXT("node", name), LOG_TEXT("state", word),
+                    LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", why));
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
         /* Every new deployment begins so, and is over it in a moment: nothing to be alarmed by. */
         log_info("redis", "node does not count yet", LOG_TEXT("node", name), LOG_TEXT("state", word),
@@ -66,7 +70,7 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
 void health_address(struct redis_store *store, unsigned node, unsigned position,
                     const struct redis_conn *conn, enum quorum_node_state state, const char *why)
 {
-    tell(store, health_of(store, node, position), conn, state, why);
+    tell(store, health_of(store, node, position), conn, state, why, 0);
 }
 
 void health_node(struct redis_server *server, enum quorum_node_state state, const char *why)
@@ -87,7 +91,10 @@ void health_group_node(struct redis_group *group, unsigned node, enum quorum_nod
         return;
     }
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
-    tell(store, health_of(store, node, position), &server->conn, state, why);
+    struct quorum_status status;
+    quorum_status(group->quorum, &status);
+    tell(store, health_of(store, node, position), &server->conn, state, why,
+         status.holding_off ? status.wait_ms : 0);
 }
 
 /* The server's words say what happened, the cure what helps. Of errors without a word of their own each is news. */

@@ -171,6 +171,7 @@ struct redis_health {
     bool refuses;   /* what elections need */
     bool permanent; /* it is down for a reason that retrying cannot fix */
     struct run_ids twins;
+    struct redis_lineage lineage; /* needs no lock */
 };
 
 /* memo.c */

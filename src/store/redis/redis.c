@@ -29,8 +29,14 @@ static struct redis_store *redis_of(struct store *store)
 struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsigned node,
                                              const struct redis_address *address)
 {
-    const struct redis_store *store = lane->store;
+    struct redis_store *store = lane->store;
+    struct redis_lineage *lineage = NULL; /* a cluster redirects to the primary itself */
+    if (store->redis.mode != REDIS_CLUSTER) {
+        size_t shard = (size_t)(address - store->urls[node].servers);
+        lineage = &store->health[(size_t)node * store->shards + shard].lineage;
+    }
     return (struct redis_conn_options){
+        .lineage = lineage,
         .loop = lane->loop,
         .address = address,
         .url = &store->urls[node],
@@ -227,8 +233,10 @@ static enum err make_tls(struct redis_store *self, struct error *error)
     if (!wanted) {
         return EA_OK;
     }
-    const struct tls_options files = {
-        .ca_file = self->redis.tls_ca, .cert_file = self->redis.tls_cert, .key_file = self->redis.tls_key};
+    const struct tls_options files = {.ca_file = self->redis.tls_ca,
+                                      .cert_file = self->redis.tls_cert,
+                                      .key_file = self->redis.tls_key,
+                                      .skip_verify = redis_urls_skip_verify(self->urls, self->n_nodes)};
     return identity_new(&self->tls, &files, "redis.tls", error);
 }
 
@@ -263,7 +271,10 @@ static enum err configure(struct redis_store *self, struct error *error)
     self->channel = join(redis->prefix, "/events");
     self->shards_key = join(redis->prefix, "/info/shards");
     self->keys = (struct redis_keys){str_of(self->prefix), redis->layout, redis->mode == REDIS_CLUSTER};
-    self->wire = (struct wire){&self->keys, str_of(self->channel)};
+    self->wire = (struct wire){.keys = &self->keys,
+                               .channel = str_of(self->channel),
+                               .single = self->n_nodes == 1,
+                               .allow_eviction = redis->allow_eviction};
     if (redis->mode == REDIS_CLUSTER) {
         self->slot_tags = mem_alloc(REDIS_SLOTS * sizeof *self->slot_tags);
         redis_slot_tags(self->slot_tags);
@@ -358,6 +369,9 @@ static void tell_start(const struct redis_store *self)
     static const char *const modes[] = {"single", "sharding", "cluster"};
     log_info("redis", "opened", LOG_TEXT("mode", modes[self->redis.mode]), LOG_UINT("nodes", self->n_nodes),
              LOG_UINT("shards", self->shards), LOG_TEXT("prefix", self->prefix));
+    if (redis_urls_skip_verify(self->urls, self->n_nodes)) {
+        log_warning("redis", REDIS_SKIP_VERIFY_WARNING);
+    }
     if (self->n_nodes == 1) {
         log_warning("redis",
                     "there is one node: while it is down nobody can be elected, and when it loses its "

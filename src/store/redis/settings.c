@@ -22,6 +22,7 @@ void *redis_settings(const struct config *config, struct arena *arena)
         .n_urls = config->redis_urls.n,
         .prefix = config->key_prefix,
         .operation_timeout_ms = config->redis_operation_timeout_us / 1000,
+        .holdoff_ms = config->store_holdoff_us / 1000,
         .allow_eviction = config->redis_allow_eviction,
         .tls_ca = config->redis_tls_ca,
         .tls_cert = config->redis_tls_cert,

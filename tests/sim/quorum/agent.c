@@ -247,6 +247,7 @@ void agent_boot(struct qsim *sim, unsigned agent)
         .seed = rng_next(&sim->rng),
         .operation_timeout_ms = sim->operation_timeout_ms,
         .max_term_ms = sim->max_term_ms,
+        .holdoff_ms = sim->holdoff_ms,
         .shared = sim->weather.foreign || sim->directed,
         .running_max = qsim_chance(sim, 50) && !sim->week.on ? 1 : 64,
         .undos_max = 1000,

@@ -111,7 +111,8 @@ static void check_grant(struct qsim *sim, struct ask *ask)
         check_past_never_led(sim, ask);
     }
     struct grant *grant = grant_find(facts, ask->answer.token);
-    if (!tokens_uncovered(sim)) {
+    /* A replica can renew a lease whose resignation it missed, but no client leads by such a reply. */
+    if (!tokens_uncovered(sim) && !(sim->replicated && op == OP_EXTEND)) {
         check_token_grows(sim, facts, ask);
         if (grant != NULL) {
             check_token_unique(sim, grant, name);
@@ -206,7 +207,8 @@ static void check_reads_are_true(struct qsim *sim, const struct ask *ask)
 {
     uint8_t election = ask->question.election;
     const struct client *leader = valid_leader(sim, election);
-    if (leader == NULL || leader->since >= ask->submitted || checks_uncovered(sim, election) ||
+    if (sim->replicated || /* reads can be stale during a hold-off */
+        leader == NULL || leader->since >= ask->submitted || checks_uncovered(sim, election) ||
         sim->weather.twins || (sim->weather.foreign && election == 0)) {
         return;
     }
@@ -282,7 +284,8 @@ static void check_named_has_won(struct qsim *sim, const struct ask *ask)
 {
     uint8_t leader = ask->answer.leader;
     uint8_t election = ask->question.election;
-    if (leader >= FOREIGN || (sim->weather.foreign && election == 0)) {
+    if (sim->replicated || sim->nodes[0].promoted || leader >= FOREIGN ||
+        (sim->weather.foreign && election == 0)) {
         return; /* nobody is named, or it may lead by a foreign agent's doing */
     }
     if (!was_held(sim, election, leader, ask->submitted)) {

@@ -3,6 +3,7 @@
  *
  *     qsim --seeds N
  *     qsim --weeks --seeds N                      long histories of an ordinary deployment (weeks.c)
+ *     qsim --replicated --seeds N                 failovers of one replicated node (replication.c)
  *     qsim --mutations --seeds N
  *     qsim --scenarios [--only NAME] [--trace]    the directed tests
  */
@@ -52,6 +53,18 @@ static bool count_weeks(const void *user)
     return all;
 }
 
+static bool count_replicated(const void *user)
+{
+    const struct qsim *sim = user;
+    bool all = true;
+    COUNTER(promotions)
+    COUNTER(stale_commands)
+    COUNTER(evictions)
+    COUNTER(grants)
+    COUNTER(repairs)
+    return all;
+}
+
 #undef COUNTER
 
 /* --- Broken on purpose --- */
@@ -97,26 +110,31 @@ int main(int argc, char **argv)
     const char *only = NULL;
     bool scenarios = false;
     bool weeks = false;
+    bool replicated = false;
     struct front front = {
         .mutations = mutations, .n_mutations = MUTATION_COUNT, .counted_seeds = COUNTED_SEEDS};
     const struct front_option own[] = {
         {"--only", .word = &only},
         {"--scenarios", .flag = &scenarios},
         {"--weeks", .flag = &weeks},
+        {"--replicated", .flag = &replicated},
         {NULL},
     };
     if (!front_read(&front, own, argc, argv)) {
-        (void)fprintf(stderr,
-                      "usage: qsim [--scenarios [--only NAME] | --mutations | --weeks] " FRONT_USAGE "\n");
+        (void)fprintf(
+            stderr,
+            "usage: qsim [--scenarios [--only NAME] | --mutations | --weeks | --replicated] " FRONT_USAGE
+            "\n");
         return 2;
     }
     struct qsim_counters counters = {0};
     front.trace = mem_zalloc(sizeof *front.trace);
     struct qsim *sim = qsim_new(&counters, front.trace);
     front.user = sim;
-    front.again = weeks ? "qsim --weeks" : "qsim";
+    front.again = weeks ? "qsim --weeks" : replicated ? "qsim --replicated" : "qsim";
+    sim->replicated = replicated;
     front.play = weeks ? play_weeks : play;
-    front.count = weeks ? count_weeks : count;
+    front.count = weeks ? count_weeks : replicated ? count_replicated : count;
     bool good = scenarios             ? scenarios_run(sim, only, front.loud)
                 : front.all_mutations ? run_mutations(sim, &front)
                                       : front_play(&front);

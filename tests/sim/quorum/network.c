@@ -103,6 +103,10 @@ static void fly(struct qsim *sim, struct conn *conn, struct quorum_command *comm
     flight->conn = conn;
     flight->command = command;
     flight->copy = *command;
+    if (command->verb == QUORUM_NODE_MARK && command->holdoff != NULL) {
+        flight->holdoff = *command->holdoff;
+        flight->copy.holdoff = &flight->holdoff;
+    }
     flight->election = 0;
     flight->candidate = NOBODY;
     flight->from = NOBODY;
@@ -194,7 +198,7 @@ void network_arrive(struct qsim *sim, struct flight *flight)
         qsim_after(sim, node->stopped_until - sim->now, (struct event){.kind = EV_ARRIVE, .what = flight});
         return;
     }
-    if (conn->killed || !node->up || flight->lost) {
+    if (conn->killed || !node->up || flight->lost || (conn->stale && sim->now >= sim->stale_until)) {
         sim->counters->killed_commands += conn->killed && node->up ? 1 : 0;
         drop(sim, flight);
         return;
@@ -385,7 +389,7 @@ void network_greet(struct qsim *sim, struct conn *conn)
         return;
     }
     for (struct conn *old = conn->previous; old != NULL; old = old->previous) {
-        old->killed = old->killed || sim->mutation != MUTATION_NOTHING_KILLED;
+        old->killed = old->killed || (!sim->weather.no_kill && !old->stale);
     }
     node_hello(sim, conn->node, &conn->hello);
     conn->replication = node->replication;

@@ -20,7 +20,8 @@ int64_t node_ms(const struct qsim *sim, unsigned node)
 void node_hello(const struct qsim *sim, unsigned node, struct quorum_hello *hello)
 {
     const struct node_model *self = &sim->nodes[node];
-    *hello = (struct quorum_hello){.master = !self->replica, .evicts = self->evicts, .original = true};
+    *hello =
+        (struct quorum_hello){.master = !self->replica, .evicts = self->evicts, .original = !self->promoted};
     (void)snprintf(hello->run_id, sizeof hello->run_id, "run%" PRIu64, self->run);
     (void)snprintf(hello->replication_id, sizeof hello->replication_id, "rep%" PRIu64, self->replication);
 }
@@ -29,7 +30,8 @@ bool node_admitted(const struct qsim *sim, unsigned node)
 {
     struct quorum_hello hello;
     node_hello(sim, node, &hello);
-    return sim->nodes[node].up && quorum_marker_is_of(&sim->nodes[node].memory.marker, hello.run_id, 0);
+    return sim->nodes[node].up && !sim->nodes[node].memory.evicted &&
+           quorum_marker_is_of(&sim->nodes[node].memory.marker, hello.run_id, 0);
 }
 
 /* --- Memory --- */
@@ -49,6 +51,7 @@ void node_boot(struct qsim *sim, unsigned node, enum memory_fate fate)
     self->up = true;
     self->run = ++sim->runs;
     self->stopped_until = 0;
+    self->promoted = false;
     if (fate == MEMORY_EMPTY) {
         self->memory = nothing();
         self->replication = self->run;
@@ -84,6 +87,17 @@ void node_flush(struct qsim *sim, unsigned node)
 {
     NOTE(sim, "node %u: FLUSHALL", node);
     sim->nodes[node].memory = nothing();
+}
+
+void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned which)
+{
+    struct keys *keys = &sim->nodes[node].memory.keys[election];
+    NOTE(sim, "node %u evicts keys of e%u (%u)", node, election, which);
+    sim->counters->evictions++;
+    sim->nodes[node].memory.evicted = true;
+    keys->lease = (which & 1) != 0 ? NOBODY : keys->lease;
+    keys->tenure.there = keys->tenure.there && (which & 2) == 0;
+    keys->fence = (which & 4) != 0 ? 0 : keys->fence;
 }
 
 void node_back_up(struct qsim *sim, unsigned node)
@@ -183,8 +197,26 @@ static void set_fence(struct call *call, uint64_t fence)
     call->keys->fence_expires_ms = call->now_ms + FENCE_MS;
 }
 
+/* As in loss.lua. */
+static void note_term(struct call *call, int64_t term_ms)
+{
+    struct memory *memory = &call->self->memory;
+    if (call->now_ms >=
+        memory->terms_since_ms + (memory->old_term_ms > 60000 ? memory->old_term_ms : 60000)) {
+        memory->terms_since_ms = call->now_ms;
+        memory->old_term_ms = memory->new_term_ms;
+        memory->new_term_ms = 0;
+    }
+    memory->new_term_ms = term_ms > memory->new_term_ms ? term_ms : memory->new_term_ms;
+}
+
 static void write_until(struct call *call, uint8_t name, struct quorum_claim claim, int64_t expires_ms)
 {
+    note_term(call, call->c->term_ms);
+    if (call->c->verb == QUORUM_CLAIM || call->c->verb == QUORUM_HANDOVER) {
+        call->keys->granted_ms = call->c->term_ms;
+    }
+    call->keys->ends_ms = expires_ms;
     call->keys->lease = name;
     call->keys->lease_expires_ms = expires_ms;
     call->keys->tenure =
@@ -478,6 +510,11 @@ static void reply_node(struct call *call)
 {
     const struct memory *memory = &call->self->memory;
     call->r->marker = memory->marker;
+    call->r->evicted = memory->evicted;
+    call->r->holdoff = memory->holdoff;
+    call->r->synced_ms = memory->synced_ms;
+    call->r->recent_term_ms =
+        memory->old_term_ms > memory->new_term_ms ? memory->old_term_ms : memory->new_term_ms;
     call->r->floor = memory->floor;
     call->r->ceiling = memory->ceiling;
     call->r->max_term_ms = memory->max_term_ms;
@@ -502,6 +539,8 @@ static void run_node(struct call *call)
         if (very || call->sim->mutation == MUTATION_MARK_ANYTHING) {
             raise_numbers(call);
             call->sim->counters->readmissions += c->marker.nonce == 0 && memory->marker.nonce != 0 ? 1 : 0;
+            memory->evicted &= c->marker.nonce == 0 || c->marker.nonce == memory->marker.nonce;
+            memory->holdoff = c->holdoff != NULL ? *c->holdoff : memory->holdoff;
             memory->marker = c->marker;
         } else {
             call->r->answer = QUORUM_CHANGED;
@@ -511,6 +550,8 @@ static void run_node(struct call *call)
             call->r->answer = QUORUM_AMNESIAC;
         } else {
             raise_numbers(call);
+            note_term(call, 0);
+            memory->synced_ms = call->now_ms;
         }
     }
     reply_node(call);
@@ -569,6 +610,10 @@ static void run_verb(struct call *call)
     case QUORUM_READ:
         run_read(call);
         break;
+    case QUORUM_TERM:
+        call->r->max_term_ms = call->keys->granted_ms;
+        call->r->expires_ms = call->keys->fence != 0 ? call->keys->ends_ms : -1;
+        break;
     case QUORUM_NODE_SCAN:
         run_scan(call);
         break;
@@ -580,14 +625,15 @@ static void run_verb(struct call *call)
 
 void node_execute(struct qsim *sim, struct flight *flight)
 {
-    unsigned node = flight->conn->node;
+    unsigned node = flight->conn->stale ? FORMER_PRIMARY : flight->conn->node;
     struct node_model *self = &sim->nodes[node];
     const struct quorum_command *c = &flight->copy;
     flight->reply = (struct quorum_reply){.answer = QUORUM_OK};
     flight->name = NOBODY;
     sim->counters->commands++;
+    sim->counters->stale_commands += flight->conn->stale;
     bool writes = c->verb != QUORUM_PEEK && c->verb != QUORUM_READ && c->verb != QUORUM_NODE_READ &&
-                  c->verb != QUORUM_NODE_SCAN;
+                  c->verb != QUORUM_NODE_SCAN && c->verb != QUORUM_TERM;
     if (sim->now < self->failing_until || (self->replica && writes)) {
         flight->reply.answer = QUORUM_FAILED;
         return;
@@ -604,6 +650,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
         .r = &flight->reply,
     };
     if (flight->copy.names != NULL) {
+        call.amnesiac |= self->memory.evicted && sim->mutation != MUTATION_EVICTION_POLLED;
         call.keys = keys_now(sim, node, flight->election);
         call.t = counted(sim, call.keys);
         call.f = call.keys->fence > self->memory.floor ? call.keys->fence : self->memory.floor;

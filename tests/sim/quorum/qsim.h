@@ -99,6 +99,8 @@ struct keys {
     struct tenure_key tenure;
     uint64_t fence;
     int64_t fence_expires_ms;
+    int64_t granted_ms; /* the term of the last grant */
+    int64_t ends_ms;    /* of the last lease */
 };
 
 struct memory {
@@ -107,6 +109,12 @@ struct memory {
     uint64_t floor;
     uint64_t ceiling;
     int64_t max_term_ms;
+    bool evicted;           /* since the last new nonce */
+    int64_t terms_since_ms; /* see loss.lua */
+    int64_t old_term_ms;
+    int64_t new_term_ms;
+    int64_t synced_ms;
+    struct quorum_holdoff holdoff;
 };
 
 enum memory_fate { MEMORY_KEPT, MEMORY_EMPTY, MEMORY_OLD };
@@ -115,6 +123,7 @@ struct node_model {
     bool up;
     bool replica;
     bool evicts;
+    bool promoted;
     int64_t stopped_until; /* SIGSTOP: nothing runs, connections stay */
     int64_t failing_until; /* OOM, LOADING and the like */
     int64_t slow_us;       /* added to every delay */
@@ -134,6 +143,7 @@ struct conn {
     struct conn *all; /* list of all of a run */
     unsigned agent;
     unsigned node;
+    bool stale;        /* it leads to the former primary */
     uint64_t boot;     /* of the agent */
     bool up;           /* known to the quorum */
     bool broken;       /* packets get lost */
@@ -158,9 +168,10 @@ struct flight {
     struct conn *conn;
     struct quorum_command *command; /* NULL: given back already */
     struct quorum_command copy;
-    bool lost;     /* will not arrive */
-    bool over;     /* will not be answered; nothing is under way for it */
-    bool answered; /* run, held on its way back */
+    struct quorum_holdoff holdoff; /* what `copy` points to */
+    bool lost;                     /* will not arrive */
+    bool over;                     /* will not be answered; nothing is under way for it */
+    bool answered;                 /* run, held on its way back */
     uint8_t election;
     uint8_t candidate;
     uint8_t from;
@@ -321,6 +332,7 @@ struct facts {
     COUNTER(node_restarts)     \
     COUNTER(memory_losses)     \
     COUNTER(majority_losses)   \
+    COUNTER(evictions)         \
     COUNTER(flushes)           \
     COUNTER(node_stops)        \
     COUNTER(node_failures)     \
@@ -349,6 +361,8 @@ struct qsim_counters {
 #define COUNTER(name) uint64_t name;
     QSIM_COUNTERS(COUNTER)
     QSIM_WEEK_COUNTERS(COUNTER)
+    COUNTER(promotions)
+    COUNTER(stale_commands)
 #undef COUNTER
 };
 
@@ -359,6 +373,7 @@ struct weather {
     int64_t fault_every_us; /* 0: none */
     bool steps;             /* node clocks step: outside of promise 1 */
     bool majority_loss;     /* outside of promises 1 and 2 */
+    bool no_kill;           /* CLIENT KILL is denied */
     bool overrides;
     bool foreign;
     bool memory; /* nodes may forget */
@@ -400,6 +415,7 @@ struct qsim {
     bool calm;          /* no new faults, no slow packets */
     int64_t calm_since; /* when everything that was broken must work again */
     bool silent;        /* clients ask nothing any more */
+    bool replicated;    /* one node with asynchronous replication: see replication.c */
     bool directed;      /* a scenario: 1 ms each way, nothing at random */
     unsigned n_nodes;
     unsigned majority;
@@ -408,6 +424,8 @@ struct qsim {
     unsigned n_elections;
     int64_t operation_timeout_ms;
     int64_t max_term_ms;
+    int64_t holdoff_ms;
+    int64_t stale_until; /* the former primary accepts writes until then */
     int32_t term_least_ms;
     int32_t term_most_ms;
     uint64_t runs; /* run ids given out */
@@ -454,6 +472,8 @@ void node_boot(struct qsim *sim, unsigned node, enum memory_fate fate);
 void node_die(struct qsim *sim, unsigned node);
 void node_execute(struct qsim *sim, struct flight *flight);
 void node_flush(struct qsim *sim, unsigned node);
+/* Evicts the lease, tenure and fence of an election: bits 0, 1 and 2 of `which`. */
+void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned which);
 /* A first replica comes, or a backup, which is one for its server: the replication has another id from now on. */
 void node_back_up(struct qsim *sim, unsigned node);
 void node_hello(const struct qsim *sim, unsigned node, struct quorum_hello *hello);
@@ -511,6 +531,14 @@ void foreign_step(struct qsim *sim, unsigned who, uint64_t what);
 void weather_pick(struct qsim *sim);
 void weather_fault(struct qsim *sim);
 void weather_heal(struct qsim *sim);
+
+/* replication.c */
+#define FORMER_PRIMARY 1 /* its index in `nodes`; agents know only node 0 */
+/* The replica catches up. */
+void replication_sync(struct qsim *sim);
+/* Promotes the replica. Existing connections stay on the former primary for `linger_us`. */
+void replication_promote(struct qsim *sim, int64_t linger_us);
+void replication_fault(struct qsim *sim);
 
 /* weeks.c */
 void weeks_run(struct qsim *sim, uint64_t seed, enum mutation mutation, bool tracing);

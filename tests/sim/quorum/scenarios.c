@@ -720,61 +720,91 @@ static void s23_given_back_on_two_nodes(struct stage *stage)
     EXPECT(stage, given->done && stage_stands(stage, A, told->answer.token) == 3);
 }
 
+static uint64_t thin_elections(const struct stage *stage)
+{
+    struct quorum_status status;
+    quorum_status(stage->sim->agents[0].quorum, &status);
+    return status.thin;
+}
+
+static void s25_stalled_node_is_reported(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, L, SHORT_MS);
+    EXPECT(stage, thin_elections(stage) == 0);
+    stage_hold(stage, 0, 2);
+    for (unsigned i = 0; i < 5; i++) {
+        (void)stage_extend(stage, 0, L, SHORT_MS, token);
+        stage_run(stage, SHORT_MS / 3);
+        EXPECT(stage, thin_elections(stage) == 1);
+    }
+    EXPECT(stage, stage_stands(stage, L, token) == 2 && stage_state(stage, 0, 2) == QUORUM_NODE_READY);
+    stage_release(stage, 0);
+    EXPECT(stage, thin_elections(stage) == 0 && stage_stands(stage, L, token) == 3);
+    node_die(stage->sim, 0);
+    const struct ask *renewal = stage_extend(stage, 0, L, SHORT_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(renewal, EA_OK));
+}
+
 /* --- All of them --- */
 
 struct scenario {
     const char *name;
     void (*act)(struct stage *stage);
+    bool single; /* on one node */
 };
 
 #define SCENARIO(name) \
     {                  \
 #name, name    \
     }
-static const struct scenario scenarios[] = {
-    SCENARIO(s01_slow_undo_hits_the_winner),
-    SCENARIO(s01_silent_node_is_undone_later),
-    SCENARIO(s02_death_between_sets_and_claims),
-    SCENARIO(s03_campaign_in_the_middle_of_a_handover),
-    SCENARIO(s03_handover_from_who_only_stands),
-    SCENARIO(s03_two_agents_one_name),
-    SCENARIO(s03_elected_by_a_handover_that_fails),
-    SCENARIO(s04_late_extension_elsewhere),
-    SCENARIO(s05_set_on_a_recovering_node),
-    SCENARIO(s06_five_milliseconds_left),
-    SCENARIO(s07_handover_on_a_minority),
-    SCENARIO(s08_fences_above_a_lagging_clock),
-    SCENARIO(s08_a_token_is_accepted_once),
-    SCENARIO(s09_empty_one_after_the_other),
-    SCENARIO(s09_leader_outlives_all_restarts),
-    SCENARIO(s10_transient_leases_around_a_leader),
-    SCENARIO(s11_repair_after_a_resignation),
-    SCENARIO(s11_a_claim_under_way_is_not_completed),
-    SCENARIO(s11_repair_of_an_emptied_node),
-    SCENARIO(s11_repair_over_a_bare_lease),
-    SCENARIO(s12_death_after_round_one),
-    SCENARIO(s12_death_between_claims),
-    SCENARIO(s13_commands_on_a_dead_connection),
-    SCENARIO(s14_failover_without_the_last_writes),
-    SCENARIO(s14_flushed_and_not_noticed),
-    SCENARIO(s15_two_empty_one_remembers),
-    SCENARIO(s15_all_restart_with_memory),
-    SCENARIO(s15_all_empty_and_the_leader_is_known),
-    SCENARIO(s16_suspended_longer_than_a_term),
-    SCENARIO(s17_resignation_overtakes_a_claim),
-    SCENARIO(s17_late_resignation_and_handover),
-    SCENARIO(s18_clock_steps),
-    SCENARIO(s18_eviction_is_unfit),
-    SCENARIO(s18_flushed_again_and_again),
-    SCENARIO(s18_errors_of_one_node),
-    SCENARIO(s19_foreign_agents),
-    SCENARIO(s19_leader_extends_at_a_foreign_agent),
-    SCENARIO(s20_shorter_extension_unanswered),
-    SCENARIO(s21_twenty_candidates),
-    SCENARIO(s22_unprovable_tenure_ends),
-    SCENARIO(s23_told_elsewhere_meanwhile),
-    SCENARIO(s23_told_by_two_nodes),
-    SCENARIO(s23_given_back_on_two_nodes),
+static const struct scenario scenarios[] = {SCENARIO(s01_slow_undo_hits_the_winner),
+                                            SCENARIO(s01_silent_node_is_undone_later),
+                                            SCENARIO(s02_death_between_sets_and_claims),
+                                            SCENARIO(s03_campaign_in_the_middle_of_a_handover),
+                                            SCENARIO(s03_handover_from_who_only_stands),
+                                            SCENARIO(s03_two_agents_one_name),
+                                            SCENARIO(s03_elected_by_a_handover_that_fails),
+                                            SCENARIO(s04_late_extension_elsewhere),
+                                            SCENARIO(s05_set_on_a_recovering_node),
+                                            SCENARIO(s06_five_milliseconds_left),
+                                            SCENARIO(s07_handover_on_a_minority),
+                                            SCENARIO(s08_fences_above_a_lagging_clock),
+                                            SCENARIO(s08_a_token_is_accepted_once),
+                                            SCENARIO(s09_empty_one_after_the_other),
+                                            SCENARIO(s09_leader_outlives_all_restarts),
+                                            SCENARIO(s10_transient_leases_around_a_leader),
+                                            SCENARIO(s11_repair_after_a_resignation),
+                                            SCENARIO(s11_a_claim_under_way_is_not_completed),
+                                            SCENARIO(s11_repair_of_an_emptied_node),
+                                            SCENARIO(s11_repair_over_a_bare_lease),
+                                            SCENARIO(s12_death_after_round_one),
+                                            SCENARIO(s12_death_between_claims),
+                                            SCENARIO(s13_commands_on_a_dead_connection),
+                                            SCENARIO(s14_failover_without_the_last_writes),
+                                            SCENARIO(s14_flushed_and_not_noticed),
+                                            SCENARIO(s15_two_empty_one_remembers),
+                                            SCENARIO(s15_all_restart_with_memory),
+                                            SCENARIO(s15_all_empty_and_the_leader_is_known),
+                                            SCENARIO(s16_suspended_longer_than_a_term),
+                                            SCENARIO(s17_resignation_overtakes_a_claim),
+                                            SCENARIO(s17_late_resignation_and_handover),
+                                            SCENARIO(s18_clock_steps),
+                                            SCENARIO(s18_eviction_is_unfit),
+                                            SCENARIO(s18_flushed_again_and_again),
+                                            SCENARIO(s18_errors_of_one_node),
+                                            SCENARIO(s19_foreign_agents),
+                                            SCENARIO(s19_leader_extends_at_a_foreign_agent),
+                                            SCENARIO(s20_shorter_extension_unanswered),
+                                            SCENARIO(s21_twenty_candidates),
+                                            SCENARIO(s22_unprovable_tenure_ends),
+                                            SCENARIO(s23_told_elsewhere_meanwhile),
+                                            SCENARIO(s23_told_by_two_nodes),
+                                            SCENARIO(s23_given_back_on_two_nodes),
+                                            SCENARIO(s25_stalled_node_is_reported),
+#define SINGLE(name) {#name, name, true},
+                                            HOLDOFF_SCENARIOS(SINGLE)
+#undef SINGLE
 };
 
 static void act(struct qsim *sim, const struct scenario *scenario, enum mutation mutation, bool tracing)
@@ -784,8 +814,8 @@ static void act(struct qsim *sim, const struct scenario *scenario, enum mutation
     qsim_begin(sim, 1, mutation, true);
     sim->directed = true;
     sim->calm = true;
-    sim->n_nodes = 3;
-    sim->majority = 2;
+    sim->n_nodes = scenario->single ? 1 : 3;
+    sim->majority = sim->n_nodes / 2 + 1;
     sim->n_agents = 3;
     sim->n_elections = 1;
     sim->operation_timeout_ms = TIMEOUT_MS;
@@ -795,7 +825,7 @@ static void act(struct qsim *sim, const struct scenario *scenario, enum mutation
     qsim_start(sim);
     stage_run(&stage, 500);
     for (unsigned i = 0; i < 9; i++) {
-        EXPECT(&stage, stage_state(&stage, i / 3, i % 3) == QUORUM_NODE_READY);
+        EXPECT(&stage, stage_state(&stage, i / 3, i % sim->n_nodes) == QUORUM_NODE_READY);
     }
     for (unsigned agent = 0; agent < 3;
          agent++) { /* so that every node and agent knows of the longest term */

@@ -57,4 +57,19 @@ void stage_delete_lease(struct stage *stage, unsigned node, unsigned name);
 void stage_restart(struct stage *stage, unsigned node, enum memory_fate fate);
 enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned node);
 
+/* scenarios_holdoff.c: these run on one node. */
+#define HOLDOFF_SCENARIOS(SCENARIO)             \
+    SCENARIO(s24_former_primary_lingers)        \
+    SCENARIO(s24_resigned_leader_returns)       \
+    SCENARIO(s24_leader_keeps_a_lost_lease)     \
+    SCENARIO(s24_long_term_delays_one_election) \
+    SCENARIO(s24_expired_terms_do_not_count)    \
+    SCENARIO(s24_configured_holdoff)            \
+    SCENARIO(s24_agents_restart)                \
+    SCENARIO(s24_second_loss)                   \
+    SCENARIO(s24_eviction)
+#define DECLARE(name) void name(struct stage *stage);
+HOLDOFF_SCENARIOS(DECLARE)
+#undef DECLARE
+
 #endif

@@ -10,7 +10,7 @@ void weather_pick(struct qsim *sim)
 {
     static const int64_t timeouts_ms[] = {200, 400, 1000, 3000};
     struct weather *weather = &sim->weather;
-    uint64_t kind = rng_below(&sim->rng, 100);
+    uint64_t kind = sim->replicated ? 50 : rng_below(&sim->rng, 100); /* 50: no special faults */
     sim->n_nodes = qsim_chance(sim, 65) ? 3 : qsim_chance(sim, 90) ? 5 : 1;
     sim->majority = sim->n_nodes / 2 + 1;
     sim->n_agents = (unsigned)rng_range(&sim->rng, 1, QSIM_AGENTS);
@@ -35,6 +35,13 @@ void weather_pick(struct qsim *sim)
         weather->loss_permille = 0;
     }
     weather->memory = (weather->memory && !weather->foreign) || weather->majority_loss;
+    weather->no_kill = qsim_chance(sim, 50);
+    if (sim->replicated) { /* no lost lease may be longer than the hold-off assumes */
+        sim->n_nodes = 1;
+        sim->majority = 1;
+        sim->holdoff_ms = qsim_chance(sim, 50) ? sim->term_most_ms : 0;
+        sim->term_least_ms = sim->holdoff_ms > 0 ? sim->term_least_ms : sim->term_most_ms;
+    }
 }
 
 /* --- Nodes --- */
@@ -82,9 +89,13 @@ static void fail_over(struct qsim *sim, unsigned node)
 static void flush_node(struct qsim *sim, unsigned node)
 {
     if (sim->weather.memory && may_fail(sim, node)) {
-        sim->counters->flushes++;
         sim->counters->memory_losses++;
-        node_flush(sim, node);
+        if (qsim_chance(sim, 50)) {
+            sim->counters->flushes++;
+            node_flush(sim, node);
+        } else {
+            node_evict(sim, node, 0, (unsigned)rng_range(&sim->rng, 1, 7));
+        }
     }
 }
 
@@ -172,7 +183,7 @@ static void agent_trouble(struct qsim *sim, unsigned agent)
     } else if (dice < 75) {
         sim->counters->agent_pauses++;
         agent_pause(sim, agent, rng_range(&sim->rng, 10, qsim_chance(sim, 50) ? 300 : 3000) * US_PER_MS);
-    } else {
+    } else if (!sim->replicated) { /* there, clocks order the tokens */
         int64_t jump_ms = rng_range(&sim->rng, -20000, 20000);
         sim->counters->wall_jumps++;
         self->wall.offset_us += jump_ms * US_PER_MS;
@@ -205,7 +216,9 @@ void weather_fault(struct qsim *sim)
     uint64_t dice = rng_below(&sim->rng, 100);
     unsigned node = (unsigned)rng_below(&sim->rng, sim->n_nodes);
     unsigned agent = (unsigned)rng_below(&sim->rng, sim->n_agents);
-    if (dice < 40) {
+    if (dice < 60 && sim->replicated) {
+        replication_fault(sim);
+    } else if (dice < 40) {
         node_trouble(sim, node);
     } else if (dice < 65) {
         agent_trouble(sim, agent);

@@ -218,6 +218,7 @@ void qsim_begin(struct qsim *sim, uint64_t seed, enum mutation mutation, bool tr
         .tracing = tracing,
         .counters = sim->counters,
         .mutation = mutation,
+        .replicated = sim->replicated,
         .now = START_US,
         .events = sim->events,
         .events_capacity = sim->events_capacity,
@@ -244,7 +245,7 @@ void qsim_start(struct qsim *sim)
     }
     for (unsigned agent = 0; agent < sim->n_agents; agent++) {
         sim->agents[agent].clock = any_clock(sim, 100 * MILLION);
-        sim->agents[agent].wall = any_clock(sim, sim->directed ? 1 : 5 * MILLION);
+        sim->agents[agent].wall = any_clock(sim, sim->directed ? 1 : sim->replicated ? MILLION : 5 * MILLION);
         agent_boot(sim, agent);
     }
 }
@@ -273,11 +274,11 @@ void qsim_end(struct qsim *sim)
 
 static void run_course(struct qsim *sim)
 {
-    int64_t rough_ms = rng_range(&sim->rng, 2000, 6000);
+    int64_t rough_ms = rng_range(&sim->rng, 2000, sim->replicated ? 20000 : 6000);
     qsim_until(sim, sim->now + rough_ms * US_PER_MS);
     weather_heal(sim);
     /* The longest a node takes to be admitted again, and an agent to see it. */
-    int64_t slack_ms = sim->operation_timeout_ms + 3000;
+    int64_t slack_ms = sim->operation_timeout_ms + 3000 + (sim->replicated ? 2 * sim->max_term_ms : 0);
     int64_t wait_ms = sim->max_term_ms + sim->max_term_ms / 20 + slack_ms + sim->weather.slow_us / US_PER_MS;
     qsim_until(sim, sim->now + wait_ms * US_PER_MS);
     sim->calm_since = sim->now;

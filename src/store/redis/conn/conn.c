@@ -4,11 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/map.h"
 #include "base/mem.h"
 #include "store/redis/conn/handshake.h"
+#include "store/redis/conn/sentinel.h"
 
 #define BACKOFF_MIN_MS 50
-#define BACKOFF_MAX_MS 2000
+#define BACKOFF_MAX_MS 1000
 #define LOOKUP_TIMEOUT_MS \
     30000 /* a name server's answer may be lost, and asked for again after 5 s, more than once */
 #define LOOKUP_SLOW_MS     2000
@@ -67,6 +69,25 @@ static void wait_for_next(struct redis_conn *conn)
     conn->backoff_ms = conn->backoff_ms * 2 < BACKOFF_MAX_MS ? conn->backoff_ms * 2 : BACKOFF_MAX_MS;
 }
 
+/* Continues immediately with the primary or the next Sentinel, if there is one; otherwise reports the failure. */
+static void attempt_ended(struct redis_conn *conn, const char *why)
+{
+    if (conn->discovering && !conn->over) {
+        size_t sentinels = conn->options.url->n_servers;
+        conn->sentinels_denied += conn->permanent;
+        if (conn->primary != NULL || ++conn->sentinels_failed < sentinels) {
+            sm_move(&conn->sm, WAITING);
+            set_timer(conn, 0);
+            return;
+        }
+        conn->permanent = conn->sentinels_denied == sentinels;
+    }
+    conn->sentinels_failed = 0;
+    conn->sentinels_denied = 0;
+    conn->options.down(conn, why);
+    wait_for_next(conn);
+}
+
 static void drop(struct redis_conn *conn, const char *why)
 {
     if (!is_open(conn)) {
@@ -112,7 +133,7 @@ static void note_end(struct redis_conn *conn, const struct stream *stream, enum 
             "TLS: %s (redis.tls.ca and redis.tls.server_name say whom to trust, redis.tls.cert who "
             "we are)",
             tls);
-    } else if (sm_now(&conn->sm) == GREETING && conn->options.tls == NULL) {
+    } else if (sm_now(&conn->sm) == GREETING && conn->options.tls == NULL && conn->hello.run_id[0] == '\0') {
         (void)snprintf(conn->why, sizeof conn->why, "%s before it said who it is: for TLS write rediss://",
                        how);
     } else {
@@ -131,8 +152,25 @@ static void on_closed(struct stream *stream, enum err why)
     buf_clear(&conn->output);
     resp_reader_reset(&conn->reader);
     hand_back(conn);
-    conn->options.down(conn, conn->why);
-    wait_for_next(conn);
+    attempt_ended(conn, conn->why);
+}
+
+/* Closes the connection unless it leads to the current primary. Reconnecting resolves the address again. */
+static bool stays_on_primary(struct redis_conn *conn)
+{
+    struct redis_lineage *lineage = conn->options.lineage;
+    struct mono now = loop_now(conn->options.loop);
+    if (lineage == NULL) {
+        return true;
+    }
+    if (!conn->hello.master) {
+        drop(conn, quorum_hello_unfit(&conn->hello, true));
+    } else if (lineage_is_superseded(lineage, str_hash(str_of(conn->hello.replication_id), 0), now)) {
+        drop(conn, "server is a former primary that a failover has replaced; reconnecting");
+    } else {
+        lineage_add(lineage, conn->former_id, now);
+    }
+    return is_open(conn);
 }
 
 /* --- replies --- */
@@ -267,7 +305,8 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
     struct error error = ERROR_NONE;
     if (difference != NULL) {
         drop(conn, difference);
-    } else if (conn->options.admit != NULL && conn->options.admit(conn, &error) != EA_OK) {
+    } else if (stays_on_primary(conn) && conn->options.admit != NULL &&
+               conn->options.admit(conn, &error) != EA_OK) {
         drop(conn, error.text);
     }
     return EA_OK;
@@ -315,6 +354,9 @@ static void watch_silence(struct redis_conn *conn)
 {
     struct loop *loop = conn->options.loop;
     int64_t quiet_ms = mono_sub(loop_now(loop), conn->heard) / 1000;
+    if (!stays_on_primary(conn)) {
+        return;
+    }
     if (conn->first != NULL && quiet_ms >= conn->options.silence_ms) {
         drop(conn, "it has not answered for redis.operation_timeout");
         return;
@@ -355,7 +397,7 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
         drop(conn, error.text);
         return EA_OK;
     }
-    if (call->replies > 0) {
+    if (call->replies > 0 || !stays_on_primary(conn)) {
         return EA_OK;
     }
     if (greeted && conn->options.scout_ms > 0) {
@@ -374,36 +416,67 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
     return EA_OK;
 }
 
+static enum err sentinel_reply(struct redis_conn *conn, struct redis_call *call,
+                               const struct resp_value *value)
+{
+    if (call->replies == 0) {
+        struct error error = ERROR_NONE;
+        conn->permanent = sentinel_take_primary(value, &conn->primary, &error) == EA_CONFIG;
+        drop(conn, error.text);
+    }
+    return EA_OK;
+}
+
 static void on_connected(void *user, struct stream *stream, enum err err, const struct error *error)
 {
     struct redis_conn *conn = user;
     conn->connect = NULL;
     loop_timer_stop(conn->options.loop, &conn->timer);
     if (err != EA_OK) {
-        conn->options.down(conn, error->text);
-        wait_for_next(conn);
+        attempt_ended(conn, error->text);
         return;
     }
     sm_move(&conn->sm, GREETING);
     conn->stream = stream;
     conn->asked = clock_mono(loop_clock(conn->options.loop));
     stream_start(stream, &handler, conn);
-    conn->greeting = (struct redis_call){.reply = greeting_reply, .lost = lost_ours};
-    conn->greeting.replies = handshake_write_hello(conn, &conn->output);
+    conn->greeting =
+        (struct redis_call){.reply = conn->discovering ? sentinel_reply : greeting_reply, .lost = lost_ours};
+    conn->greeting.replies = conn->discovering ? sentinel_write_query(conn->options.url, &conn->output)
+                                               : handshake_write_hello(conn, &conn->output);
     conn_sent(conn, &conn->greeting);
     conn_flush(conn);
-    set_timer(conn, conn->options.silence_ms);
+    set_timer(conn, conn->discovering ? CONNECT_TIMEOUT_MS : conn->options.silence_ms);
+}
+
+static const struct redis_address *next_address(struct redis_conn *conn)
+{
+    const struct redis_url *url = conn->options.url;
+    conn->discovering = url->master_name != NULL && conn->primary == NULL;
+    if (conn->discovering) {
+        return &url->servers[conn->sentinel++ % url->n_servers];
+    }
+    return conn->primary != NULL ? conn->primary : conn->options.address;
+}
+
+static void forget_primary(struct redis_conn *conn)
+{
+    if (conn->primary != NULL) {
+        redis_address_free(conn->primary);
+        conn->primary = NULL;
+    }
 }
 
 static void open_connection(struct redis_conn *conn)
 {
     struct loop *loop = conn->options.loop;
     struct tls_context *tls = conn->options.tls != NULL ? identity_now(conn->options.tls) : NULL;
+    const struct redis_address *address = next_address(conn);
     sm_move(&conn->sm, CONNECTING);
     conn->permanent = false;
     conn->connect = connect_open(loop, &(struct connect_options){
-                                           .host = str_of(conn->options.address->host),
-                                           .port = conn->options.address->port,
+                                           .host = str_of(address->host),
+                                           .port = address->port,
                                            .tls = tls,
                                            .server_name = conn->options.server_name,
                                            .deadline = mono_add_ms(loop_now(loop), LOOKUP_TIMEOUT_MS),
@@ -414,6 +487,7 @@ static void open_connection(struct redis_conn *conn)
     if (tls != NULL) {
         tls_context_release(tls); /* the connection holds it */
     }
+    forget_primary(conn);
     set_timer(conn, LOOKUP_SLOW_MS);
 }
 
@@ -472,6 +546,7 @@ bool conn_is_closed(const struct redis_conn *conn)
 void conn_fini(struct redis_conn *conn)
 {
     assert(conn->stream == NULL && conn->connect == NULL && conn->first == NULL);
+    forget_primary(conn);
     resp_reader_fini(&conn->reader);
     buf_fini(&conn->output);
 }

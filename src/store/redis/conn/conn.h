@@ -1,14 +1,14 @@
 /*
- * A connection to one Redis server: connects, introduces itself, keeps the order of calls and replies, notices
- * silence, and connects again for ever. Loop thread only.
+ * A connection to one Redis server. It performs the handshake, matches replies to calls, detects timeouts and
+ * reconnects indefinitely. Loop thread only.
  *
  *     WAITING ──backoff──► CONNECTING ──stream──► GREETING ──facts──► PREPARING ──scripts──► READY
  *        ▲                     │                     │                    │                    │
  *        └─────────────────────┴──── CLOSING ◄───────┴────────────────────┴────────────────────┘
  *
- * A call is written once; whether it was executed when the connection ends is not known, and it is not written
- * again. Before anything else the next connection has the server kill the last one, if it is still the same
- * server process: what lies in its queue then never runs.
+ * With a Sentinel URL, a first pass through CONNECTING and GREETING obtains the primary's address.
+ *
+ * A call is written once and never repeated. If the connection ends, its outcome is unknown.
  */
 #ifndef EA_STORE_REDIS_CONN_CONN_H
 #define EA_STORE_REDIS_CONN_CONN_H
@@ -22,6 +22,7 @@
 #include "net/identity.h"
 #include "net/loop.h"
 #include "store/redis/conn/errors.h"
+#include "store/redis/conn/lineage.h"
 #include "store/redis/conn/resp.h"
 #include "store/redis/conn/script.h"
 #include "store/redis/conn/url.h"
@@ -57,6 +58,8 @@ struct redis_conn_options {
     /* The server has said who it is, at the greeting and with each look: an error says why it can't be used all the same. NULL:
      * it can. */
     enum err (*admit)(struct redis_conn *conn, struct error *error);
+    /* Shared by all connections to this address, so that all of them leave a former primary. May be NULL. */
+    struct redis_lineage *lineage;
     /* READY. Commands may be sent. */
     void (*up)(struct redis_conn *conn);
     /* conn->hello has another replication_id, and nothing else is new. NULL: not wanted. */
@@ -92,9 +95,18 @@ struct redis_conn {
     bool permanent; /* retrying cannot fix the failure that `down` reports */
     char why[sizeof((struct error *)0)->text];
 
+    /* Sentinel URLs. */
+    bool discovering;              /* the stream leads to a Sentinel */
+    size_t sentinel;               /* the next one to ask */
+    size_t sentinels_failed;       /* since the last answer or report */
+    size_t sentinels_denied;       /* those of them that failed permanently */
+    struct redis_address *primary; /* the answer, until it is used */
+
     /* Of the server, valid from PREPARING on. */
     struct quorum_hello hello;
     enum redis_edition edition;
+    uint64_t former_id; /* hash of master_replid2; 0: the server was not promoted */
+    bool replicated;    /* it has or had replicas */
 
     /* The last connection that carried commands, to be killed by the next. */
     uint64_t greeted_id; /* of this one */

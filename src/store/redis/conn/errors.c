@@ -21,6 +21,7 @@ static const struct redis_error failures[] = {
     {WORD("NOAUTH"), "it wants a password: write redis://user:password@host", false},
     {WORD("WRONGPASS"), "it refuses user and password: correct them in redis.urls", false},
     {WORD("NOPERM"), "its ACL does not let this user do that: docs/redis.md lists the rights", false},
+    {WORD("NOINFO"), "evictions cannot be detected; set maxmemory-policy to noeviction", false},
     {WORD("NOSCRIPT"), "its script cache was emptied; the scripts are loaded again", true},
     {WORD("TRYAGAIN"), "the slot is being moved; that ends by itself", true},
     {WORD("ASK"), "the slot is being moved; its new owner is asked", true},

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/map.h"
+
 #define CLIENT_NAME "election-agent"
 
 /* --- errors --- */
@@ -133,10 +135,13 @@ static struct str mode_of(struct str info)
     return mode.n > 0 ? mode : handshake_fact(info, "server_mode");
 }
 
-static bool says_it_evicts(struct str info)
+static void take_eviction(struct str info, struct quorum_hello *hello)
 {
-    return !str_eq(handshake_fact(info, "maxmemory"), STR("0")) &&
-           !str_eq(handshake_fact(info, "maxmemory_policy"), STR("noeviction"));
+    struct str policy = handshake_fact(info, "maxmemory_policy");
+    bool can_evict =
+        !str_eq(handshake_fact(info, "maxmemory"), STR("0")) && !str_eq(policy, STR("noeviction"));
+    hello->evicts_volatile = can_evict && str_starts(policy, STR("volatile-"));
+    hello->evicts = can_evict && !hello->evicts_volatile;
 }
 
 /* No other replication's heir: see quorum_hello. */
@@ -173,8 +178,12 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
     copy_fact(conn->hello.run_id, sizeof conn->hello.run_id, run_id);
     copy_fact(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
     conn->hello.master = str_eq(handshake_fact(value->str, "role"), STR("master"));
-    conn->hello.evicts = says_it_evicts(value->str);
+    take_eviction(value->str, &conn->hello);
     conn->hello.original = is_original(value->str);
+    struct str former = handshake_fact(value->str, "master_replid2");
+    conn->former_id = conn->hello.original || former.n == 0 ? 0 : str_hash(former, 0);
+    conn->replicated =
+        conn->former_id != 0 || str_eq(handshake_fact(value->str, "repl_backlog_active"), STR("1"));
     return EA_OK;
 }
 
@@ -210,7 +219,10 @@ const char *handshake_difference(const struct redis_conn *conn, const struct res
         return conn->hello.master ? "it is no longer the master that it was, and is looked at anew"
                                   : "it is no longer the replica that it was, and is looked at anew";
     }
-    if (handshake_fact(value->str, "maxmemory").n > 0 && says_it_evicts(value->str) != conn->hello.evicts) {
+    struct quorum_hello now;
+    take_eviction(value->str, &now);
+    if (handshake_fact(value->str, "maxmemory").n > 0 &&
+        (now.evicts != conn->hello.evicts || now.evicts_volatile != conn->hello.evicts_volatile)) {
         return "its maxmemory-policy was changed: it is looked at anew";
     }
     return NULL;
@@ -242,9 +254,6 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
     return REDIS_SCRIPT_COUNT;
 }
 
-/* No client has this id. So a server that does not let us kill is known at the first connection, not when it breaks. */
-#define NOBODY ((uint64_t)INT64_MAX)
-
 /* The ids of another process would be those of strangers. */
 static bool kills(const struct redis_conn *conn)
 {
@@ -253,12 +262,15 @@ static bool kills(const struct redis_conn *conn)
 
 unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out)
 {
-    unsigned replies = 1;
-    resp_begin(out, 4);
-    resp_add(out, STR("CLIENT"));
-    resp_add(out, STR("KILL"));
-    resp_add(out, STR("ID"));
-    resp_add_u64(out, kills(conn) ? conn->client_id : NOBODY);
+    unsigned replies = 0;
+    if (kills(conn)) { /* optional: a late command can delay an election, but cannot make it unsafe */
+        resp_begin(out, 4);
+        resp_add(out, STR("CLIENT"));
+        resp_add(out, STR("KILL"));
+        resp_add(out, STR("ID"));
+        resp_add_u64(out, conn->client_id);
+        replies++;
+    }
     if (conn->options.channel.n > 0) {
         resp_begin(out, 2);
         resp_add(out, STR("SUBSCRIBE"));
@@ -280,11 +292,6 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
         replies++;
     }
     return replies + handshake_write_scripts(conn->edition, out);
-}
-
-static unsigned shards_replies(const struct redis_conn *conn)
-{
-    return conn->options.shards.n == 0 ? 0 : conn->hello.master && !conn->options.looks ? 2 : 1;
 }
 
 static bool is_kind(struct str place)
@@ -325,18 +332,14 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
 enum err handshake_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
                                     struct error *error)
 {
-    unsigned behind_kill = REDIS_SCRIPT_COUNT + shards_replies(conn);
     enum err err = EA_OK;
     if (conn->options.channel.n > 0) {
-        const char *what = left == 0 ? "SUBSCRIBE" : "CLIENT KILL";
-        err = value->type == RESP_ERROR ? refuse(error, what, value) : EA_OK;
+        err = left == 0 && value->type == RESP_ERROR ? refuse(error, "SUBSCRIBE", value) : EA_OK;
     } else if (left < REDIS_SCRIPT_COUNT) {
         err = value->type == RESP_ERROR ? refuse(error, "SCRIPT LOAD", value) : EA_OK;
     } else if (left == REDIS_SCRIPT_COUNT && conn->options.shards.n > 0) {
         err = check_shards(conn, value, error);
-    } else if (left == behind_kill && value->type == RESP_ERROR) {
-        err = refuse(error, "CLIENT KILL", value);
-    } /* else SET: a server that writes nothing now may hold leases all the same, and is asked again (write_probe.c) */
+    } /* CLIENT KILL may fail, and so may SET: write_probe.c reports a server that rejects writes */
     if (err == EA_OK && left == 0) {
         conn->client_id = conn->greeted_id;
         memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);

@@ -23,6 +23,7 @@
     SCRIPT(RESTORE, true)        \
     SCRIPT(RESTORE_EXPIRY, true) \
     SCRIPT(READ, false)          \
+    SCRIPT(TERM, false)          \
     SCRIPT(NODE, true)           \
     SCRIPT(PROBE, false)         \
     SCRIPT(LAYOUT, true)         \

@@ -7,8 +7,10 @@
 #include "base/mem.h"
 #include "base/secret.h"
 
-#define SHOWN_BYTES    160
-#define HOST_BYTES_MAX 253
+#define SHOWN_BYTES           160
+#define HOST_BYTES_MAX        253
+#define PATH_BYTES_MAX        107 /* sockaddr_un */
+#define MASTER_NAME_BYTES_MAX 128
 
 /* --- showing --- */
 
@@ -164,7 +166,23 @@ static bool is_of_other_clients(struct str name)
     return false;
 }
 
-static const char *parse_parameter(struct redis_url *url, struct str name, struct str value)
+static void free_secret(char *secret)
+{
+    if (secret != NULL) {
+        explicit_bzero(secret, strlen(secret));
+    }
+    mem_free(secret);
+}
+
+/* An empty value clears the field. */
+static void set_text(char **field, struct str value)
+{
+    free_secret(*field);
+    *field = value.n > 0 ? mem_text(value) : NULL;
+}
+
+static const char *parse_parameter(struct redis_url *url, struct str name, struct str value,
+                                   bool *credentials)
 {
     if (str_eq(name, STR("addr"))) {
         return add_server(url, value);
@@ -173,45 +191,97 @@ static const char *parse_parameter(struct redis_url *url, struct str name, struc
         return parse_db(url, value);
     }
     if (str_eq(name, STR("password")) || str_eq(name, STR("username"))) {
-        return "user and password stand before the host: redis://user:password@host";
+        set_text(name.p[0] == 'p' ? &url->password : &url->user, value);
+        *credentials = true;
+        return NULL;
     }
-    return is_of_other_clients(name) ? NULL : "the parameters are addr=host:port and db=number";
+    if (str_eq(name, STR("master_name"))) {
+        set_text(&url->master_name, value);
+        bool valid = value.n > 0 && value.n <= MASTER_NAME_BYTES_MAX && str_plain(value) == value.n;
+        return valid ? NULL : "master_name must be 1 to 128 printable characters";
+    }
+    if (str_eq(name, STR("skip_verify"))) {
+        url->skip_verify = str_eq_nocase(value, STR("true")) || str_eq(value, STR("1"));
+        bool valid = url->skip_verify || str_eq_nocase(value, STR("false")) || str_eq(value, STR("0"));
+        return valid ? NULL : "skip_verify must be true or false";
+    }
+    return is_of_other_clients(name)
+               ? NULL
+               : "unknown parameter; use addr, db, master_name, username, password or skip_verify";
 }
 
 static const char *parse_query(struct redis_url *url, struct str query)
 {
     const char *wrong = NULL;
+    bool credentials = false;
+    set_text(&url->sentinel_user, str_of(url->user));
+    set_text(&url->sentinel_password, str_of(url->password));
     for (struct str part; wrong == NULL && str_split(&query, '&', &part);) {
-        size_t n = head_without(part, "=");
-        struct str value = {part.p + n, part.n - n};
-        if (value.n > 0) {
-            value = (struct str){value.p + 1, value.n - 1};
-        }
-        wrong = parse_parameter(url, (struct str){part.p, n}, value);
+        struct str name = {part.p, head_without(part, "=")};
+        struct str raw = name.n < part.n ? str_from(part.p + name.n + 1, part.n - name.n - 1) : STR("");
+        /* In a literal IPv6 address, % starts the zone. */
+        bool literal = str_eq(name, STR("addr")) && str_starts(raw, STR("["));
+        char *value = literal ? mem_text(raw) : decode(raw);
+        wrong = value != NULL ? parse_parameter(url, name, str_of(value), &credentials)
+                              : "invalid percent-escape in a parameter";
+        free_secret(value);
     }
-    return wrong;
+    if (wrong != NULL) {
+        return wrong;
+    }
+    if (credentials && url->master_name == NULL) {
+        return "without master_name, put the credentials before the host: redis://user:password@host";
+    }
+    if (url->is_unix && (url->master_name != NULL || url->n_servers > 1)) {
+        return "a unix:// URL cannot have addr or master_name";
+    }
+    return url->skip_verify && !url->tls ? "skip_verify requires rediss://" : NULL;
+}
+
+static const char *parse_socket(struct redis_url *url, struct str host, struct str encoded)
+{
+    char *path = decode(encoded);
+    struct str text = str_of(path);
+    bool valid = host.n == 0 && text.n > 1 && text.n <= PATH_BYTES_MAX && !str_has_control(text);
+    if (valid) {
+        char name[PATH_BYTES_MAX + sizeof "unix:"];
+        char shown[SHOWN_BYTES];
+        (void)snprintf(name, sizeof name, "unix:%s", path);
+        (void)str_escape(str_of(name), shown, sizeof shown);
+        url->servers[url->n_servers++] =
+            (struct redis_address){.host = mem_text(str_of(name)), .text = mem_text(str_of(shown))};
+    }
+    mem_free(path);
+    return valid ? NULL
+                 : "the socket path must be absolute and at most 107 bytes, as in unix:///run/redis.sock";
+}
+
+/* Several nodes may use the same Sentinels, so the name that logs and metrics show includes the primary's. */
+static void name_sentinels(struct redis_url *url)
+{
+    for (size_t i = 0; i < url->n_servers; i++) {
+        struct buf text = BUF_EMPTY;
+        buf_format(&text, "%s/%s", url->servers[i].text, url->master_name);
+        set_text(&url->servers[i].text, buf_str(&text));
+        buf_fini(&text);
+    }
 }
 
 static const char *parse(struct redis_url *url, struct str text)
 {
-    struct str rest;
-    size_t begin = scheme_end(text);
-    struct str scheme = {text.p, begin};
+    struct str scheme = {text.p, scheme_end(text)};
     url->tls = str_eq_nocase(scheme, STR("rediss://"));
-    if (str_eq_nocase(scheme, STR("unix://"))) {
-        return "a Unix socket is not taken: let the server listen on 127.0.0.1";
+    url->is_unix = str_eq_nocase(scheme, STR("unix://"));
+    if (!url->tls && !url->is_unix && !str_eq_nocase(scheme, STR("redis://"))) {
+        return "the URL must start with redis://, rediss:// or unix://";
     }
-    if (!url->tls && !str_eq_nocase(scheme, STR("redis://"))) {
-        return "a URL begins with redis:// or rediss://";
+    struct str rest = {text.p + scheme.n, text.n - scheme.n};
+    struct str authority = {rest.p, head_without(rest, "/?#")};
+    rest = (struct str){rest.p + authority.n, rest.n - authority.n};
+    if (head_without(rest, "@") < rest.n) {
+        return "escape / ? # in credentials as %2F %3F %23, and any later @ as %40";
     }
-    rest = (struct str){text.p + begin, text.n - begin};
-    size_t authority_n = head_without(rest, "/?#");
-    struct str authority = {rest.p, authority_n};
-    rest = (struct str){rest.p + authority_n, rest.n - authority_n};
-    if (rest.n > 0 && memchr(rest.p, '@', rest.n) != NULL) {
-        return "user and password must not hold / ? # as they are: write %2F %3F %23";
-    }
-    if (rest.n > 0 && memchr(rest.p, '#', rest.n) != NULL) {
+    if (head_without(rest, "#") < rest.n) {
         return "a # must be written as %23";
     }
     size_t at = credentials_end(authority);
@@ -220,16 +290,18 @@ static const char *parse(struct redis_url *url, struct str text)
         wrong = parse_credentials(url, (struct str){authority.p, at});
         authority = (struct str){authority.p + at + 1, authority.n - at - 1};
     }
+    struct str path = {rest.p, head_without(rest, "?")};
     if (wrong == NULL) {
-        wrong = add_server(url, authority);
+        wrong = url->is_unix ? parse_socket(url, authority, path) : add_server(url, authority);
     }
-    if (wrong == NULL && rest.n > 0 && rest.p[0] == '/') {
-        size_t path_n = head_without(rest, "?");
-        wrong = parse_db(url, (struct str){rest.p + 1, path_n - 1});
-        rest = (struct str){rest.p + path_n, rest.n - path_n};
+    if (wrong == NULL && !url->is_unix && path.n > 0) {
+        wrong = parse_db(url, (struct str){path.p + 1, path.n - 1});
     }
-    if (wrong == NULL && rest.n > 0) {
-        wrong = parse_query(url, (struct str){rest.p + 1, rest.n - 1});
+    if (wrong == NULL && path.n < rest.n) {
+        wrong = parse_query(url, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
+    }
+    if (wrong == NULL && url->master_name != NULL) {
+        name_sentinels(url);
     }
     return wrong;
 }
@@ -251,10 +323,10 @@ void redis_url_fini(struct redis_url *url)
         mem_free(url->servers[i].host);
         mem_free(url->servers[i].text);
     }
-    if (url->password != NULL) {
-        explicit_bzero(url->password, strlen(url->password));
-    }
-    mem_free(url->password);
+    free_secret(url->password);
+    free_secret(url->sentinel_password);
+    mem_free(url->sentinel_user);
+    mem_free(url->master_name);
     mem_free(url->user);
     memset(url, 0, sizeof *url);
 }
@@ -263,8 +335,8 @@ void redis_url_fini(struct redis_url *url)
 
 bool redis_address_is_good(struct str host, uint64_t port)
 {
-    return host.n > 0 && host.n <= HOST_BYTES_MAX && str_plain(host) == host.n && port > 0 &&
-           port <= UINT16_MAX;
+    return host.n > 0 && host.n <= HOST_BYTES_MAX && str_plain(host) == host.n &&
+           !str_starts(host, STR("unix:")) && port > 0 && port <= UINT16_MAX;
 }
 
 struct redis_address *redis_address_new(struct str host, uint16_t port)
@@ -291,7 +363,10 @@ void redis_address_free(struct redis_address *address)
 static enum err check_mode(const struct redis_url *url, struct str text, enum redis_mode mode,
                            struct error *error)
 {
-    if (mode == REDIS_SINGLE && url->n_servers > 1) {
+    if (mode != REDIS_SINGLE && (url->is_unix || url->master_name != NULL)) {
+        return fail(text, error, "Sentinel and unix:// URLs require redis.mode single");
+    }
+    if (mode == REDIS_SINGLE && url->n_servers > 1 && url->master_name == NULL) {
         return fail(text, error, "in mode single a URL is one server; addr= belongs to sharding and cluster");
     }
     if (mode == REDIS_CLUSTER && url->db != 0) {
@@ -317,6 +392,16 @@ static const struct redis_address *find_twice(const struct redis_url *urls, size
     return NULL;
 }
 
+bool redis_urls_skip_verify(const struct redis_url *urls, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (urls[i].skip_verify) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mode mode, struct error *error)
 {
     size_t a;
@@ -335,6 +420,12 @@ static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mod
                 "redis.urls: group 1 has %zu servers and group %zu has %zu: all groups must have "
                 "the same size",
                 urls[0].n_servers, i + 1, urls[i].n_servers);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (urls[i].tls && !urls[i].skip_verify && redis_urls_skip_verify(urls, n)) {
+            return error_set(error, EA_CONFIG,
+                             "redis.urls: set skip_verify on all rediss:// URLs or on none");
         }
     }
     const struct redis_address *twice = find_twice(urls, n, &a, &b);

@@ -1,6 +1,9 @@
 /*
- * The addresses of Redis: `redis[s]://user:password@host:port/db?addr=host2:port2&addr=...`. Each URL is one
- * node of the quorum. No I/O. A message never holds a password.
+ * Parses Redis URLs, each of which is one node of the quorum. Error messages never contain a password.
+ *
+ *   redis[s]://[user:password@]host[:port][/db][?addr=host2:port2&...]
+ *   redis[s]://[user:password@]sentinel:port[/db]?master_name=NAME[&addr=...][&username=U][&password=P]
+ *   unix://[user:password@]/path[?db=N]
  */
 #ifndef EA_STORE_REDIS_CONN_URL_H
 #define EA_STORE_REDIS_CONN_URL_H
@@ -25,6 +28,11 @@ struct redis_address {
 
 struct redis_url {
     bool tls;
+    bool skip_verify;
+    bool is_unix;      /* the host is "unix:/path" */
+    char *master_name; /* if set, `servers` are Sentinels */
+    char *sentinel_user;
+    char *sentinel_password;
     char *user;     /* NULL: the default user */
     char *password; /* NULL: no authentication */
     unsigned db;
@@ -48,6 +56,10 @@ void redis_url_fini(struct redis_url *url);
 enum err redis_urls_parse(struct redis_url *out, size_t *n, const char *const *texts, size_t n_texts,
                           enum redis_mode mode, struct error *error) EA_MUST_CHECK;
 void redis_urls_fini(struct redis_url *urls, size_t n);
+
+bool redis_urls_skip_verify(const struct redis_url *urls, size_t n);
+#define REDIS_SKIP_VERIFY_WARNING \
+    "skip_verify is set: Redis certificates are not verified, so connections can be intercepted"
 
 /* The URL as it may be shown: no password, no value of an unknown parameter, printable. Terminated. */
 void redis_url_show(struct str text, char *out, size_t cap);

@@ -68,12 +68,14 @@ enum {
     ASK_TIME,
     ASK_PROBE = ASK_TIME + EXAMINE_TIMES,
     ASK_LAYOUT,
+    ASK_NODE,
     ASK_NOTHING,
     ASK_TIME_AGAIN,
     ASKED = ASK_TIME_AGAIN + EXAMINE_TIMES
 };
 
-static const char *const asked_words[ASK_NOTHING] = {"INFO", "TIME", "TIME", "TIME", "EVALSHA", "EVAL"};
+static const char *const asked_words[ASK_NOTHING] = {"INFO",    "TIME", "TIME", "TIME",
+                                                     "EVALSHA", "EVAL", "EVAL"};
 
 static bool is_cluster(const struct visit *visit)
 {
@@ -128,6 +130,30 @@ static void take_probe(struct examined *seen, const struct resp_value *value)
     }
 }
 
+static const struct quorum_command node_read = {.verb = QUORUM_NODE_READ};
+
+static struct wire wire_of(const struct redis_examination *x)
+{
+    return (struct wire){.keys = &x->keys,
+                         .single = x->n_nodes == 1,
+                         .allow_eviction = x->options.redis.allow_eviction,
+                         .dry = true};
+}
+
+static void take_node(struct visit *visit, const struct resp_value *value)
+{
+    struct examined *seen = visit->seen;
+    struct wire wire = wire_of(visit->examination);
+    struct wire_first first = {0};
+    struct quorum_reply reply;
+    const struct redis_error *failure;
+    if (wire_read(&wire, &node_read, visit->conn.edition, 0, value, &first, &reply, &failure) == EA_OK &&
+        reply.marker.there && seen->hello.master) {
+        seen->recovering = reply.evicted || !quorum_marker_is_of(&reply.marker, seen->hello.run_id, 0);
+        seen->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
+    }
+}
+
 static void ask(struct visit *visit);
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
@@ -145,6 +171,8 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
         seen->layout = value->str.n == 0                 ? LAYOUT_NONE
                        : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
                                                          : LAYOUT_FLAT;
+    } else if (step == ASK_NODE) {
+        take_node(visit, value);
     } else if (step > ASK_NOTHING) {
         take_time(visit, &seen->later, value);
     } else if (step >= ASK_TIME && step < ASK_PROBE) {
@@ -184,6 +212,11 @@ static void ask(struct visit *visit)
             resp_add(out, str_of(x->shards_key));
         }
         resp_add(out, STR("")); /* only to know */
+    } else if (visit->step == ASK_NODE) {
+        struct wire wire = wire_of(x);
+        struct wire_node node;
+        wire_node_init(&node, visit->conn.edition, &visit->conn.hello, tag);
+        (void)wire_write(&wire, &node, &node_read, out);
     } else {
         resp_begin(out, 1);
         resp_add(out, STR("TIME"));
@@ -384,6 +417,8 @@ static void open_visits(struct redis_examination *x)
         visit->seen->position = i % x->shards;
         visit->address = &x->urls[visit->seen->node].servers[visit->seen->position];
         visit->seen->name = visit->address->text;
+        visit->seen->sentinel = x->urls[visit->seen->node].master_name != NULL;
+        visit->seen->skip_verify = x->urls[visit->seen->node].skip_verify;
         struct redis_conn_options options = options_of(visit);
         options.up = on_up;
         options.down = on_down;
@@ -404,8 +439,10 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
         err = redis_keys_check_prefix(str_of(redis->prefix), redis->mode == REDIS_CLUSTER, error);
     }
     if (err == EA_OK) {
-        const struct tls_options files = {
-            .ca_file = redis->tls_ca, .cert_file = redis->tls_cert, .key_file = redis->tls_key};
+        const struct tls_options files = {.ca_file = redis->tls_ca,
+                                          .cert_file = redis->tls_cert,
+                                          .key_file = redis->tls_key,
+                                          .skip_verify = redis_urls_skip_verify(urls, n)};
         err = identity_new(&tls, &files, "redis.tls", error);
     }
     if (err != EA_OK) {

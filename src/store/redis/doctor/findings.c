@@ -34,6 +34,7 @@ void findings_read_info(struct examined *seen, struct str info)
     (void)snprintf(seen->version, sizeof seen->version, "%s %s", other.n > 0 ? "Valkey" : "Redis", shown);
     (void)!(str_split(&rest, '.', &part) && str_to_u64(part, &seen->major));
     seen->replicas = number_of(info, "connected_slaves");
+    seen->limits_writes = handshake_fact(info, "min_slaves_good_slaves").n > 0;
     seen->memory = number_of(info, "used_memory");
     seen->memory_max = number_of(info, "maxmemory");
     seen->persists = str_eq(handshake_fact(info, "aof_enabled"), STR("1"));
@@ -110,11 +111,26 @@ static void judge_memory(struct judge *judge)
     if (seen->cannot_save && seen->refusal[0] == '\0') {
         tell(judge, REDIS_NOTE, "it cannot save: see its log");
     }
-    if (seen->replicas > 0) {
+    if (seen->hello.evicts_volatile && !judge->options->redis.allow_eviction) {
         tell(judge, REDIS_NOTE,
-             "it has %" PRIu64 " replica%s, which may lack the last writes when one takes over: elections "
-             "want servers of their own instead",
-             seen->replicas, seen->replicas == 1 ? "" : "s");
+             "volatile-* eviction policy: evictions are detected, and each one suspends grants on this "
+             "server; keep memory free");
+    } else if ((seen->hello.evicts || seen->hello.evicts_volatile) && judge->options->redis.allow_eviction) {
+        tell(judge, REDIS_NOTE, "redis.allow_eviction is set: an evicted lease can result in two leaders");
+    }
+}
+
+static void judge_recovery(struct judge *judge)
+{
+    const struct examined *seen = judge->seen;
+    if (seen->holdoff_ms > 0) {
+        tell(judge, REDIS_NOTE,
+             "recovering: hold-off for another %" PRId64 " s; leases can be renewed but not granted",
+             seen->holdoff_ms / 1000 + 1);
+    } else if (seen->recovering) {
+        tell(judge, REDIS_NOTE,
+             "recovering: may have lost data, and is excluded from the quorum until an agent or electctl run "
+             "readmits it");
     }
 }
 
@@ -184,7 +200,11 @@ static bool judge_server(struct judge *judge, const struct examined *all)
     judge_place(judge, all);
     judge_clock(judge);
     judge_memory(judge);
-    if (!judge->wrong) {
+    judge_recovery(judge);
+    if (seen->skip_verify) {
+        tell(judge, REDIS_NOTE, REDIS_SKIP_VERIFY_WARNING);
+    }
+    if (!judge->wrong && !seen->recovering) {
         tell(judge, REDIS_GOOD, "%s, %s, answers in %.1f ms", seen->version, layouts[seen->layout],
              (double)seen->first.took_us / 1000);
     }
@@ -214,6 +234,36 @@ static void judge_layouts(struct judge *judge, const struct examined *all, size_
     }
 }
 
+/* Names the setup and the guarantee that applies to it. */
+static void judge_setup(struct judge *judge, const struct examined *seen, size_t nodes)
+{
+    bool cluster = judge->options->redis.mode == REDIS_CLUSTER;
+    if (nodes > 1) {
+        tell(judge, REDIS_GOOD,
+             "quorum of %zu independent nodes: at most one leader, and elections continue with %zu down",
+             nodes, nodes / 2);
+    } else if (cluster || seen->sentinel || seen->replicas > 0) {
+        tell(judge, REDIS_NOTE,
+             "%s: at most one leader if a replaced primary stops accepting writes within one term minus the "
+             "renewal interval; no new leader for two terms after a failover (docs/stores/redis-hosted.md)",
+             cluster          ? "one Redis Cluster"
+             : seen->sentinel ? "one primary managed by Sentinel"
+                              : "one primary with replicas");
+        if (!cluster && !seen->limits_writes) {
+            tell(judge, REDIS_NOTE,
+                 "min-replicas-to-write is not set: a partitioned primary keeps accepting writes, which can "
+                 "result in two leaders");
+        }
+    } else {
+        tell(judge, REDIS_NOTE,
+             "one server is a single point of failure: no new leader for one term after a restart; at most "
+             "one leader %s",
+             seen->persists
+                 ? "as long as it keeps its data"
+                 : "unless it restarts empty and a newly started process connects first (enable appendonly)");
+    }
+}
+
 void findings_report(const struct examined *seen, size_t n, size_t shards,
                      const struct redis_examine_options *options)
 {
@@ -236,10 +286,8 @@ void findings_report(const struct examined *seen, size_t n, size_t shards,
         tell(&judge, REDIS_WRONG,
              "too few servers can be counted on: nobody is elected without %zu of %zu nodes", nodes / 2 + 1,
              nodes);
-    }
-    if (nodes == 1) {
-        tell(&judge, REDIS_NOTE, "one node is a single point of failure%s: three survive the loss of one",
-             seen[0].answers && !seen[0].persists ? ", and this one forgets elections when it restarts" : "");
+    } else {
+        judge_setup(&judge, seen, nodes);
     }
     if (old) {
         tell(&judge, REDIS_NOTE, "before Redis 7.0 some commands are replaced by scripts, which is slower");

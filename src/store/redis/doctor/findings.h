@@ -28,6 +28,11 @@ struct examined {
     char misplaced[sizeof((struct error *)0)
                        ->text];                 /* a second connection is refused as an agent's would be */
     char deaf[sizeof((struct error *)0)->text]; /* so is one that listens */
+    bool sentinel;                              /* found through a Sentinel URL */
+    bool skip_verify;
+    bool recovering;    /* its marker is not final, or it has evicted keys */
+    int64_t holdoff_ms; /* left */
+    bool limits_writes; /* min-replicas-to-write is set */
     bool twins;
     enum layout_word layout;
     struct examined_time first;

@@ -75,10 +75,8 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
     release(CONTAINER_OF(call, struct node_call, call)->round);
 }
 
-static void send_call(struct redis_server *server, struct redis_call *call, const struct str *arguments,
-                      size_t n)
+static void write_command(struct buf *out, const struct str *arguments, size_t n)
 {
-    struct buf *out = server_call(server, call);
     resp_begin(out, n);
     for (size_t i = 0; i < n; i++) {
         resp_add(out, arguments[i]);
@@ -102,26 +100,15 @@ void broadcast_send(const struct broadcast *broadcast, const struct str *argumen
         }
         round->calls[node] = (struct node_call){{.replies = 1, .reply = on_reply, .lost = on_lost}, round};
         round->pending++;
-        send_call(server, &round->calls[node].call, arguments, n);
+        write_command(server_call(server, &round->calls[node].call), arguments, n);
     }
     release(round);
 }
 
-static enum err on_post_reply(struct redis_conn *conn, struct redis_call *call,
-                              const struct resp_value *value)
-{
-    mem_free(call);
-    return EA_OK;
-}
-
-static void on_post_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    mem_free(call);
-}
-
 void broadcast_post(struct redis_server *server, const struct str *arguments, size_t n)
 {
-    struct redis_call *call = mem_alloc(sizeof *call);
-    *call = (struct redis_call){.replies = 1, .reply = on_post_reply, .lost = on_post_lost};
-    send_call(server, call, arguments, n);
+    struct buf *out = server_send(server);
+    if (out != NULL) {
+        write_command(out, arguments, n);
+    }
 }

@@ -28,6 +28,9 @@
 struct wire {
     const struct redis_keys *keys;
     struct str channel; /* of notices */
+    bool single;        /* the deployment has one node */
+    bool allow_eviction;
+    bool dry; /* NODE_READ must not write */
 };
 
 struct wire_node {
@@ -92,6 +95,11 @@ enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const 
 /* The text forms. */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES]);
 void wire_marker_read(struct str text, struct quorum_marker *marker);
+#define WIRE_HOLDOFF_BYTES 112
+#define WIRE_TIME_MAX_MS   (INT64_C(1) << 48)
+size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HOLDOFF_BYTES]);
+/* Invalid text reads as no record. */
+struct quorum_holdoff wire_holdoff_read(struct str text);
 #define WIRE_OWNER_BYTES 33
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1]);
 bool wire_owner_read(struct str text, struct quorum_owner *owner);

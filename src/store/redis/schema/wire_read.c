@@ -165,19 +165,43 @@ static enum err take_look(const struct resp_value *value, struct quorum_reply *r
     }
 }
 
+static bool take_ms(const struct resp_value *value, int64_t max, int64_t *out)
+{
+    return resp_to_i64(value, out) && *out >= 0 && *out <= max;
+}
+
+/* The four additional items from a single node or one that can evict. */
+static enum err take_loss(const struct resp_value *items, struct quorum_reply *reply)
+{
+    if (!take_ms(&items[1], INT32_MAX, &reply->recent_term_ms) ||
+        !take_ms(&items[2], WIRE_TIME_MAX_MS, &reply->synced_ms) || items[3].type != RESP_STRING) {
+        return EA_PROTOCOL;
+    }
+    reply->evicted = number_of(&items[0]) != 0;
+    reply->holdoff = wire_holdoff_read(items[3].str);
+    return EA_OK;
+}
+
+static enum err take_term(const struct resp_value *value, struct quorum_reply *reply)
+{
+    bool valid = value->n == 3 && take_ms(&value->items[1], INT32_MAX, &reply->max_term_ms) &&
+                 resp_to_i64(&value->items[2], &reply->expires_ms);
+    return valid ? EA_OK : EA_PROTOCOL;
+}
+
 static enum err take_node(const struct resp_value *value, struct quorum_reply *reply)
 {
     if (reply->answer == QUORUM_AMNESIAC) {
         return EA_OK;
     }
-    if (value->n != 6 || value->items[1].type != RESP_STRING ||
+    if ((value->n != 6 && value->n != 10) || value->items[1].type != RESP_STRING ||
         !resp_to_u64(&value->items[2], &reply->floor) || !resp_to_u64(&value->items[3], &reply->ceiling) ||
-        !resp_to_i64(&value->items[4], &reply->max_term_ms) ||
+        !take_ms(&value->items[4], INT32_MAX, &reply->max_term_ms) ||
         !resp_to_i64(&value->items[5], &reply->node_us)) {
         return EA_PROTOCOL;
     }
     wire_marker_read(value->items[1].str, &reply->marker);
-    return EA_OK;
+    return value->n == 10 ? take_loss(&value->items[6], reply) : EA_OK;
 }
 
 /* The answers that each script may give. */
@@ -192,6 +216,7 @@ static const uint32_t allowed[QUORUM_VERB_COUNT] = {
     [QUORUM_RESTORE] = A(OK),
     [QUORUM_RESTORE_EXPIRY] = A(OK),
     [QUORUM_READ] = A(NONE) | A(NAME) | A(AMNESIAC),
+    [QUORUM_TERM] = A(OK),
     [QUORUM_NODE_READ] = A(OK),
     [QUORUM_NODE_MARK] = A(OK) | A(CHANGED),
     [QUORUM_NODE_RAISE] = A(OK) | A(AMNESIAC),
@@ -237,6 +262,8 @@ static enum err take_script(enum quorum_verb verb, const struct resp_value *valu
     case QUORUM_NODE_MARK:
     case QUORUM_NODE_RAISE:
         return take_node(value, reply);
+    case QUORUM_TERM:
+        return take_term(value, reply);
     case QUORUM_READ:
         return take_exact(value, reply, failure);
     case QUORUM_HANDOVER:

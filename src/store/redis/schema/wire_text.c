@@ -46,6 +46,32 @@ void wire_marker_read(struct str text, struct quorum_marker *marker)
     marker->blank = blank.p[0] == '1';
 }
 
+/* "nonce start synced term factor" */
+size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HOLDOFF_BYTES])
+{
+    return (size_t)snprintf(out, WIRE_HOLDOFF_BYTES,
+                            "%" PRIu64 " %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64, holdoff->nonce,
+                            holdoff->start_ms, holdoff->synced_ms, holdoff->term_ms, holdoff->factor);
+}
+
+static bool take_number(struct str *rest, int64_t max, int64_t *out)
+{
+    struct str part;
+    return str_split(rest, ' ', &part) && str_to_i64(part, out) && *out >= 0 && *out <= max;
+}
+
+struct quorum_holdoff wire_holdoff_read(struct str text)
+{
+    struct quorum_holdoff h;
+    struct str nonce;
+    bool valid = str_split(&text, ' ', &nonce) && str_to_u64(nonce, &h.nonce) &&
+                 take_number(&text, WIRE_TIME_MAX_MS, &h.start_ms) &&
+                 take_number(&text, WIRE_TIME_MAX_MS, &h.synced_ms) &&
+                 take_number(&text, INT32_MAX, &h.term_ms) && take_number(&text, 2, &h.factor) &&
+                 h.factor > 0;
+    return valid ? h : (struct quorum_holdoff){0};
+}
+
 /* "%016llu.%016llx": by hand, since it is in every command. */
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1])
 {

@@ -2,6 +2,7 @@
 #include "store/redis/schema/wire.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 /* --- pieces --- */
@@ -302,33 +303,52 @@ static void write_restore(const struct wire *wire, const struct wire_node *node,
     }
 }
 
+static void begin_node(const struct wire *wire, const struct wire_node *node, const char *verb, size_t args,
+                       struct buf *out)
+{
+    char text[32];
+    (void)snprintf(text, sizeof text, "%s%s%s%s", verb, wire->single ? " single" : "",
+                   node->hello->evicts_volatile && !wire->allow_eviction ? " volatile" : "",
+                   wire->dry ? " dry" : "");
+    begin_script(node, REDIS_SCRIPT_NODE, 1, 1 + args, out);
+    add_node_key(wire, node, out);
+    resp_add(out, str_of(text));
+}
+
+static void write_mark(const struct wire *wire, const struct wire_node *node,
+                       const struct quorum_command *command, struct buf *out)
+{
+    struct str layout = wire->keys->layout == REDIS_SHARED                          ? STR("kind")
+                        : wire->keys->layout == REDIS_FLAT && command->marker.blank ? STR("flat")
+                                                                                    : STR("");
+    size_t optional = command->holdoff != NULL ? 2 : layout.n > 0 ? 1 : 0;
+    begin_node(wire, node, "mark", 5 + optional, out);
+    add_marker(&command->marker_old, out);
+    add_marker(&command->marker, out);
+    resp_add_u64(out, command->floor);
+    resp_add_u64(out, command->ceiling);
+    resp_add_i64(out, command->max_term_ms);
+    if (optional > 0) {
+        resp_add(out, layout);
+    }
+    if (command->holdoff != NULL) {
+        char text[WIRE_HOLDOFF_BYTES];
+        resp_add(out, str_from(text, wire_holdoff_write(command->holdoff, text)));
+    }
+}
+
 static void write_node(const struct wire *wire, const struct wire_node *node,
                        const struct quorum_command *command, struct buf *out)
 {
-    bool names_layout =
-        command->verb == QUORUM_NODE_MARK &&
-        (wire->keys->layout == REDIS_SHARED || (wire->keys->layout == REDIS_FLAT && command->marker.blank));
-    size_t args = command->verb == QUORUM_NODE_READ ? 1 : command->verb == QUORUM_NODE_MARK ? 6 : 4;
-    args += names_layout ? 1 : 0;
-    begin_script(node, REDIS_SCRIPT_NODE, 1, args, out);
-    add_node_key(wire, node, out);
     if (command->verb == QUORUM_NODE_READ) {
-        resp_add(out, STR("read"));
-        return;
-    }
-    if (command->verb == QUORUM_NODE_MARK) {
-        resp_add(out, STR("mark"));
-        add_marker(&command->marker_old, out);
-        add_marker(&command->marker, out);
-        resp_add_u64(out, command->floor);
+        begin_node(wire, node, "read", 0, out);
+    } else if (command->verb == QUORUM_NODE_MARK) {
+        write_mark(wire, node, command, out);
     } else {
-        resp_add(out, STR("raise"));
+        begin_node(wire, node, "raise", 3, out);
         resp_add(out, str_of(node->marker));
-    }
-    resp_add_u64(out, command->ceiling);
-    resp_add_i64(out, command->max_term_ms);
-    if (names_layout) {
-        resp_add(out, wire->keys->layout == REDIS_SHARED ? STR("kind") : STR("flat"));
+        resp_add_u64(out, command->ceiling);
+        resp_add_i64(out, command->max_term_ms);
     }
 }
 
@@ -389,6 +409,11 @@ unsigned wire_write(const struct wire *wire, const struct wire_node *node,
             return wire_write_batch(wire, node, &command, 1, out);
         }
         begin_election(wire, node, REDIS_SCRIPT_READ, command, false, 0, out);
+        break;
+    case QUORUM_TERM:
+        begin_script(node, REDIS_SCRIPT_TERM, 2, 0, out);
+        add_key(wire, REDIS_KEY_FENCE, command->names, out);
+        add_key(wire, REDIS_KEY_META, command->names, out);
         break;
     case QUORUM_NODE_READ:
     case QUORUM_NODE_MARK:

@@ -8,7 +8,8 @@
 #include "base/mem.h"
 #include "store/redis/internal.h"
 
-#define SCOUT_MS INT64_C(30000)
+#define SCOUT_MS      INT64_C(30000)
+#define REPLICATED_MS INT64_C(2000) /* a failover does not always close existing connections */
 /* At the start, and when it met another server than the one that we use: more of them sooner. */
 #define EAGER_MS INT64_C(500)
 #define EAGER    5
@@ -17,10 +18,11 @@
 static bool is_one_server(const struct redis_server *server, struct mono asked, const struct redis_conn *conn)
 {
     struct redis_store *store = server->lane->store;
-    if (store->redis.mode == REDIS_CLUSTER || !conn->hello.master) {
+    if (store->redis.mode == REDIS_CLUSTER) {
         return true;
     }
-    uint64_t id = str_hash(str_of(conn->hello.run_id), 0) | 1;
+    /* A server that is promoted again after a failback counts as a new one. */
+    uint64_t id = str_hash(str_of(conn->hello.run_id), conn->former_id) | 1;
     struct redis_health *health = &store->health[server->node * store->shards + server->position];
     uv_mutex_lock(&store->lock);
     bool one = run_ids_add(&health->twins, id, asked, clock_mono(loop_clock(server->lane->loop)));
@@ -74,7 +76,7 @@ static enum err scout_saw(struct redis_conn *conn, struct error *error)
         conn_recheck(&scout->server->conn); /* does the other one live as well? */
         scout->eager = EAGER;
     }
-    conn->options.scout_ms = scout->eager > 0 ? EAGER_MS : SCOUT_MS;
+    conn->options.scout_ms = scout->eager > 0 ? EAGER_MS : conn->replicated ? REPLICATED_MS : SCOUT_MS;
     return EA_OK;
 }
 

@@ -72,11 +72,7 @@ static bool is_cluster(const struct redis_layout_probe *survey)
 static void up(struct redis_conn *conn)
 {
     struct visit *visit = conn->options.user;
-    if (conn->hello.master || is_cluster(visit->survey)) {
-        tell(visit, QUORUM_NODE_CHECKING, "connected");
-    } else {
-        tell(visit, QUORUM_NODE_UNFIT, "a replica: writes to it are refused or lost");
-    }
+    tell(visit, QUORUM_NODE_CHECKING, "connected");
     touch(visit->survey);
 }
 
@@ -318,16 +314,10 @@ static void explore_all(struct redis_layout_probe *survey)
     }
 }
 
-/* Of a cluster's replicas, MOVED leads to the master. */
-static bool is_master(const struct visit *visit)
-{
-    return is_cluster(visit->survey) || visit->conn.hello.master;
-}
-
 /* It answers, or may do so in a moment. */
 static bool is_coming(const struct visit *visit)
 {
-    bool answers = conn_is_ready(&visit->conn) && is_master(visit) && !visit->troubled;
+    bool answers = conn_is_ready(&visit->conn) && !visit->troubled;
     return answers || conn_is_coming(&visit->conn);
 }
 
@@ -356,7 +346,7 @@ static enum layout_word word_of_fresh(const struct redis_layout_probe *survey)
 static void ask_all(struct redis_layout_probe *survey, const struct layout_verdict *verdict)
 {
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        if (visit->asked || visit->pauses || !conn_is_ready(&visit->conn) || !is_master(visit)) {
+        if (visit->asked || visit->pauses || !conn_is_ready(&visit->conn)) {
             continue;
         }
         bool writes = verdict->step == LAYOUT_WRITE && visit->node == verdict->node;

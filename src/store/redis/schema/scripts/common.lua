@@ -16,9 +16,9 @@ end
 
 -- The node as this election sees it: KEYS[1] is the node's facts.
 local function load_node()
-  local facts = call('HMGET', KEYS[1], 'marker', 'floor')
+  local facts = call('HMGET', KEYS[1], 'marker', 'floor', 'evicted', 'terms')
   local amnesiac = facts[1] ~= ARGV[1] and not is_under(facts[1], '0')
-  return {marker = facts[1], amnesiac = amnesiac, floor = number(facts[2])}
+  return {marker = facts[1], amnesiac = amnesiac, floor = number(facts[2]), evicted = facts[3], terms = facts[4]}
 end
 
 -- Of a tenure that is `name`'s: its token, as a number and as it stands there, and its owner.

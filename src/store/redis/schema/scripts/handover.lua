@@ -3,7 +3,7 @@ local node = load_node()
 local e = load(node, 2)
 local candidate, token, owner = ARGV[2], ARGV[3], ARGV[4]
 local from, expected_token, last_owner = ARGV[5], tonumber(ARGV[6]), ARGV[7]
-if node.amnesiac then
+if is_amnesiac(node) then
   return {'amnesiac'}
 end
 -- The holder is who has a tenure. A bare lease is a loser's for a moment, or a foreign agent's.
@@ -24,6 +24,7 @@ if e.lease then
   replaced = '\n' .. text(e.expires) .. ' ' .. #e.lease .. '\n' .. e.lease .. old
 end
 local ago = ended_ago(e)
+record_term(node, ARGV[8])
 raise_fence(e, tonumber(token), write(e, candidate, token, owner, now_ms() + tonumber(ARGV[8]), replaced))
 local options = notice(5, 9, e, e.token and 'handed_over' or 'elected', token, candidate, ago)
 return {'ok', e.lease or '', e.token or 0, options}

@@ -13,6 +13,7 @@ local term, term_ends, term_text, term_week
 local function ends_of(px, expires)
   if px ~= term then
     term, term_ends = px, now + px
+    record_term(node, px, now)
     term_text, term_week = text(term_ends), text(term_ends + WEEK)
   end
   if term_ends > expires then
@@ -25,7 +26,7 @@ local function look(at, known)
   local candidate, owner = ARGV[at], ARGV[at + 1]
   local fence, lease, expires, token, digits, held_by = facts(node, at, known, at - 1)
   if not lease then
-    return node.amnesiac and 'amnesiac' or {'missing', fence}
+    return is_amnesiac(node) and 'amnesiac' or {'missing', fence}
   end
   if lease ~= candidate then
     return {'other', lease, token or 0, expires < 0 and -1 or math.max(expires - now, 0), fence}

@@ -19,11 +19,12 @@ local same = own and e.token == token
 if e.lease and not same and not (force and (own and not e.token or e.token and e.token < token)) then
   return {'other'}
 end
-if node.amnesiac and not seen then
+if is_amnesiac(node) and not seen then
   return {'amnesiac'}
 end
 if same and e.owner > owner then -- "clock.agent", both padded to one length
   owner = e.owner
 end
+record_term(node, ARGV[7])
 raise_fence(e, token, write(e, candidate, ARGV[3], owner, ends))
 return {'ok'}
