@@ -122,8 +122,7 @@ static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
 /* --- What a read says --- */
 
 const char quorum_why_recovering[] =
-    "its memory is not proven: it helps nobody to win until what runs has been put back there, which begins "
-    "after redis.operation_timeout and takes a moment";
+    "may have lost data; excluded from the quorum until active leases are restored";
 
 static const char why_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
 static const char why_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
@@ -150,11 +149,10 @@ static void tell_wait(struct quorum *q, struct node *node)
         return;
     }
     node->told = true;
-    (void)snprintf(
-        why, sizeof(why),
-        "its memory is not proven, and too few nodes can be asked what runs: it counts again in %" PRId64
-        " s, when the longest term is over, or earlier if they can",
-        wait_ms / 1000 + 1);
+    (void)snprintf(why, sizeof(why),
+                   "may have lost data, and too few nodes are reachable to restore active leases; rejoins "
+                   "the quorum in %" PRId64 " s at the latest",
+                   wait_ms / 1000 + 1);
     q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, why);
 }
 
@@ -176,7 +174,7 @@ static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
         node_unsure(node);
     }
     if (node_state(node) == QUORUM_NODE_READY) {
-        node_move(q, node, QUORUM_NODE_CHECKING, "another agent found its memory in doubt");
+        node_move(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
     }
     node_move(q, node, QUORUM_NODE_RECOVERING,
               node->evicted ? why_evicted
@@ -217,19 +215,19 @@ void admission_read(struct quorum *q, struct node *node, const struct quorum_rep
     bool final = ours && reply->marker.nonce == 0;
     node->evicted = ours && (reply->evicted || (node->evicted && !final));
     if (!ours) {
-        mark_recovering(q, node,
-                        reply->marker.there ? "it has restarted, or its data is another server's"
-                                            : "it remembers nothing");
+        mark_recovering(
+            q, node, reply->marker.there ? "server restarted or failed over" : "server has no election data");
     } else if (stepped && (final || same)) {
-        mark_recovering(q, node, "its clock stepped: leases may have ended early");
+        mark_recovering(q, node, "server clock jumped; leases may have expired early");
     } else if (reply->evicted) {
         mark_recovering(q, node, why_evicted);
     } else if (final) {
         q->recent_term_ms = reply->recent_term_ms;
-        node_move(q, node, QUORUM_NODE_READY,
-                  q->memory_was_lost
-                      ? "ready, after a majority's memory was lost: from there on clocks order the tokens"
-                      : "ready");
+        node_move(
+            q, node, QUORUM_NODE_READY,
+            q->memory_was_lost
+                ? "ready after a majority may have lost data; fencing token order depends on agent clocks"
+                : "ready");
         node_unsure(node); /* it may have forgotten since, and been declared ready by another agent */
         node_sure(q, node, reply->ceiling, reply->max_term_ms);
         node_raise_ahead(q);

@@ -7,13 +7,15 @@
 #include "core/lease.h"
 #include "core/quorum/internal.h"
 
-static const char *const why_no_time = "no majority of the store's nodes answered in time";
-static const char *const why_split = "the vote was split until the time was over";
-static const char *const why_unproven =
-    "a tenure of this candidate stands on nodes that are no majority, and may be valid: it must end first";
-static const char *const why_taken = "another agent is working for this candidate";
-static const char *const why_clock = "the range of tokens is used up";
-static const char *const why_late = "no validity was left when the answer was known";
+static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const why_split =
+    "timed out while competing with other campaigns for a majority of Redis nodes";
+static const char *const why_unproven = "an earlier lease of this candidate is on a minority of Redis nodes "
+                                        "and may be valid; retry after it expires";
+static const char *const why_taken =
+    "a concurrent request for this candidate is in progress on another agent";
+static const char *const why_clock = "fencing token range exhausted";
+static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
 
 static void answer(struct quorum *q, struct attempt *a, enum err err, const char *why)
 {

@@ -6,11 +6,11 @@
 #include "core/lease.h"
 #include "core/quorum/internal.h"
 
-static const char *const why_no_quorum = "no majority of the store's nodes holds or lacks the tenure";
-static const char *const why_no_time = "no majority of the store's nodes answered in time";
-static const char *const why_clock = "the range of tokens is used up";
-static const char *const why_late = "no validity was left when the answer was known";
-static const char *const why_taken = "another operation has taken the tenure over meanwhile";
+static const char *const why_no_quorum = "cannot confirm the lease on a majority of Redis nodes";
+static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const why_clock = "fencing token range exhausted";
+static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
+static const char *const why_taken = "a concurrent request modified the lease";
 
 static void claim_bare(struct quorum *q, struct attempt *a);
 

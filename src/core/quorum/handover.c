@@ -5,12 +5,11 @@
 #include "core/lease.h"
 #include "core/quorum/internal.h"
 
-static const char *const why_no_quorum =
-    "no majority of the store's nodes took the handover: it was taken back";
+static const char *const why_no_quorum = "handover rolled back: not accepted by a majority of Redis nodes";
 static const char *const why_no_time =
-    "no majority of the store's nodes answered in time: the handover was taken back";
-static const char *const why_clock = "the range of tokens is used up";
-static const char *const why_late = "no validity was left when the answer was known";
+    "handover rolled back: timed out waiting for a majority of Redis nodes";
+static const char *const why_clock = "fencing token range exhausted";
+static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
 
 static void handover_start(struct quorum *q, struct attempt *a)
 {

@@ -109,10 +109,10 @@ void node_move(struct quorum *q, struct node *node, enum quorum_node_state state
 const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_eviction)
 {
     if (!hello->master) {
-        return "a replica: writes to it are refused or lost";
+        return "server is a replica; use the primary's endpoint or a Sentinel URL";
     }
-    return hello->evicts && !allow_eviction ? "it evicts keys when memory is short (maxmemory-policy is not "
-                                              "noeviction), and would forget leases"
+    return hello->evicts && !allow_eviction ? "maxmemory-policy evicts keys undetectably, which would lose "
+                                              "leases; use noeviction or a volatile-* policy"
                                             : NULL;
 }
 
@@ -133,7 +133,7 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
         return;
     }
     node_move(q, node, QUORUM_NODE_CHECKING,
-              hello->evicts ? "connected; it evicts keys, which is allowed" : "connected");
+              hello->evicts ? "connected; eviction is permitted by redis.allow_eviction" : "connected");
     node->want_read = true;
     node_drive(q, node);
 }
@@ -151,7 +151,7 @@ void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *
         struct slot *s = &a->slots[node->index];
         s->recovering = s->recovering || s->out;
     }
-    node_move(q, node, QUORUM_NODE_CHECKING, "its slot moved to another server");
+    node_move(q, node, QUORUM_NODE_CHECKING, "slot moved to another server");
     node->want_read = true;
     node_drive(q, node);
 }
@@ -163,7 +163,7 @@ void node_down(struct quorum *q, struct node *node)
         assert(!a->slots[node->index].out); /* all was handed back before */
     }
     node->want_read = false;
-    node_move(q, node, QUORUM_NODE_DOWN, "the connection ended");
+    node_move(q, node, QUORUM_NODE_DOWN, "connection closed");
     admission_judge(q);
 }
 
@@ -172,7 +172,7 @@ void node_suspect(struct quorum *q, struct node *node)
     if (node_state(node) != QUORUM_NODE_READY) {
         return;
     }
-    node_move(q, node, QUORUM_NODE_CHECKING, "it says that its memory is not proven");
+    node_move(q, node, QUORUM_NODE_CHECKING, "a script detected possible data loss");
     node->want_read = true;
     node_drive(q, node);
 }

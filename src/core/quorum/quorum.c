@@ -16,7 +16,7 @@ void quorum_fail(const struct quorum *q, const char *what)
         *q->faults.broken = *q->faults.broken != NULL ? *q->faults.broken : what;
         return;
     }
-    (void)fprintf(stderr, "the quorum has broken an invariant: %s\n", what);
+    (void)fprintf(stderr, "quorum invariant violated: %s\n", what);
     abort(); /* leases end by themselves: that is safe, and going on is not */
 }
 
@@ -195,12 +195,12 @@ static void submit(struct quorum *q, struct election_request *request)
     assert(ops != NULL && request->done != NULL);
     request->next = NULL;
     if (q->stopped) {
-        refuse(q, request, "the store is closing");
+        refuse(q, request, "the store is shutting down");
         return;
     }
     /* S5: what comes too late changes nothing. */
     if (!mono_before(mono_add_us(q->now.mono, QUORUM_TIMER_US), request->deadline)) {
-        refuse(q, request, "the deadline was over before the store could be asked");
+        refuse(q, request, "deadline expired before the request was sent to Redis");
         return;
     }
     bool joinable = ops == &read_ops || ops == &extend_ops;

@@ -6,8 +6,8 @@
  */
 #include "core/quorum/internal.h"
 
-static const char *const why_no_quorum = "no majority of the store's nodes agrees on who leads";
-static const char *const why_no_time = "no majority of the store's nodes answered in time";
+static const char *const why_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
+static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
 
 static void read_start(struct quorum *q, struct attempt *a)
 {

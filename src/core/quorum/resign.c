@@ -11,8 +11,7 @@
  */
 #include "core/quorum/internal.h"
 
-static const char *const why_no_quorum =
-    "too few of the store's nodes answered to be sure that the tenure ended";
+static const char *const why_no_quorum = "cannot confirm the resignation on a majority of Redis nodes";
 
 static struct quorum_owner owner_of(const struct attempt *a)
 {

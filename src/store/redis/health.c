@@ -52,18 +52,18 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
         log_info("redis", "node is ready", LOG_TEXT("node", name),
                  LOG_TEXT("was", quorum_node_state_word(before)));
     } else if (state == QUORUM_NODE_CHECKING) {
-        log_debug("redis", "node is being looked at", LOG_TEXT("node", name), LOG_TEXT("why", why));
+        log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", why));
     } else if (holdoff_ms > 0) {
         log_warning("redis", "hold-off in effect; leases can be renewed but not granted",
                     LOG_TEXT("node", name), LOG_TEXT("state", word),
                     LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", why));
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
         /* Every new deployment begins so, and is over it in a moment: nothing to be alarmed by. */
-        log_info("redis", "node does not count yet", LOG_TEXT("node", name), LOG_TEXT("state", word),
+        log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", word),
                  LOG_TEXT("why", why));
     } else {
-        log_warning("redis", "node does not count", LOG_TEXT("node", name), LOG_TEXT("state", word),
-                    LOG_TEXT("why", why));
+        log_warning("redis", "node is excluded from the quorum", LOG_TEXT("node", name),
+                    LOG_TEXT("state", word), LOG_TEXT("why", why));
     }
 }
 
@@ -117,11 +117,11 @@ void health_refusal(struct redis_store *store, unsigned node, unsigned position,
         return;
     }
     if (failure != NULL) {
-        log_warning("redis", "node refuses commands", LOG_TEXT("node", name), LOG_TEXT("command", what),
+        log_warning("redis", "node rejects commands", LOG_TEXT("node", name), LOG_TEXT("command", what),
                     LOG_TEXT("error", words[0] != '\0' ? words : failure->word.p),
                     LOG_TEXT("why", failure->cure));
     } else {
-        log_info("redis", "node takes commands again", LOG_TEXT("node", name));
+        log_info("redis", "node accepts commands again", LOG_TEXT("node", name));
     }
 }
 
@@ -190,7 +190,9 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
     for (size_t i = 0; i < n; i++) {
         bad += !counts(&store->health[i]);
     }
-    int at = snprintf(out, cap, "%zu of %zu %s ready", n - bad, n, store->shards > 1 ? "servers" : "nodes");
+    int at = snprintf(out, cap, "%zu of %zu %s ready, %zu required%s", n - bad, n,
+                      store->shards > 1 ? "Redis servers" : "Redis nodes", store->n_nodes / 2 + 1,
+                      store->shards > 1 ? " per shard" : "");
     for (size_t i = 0; i < n && at > 0 && (size_t)at < cap; i++) {
         const struct redis_health *health = &store->health[i];
         bool connected = health->state != QUORUM_NODE_DOWN && health->state != QUORUM_NODE_UNFIT;
@@ -199,8 +201,8 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
                            quorum_node_state_word(health->state), health->why);
         }
         if (connected && !counts(health) && health->failure != NULL && at > 0 && (size_t)at < cap) {
-            const char *joint = health->state == QUORUM_NODE_READY ? health->name : "but it";
-            at += snprintf(out + at, cap - (size_t)at, "%s %s refuses commands: %s",
+            const char *joint = health->state == QUORUM_NODE_READY ? health->name : "and it";
+            at += snprintf(out + at, cap - (size_t)at, "%s %s rejects commands: %s",
                            health->state == QUORUM_NODE_READY ? ";" : ",", joint, health->trouble);
         }
     }

@@ -63,7 +63,7 @@ void redis_submit(struct redis_lane *lane, struct election_request *request)
     election_request_assert_checked(request, self->n_lanes, self->options.max_term_ms);
     assert(request->arena != NULL);
     if (self->closing) {
-        redis_refuse(request, EA_UNAVAILABLE, STR("the agent ends"));
+        redis_refuse(request, EA_UNAVAILABLE, STR("the store is shutting down"));
         return;
     }
     if (!lane->open) {
@@ -373,9 +373,8 @@ static void tell_start(const struct redis_store *self)
         log_warning("redis", REDIS_SKIP_VERIFY_WARNING);
     }
     if (self->n_nodes == 1) {
-        log_warning("redis",
-                    "there is one node: while it is down nobody can be elected, and when it loses its "
-                    "memory only time protects from two leaders. Three nodes bear the loss of one");
+        log_warning("redis", "only one Redis node is configured; no leader can be elected while it is down "
+                             "or during the hold-off that follows (docs/stores/redis-hosted.md)");
     }
 }
 
@@ -386,7 +385,7 @@ static enum err check_options(const struct store_options *options, struct error 
     int failed = uv_mutex_init(&self->lock);
     if (failed != 0) {
         mem_free(self);
-        return error_set(error, EA_IO, "cannot make a mutex: %s", uv_strerror(failed));
+        return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
     }
     enum err err = configure(self, error);
     free_store(self);
@@ -428,12 +427,12 @@ static enum err open_store(struct store **out, const struct store_options *optio
     int failed = uv_mutex_init(&self->lock);
     if (failed != 0) {
         mem_free(self);
-        return error_set(error, EA_IO, "cannot make a mutex: %s", uv_strerror(failed));
+        return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
     }
     enum err err = configure(self, error);
     if (err == EA_OK) {
         self->catalog = catalog_new(self);
-        err = self->catalog != NULL ? EA_OK : error_set(error, EA_IO, "cannot make a mutex");
+        err = self->catalog != NULL ? EA_OK : error_set(error, EA_IO, "cannot create a mutex");
     }
     if (err != EA_OK) {
         free_store(self);

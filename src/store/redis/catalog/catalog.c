@@ -117,8 +117,8 @@ bool catalog_knows(struct redis_catalog *catalog, struct mono asked)
 const char *catalog_why(const struct redis_catalog *catalog)
 {
     return atomic_load_explicit(&catalog->full, memory_order_relaxed)
-               ? "there are more elections than can be listed"
-               : "the names of the elections are still being collected: ask again in some seconds";
+               ? "too many elections to list"
+               : "still scanning Redis for elections; retry in a few seconds";
 }
 
 struct redis_names *catalog_roster(struct redis_catalog *catalog)
@@ -148,7 +148,7 @@ static void add(struct redis_catalog *catalog, struct str kind, struct str elect
 {
     if (!redis_names_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->lane->loop))) &&
         !atomic_exchange_explicit(&catalog->full, true, memory_order_relaxed)) {
-        log_warning("redis", "there are more elections than can be listed");
+        log_warning("redis", "too many elections to list");
     }
 }
 

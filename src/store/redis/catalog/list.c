@@ -168,7 +168,7 @@ static void look(struct redis_list *list)
             read_more(list);
         }
     } else if (!may_know(lane)) {
-        fail(list, EA_UNAVAILABLE, STR("too few nodes could be asked for the names of their elections"));
+        fail(list, EA_UNAVAILABLE, STR("cannot list elections: too few Redis nodes are reachable"));
     } else if (!mono_before(loop_now(lane->loop), end)) {
         fail(list, EA_UNAVAILABLE, str_of(catalog_why(catalog)));
     } else {
@@ -200,7 +200,7 @@ void redis_lists_close(struct redis_lane *lane)
         struct redis_list *list = lane->lists;
         lane->lists = list->next;
         loop_timer_stop(lane->loop, &list->timer);
-        fail(list, EA_UNAVAILABLE, STR("the agent ends"));
+        fail(list, EA_UNAVAILABLE, STR("the store is shutting down"));
     }
 }
 

@@ -106,7 +106,7 @@ void conn_misfit(struct redis_conn *conn, const char *why)
 void conn_do_without_expiry(struct redis_conn *conn)
 {
     conn->options.old = true;
-    drop(conn, "it forbids PEXPIRETIME: scripts take the place of some commands, which is slower");
+    drop(conn, "PEXPIRETIME is denied; using slower scripts instead");
 }
 
 static void hand_back(struct redis_conn *conn)
@@ -125,17 +125,14 @@ static void hand_back(struct redis_conn *conn)
 static void note_end(struct redis_conn *conn, const struct stream *stream, enum err why)
 {
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
-    const char *how = why == EA_CLOSED ? "it closed the connection" : err_text(why);
+    const char *how = why == EA_CLOSED ? "server closed the connection" : err_text(why);
     if (tls[0] != '\0') {
         conn->permanent = why == EA_UNAUTHENTICATED;
-        (void)snprintf(
-            conn->why, sizeof conn->why,
-            "TLS: %s (redis.tls.ca and redis.tls.server_name say whom to trust, redis.tls.cert who "
-            "we are)",
-            tls);
+        (void)snprintf(conn->why, sizeof conn->why,
+                       "TLS: %s (check redis.tls.ca, redis.tls.server_name and redis.tls.cert)", tls);
     } else if (sm_now(&conn->sm) == GREETING && conn->options.tls == NULL && conn->hello.run_id[0] == '\0') {
-        (void)snprintf(conn->why, sizeof conn->why, "%s before it said who it is: for TLS write rediss://",
-                       how);
+        (void)snprintf(conn->why, sizeof conn->why,
+                       "%s during the handshake; if it requires TLS, use rediss://", how);
     } else {
         (void)snprintf(conn->why, sizeof conn->why, "%s", how);
     }
@@ -195,7 +192,7 @@ static enum err take_reply(struct redis_conn *conn, const struct resp_value *val
         return EA_OK;
     }
     if (call == NULL) {
-        conn_misfit(conn, "it answered more than was asked");
+        conn_misfit(conn, "protocol error: unsolicited reply");
         return EA_PROTOCOL;
     }
     if (--call->replies == 0) {
@@ -206,7 +203,7 @@ static enum err take_reply(struct redis_conn *conn, const struct resp_value *val
     }
     enum err err = call->reply(conn, call, value);
     if (err != EA_OK) {
-        conn_misfit(conn, "an answer does not fit the question");
+        conn_misfit(conn, "protocol error: unexpected reply");
     }
     return err;
 }
@@ -358,7 +355,7 @@ static void watch_silence(struct redis_conn *conn)
         return;
     }
     if (conn->first != NULL && quiet_ms >= conn->options.silence_ms) {
-        drop(conn, "it has not answered for redis.operation_timeout");
+        drop(conn, "no response within redis.operation_timeout");
         return;
     }
     if (conn->first == NULL && quiet_ms >= conn->options.silence_ms && !conn->ping_sent) {
@@ -402,7 +399,7 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
     }
     if (greeted && conn->options.scout_ms > 0) {
         (void)!conn->options.admit(conn, &error);
-        drop(conn, "it has seen enough");
+        drop(conn, "identity check complete");
     } else if (greeted) {
         sm_move(&conn->sm, PREPARING);
         call->replies = handshake_write_preparation(conn, &conn->output);
@@ -499,7 +496,7 @@ static void fire(struct loop *loop, struct loop_timer *timer)
         open_connection(conn);
     } else if (sm_now(&conn->sm) == CONNECTING) {
         if (connect_is_resolving(conn->connect)) {
-            conn->options.down(conn, "its name server has not answered yet");
+            conn->options.down(conn, "waiting for the name server (DNS)");
         }
     } else if (is_open(conn) && late) {
         conn->heard = loop_now(loop); /* its answers may lie in the socket */
@@ -507,8 +504,9 @@ static void fire(struct loop *loop, struct loop_timer *timer)
     } else if (conn_is_ready(conn)) {
         watch_silence(conn);
     } else {
-        drop(conn, conn->options.tls != NULL ? "it does not answer; is it a Redis, and does it speak TLS?"
-                                             : "it does not answer; is it a Redis?");
+        drop(conn, conn->options.tls != NULL
+                       ? "handshake timed out; check that this is a Redis port with TLS enabled"
+                       : "handshake timed out; check that this is a Redis port");
     }
 }
 
@@ -535,7 +533,7 @@ void conn_close(struct redis_conn *conn)
         conn->connect = NULL;
         sm_move(&conn->sm, WAITING);
     }
-    drop(conn, "the agent ends");
+    drop(conn, "the store is shutting down");
 }
 
 bool conn_is_closed(const struct redis_conn *conn)

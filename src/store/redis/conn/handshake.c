@@ -59,7 +59,9 @@ static enum err take_hello(struct redis_conn *conn, const struct resp_value *val
         }
     }
     if (conn->greeted_id == 0) {
-        return error_set(error, EA_CONFIG, "what it answers to HELLO is no answer of a Redis");
+        return error_set(
+            error, EA_CONFIG,
+            "unsupported server: invalid reply to HELLO; use Redis 6.2 or later, Valkey, or another store");
     }
     return EA_OK;
 }
@@ -104,10 +106,16 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
     bool fits = str_split(&rest, '.', &part) && str_to_u64(part, &major) && str_split(&rest, '.', &part) &&
                 str_to_u64(part, &minor);
     if (!fits) {
-        return error_set_str(error, EA_CONFIG, "its INFO names no redis_version", version);
+        return error_set_str(error, EA_CONFIG,
+                             "unsupported server: INFO has no valid redis_version; use Redis 6.2 or later, "
+                             "Valkey, or another store",
+                             version);
     }
     if (major < 6 || (major == 6 && minor < 2)) {
-        return error_set_str(error, EA_CONFIG, "it is too old: Redis 6.2 or later is needed", version);
+        return error_set_str(
+            error, EA_CONFIG,
+            "unsupported server: version is too old; use Redis 6.2 or later, Valkey, or another store",
+            version);
     }
     conn->edition = major >= 7 && !conn->options.old ? REDIS_EDITION_7 : REDIS_EDITION_6;
     return EA_OK;
@@ -116,14 +124,14 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
 static enum err check_kind(const struct redis_conn *conn, struct str mode, struct error *error)
 {
     if (str_eq(mode, STR("sentinel"))) {
-        return error_set(error, EA_CONFIG, "it is a Sentinel, which keeps no data");
+        return error_set(error, EA_CONFIG, "server is a Sentinel; add ?master_name=NAME to the URL");
     }
     if (str_eq(mode, STR("cluster")) && !conn->options.cluster) {
-        return error_set(error, EA_CONFIG, "it is part of a Redis Cluster: set redis.mode to cluster");
+        return error_set(error, EA_CONFIG, "server is part of a Redis Cluster; set redis.mode to cluster");
     }
     if (!str_eq(mode, STR("cluster")) && conn->options.cluster) {
         return error_set(error, EA_CONFIG,
-                         "it is not part of a Redis Cluster: set redis.mode to single or sharding");
+                         "server is not part of a Redis Cluster; set redis.mode to single or sharding");
     }
     return EA_OK;
 }
@@ -161,7 +169,9 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
         return refuse(error, "INFO", value);
     }
     if (value->type != RESP_STRING) {
-        return error_set(error, EA_CONFIG, "what it answers to INFO is no answer of a Redis");
+        return error_set(
+            error, EA_CONFIG,
+            "unsupported server: invalid reply to INFO; use Redis 6.2 or later, Valkey, or another store");
     }
     struct str run_id = handshake_fact(value->str, "run_id");
     struct str replication_id = handshake_fact(value->str, "master_replid");
@@ -170,7 +180,10 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
         err = check_kind(conn, mode_of(value->str), error);
     }
     if (err == EA_OK && (!is_id(run_id) || !is_id(replication_id))) {
-        err = error_set(error, EA_CONFIG, "its INFO names no run_id and master_replid");
+        err = error_set(
+            error, EA_CONFIG,
+            "unsupported server: INFO has no run_id and master_replid, so failovers cannot be detected; use "
+            "a standard Redis or Valkey server, or the PostgreSQL or Kubernetes store");
     }
     if (err != EA_OK) {
         return err;
@@ -216,14 +229,14 @@ const char *handshake_difference(const struct redis_conn *conn, const struct res
     struct str id = handshake_fact(value->str, "master_replid");
     bool same_role = role.n == 0 || str_eq(role, STR("master")) == conn->hello.master;
     if (!same_role || (id.n > 0 && !str_eq(id, str_of(conn->hello.replication_id)))) {
-        return conn->hello.master ? "it is no longer the master that it was, and is looked at anew"
-                                  : "it is no longer the replica that it was, and is looked at anew";
+        return conn->hello.master ? "primary changed its role or replication ID; reconnecting"
+                                  : "replica changed its role or replication ID; reconnecting";
     }
     struct quorum_hello now;
     take_eviction(value->str, &now);
     if (handshake_fact(value->str, "maxmemory").n > 0 &&
         (now.evicts != conn->hello.evicts || now.evicts_volatile != conn->hello.evicts_volatile)) {
-        return "its maxmemory-policy was changed: it is looked at anew";
+        return "maxmemory-policy changed; reconnecting";
     }
     return NULL;
 }
@@ -322,7 +335,7 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
         }
         (void)str_escape(value->str, stored, sizeof stored);
         return error_set(error, EA_CONFIG,
-                         "it was shard %s of its group and would now be %.*s: elections would move. Restore "
+                         "shard mismatch: server was shard %s and is now configured as %.*s; restore "
                          "redis.urls, or stop every agent for the longest term and delete %.*s",
                          stored, STR_ARG(conn->options.shards), STR_ARG(conn->options.shards_key));
     }

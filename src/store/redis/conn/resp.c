@@ -184,7 +184,7 @@ enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t 
         return error_set(error, EA_NOMEM, "out of memory");
     }
     if (redisReaderFeed(reader->hiredis, bytes, n) != REDIS_OK) {
-        return error_set(error, EA_PROTOCOL, "a reply could not be taken in");
+        return error_set(error, EA_PROTOCOL, "cannot buffer the reply");
     }
     if (reader->hiredis->len - reader->hiredis->pos > RESP_BYTES_MAX + n) {
         return error_set(error, EA_PROTOCOL, "a reply is larger than %zu bytes", RESP_BYTES_MAX);
@@ -203,13 +203,12 @@ enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **
     *out = NULL;
     if (redisReaderGetReply(reader->hiredis, &reply) != REDIS_OK) {
         if (reader->foreign) {
-            return error_set(error, EA_PROTOCOL,
-                             "what it sends is no reply of a Redis that was asked for RESP2");
+            return error_set(error, EA_PROTOCOL, "protocol error: reply is not RESP2");
         }
         if (reader->hiredis->err == REDIS_ERR_OOM) {
-            return error_set(error, EA_PROTOCOL, "a reply is larger than is allowed");
+            return error_set(error, EA_PROTOCOL, "a reply is larger than the limit");
         }
-        return error_set_str(error, EA_PROTOCOL, "what it sends is no reply of a Redis",
+        return error_set_str(error, EA_PROTOCOL, "protocol error: not a Redis reply",
                              str_of(reader->hiredis->errstr));
     }
     *out = reply;

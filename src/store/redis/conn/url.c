@@ -140,7 +140,7 @@ static const char *parse_db(struct redis_url *url, struct str path)
 {
     uint64_t db = 0;
     if (path.n > 0 && (!str_to_u64(path, &db) || db > REDIS_DB_MAX)) {
-        return "behind the / stands the number of the database, 0 to 65535";
+        return "the database must be a number from 0 to 65535";
     }
     url->db = (unsigned)db;
     return NULL;
@@ -367,10 +367,10 @@ static enum err check_mode(const struct redis_url *url, struct str text, enum re
         return fail(text, error, "Sentinel and unix:// URLs require redis.mode single");
     }
     if (mode == REDIS_SINGLE && url->n_servers > 1 && url->master_name == NULL) {
-        return fail(text, error, "in mode single a URL is one server; addr= belongs to sharding and cluster");
+        return fail(text, error, "addr= requires master_name, or redis.mode sharding or cluster");
     }
     if (mode == REDIS_CLUSTER && url->db != 0) {
-        return fail(text, error, "a Redis Cluster has database 0 only");
+        return fail(text, error, "Redis Cluster supports database 0 only");
     }
     return EA_OK;
 }
@@ -409,9 +409,7 @@ static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mod
     if (n % 2 == 0) {
         return error_set(
             error, EA_CONFIG,
-            "redis.urls: %zu nodes: the number must be odd (1, 3, 5, ...), since an even one bears "
-            "no more failures than one less: leave one out",
-            n);
+            "redis.urls: the number of nodes must be odd (1, 3, 5, ...), got %zu; add or remove one", n);
     }
     for (size_t i = 1; mode == REDIS_SHARDING && i < n; i++) {
         if (urls[i].n_servers != urls[0].n_servers) {
@@ -430,7 +428,7 @@ static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mod
     }
     const struct redis_address *twice = find_twice(urls, n, &a, &b);
     if (twice != NULL) {
-        return error_set(error, EA_CONFIG, "redis.urls: %s is named twice, in URL %zu and in URL %zu",
+        return error_set(error, EA_CONFIG, "redis.urls: %s is listed twice, in URL %zu and in URL %zu",
                          twice->text, a + 1, b + 1);
     }
     return EA_OK;
@@ -442,7 +440,7 @@ enum err redis_urls_parse(struct redis_url *out, size_t *n, const char *const *t
     *n = 0;
     if (n_texts == 0) {
         return error_set(error, EA_CONFIG,
-                         "redis.urls: no URL is given; the redis driver needs 1, 3, 5, ...");
+                         "redis.urls: no URL is set; the Redis store requires an odd number (1, 3, 5, ...)");
     }
     if (n_texts > REDIS_NODES_MAX) {
         return error_set(error, EA_CONFIG, "redis.urls: %zu nodes; at most %d", n_texts, REDIS_NODES_MAX);

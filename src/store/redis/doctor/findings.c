@@ -82,8 +82,8 @@ static void judge_clock(struct judge *judge)
     int64_t apart_s = (first->said_us - first->here_us) / 1000000;
     if (first->took_us > 0 && llabs(apart_s) >= CLOCK_APART_S) {
         tell(judge, REDIS_WRONG,
-             "its clock is %" PRId64
-             " s %s this machine's: set both by NTP, and never by hand while elections run",
+             "server clock is %" PRId64
+             " s %s the local clock; synchronize both with NTP, without stepping them while elections run",
              (int64_t)llabs(apart_s), apart_s > 0 ? "ahead of" : "behind");
     }
     if (later->took_us > 0 && later->at_us > first->at_us) {
@@ -92,8 +92,8 @@ static void judge_clock(struct judge *judge)
         int64_t doubt_us = (first->took_us + later->took_us) / 2;
         if (llabs(gained_us) - doubt_us > passed_us * SPEED_PERCENT / 100) {
             tell(judge, REDIS_WRONG,
-                 "its clock was set, or runs %s, while it was looked at (%+" PRId64 " ms in %" PRId64
-                 " ms): elections need clocks within %d %% of each other's speed that do not step",
+                 "server clock jumped or runs %s (%+" PRId64 " ms in %" PRId64
+                 " ms); clocks must not jump, and their rates must agree within %d%%",
                  gained_us > 0 ? "fast" : "slow", gained_us / 1000, passed_us / 1000, SPEED_PERCENT);
         }
     }
@@ -104,12 +104,11 @@ static void judge_memory(struct judge *judge)
     const struct examined *seen = judge->seen;
     if (seen->refusal[0] == '\0' && seen->memory_max > 0 &&
         seen->memory / FULL_PERCENT >= seen->memory_max / 100) {
-        tell(judge, REDIS_NOTE,
-             "its memory is %" PRIu64 " %% full: raise maxmemory, or nobody new is elected soon",
+        tell(judge, REDIS_NOTE, "memory is %" PRIu64 "%% full; raise maxmemory before new elections fail",
              seen->memory * 100 / seen->memory_max);
     }
     if (seen->cannot_save && seen->refusal[0] == '\0') {
-        tell(judge, REDIS_NOTE, "it cannot save: see its log");
+        tell(judge, REDIS_NOTE, "server cannot save to disk; check its log");
     }
     if (seen->hello.evicts_volatile && !judge->options->redis.allow_eviction) {
         tell(judge, REDIS_NOTE,
@@ -164,10 +163,10 @@ static void judge_place(struct judge *judge, const struct examined *all)
 }
 
 static const char *const layouts[] = {
-    [LAYOUT_UNHEARD] = "not known",
+    [LAYOUT_UNHEARD] = "key layout unknown",
     [LAYOUT_NONE] = "not used for elections yet",
-    [LAYOUT_FLAT] = "keys flat",
-    [LAYOUT_KIND] = "keys by kind",
+    [LAYOUT_FLAT] = "key layout flat",
+    [LAYOUT_KIND] = "key layout kind",
 };
 
 /* True if the server can be counted on. */
@@ -177,7 +176,7 @@ static bool judge_server(struct judge *judge, const struct examined *all)
     const struct redis_examine_options *options = judge->options;
     judge->wrong = false;
     if (!seen->answers) {
-        tell(judge, REDIS_WRONG, "%s", seen->why[0] != '\0' ? seen->why : "it does not answer in time");
+        tell(judge, REDIS_WRONG, "%s", seen->why[0] != '\0' ? seen->why : "no response from the server");
         return false;
     }
     /* Any server of a cluster will do to ask for the others. */
@@ -188,14 +187,13 @@ static bool judge_server(struct judge *judge, const struct examined *all)
         tell(judge, REDIS_WRONG, "%s", unfit);
     }
     if (seen->refusal[0] != '\0' && seen->hello.master) {
-        tell(judge, REDIS_WRONG, "it refuses what elections need: %s", seen->refusal);
+        tell(judge, REDIS_WRONG, "a required command is rejected: %s", seen->refusal);
     }
     if (seen->deaf[0] != '\0') {
-        tell(judge, REDIS_WRONG, "agents cannot hear of changes there: %s", seen->deaf);
+        tell(judge, REDIS_WRONG, "cannot subscribe to leader changes: %s", seen->deaf);
     }
     if (seen->hides_expiry) {
-        tell(judge, REDIS_NOTE,
-             "it forbids PEXPIRETIME: scripts take the place of some commands, which is slower");
+        tell(judge, REDIS_NOTE, "PEXPIRETIME is denied; using slower scripts instead");
     }
     judge_place(judge, all);
     judge_clock(judge);
@@ -205,7 +203,7 @@ static bool judge_server(struct judge *judge, const struct examined *all)
         tell(judge, REDIS_NOTE, REDIS_SKIP_VERIFY_WARNING);
     }
     if (!judge->wrong && !seen->recovering) {
-        tell(judge, REDIS_GOOD, "%s, %s, answers in %.1f ms", seen->version, layouts[seen->layout],
+        tell(judge, REDIS_GOOD, "%s, %s, latency %.1f ms", seen->version, layouts[seen->layout],
              (double)seen->first.took_us / 1000);
     }
     return !judge->wrong;
@@ -221,15 +219,13 @@ static void judge_layouts(struct judge *judge, const struct examined *all, size_
     }
     if (counts[LAYOUT_FLAT] > 0 && counts[LAYOUT_KIND] > 0) {
         tell(judge, REDIS_WRONG,
-             "the keys have two layouts, %zu servers flat and %zu by kind: agents agree on one of them and "
-             "refuse the "
-             "others. Stop every agent for the longest term, empty the servers that differ, and start again",
+             "key layout mismatch: %zu servers use flat and %zu use kind; stop every agent for the longest "
+             "term, empty the servers that differ, and restart the agents",
              counts[LAYOUT_FLAT], counts[LAYOUT_KIND]);
     } else if (counts[LAYOUT_NONE] > 0 && counts[LAYOUT_FLAT] + counts[LAYOUT_KIND] > 0) {
         tell(judge, REDIS_NOTE,
-             "%zu of %zu servers remember no elections: they are new or were emptied, or the agents have "
-             "another "
-             "key_prefix than %s",
+             "%zu of %zu servers have no election data: they are new or were flushed, or the agents' "
+             "key_prefix is not %s",
              counts[LAYOUT_NONE], n, judge->options->redis.prefix);
     }
 }
@@ -283,9 +279,7 @@ void findings_report(const struct examined *seen, size_t n, size_t shards,
     judge.seen = NULL;
     judge_layouts(&judge, seen, n);
     if (dead_shard) {
-        tell(&judge, REDIS_WRONG,
-             "too few servers can be counted on: nobody is elected without %zu of %zu nodes", nodes / 2 + 1,
-             nodes);
+        tell(&judge, REDIS_WRONG, "no quorum: %zu of %zu nodes must be usable", nodes / 2 + 1, nodes);
     } else {
         judge_setup(&judge, seen, nodes);
     }

@@ -58,7 +58,7 @@ static void settle(struct loop *loop, struct loop_task *task)
     loop_timer_start(loop, &listen->timer, merge_next(&listen->news)); /* MONO_NEVER stops it */
     if (listen->news.dropped > 0 && !listen->told_dropped) {
         listen->told_dropped = true;
-        log_warning("redis", "there are more elections than changes can be followed of",
+        log_warning("redis", "too many elections to track; some leader changes will not be reported",
                     LOG_UINT("followed", MERGE_ELECTIONS_MAX));
     }
 }
@@ -179,7 +179,7 @@ static void up(struct redis_conn *conn)
     struct listener *listener = conn->options.user;
     if (listener->deaf) {
         listener->deaf = false;
-        log_info("redis", "notices are heard again", LOG_TEXT("server", conn->options.address->text));
+        log_info("redis", "Redis subscription restored", LOG_TEXT("server", conn->options.address->text));
     }
     note_progress(listener->listen);
     merge_listening(&listener->listen->news, merge_now_of(listener->listen));
@@ -192,7 +192,7 @@ static void down(struct redis_conn *conn, const char *why)
     struct redis_store *store = listener->listen->store;
     if (!listener->deaf && !store->closing) {
         listener->deaf = true;
-        log_info("redis", "notices are not heard: news come late",
+        log_info("redis", "Redis subscription lost; leader changes will be detected with a delay",
                  LOG_TEXT("server", conn->options.address->text), LOG_TEXT("why", why));
     }
     note_progress(listener->listen);

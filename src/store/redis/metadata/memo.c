@@ -35,7 +35,7 @@ static void settle(struct redis_memo *self)
     memo->again_ms = AGAIN_MS;
     if (self->good <= store->n_nodes / 2) {
         memo->err = EA_UNAVAILABLE;
-        (void)snprintf(memo->why, sizeof memo->why, "no majority of the store's nodes has answered");
+        (void)snprintf(memo->why, sizeof memo->why, "no response from a majority of Redis nodes");
     } else {
         memo->err = EA_OK;
         memcpy(memo->text, self->text, sizeof memo->text);

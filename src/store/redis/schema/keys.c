@@ -57,11 +57,10 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
      * deployment can move. */
     for (size_t i = 0; stands_bare(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
         if (str_starts(election, reserved[i])) {
-            return error_set(
-                error, EA_INVALID,
-                "election: names of the default kind must not begin with \"%.*s\", where the store "
-                "keeps keys of its own; use another kind or redis.key_layout kind",
-                STR_ARG(reserved[i]));
+            return error_set(error, EA_INVALID,
+                             "election: names of the default kind must not begin with the reserved prefix "
+                             "\"%.*s\"; use another name or kind",
+                             STR_ARG(reserved[i]));
         }
     }
     if (has_tag(keys) && election.n > 0 && election.p[0] == '}') {

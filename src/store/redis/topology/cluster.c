@@ -137,9 +137,9 @@ static void take_none(struct redis_cluster *cluster)
 {
     cluster->doubted = true;
     if (!cluster->known) {
-        health_node(
-            cluster->asked, QUORUM_NODE_DOWN,
-            "it is in a cluster that has no slots: add it to the cluster, or name others in redis.urls");
+        health_node(cluster->asked, QUORUM_NODE_DOWN,
+                    "the cluster has no slots assigned; add this server to the cluster, or list other seeds "
+                    "in redis.urls");
     }
 }
 

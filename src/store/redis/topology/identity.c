@@ -33,16 +33,14 @@ static bool is_one_server(const struct redis_server *server, struct mono asked, 
 enum err redis_identity_refuse_same(const char *other, struct error *error)
 {
     return error_set(error, EA_UNAVAILABLE,
-                     "it is the same server as %s, and counts as one node with it: correct redis.urls",
-                     other);
+                     "duplicate node: this is the same server as %s; correct redis.urls", other);
 }
 
 enum err redis_identity_refuse_twins(struct error *error)
 {
     return error_set(error, EA_UNAVAILABLE,
-                     "its address leads to several Redis servers in turn (a balancer, a Service over "
-                     "independent pods?), each "
-                     "with elections of its own: name one server in redis.urls");
+                     "address leads to several Redis servers with independent data; if it is a load balancer "
+                     "or Service, list each server in redis.urls instead");
 }
 
 enum err redis_identity_admit(struct redis_conn *conn, struct error *error)

@@ -383,15 +383,13 @@ static void finish(struct redis_layout_probe *survey, bool kind)
     }
     if (survey->foreign) {
         log_info("redis",
-                 "another election agent's keys are here: its leases are respected, and the layout of our "
-                 "keys is kind");
+                 "another election agent's keys are here; using key layout kind to respect its leases");
     } else {
-        log_debug("redis", "layout of the keys", LOG_TEXT("layout", kind ? "kind" : "flat"));
+        log_debug("redis", "key layout detected", LOG_TEXT("layout", kind ? "kind" : "flat"));
     }
     if (wanted == REDIS_SHARED && !kind && survey->store->redis.mode != REDIS_SINGLE) {
-        log_warning("redis",
-                    "this deployment began with keys that other election agents do not share in this "
-                    "redis.mode: beside them there can be two leaders");
+        log_warning("redis", "this deployment uses an older key layout that other election agents do not "
+                             "share in this redis.mode; running both can result in two leaders");
     }
     redis_open_lanes(survey->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
 }
