@@ -51,7 +51,7 @@ def test_a_deployment_that_is_well_stays_as_it_is(agents, servers):  # noqa: F81
     code, found = findings(ctl, "--redis", urls(nodes))
     assert code == YES and (found == {} if is_new(nodes[0]) else "before Redis 7.0" in found.pop(("redis", "note")) and found == {}), found
     code, out, _ = ctl.run("doctor", "--redis", urls(nodes))
-    assert code == YES and out.count("ok ") == 5 and "keys flat" in out
+    assert code == YES and out.count("ok ") == 5 and "key layout flat" in out
 
 
 def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa: F811
@@ -59,7 +59,7 @@ def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa:
     if is_new(node):
         node.call("ACL", "SETUSER", "default", "-pexpiretime")
         code, found = findings(Electctl(), "--redis", node.url)
-        assert code == YES and "forbids PEXPIRETIME" in found[(address(node), "note")], found
+        assert code == YES and "PEXPIRETIME is denied" in found[(address(node), "note")], found
 
 
 def test_each_ill_server_is_told_with_its_cure(agents, servers):  # noqa: F811
@@ -73,8 +73,8 @@ def test_each_ill_server_is_told_with_its_cure(agents, servers):  # noqa: F811
     nodes[4].call("CONFIG", "SET", "requirepass", "secret")
     code, found = findings(ctl, "--redis", urls(nodes))
     assert code == NO
-    for node, words in zip(nodes, ("maxmemory-policy is not noeviction", "docs/redis.md lists the rights", "min-replicas-to-write",
-                                   "Connection refused", "write redis://user:password@host")):
+    for node, words in zip(nodes, ("use noeviction", "lists the required permissions", "min-replicas-to-write",
+                                   "Connection refused", "use redis://user:password@host")):
         if node is not nodes[2] or is_new(nodes[0]):
             assert words in found[(address(node), "wrong")], found
     assert "nobody is elected without 3 of 5" in found[("redis", "wrong")]

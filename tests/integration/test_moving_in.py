@@ -214,7 +214,7 @@ def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(age
     older.close()
     for i, node in enumerate(nodes):
         node.kill()
-        wait_for(lambda node=node: says(crowd[1], "node does not count", f":{node.port}"), "the loss to be noticed")
+        wait_for(lambda node=node: says(crowd[1], "the quorum", f":{node.port}"), "the loss to be noticed")
         node.start()
         wait_for(lambda node=node: all(ready_at_last(agent, node) for agent in crowd), "the empty server to count again")
         late = agents(f"late-{i}", **on(nodes)).start()

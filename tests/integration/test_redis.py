@@ -119,7 +119,7 @@ def test_an_election_lives_on_1_3_and_5_nodes(agents, servers, count, threads):
     agent = agents(**on(servers(count), THREADS=threads)).start()
     for i in range(threads):
         walk_through(agent, f"job-{i}")
-    assert says(agent, "there is one node") == (count == 1)
+    assert says(agent, "only one Redis node") == (count == 1)
 
 
 def test_servers_before_7_are_spoken_to_by_scripts_alone(agents, servers):
@@ -149,7 +149,7 @@ def test_sharding_spreads_elections_and_keeps_to_its_order(agents, servers):
     agent.stop()
     swapped = [f"redis://127.0.0.1:{b.port}?addr=127.0.0.1:{a.port}" for a, b in zip(nodes[::2], nodes[1::2])]
     wrong = agents("second", **on(swapped, REDIS_MODE="sharding")).spawn()
-    wait_for(lambda: says(wrong, "it was shard 2 of 2", "1 of 2", "elections would move"), "the refusal")
+    wait_for(lambda: says(wrong, "it was shard 2 of 2", "1 of 2", "shard mismatch"), "the refusal")
     assert not wrong.ready()
 
 
@@ -270,10 +270,10 @@ def test_a_slot_moves_under_a_leader_and_nothing_is_lost(agents, servers, pace):
 def test_the_mode_must_be_that_of_the_servers(agents, servers):
     [alone] = servers(1)
     agent = agents("a", **on([alone], REDIS_MODE="cluster")).spawn()
-    wait_for(lambda: says(agent, "it is not part of a Redis Cluster"), "the refusal")
+    wait_for(lambda: says(agent, "is not part of a Redis Cluster"), "the refusal")
     [member] = servers(1, "--cluster-enabled", "yes")
     other = agents("b", **on([member])).spawn()
-    wait_for(lambda: says(other, "it is part of a Redis Cluster", "set redis.mode to cluster"), "the refusal")
+    wait_for(lambda: says(other, "is part of a Redis Cluster", "set redis.mode to cluster"), "the refusal")
 
 
 # --- the rest of the API ---
@@ -362,7 +362,7 @@ def test_one_dead_node_of_three_is_not_noticed_two_are(agents, servers):
     wait_for(lambda: not agent.ready(), "readiness to go")
     status, answer = extend(agent, "job", "a", 60000)
     assert status == 412, answer
-    assert says(agent, f"127.0.0.1:{nodes[1].port}", "does not count")
+    assert says(agent, f"127.0.0.1:{nodes[1].port}", "the quorum")
     nodes[1].start()
     assert leader_of(agent, "job") in (None, "a")
 
@@ -416,7 +416,7 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers):
     for i in range(10):
         status, won = campaign(agent, f"e{i}", "a")
         assert (status, won["elected"]) == (200, True)
-    wait_for(lambda: says(agent, str(nodes[2].port), "has not answered"), "the silent node to be dropped", 10)
+    wait_for(lambda: says(agent, str(nodes[2].port), "no response within"), "the silent node to be dropped", 10)
     nodes[2].go_on()
     wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
     clients = nodes[2].call("CLIENT", "LIST").count("name=election-agent")
@@ -426,7 +426,7 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers):
 def test_the_agent_starts_without_its_servers_and_says_so(agents, servers):
     nodes = servers(3, start=False)
     agent = agents(**on(nodes)).spawn()
-    wait_for(lambda: says(agent, str(nodes[0].port), "does not count", "refused"), "the log line")
+    wait_for(lambda: says(agent, str(nodes[0].port), "the quorum", "refused"), "the log line")
     wait_for(lambda: _answers(agent), "the listener")
     assert not agent.ready()
     assert campaign(agent, "job", "a")[0] == 412
@@ -453,9 +453,9 @@ def test_a_password_is_used_and_a_wrong_one_is_named_but_never_shown(agents, ser
     assert "db2:" in client.call("INFO", "keyspace")
     client.close()
     wrong = agents("wrong", **on([url.replace("sec%2Fret", "falsehood") for url in urls])).spawn()
-    wait_for(lambda: says(wrong, "WRONGPASS", "refuses user and password"), "the refusal")
+    wait_for(lambda: says(wrong, "WRONGPASS", "invalid user or password"), "the refusal")
     none = agents("none", **on(nodes)).spawn()
-    wait_for(lambda: says(none, "NOAUTH", "wants a password"), "the refusal")
+    wait_for(lambda: says(none, "NOAUTH", "password is required"), "the refusal")
     assert not says(wrong, "falsehood") and not says(agent, "ret@") and not says(agent, "sec/ret")
 
 
@@ -484,11 +484,11 @@ def test_the_documented_rights_are_enough_and_a_missing_one_is_named(agents, ser
         node.call("ACL", "SETUSER", "ela", "-set")
     status, _ = campaign(agent, "next", "a")
     assert status == 412
-    wait_for(lambda: says(agent, "NOPERM", "docs/redis.md"), "the news of the log")
+    wait_for(lambda: says(agent, "NOPERM", "docs/stores/redis.md"), "the news of the log")
     for node in nodes:
         node.call("ACL", "SETUSER", "ela", "+set")
     assert campaign(agent, "next", "a")[1]["elected"]
-    wait_for(lambda: says(agent, "takes commands again"), "the news of the log")
+    wait_for(lambda: says(agent, "accepts commands again"), "the news of the log")
 
 
 def test_a_server_that_kept_its_rights_of_before_7_is_spoken_to_by_scripts(agents, servers):
@@ -498,7 +498,7 @@ def test_a_server_that_kept_its_rights_of_before_7_is_spoken_to_by_scripts(agent
     agent = agents(**on([f"redis://ela:pw@127.0.0.1:{node.port}" for node in nodes], THREADS=2)).start()
     walk_through(agent)
     all_count(agent, nodes)
-    assert not says(agent, "refuses commands")
+    assert not says(agent, "rejects commands")
 
 
 @pytest.mark.parametrize("right", ["eval", "time", "hset"])
@@ -507,10 +507,10 @@ def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node
     [node] = servers(1)
     allow(node, f"-{right}")
     agent = agents(**on([f"redis://ela:pw@127.0.0.1:{node.port}"])).spawn()
-    wait_for(lambda: says(agent, "node refuses commands", f"127.0.0.1:{node.port}", "NOPERM", "docs/redis.md"), "the log")
+    wait_for(lambda: says(agent, "node rejects commands", f"127.0.0.1:{node.port}", "NOPERM", "docs/stores/redis.md"), "the log")
     wait_for(lambda: _answers(agent), "the listener")
     status, _, why = agent.http("GET", "/readyz")
-    assert status != 200 and f"127.0.0.1:{node.port}" in why and "docs/redis.md lists the rights" in why, why
+    assert status != 200 and f"127.0.0.1:{node.port}" in why and "lists the required permissions" in why, why
     assert not says(agent, "node is ready"), "who upgrades servers waits for that word"
     node.call("ACL", "SETUSER", "ela", f"+{right}")
     wait_for(agent.ready, "the agent to be ready")
@@ -545,7 +545,7 @@ def test_a_replica_and_one_that_evicts_do_not_count(agents, servers):
 def test_one_server_under_two_names_is_one_node(agents, servers):
     nodes = servers(2)
     agent = agents(**on([nodes[0], f"redis://localhost:{nodes[0].port}", nodes[1]])).start()
-    wait_for(lambda: says(agent, "it is the same server as", "counts as one node"), "the complaint")
+    wait_for(lambda: says(agent, "is the same server as", "duplicate node"), "the complaint")
     walk_through(agent)
     nodes[1].kill()
     wait_for(lambda: not agent.ready(), "readiness to go: the server that is left is no majority")
@@ -566,7 +566,7 @@ def test_what_is_no_redis_is_named(agents, servers):
 
     threading.Thread(target=serve, daemon=True).start()
     agent = agents(**on([f"redis://127.0.0.1:{listener.getsockname()[1]}", *servers(2)])).start()
-    wait_for(lambda: says(agent, "no reply of a Redis"), "the complaint")
+    wait_for(lambda: says(agent, "protocol error"), "the complaint")
     walk_through(agent)
     listener.close()
 

@@ -195,7 +195,7 @@ def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers):  # n
     agent = agents(**on([nodes[0]], REDIS_MODE="cluster", REDIS_OPERATION_TIMEOUT="10s")).spawn()
     wait_for(lambda: says(agent, "node is ready"), "the first slot's server")
     status, answer = agent.json("GET", "/elections")
-    assert status == 412 and "names of the elections are still being collected" in answer["message"]
+    assert status == 412 and "still scanning Redis" in answer["message"]
     assert not agent.ready()
     nodes[2].go_on()
     wait_for(agent.ready, "the agent")
@@ -220,7 +220,7 @@ def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, 
     wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 1, "the node to be missed")
     victim.start()
     wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 0, "the node to be back")
-    assert not says(agent, "does not count", f"127.0.0.1:{nodes[3].port}")
+    assert not says(agent, "the quorum", f"127.0.0.1:{nodes[3].port}")
 
 
 # --- a majority ---
@@ -303,5 +303,5 @@ def test_the_documented_rights_are_enough_for_clusters_too(agents, servers):  # 
     for node in nodes:
         node.call("ACL", "SETUSER", "ela", "-cluster")
     other = agents("other", **on([urls[0]], REDIS_MODE="cluster")).spawn()
-    wait_for(lambda: says(other, "NOPERM", "docs/redis.md"), "the missing right to be named")
+    wait_for(lambda: says(other, "NOPERM", "docs/stores/redis.md"), "the missing right to be named")
     assert not other.ready()

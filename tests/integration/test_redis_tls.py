@@ -84,10 +84,10 @@ def test_who_is_not_trusted_is_named_with_the_reason(agents, secure, pki, change
 def test_a_plain_server_and_a_plain_url_are_told_apart(agents, secure, pki):
     [node] = secure(1)
     plain = agents("plain", **on([f"redis://127.0.0.1:{node.tls_port}"])).spawn()
-    wait_for(lambda: says(plain, str(node.tls_port), "for TLS write rediss://"), "the refusal")
+    wait_for(lambda: says(plain, str(node.tls_port), "use rediss://"), "the refusal")
     assert not plain.ready()
     tls = agents("tls", **on([f"rediss://127.0.0.1:{node.port}"]), **trusting(pki)).spawn()
-    wait_for(lambda: says(tls, str(node.port), "does it speak TLS?"), "the refusal")
+    wait_for(lambda: says(tls, str(node.port), "with TLS enabled"), "the refusal")
     assert not tls.ready()
 
 
@@ -132,7 +132,7 @@ def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_
     wait_for(lambda: says(agent, "TLS files reloaded"), "the word about them")
     assert leader_of(agent, "job") is None and agent.http("GET", "/readyz")[0] == 200, "connections stay as they are"
     node.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
-    wait_for(lambda: says(agent, "does not count", "TLS:"), "the stranger to be refused")
+    wait_for(lambda: says(agent, "the quorum", "TLS:"), "the stranger to be refused")
     (tmp_path / "id.crt").write_text("half of a cert")
     wait_for(lambda: says(agent, "cannot reload", "id.crt"), "the complaint")
     install("client")

@@ -112,7 +112,7 @@ def test_a_valkey_without_its_lua_is_told_what_it_needs(agents, versions):
     [node] = versions([VALKEY], 1, "--enable-module-command", "yes")
     assert node.call("MODULE", "UNLOAD", "lua") == "OK"
     agent = agents(**on([node])).spawn()
-    wait_for(lambda: says(agent, "does not count", "load Valkey's module lua"), "the log")
+    wait_for(lambda: says(agent, "the quorum", "load Valkey's module lua"), "the log")
 
 
 def valkey_moves(slot, source, target):

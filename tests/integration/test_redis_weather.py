@@ -34,13 +34,13 @@ def named(agent, fake, *words):
 # --- refusals in words ---
 
 @pytest.mark.parametrize("error, cure", [
-    ("LOADING Redis is loading the dataset in memory", "comes back by itself"),
-    ("MASTERDOWN Link with MASTER is down", "name the master"),
+    ("LOADING Redis is loading the dataset in memory", "no action is needed"),
+    ("MASTERDOWN Link with MASTER is down", "primary's endpoint"),
     ("BUSY Redis is busy running a script", "SCRIPT KILL"),
-    ("NOPERM this user has no permissions", "docs/redis.md"),
+    ("NOPERM this user has no permissions", "docs/stores/redis.md"),
     ("DENIED Redis is running in protected mode", "protected mode"),
-    ("ERR max number of clients reached", "docs/redis.md"),
-    ("ERR \x1b[31m evil \n", "docs/redis.md"),
+    ("ERR max number of clients reached", "docs/stores/redis.md"),
+    ("ERR \x1b[31m evil \n", "docs/stores/redis.md"),
 ])
 def test_a_refused_greeting_is_told_with_its_cure(agents, servers, fakes, error, cure):  # noqa: F811
     fake = fakes(lambda words: b"-" + error.replace("\n", " ").encode() + b"\r\n")
@@ -69,7 +69,7 @@ def test_a_server_that_runs_somebodys_script_comes_back_when_that_is_killed(agen
 
     def is_back():
         assert extend(agent, "job", "a", 60000)[0] == 200
-        return ready_at_last(agent, nodes[1]) or says(agent, str(nodes[1].port), "takes commands again")
+        return ready_at_last(agent, nodes[1]) or says(agent, str(nodes[1].port), "accepts commands again")
 
     wait_for(is_back, "its return")
 
@@ -96,8 +96,8 @@ def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, server
     lead_everywhere(agent, nodes, "job", "a", 2000)
     nodes[0].call("REPLICAOF", "127.0.0.1", 1)
     nodes[0].call("REPLICAOF", "NO", "ONE")
-    wait_for(lambda: says(agent, str(nodes[0].port), "no longer the master that it was"), "the change to be noticed", 4)
-    wait_for(lambda: says(agent, str(nodes[0].port), "its memory is not proven"), "its memory to be doubted")
+    wait_for(lambda: says(agent, str(nodes[0].port), "primary changed its role"), "the change to be noticed", 4)
+    wait_for(lambda: says(agent, str(nodes[0].port), "may have lost data"), "its memory to be doubted")
     wait_for(lambda: ready_at_last(agent, nodes[0]), "its return", 20)
 
 
@@ -109,7 +109,7 @@ def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_maste
 
     def is_named():
         assert extend(agent, "job", "a", 2000)[0] == 200
-        return says(agent, str(nodes[0].port), "does not count", "MASTERDOWN", "name the master")
+        return says(agent, str(nodes[0].port), "the quorum", "MASTERDOWN", "primary's endpoint")
 
     wait_for(is_named, "the lost master to be named")
     nodes[0].call("REPLICAOF", "NO", "ONE")
@@ -135,7 +135,7 @@ def test_a_node_that_loads_its_data_is_named_and_comes_back_by_itself(agents, se
 
     def is_named():
         assert extend(agent, "job", "a", 2000)[0] == 200
-        return says(agent, str(loading.port), "LOADING", "comes back by itself")
+        return says(agent, str(loading.port), "LOADING", "no action is needed")
 
     wait_for(is_named, "what it does to be named")
     loading.call("CONFIG", "SET", "key-load-delay", 0)
@@ -229,7 +229,7 @@ def test_an_emptied_script_cache_costs_nothing(agents, servers):  # noqa: F811
 def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, servers, fakes, reply):  # noqa: F811
     fake = fakes(lambda words: reply)
     agent = agents(**on([*servers(2), fake])).start()
-    wait_for(lambda: any(f"127.0.0.1:{fake.port}" in line and "does not count" in line and "not connected yet" not in line for line in list(agent.log))
+    wait_for(lambda: any(f"127.0.0.1:{fake.port}" in line and "the quorum" in line and "not connected yet" not in line for line in list(agent.log))
              and fake.connections > 1, "the complaint and another try")
     assert campaign(agent, "job", "a")[1]["elected"]
     assert agent.memory() < 200 * 1024 * 1024
@@ -244,7 +244,7 @@ def test_a_server_that_accepts_and_never_answers_holds_nobody_up(agents, servers
     began = time.monotonic()
     assert campaign(agent, "job", "a")[1]["elected"]
     assert time.monotonic() - began < 5
-    wait_for(lambda: named(agent, fake, "does not answer", "is it a Redis?"), "the complaint")
+    wait_for(lambda: named(agent, fake, "handshake timed out", "is a Redis port"), "the complaint")
 
 
 def lead_to(where, piece=65536):
@@ -286,7 +286,7 @@ def test_replies_may_arrive_byte_by_byte(agents, servers):  # noqa: F811
     listener = lead_to(lambda: node.port, piece=1)
     agent = agents(**on([f"redis://127.0.0.1:{listener.getsockname()[1]}"])).start()
     walk_through(agent)
-    assert not says(agent, "no reply of a Redis") and not says(agent, "does not fit")
+    assert not says(agent, "protocol error") and not says(agent, "unexpected reply")
     agent.stop()
     listener.close()
 
@@ -296,7 +296,7 @@ def test_an_address_that_leads_to_several_masters_is_refused(agents, servers, th
     turns = itertools.cycle([node.port for node in servers(2)])
     listener = lead_to(lambda: next(turns))
     agent = agents(THREADS=threads, **on([f"redis://127.0.0.1:{listener.getsockname()[1]}"])).spawn()
-    wait_for(lambda: says(agent, "does not count", "leads to several Redis servers"), "the refusal")
+    wait_for(lambda: says(agent, "the quorum", "leads to several Redis servers"), "the refusal")
     wait_for(lambda: agent.http("GET", "/readyz")[0] == 503, "the agent to say so")
     agent.stop()
     listener.close()
@@ -320,7 +320,7 @@ def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_re
     fake = fakes(lambda words: b"-ERR enough\r\n" if words[0] == "GET" else FakeRedis.greet(words, hello_reply, info_reply))
     agent = agents(**on([*servers(2), fake])).start()
     wait_for(lambda: greeted(fake), "the scripts to be loaded")
-    assert not named(agent, fake, "too old") and not named(agent, fake, "no answer of a Redis")
+    assert not named(agent, fake, "too old") and not named(agent, fake, "invalid reply to")
     assert campaign(agent, "job", "a")[1]["elected"]
 
 

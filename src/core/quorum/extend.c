@@ -105,7 +105,9 @@ static void refill(struct quorum *q, struct attempt *a)
 
 static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
-    if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
+    if (token < a->request->token && holdoff_is_active(q)) {
+        attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum); /* the later lease may yet be restored */
+    } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_held(q, a, a->request->candidate, token);
     } else if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
         attempt_fail(q, a, EA_UNAVAILABLE, why_late);
