@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
+#include "store/redis/conn/sentinel.h"
 #include "store/redis/metadata/history.h"
 #include "store/redis/schema/wire.h"
 
@@ -45,6 +46,16 @@ static void take(const struct quorum_command *command, enum redis_edition editio
         (void)!wire_read_item(QUORUM_READ, asked, value, i, 3, &first, &reply, &failure);
     }
     remember(value);
+    struct redis_address *primary;
+    if (sentinel_take_primary(value, &primary, NULL) == EA_OK) {
+        redis_address_free(primary);
+    }
+    if (value->type == RESP_STRING) {
+        struct quorum_holdoff holdoff = wire_holdoff_read(value->str);
+        if (quorum_holdoff_left_ms(&holdoff, 0, 0) < 0) {
+            abort();
+        }
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -17,7 +17,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     redis_url_show(text, shown, sizeof shown);
     if (redis_url_parse(&url, text, &error) == EA_OK) {
         if (url.n_servers == 0 || url.n_servers > REDIS_SERVERS_MAX ||
-            (url.password != NULL && strstr(shown, ":***@") == NULL)) {
+            ((url.master_name != NULL ? url.sentinel_password : url.password) != NULL &&
+             strstr(shown, ":***@") == NULL)) {
             abort();
         }
         redis_url_fini(&url);

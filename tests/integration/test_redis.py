@@ -416,7 +416,7 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers):
     for i in range(10):
         status, won = campaign(agent, f"e{i}", "a")
         assert (status, won["elected"]) == (200, True)
-    wait_for(lambda: says(agent, str(nodes[2].port), "no response within"), "the silent node to be dropped", 10)
+    wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
     nodes[2].go_on()
     wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
     clients = nodes[2].call("CLIENT", "LIST").count("name=election-agent")

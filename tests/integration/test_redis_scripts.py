@@ -989,3 +989,31 @@ def test_a_nodes_facts_are_shared_by_both_versions(pair):
     assert writer.look("A", owner(1))[0] == "ok"
     assert reader.node("mark", RECOVERING, MARKER, 0, 0, 0)[:2] == ["ok", MARKER]
     assert writer.node("raise", MARKER, 40, 50)[:5] == ["ok", MARKER, "10", "40", "50"]
+
+
+def test_a_changed_eviction_counter_blocks_grants_until_a_new_recovery(node):
+    def evicted(*words):
+        return node.script("node", node.KEYS[:1], *words)[6] == "1"
+
+    assert not evicted("read volatile")
+    node.call("SET", "p/e", "a", "PX", 60000)
+    node.call("HSET", "p/info/node", "evicted", "5")
+    assert node.claim("a", 10, owner(1)) == ["amnesiac"] and evicted("read volatile")
+    assert evicted("mark volatile", MARKER, "run other 0 0", 0, 0, 0)
+    assert not evicted("mark volatile", "run other 0 0", RECOVERING, 0, 0, 0)
+    assert not evicted("mark volatile", RECOVERING, MARKER, 0, 0, 0)
+    assert node.claim("a", 10, owner(1)) == ["ok"]
+
+
+def test_a_single_node_remembers_a_term_until_it_has_expired(node):
+    def recent_after(ms):
+        since, terms = node.call("HGET", "p/info/node", "terms").split(" ", 1)
+        node.call("HSET", "p/info/node", "terms", f"{int(since) - ms} {terms}")
+        return int(node.script("node", node.KEYS[:1], "raise single", MARKER, 1, 1)[7])
+
+    node.script("node", node.KEYS[:1], "raise single", MARKER, 1, 1)
+    node.call("SET", "p/e", "a", "PX", 60000)
+    node.claim("a", 10, owner(1), px=70000)
+    assert recent_after(0) == 70000
+    node.looks(("a", owner(2), 900000))
+    assert [recent_after(ms) for ms in (60000, 600000, 300000)] == [900000, 900000, 0]

@@ -137,3 +137,10 @@ def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_
     wait_for(lambda: says(agent, "cannot reload", "id.crt"), "the complaint")
     install("client")
     wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the connection to come back by itself")
+
+
+def test_skip_verify_accepts_an_untrusted_certificate_with_a_warning(agents, secure, pki):
+    url = secure(1)[0].secure_url() + "?skip_verify=true"
+    agent = agents(**on([url], **trusting(pki, REDIS_TLS_CA=None, REDIS_TLS_SERVER_NAME=None))).start()
+    assert campaign(agent, "job", "a")[1]["elected"]
+    wait_for(lambda: says(agent, "certificates are not verified"), "the warning")

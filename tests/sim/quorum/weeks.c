@@ -386,10 +386,17 @@ static int64_t all_extended_at(const struct qsim *sim)
     return latest;
 }
 
+/* A single node holds off for the longest recent term, up to a minute. */
+static int64_t holdoff_us(const struct qsim *sim)
+{
+    bool restarted = sim->week.fault == RESTART || sim->week.fault == BLACKOUT || sim->week.fault == OBLIVION;
+    return sim->n_nodes == 1 && restarted ? MINUTE_US : 0;
+}
+
 static void check_nothing_waited_for(struct qsim *sim)
 {
     const struct week *week = &sim->week;
-    int64_t most_us = SECONDS_US + (faults[week->fault].loses ? week->running_us : 0);
+    int64_t most_us = SECONDS_US + holdoff_us(sim) + (faults[week->fault].loses ? week->running_us : 0);
     if (sim->now - week->healed > most_us) {
         trace_fail(sim->trace, "check_nothing_waited_for",
                    "%s of %u: it does not count %" PRId64 " ms after it was over", faults[week->fault].name,
@@ -446,7 +453,7 @@ void weeks_step(struct qsim *sim)
         week->probing_since = sim->now;
     }
     bool single = sim->n_nodes > 1 && week->fault != BLACKOUT && week->fault != OBLIVION;
-    probe(sim, (single ? 0 : week->running_us) + SECONDS_US / 2 + PROBE_MS * US_PER_MS);
+    probe(sim, holdoff_us(sim) + (single ? 0 : week->running_us) + SECONDS_US / 2 + PROBE_MS * US_PER_MS);
     if (healed && week->next_at == 0) {
         look_whether_all_count(sim);
     } else if (week->next_at != 0 && sim->now >= week->next_at && week->probing_since == 0 &&

@@ -355,7 +355,7 @@ static void watch_silence(struct redis_conn *conn)
         return;
     }
     if (conn->first != NULL && quiet_ms >= conn->options.silence_ms) {
-        drop(conn, "no response within redis.operation_timeout");
+        drop(conn, "no response for redis.operation_timeout");
         return;
     }
     if (conn->first == NULL && quiet_ms >= conn->options.silence_ms && !conn->ping_sent) {

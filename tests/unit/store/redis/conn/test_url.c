@@ -3,10 +3,13 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "base/random.h"
 #include "store/redis/conn/url.h"
 
 static void expect_shown(const char *text, const char *expected)
@@ -65,8 +68,8 @@ static void a_short_url_means_the_defaults(void **state)
 
 static void every_mistake_is_named(void **state)
 {
-    expect_wrong("http://a", "redis.urls: http://a: a URL begins with redis:// or rediss://");
-    expect_wrong("", "redis.urls: : a URL begins with redis:// or rediss://");
+    expect_wrong("http://a", "redis.urls: http://a: the URL must start with redis://, rediss:// or unix://");
+    expect_wrong("", "redis.urls: : the URL must start with redis://, rediss:// or unix://");
     expect_wrong("redis://", "redis.urls: redis://: the host is missing");
     expect_wrong("redis://a b", "redis.urls: redis://***: the host is not a name or an address");
     expect_wrong("redis://a:0", "redis.urls: redis://a:0: the port must be a number from 1 to 65535");
@@ -74,20 +77,15 @@ static void every_mistake_is_named(void **state)
     expect_wrong("redis://a:", "redis.urls: redis://a:: the port must be a number up to 65535");
     expect_wrong("redis://[::1", "redis.urls: redis://[::1: missing ] after the IPv6 address");
     expect_wrong("redis://[::1]7", "redis.urls: redis://***: only :port may follow the ] of an IPv6 address");
-    expect_wrong("redis://a/x",
-                 "redis.urls: redis://a/***: behind the / stands the number of the database, 0 to 65535");
-    expect_wrong("redis://a?x=1",
-                 "redis.urls: redis://a?x=***: the parameters are addr=host:port and db=number");
-    expect_wrong("redis://a?password=b",
-                 "redis.urls: redis://a?password=***: user and password stand before the "
-                 "host: redis://user:password@host");
-    expect_wrong("unix:///run/redis.sock",
-                 "redis.urls: unix:///***: a Unix socket is not taken: let the server listen on 127.0.0.1");
+    expect_wrong("redis://a/x", "redis.urls: redis://a/***: the database must be a number from 0 to 65535");
+    expect_wrong("redis://a?x=1", "redis.urls: redis://a?x=***: unknown parameter; use addr, db, "
+                                  "master_name, username, password or skip_verify");
+    expect_wrong("redis://a?password=b", "redis.urls: redis://a?password=***: without master_name, put the "
+                                         "credentials before the host: redis://user:password@host");
     expect_wrong("redis://a?addr=", "redis.urls: redis://a?addr=: the host is missing");
     expect_wrong("redis://a#x", "redis.urls: redis://a#***: a # must be written as %23");
-    expect_wrong("redis://user@a",
-                 "redis.urls: redis://***@a: a user needs a password: user:password@host, or "
-                 ":password@host for the default user");
+    expect_wrong("redis://user@a", "redis.urls: redis://***@a: a user needs a password: user:password@host, "
+                                   "or :password@host for the default user");
     expect_wrong("redis://user:@a", "redis.urls: redis://user:***@a: the password is empty");
     expect_wrong("redis://u:%zz@a",
                  "redis.urls: redis://u:***@a: user or password has a malformed percent-escape");
@@ -104,9 +102,9 @@ static void a_password_is_never_shown(void **state)
     expect_shown("user:secret@host", "user:***@host");
     expect_shown("redis://host?password=secret&addr=b", "redis://host?password=***&addr=b");
     expect_shown("redis://us\ner:secret@host", "redis://***:***@host");
-    expect_wrong("redis://u:a/secret@host",
-                 "redis.urls: redis://u:***@host: user and password must not hold / ? # "
-                 "as they are: write %2F %3F %23");
+    expect_wrong(
+        "redis://u:a/secret@host",
+        "redis.urls: redis://u:***@host: escape / ? # in credentials as %2F %3F %23, and any later @ as %40");
 }
 
 static void expect_refused(enum redis_mode mode, const char *const *texts, size_t n, const char *expected)
@@ -128,22 +126,20 @@ static void what_cannot_be_a_quorum_is_refused(void **state)
     static const char *const group[] = {"redis://a?addr=b"};
     static const char *const database[] = {"redis://a/1"};
     static const char *const many[REDIS_NODES_MAX + 2] = {"redis://a"};
-    expect_refused(
-        REDIS_SINGLE, two, 2,
-        "redis.urls: 2 nodes: the number must be odd (1, 3, 5, ...), since an even one bears no more "
-        "failures than one less: leave one out");
-    expect_refused(REDIS_SINGLE, two, 0, "redis.urls: no URL is given; the redis driver needs 1, 3, 5, ...");
+    expect_refused(REDIS_SINGLE, two, 2,
+                   "redis.urls: the number of nodes must be odd (1, 3, 5, ...), got 2; add or remove one");
+    expect_refused(REDIS_SINGLE, two, 0,
+                   "redis.urls: no URL is set; the Redis store requires an odd number (1, 3, 5, ...)");
     expect_refused(REDIS_SINGLE, many, ARRAY_LENGTH(many), "redis.urls: 17 nodes; at most 15");
-    expect_refused(REDIS_SINGLE, twice, 3, "redis.urls: a:6379 is named twice, in URL 1 and in URL 3");
-    expect_refused(REDIS_CLUSTER, itself, 1, "redis.urls: a:6379 is named twice, in URL 1 and in URL 1");
+    expect_refused(REDIS_SINGLE, twice, 3, "redis.urls: a:6379 is listed twice, in URL 1 and in URL 3");
+    expect_refused(REDIS_CLUSTER, itself, 1, "redis.urls: a:6379 is listed twice, in URL 1 and in URL 1");
     expect_refused(REDIS_SHARDING, unequal, 3,
                    "redis.urls: group 1 has 2 servers and group 2 has 1: all groups must have the same size");
     expect_refused(
         REDIS_SINGLE, group, 1,
-        "redis.urls: redis://a?addr=b: in mode single a URL is one server; addr= belongs to sharding "
-        "and cluster");
+        "redis.urls: redis://a?addr=b: addr= requires master_name, or redis.mode sharding or cluster");
     expect_refused(REDIS_CLUSTER, database, 1,
-                   "redis.urls: redis://a/1: a Redis Cluster has database 0 only");
+                   "redis.urls: redis://a/1: Redis Cluster supports database 0 only");
 }
 
 static void good_ones_are_taken_in_every_mode(void **state)
@@ -161,12 +157,74 @@ static void good_ones_are_taken_in_every_mode(void **state)
     }
 }
 
+static void sentinel_and_unix_urls_are_parsed(void **state)
+{
+    struct redis_url url;
+    assert_int_equal(
+        redis_url_parse(&url, STR("rediss://u:p@s1:26379/2?master_name=m&addr=s2%3A26380&skip_verify=true"),
+                        NULL),
+        EA_OK);
+    assert_true(url.skip_verify && url.db == 2 && url.servers[1].port == 26380);
+    assert_string_equal(url.servers[0].text, "s1:26379/m");
+    assert_string_equal(url.password, "p");
+    assert_string_equal(url.sentinel_user, "u");
+    redis_url_fini(&url);
+    assert_int_equal(redis_url_parse(&url, STR("redis://:p@s?password=&master_name=m"), NULL), EA_OK);
+    assert_null(url.password);
+    assert_string_equal(url.sentinel_password, "p");
+    redis_url_fini(&url);
+    assert_int_equal(redis_url_parse(&url, STR("unix://:p@/run/my%20redis.sock?db=3"), NULL), EA_OK);
+    assert_string_equal(url.servers[0].host, "unix:/run/my redis.sock");
+    assert_int_equal(url.db, 3);
+    redis_url_fini(&url);
+    static const char *const invalid[][2] = {
+        {"unix://run/r.sock", "absolute"},
+        {"unix://", "absolute"},
+        {"unix:///r?addr=b", "cannot have"},
+        {"redis://s?master_name=", "1 to 128"},
+        {"redis://a?skip_verify=true", "requires rediss"},
+        {"rediss://a?skip_verify=perhaps", "true or false"},
+        {"redis://s?master_name=%z", "percent-escape"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(invalid); i++) {
+        struct error error = ERROR_NONE;
+        assert_int_equal(redis_url_parse(&url, str_of(invalid[i][0]), &error), EA_CONFIG);
+        assert_non_null(strstr(error.text, invalid[i][1]));
+    }
+    static const char *const mixed[] = {"rediss://a?skip_verify=1", "rediss://b", "rediss://c"};
+    expect_refused(REDIS_SINGLE, mixed, 3, "redis.urls: set skip_verify on all rediss:// URLs or on none");
+}
+
+static void any_escaped_data_password_is_parsed_and_masked(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 1);
+    for (int round = 0; round < 1000; round++) {
+        char password[17] = "";
+        char text[128] = "redis://s?master_name=m&password=";
+        char shown[128];
+        for (size_t i = 0, n = 1 + rng_below(&rng, 16); i < n; i++) {
+            password[i] = (char)(1 + rng_below(&rng, 255));
+            (void)snprintf(text + strlen(text), 4, "%%%02X", (unsigned char)password[i]);
+        }
+        struct redis_url url;
+        assert_int_equal(redis_url_parse(&url, str_of(text), NULL), EA_OK);
+        assert_string_equal(url.password, password);
+        assert_null(url.sentinel_password);
+        redis_url_fini(&url);
+        redis_url_show(str_of(text), shown, sizeof shown);
+        assert_null(strchr(shown, '%'));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_url_comes_apart),
         cmocka_unit_test(a_short_url_means_the_defaults),
         cmocka_unit_test(every_mistake_is_named),
+        cmocka_unit_test(sentinel_and_unix_urls_are_parsed),
+        cmocka_unit_test(any_escaped_data_password_is_parsed_and_masked),
         cmocka_unit_test(a_password_is_never_shown),
         cmocka_unit_test(what_cannot_be_a_quorum_is_refused),
         cmocka_unit_test(good_ones_are_taken_in_every_mode),

@@ -59,27 +59,26 @@ static void a_clock_may_differ_and_must_run_evenly(void **state)
     seen[1].later.said_us += 60000; /* 3 % fast */
     seen[2].later.said_us -= 5 * S; /* stepped back */
     findings_report(seen, 3, 1, &options);
-    assert_non_null(strstr(told, "wrong a: its clock is 3600 s ahead of this machine's"));
-    assert_non_null(
-        strstr(told, "wrong b: its clock was set, or runs fast, while it was looked at (+60 ms in 2000 ms)"));
-    assert_non_null(strstr(told, "wrong c: its clock was set, or runs slow"));
-    assert_non_null(strstr(told, "wrong all: too few servers"));
+    assert_non_null(strstr(told, "wrong a: server clock is 3600 s ahead of"));
+    assert_non_null(strstr(told, "wrong b: server clock jumped or runs fast (+60 ms in 2000 ms)"));
+    assert_non_null(strstr(told, "wrong c: server clock jumped or runs slow"));
+    assert_non_null(strstr(told, "wrong all: no quorum"));
 }
 
 static void notes_are_no_illness(void **state)
 {
     struct examined seen[3];
     well(seen);
-    seen[0].replicas = 1;
+    seen[0].recovering = true;
     seen[1].memory = 95;
     seen[1].memory_max = 100;
     seen[2].layout = LAYOUT_NONE;
     seen[2].major = 6;
     findings_report(seen, 3, 1, &options);
     assert_null(strstr(told, "wrong"));
-    assert_non_null(strstr(told, "note a: it has 1 replica,"));
-    assert_non_null(strstr(told, "note b: its memory is 95 % full"));
-    assert_non_null(strstr(told, "note all: 1 of 3 servers remember no elections"));
+    assert_non_null(strstr(told, "note a: recovering"));
+    assert_non_null(strstr(told, "note b: memory is 95% full"));
+    assert_non_null(strstr(told, "note all: 1 of 3 servers have no election data"));
     assert_non_null(strstr(told, "note all: before Redis 7.0"));
 }
 
@@ -95,10 +94,10 @@ static void one_shard_without_a_majority_is_too_few(void **state)
     }
     six[1].answers = false;
     findings_report(six, 6, 2, &options);
-    assert_null(strstr(told, "too few"));
+    assert_null(strstr(told, "no quorum"));
     six[3].answers = false;
     findings_report(six, 6, 2, &options);
-    assert_non_null(strstr(told, "too few"));
+    assert_non_null(strstr(told, "no quorum"));
 }
 
 int main(void)

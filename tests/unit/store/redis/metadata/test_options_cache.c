@@ -65,9 +65,8 @@ static void what_is_written_is_read(void **state)
     assert_true(kept_strategy_read((struct str){text, kept_strategy_write(&kept, text)}, &back));
     assert_int_equal(back.since, kept.since);
     assert_memory_equal(&back.options, &kept.options, sizeof back.options);
-    static const char *const refused[] = {"",          "1",        "1 2 3",        "0 1 2 3",
-                                          "1 1 2 3 4", "1 0 0 0",  "x 1 2 3",      "1 1 2 3 ",
-                                          "1  1 2 3",  "1 -1 2 3", "1 1 2 3600001"};
+    static const char *const refused[] = {"",        "1",        "1 2 3",    "0 1 2 3",  "1 1 2 3 4",
+                                          "x 1 2 3", "1 1 2 3 ", "1  1 2 3", "1 -1 2 3", "1 1 2 3600001"};
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
         assert_false(kept_strategy_read(str_of(refused[i]), &back));
     }
