@@ -51,7 +51,7 @@ def test_a_deployment_that_is_well_stays_as_it_is(agents, servers):  # noqa: F81
     code, found = findings(ctl, "--redis", urls(nodes))
     assert code == YES and (found == {} if is_new(nodes[0]) else "before Redis 7.0" in found.pop(("redis", "note")) and found == {}), found
     code, out, _ = ctl.run("doctor", "--redis", urls(nodes))
-    assert code == YES and out.count("ok ") == 5 and "key layout flat" in out
+    assert code == YES and out.count("ok ") == 6 and "key layout flat" in out
 
 
 def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa: F811
@@ -77,7 +77,7 @@ def test_each_ill_server_is_told_with_its_cure(agents, servers):  # noqa: F811
                                    "Connection refused", "use redis://user:password@host")):
         if node is not nodes[2] or is_new(nodes[0]):
             assert words in found[(address(node), "wrong")], found
-    assert "nobody is elected without 3 of 5" in found[("redis", "wrong")]
+    assert "no quorum: 3 of 5" in found[("redis", "wrong")]
 
 
 @pytest.mark.thorough
@@ -100,9 +100,9 @@ def test_layouts_and_places_that_do_not_fit(agent, servers):  # noqa: F811
     nodes[0].call("SET", "ela/info/shards", "2 of 3")
     nodes[2].call("SET", "ela/info/shards", "1 of 1 kind")
     _, found = findings(Electctl(agent), "--redis", urls(nodes))
-    assert "2 servers flat and 1 by kind" in found[("redis", "wrong")]
-    assert "it was shard 2 of 3 of its group and would now be 1 of 1" in found[(address(nodes[0]), "wrong")]
-    assert "its keys have the layout kind, and this agent's flat" in found[(address(nodes[2]), "wrong")]
+    assert "2 servers use flat and 1 use kind" in found[("redis", "wrong")]
+    assert "was shard 2 of 3 and is now configured as 1 of 1" in found[(address(nodes[0]), "wrong")]
+    assert "the server uses kind and this process uses flat" in found[(address(nodes[2]), "wrong")]
     assert (address(nodes[1]), "wrong") not in found
 
 

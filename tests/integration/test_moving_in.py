@@ -224,5 +224,5 @@ def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(age
         assert [node.call("EXISTS", f"ela/job-{i}") for node in nodes] == [0, 0, 0]
     assert [node.call("HGET", "ela/info/node", "layout") for node in nodes] == ["kind"] * 3
     flat = agents("flat", **on(nodes, REDIS_KEY_LAYOUT="flat")).spawn()
-    wait_for(lambda: says(flat, "its keys have the layout kind"), "the refusal")
+    wait_for(lambda: says(flat, "the server uses kind"), "the refusal")
     assert not flat.ready()

@@ -149,7 +149,7 @@ def test_sharding_spreads_elections_and_keeps_to_its_order(agents, servers):
     agent.stop()
     swapped = [f"redis://127.0.0.1:{b.port}?addr=127.0.0.1:{a.port}" for a, b in zip(nodes[::2], nodes[1::2])]
     wrong = agents("second", **on(swapped, REDIS_MODE="sharding")).spawn()
-    wait_for(lambda: says(wrong, "it was shard 2 of 2", "1 of 2", "shard mismatch"), "the refusal")
+    wait_for(lambda: says(wrong, "was shard 2 of 2", "1 of 2", "shard mismatch"), "the refusal")
     assert not wrong.ready()
 
 
@@ -465,7 +465,7 @@ ACL = ("+hello +auth +select +info +ping +client|kill +client|setname +script|lo
 
 
 def allow(node, *more, prefix="ela"):
-    """The user ela, with the rights that docs/redis.md lists, and no more; of a command that is not there (before 7.0) there are none."""
+    """The user ela, with the rights that docs/stores/redis.md lists, and no more; of a command that is not there (before 7.0) there are none."""
     rights = [right for right in ACL if right != "+pexpiretime" or node.knows("pexpiretime")]
     node.call("ACL", "SETUSER", "ela", "on", ">pw", "resetkeys", f"~{prefix}/*", "resetchannels", f"&{prefix}/events", "-@all", *rights,
               *(right for right in more if right != "-pexpiretime" or node.knows("pexpiretime")))
@@ -537,7 +537,7 @@ def test_a_replica_and_one_that_evicts_do_not_count(agents, servers):
     nodes[1].call("CONFIG", "SET", "maxmemory", "100mb")
     nodes[1].call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     agent = agents(**on(nodes)).spawn()
-    wait_for(lambda: says(agent, str(nodes[0].port), "unfit", "replica"), "the replica to be named")
+    wait_for(lambda: says(agent, str(nodes[0].port), "down", "replica"), "the replica to be named")
     wait_for(lambda: says(agent, str(nodes[1].port), "unfit", "evict"), "the eviction to be named")
     assert not agent.ready()
 
@@ -582,9 +582,9 @@ def test_a_flushed_script_cache_costs_one_answer_at_most(agents, servers):
 
 
 @pytest.mark.parametrize("urls, words", [
-    ("redis://a,redis://b", ["2 nodes", "must be odd"]),
-    ("redis://a,redis://b,redis://a:6379", ["a:6379 is named twice"]),
-    ("http://a", ["http://a", "begins with redis://"]),
+    ("redis://a,redis://b", ["got 2", "must be odd"]),
+    ("redis://a,redis://b,redis://a:6379", ["a:6379 is listed twice"]),
+    ("http://a", ["http://a", "start with redis://"]),
     ("redis://u:secret@a:x", ["redis://u:***@a:***", "port"]),
 ])
 def test_urls_that_make_no_quorum_are_refused_at_the_start(agents, urls, words):
@@ -653,7 +653,7 @@ def test_every_promise_holds_for_two_agents_while_nodes_fail(agents, servers, tm
 # --- a server is replaced ---
 
 def test_a_server_is_replaced_by_another_one_while_its_elections_go_on(agents, servers):
-    """As docs/redis.md describes it: the old server first, then agent by agent."""
+    """As docs/stores/redis.md describes it: the old server first, then agent by agent."""
     old, spare = servers(3), servers(1)[0]
     fresh = [old[0], old[1], spare]
     running = {name: agents(name, **on(old, LEASE_MAX_TERM="2s")).start() for name in ("one", "two")}

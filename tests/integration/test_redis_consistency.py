@@ -82,7 +82,7 @@ def test_the_first_observer_misses_no_event_while_the_agent_subscribes(agents, s
     endpoint = managed(Endpoint(servers()[0]))
     endpoint.hold = lambda data: b"SUBSCRIBE" in data and elected.wait(0.3)
     agent = agents(**on([endpoint])).start()
-    with Events(agent, "/elections/default/job/events") as events:
+    with Events(agent, "/election/default/job/events") as events:
         events.wait("vacant job")
         elect(agent, "alice")
         elected.set()

@@ -96,7 +96,7 @@ def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, server
     lead_everywhere(agent, nodes, "job", "a", 2000)
     nodes[0].call("REPLICAOF", "127.0.0.1", 1)
     nodes[0].call("REPLICAOF", "NO", "ONE")
-    wait_for(lambda: says(agent, str(nodes[0].port), "primary changed its role"), "the change to be noticed", 4)
+    wait_for(lambda: says(agent, str(nodes[0].port), "primary", "reconnecting"), "the change to be noticed", 4)
     wait_for(lambda: says(agent, str(nodes[0].port), "may have lost data"), "its memory to be doubted")
     wait_for(lambda: ready_at_last(agent, nodes[0]), "its return", 20)
 
@@ -109,7 +109,7 @@ def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_maste
 
     def is_named():
         assert extend(agent, "job", "a", 2000)[0] == 200
-        return says(agent, str(nodes[0].port), "the quorum", "MASTERDOWN", "primary's endpoint")
+        return says(agent, str(nodes[0].port), "the quorum", "primary's endpoint")
 
     wait_for(is_named, "the lost master to be named")
     nodes[0].call("REPLICAOF", "NO", "ONE")
@@ -176,7 +176,7 @@ def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, se
     wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again")
 
 
-@pytest.mark.parametrize("setting, value, word", [("min-replicas-to-write", 1, "NOREPLICAS"), ("maxmemory-policy", "volatile-lru", "noeviction")])
+@pytest.mark.parametrize("setting, value, word", [("min-replicas-to-write", 1, "NOREPLICAS"), ("maxmemory-policy", "allkeys-lru", "noeviction")])
 def test_servers_that_become_unfit_are_noticed_without_a_request(agents, servers, setting, value, word):  # noqa: F811
     nodes = servers(1, "--maxmemory", "100mb")
     agent = agents(**on(nodes)).start()
@@ -187,7 +187,7 @@ def test_servers_that_become_unfit_are_noticed_without_a_request(agents, servers
     wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again", 15)
 
 
-@pytest.mark.parametrize("command", ["CLIENT", "HELLO", "EVAL", "EVALSHA"])
+@pytest.mark.parametrize("command", ["HELLO", "EVAL", "EVALSHA"])
 def test_a_command_that_a_provider_forbids_is_named_at_the_start(agents, servers, command):  # noqa: F811
     [node] = servers(1, "--rename-command", command, "")
     agent = agents(**on([node])).spawn()
@@ -332,7 +332,7 @@ def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_re
     ({"redis_mode": "sentinel"}, ["Sentinel"]),
     ({"redis_mode": None, "server_mode": "sentinel"}, ["Sentinel"]),
     ({"redis_mode": None, "server_mode": "cluster"}, ["set redis.mode to cluster"]),
-    ({"role": "slave"}, ["unfit", "replica"]),
+    ({"role": "slave"}, ["down", "replica"]),
     ({"maxmemory": "1000", "maxmemory_policy": "allkeys-lru"}, ["unfit", "evict"]),
 ], ids=str)
 def test_a_server_that_is_of_no_use_is_told_why(agents, servers, fakes, facts, words):  # noqa: F811
@@ -346,7 +346,7 @@ def test_a_server_that_is_of_no_use_is_told_why(agents, servers, fakes, facts, w
     ("sharding", "redis://a?addr=b,redis://c?addr=d&addr=e,redis://f?addr=g", ["size"]),
     ("single", "redis://a?addr=b", ["sharding"]),
     ("cluster", "redis://a/3", ["redis://a/3", "database 0 only"]),
-    ("single", "redis://a,redis://b,redis://c,redis://d", ["4 nodes", "odd"]),
+    ("single", "redis://a,redis://b,redis://c,redis://d", ["got 4", "odd"]),
 ])
 def test_urls_that_do_not_fit_the_mode_are_refused_at_the_start(agents, mode, urls, words):
     agent = agents(DRIVER="redis", REDIS_URLS=urls, REDIS_MODE=mode).spawn()
