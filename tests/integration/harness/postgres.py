@@ -4,7 +4,6 @@ As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serve
 """
 import os
 import pathlib
-import pwd
 import shutil
 import signal
 import subprocess
@@ -15,6 +14,8 @@ from harness.ports import free_port
 from harness.program import Program, wait_for
 
 PASSWORD = "s3cret-of-app"
+NOBODY = 65534
+UNPRIVILEGED = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"] if os.getuid() == 0 else []
 SETTINGS = {"listen_addresses": "127.0.0.1", "unix_socket_directories": "", "fsync": "off", "shared_buffers": "32MB"}
 
 
@@ -34,14 +35,11 @@ class Server(Program):
         super().__init__()
         self.port = free_port()
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="election-postgres-"))
-        self.options = {"cwd": self.directory}
-        if os.getuid() == 0:
-            nobody = pwd.getpwnam("nobody")
-            self.options.update(user=nobody.pw_uid, group=nobody.pw_gid, extra_groups=[])
         self.own(self.directory)
 
     def own(self, path):
-        os.chown(path, self.options.get("user", -1), self.options.get("group", -1))
+        if UNPRIVILEGED:
+            os.chown(path, NOBODY, NOBODY)
 
     def write(self, name, text):
         path = self.directory / name
@@ -54,13 +52,13 @@ class Server(Program):
         return f"postgres://{user}:{password}@127.0.0.1:{self.port}/{database}"
 
     def tool(self, name, *arguments, stdin=""):
-        done = subprocess.run([program(name), *map(str, arguments)], input=stdin, capture_output=True, text=True, timeout=120, **self.options)
+        done = subprocess.run([*UNPRIVILEGED, program(name), *map(str, arguments)], input=stdin, capture_output=True, text=True, timeout=120, cwd=self.directory)
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
     def serve(self, ready, *command, **env):
         self.log.clear()
-        self.run(*command, env={**os.environ, **env}, **self.options)
+        self.run(*UNPRIVILEGED, "env", *(f"{k}={v}" for k, v in env.items()), *command, cwd=self.directory)
         wait_for(lambda: ready in self.output or not self.running(), f"{self.name} to start", 20)
         assert self.running(), self.output
         return self
@@ -89,6 +87,7 @@ class Postgres(Server):
     def __init__(self, primary=None, **settings):
         super().__init__()
         self.settings = {**SETTINGS, "port": self.port, **settings}
+        self.port = self.settings["port"]
         self.new = primary is None
         if primary:
             self.tool("pg_basebackup", "-d", primary.url(user="postgres"), "-D", "data", "-R", "-c", "fast", "--no-sync")
