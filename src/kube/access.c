@@ -57,7 +57,7 @@ enum err kube_read_file(const char *path, size_t most, struct buf *out, struct e
     struct stat stat;
     enum err err;
     if (fstat(fd, &stat) != 0 || !S_ISREG(stat.st_mode)) {
-        err = error_set(error, EA_IO, "%s is no ordinary file", path);
+        err = error_set(error, EA_IO, "%s is not a regular file", path);
     } else {
         err = read_all(fd, path, most, out, error);
     }
@@ -130,7 +130,7 @@ static enum err read_namespace(struct kube_access *access, const char *directory
     } else if (err == EA_OK) {
         struct str name = str_trim(buf_str(&text));
         if (!is_host(name)) {
-            err = error_set(error, EA_CONFIG, "%s holds no namespace", path);
+            err = error_set(error, EA_CONFIG, "%s does not contain a valid namespace", path);
         } else {
             access->ns = mem_text(name);
         }
@@ -152,7 +152,7 @@ static enum err load_in_cluster(struct kube_access *access, const struct kube_op
     }
     if (!is_host(str_of(host)) || port == NULL || !is_port(port)) {
         return error_set(error, EA_CONFIG,
-                         "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT name no address");
+                         "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not a valid address");
     }
     access->token_file = joined(directory, "token");
     access->ca_file = joined(directory, "ca.crt");
@@ -190,7 +190,7 @@ struct files {
 static enum err add_file(struct files *files, struct str name, bool must_exist, struct error *error)
 {
     if (files->n == KUBE_KUBECONFIGS_MAX) {
-        return error_set(error, EA_CONFIG, "KUBECONFIG names more than %d files", KUBE_KUBECONFIGS_MAX);
+        return error_set(error, EA_CONFIG, "KUBECONFIG lists more than %d files", KUBE_KUBECONFIGS_MAX);
     }
     size_t i = files->n;
     char *path = mem_text(name);
@@ -241,7 +241,7 @@ static enum err load_kubeconfig(struct kube_access *access, const struct kube_op
         err = add_file(&files, str_of(path), false, error);
     }
     if (err == EA_NOT_FOUND || (err == EA_OK && files.n == 0)) {
-        err = error_set_str(error, EA_NOT_ENABLED, "there is no kubeconfig",
+        err = error_set_str(error, EA_NOT_ENABLED, "kubeconfig not found",
                             str_of(looked != NULL ? looked : "neither KUBECONFIG nor HOME is set"));
     } else if (err == EA_OK) {
         err = kubeconfig_read(access, files.texts, files.n, error);

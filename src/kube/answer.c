@@ -70,7 +70,7 @@ void kube_explain(struct kube_request *request, enum err err, long status, struc
         json_decref(doc);
     }
     if (message[0] == '\0') {
-        (void)snprintf(message, sizeof message, "the API server answered %ld", status);
+        (void)snprintf(message, sizeof message, "the API server returned status %ld", status);
     }
     (void)error_set(&request->error, err, "%s: %s", request->what, message);
 }

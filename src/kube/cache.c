@@ -189,12 +189,12 @@ static enum err owner_of(const struct cache_view *view, const char *pod_name, co
     }
     const char *replica_set = workload_owner(pod, "ReplicaSet");
     if (replica_set == NULL) {
-        return error_set(error, EA_NOT_FOUND, "the pod \"%s\" belongs to no ReplicaSet", pod_name);
+        return error_set(error, EA_NOT_FOUND, "the pod \"%s\" is not owned by a ReplicaSet", pod_name);
     }
     const json_t *set = json_object_get(view->objects[WORKLOAD_REPLICA_SET], replica_set);
     *deployment = workload_owner(set, "Deployment");
     if (*deployment == NULL) {
-        return error_set(error, EA_NOT_FOUND, "the pod \"%s\" belongs to no Deployment", pod_name);
+        return error_set(error, EA_NOT_FOUND, "the pod \"%s\" is not owned by a Deployment", pod_name);
     }
     return EA_OK;
 }

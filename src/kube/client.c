@@ -142,12 +142,12 @@ static enum err set_up_curl(struct kube *kube, struct error *error)
 {
     /* Counts its calls; balanced by the cleanup in the end. */
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
-        return error_set(error, EA_NOMEM, "cannot set libcurl up");
+        return error_set(error, EA_NOMEM, "cannot initialize libcurl");
     }
     kube->multi = curl_multi_init();
     if (kube->multi == NULL) {
         curl_global_cleanup();
-        return error_set(error, EA_NOMEM, "cannot make a client of libcurl");
+        return error_set(error, EA_NOMEM, "cannot create a libcurl client");
     }
     (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
     (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETDATA, kube);

@@ -71,7 +71,8 @@ static enum err read_token(struct kube *kube, struct error *error)
     }
     token = str_trim(token);
     if (err == EA_OK && !is_token(token)) {
-        err = error_set(error, EA_UNAUTHENTICATED, "%s holds no token", kube->access.token_file);
+        err = error_set(error, EA_UNAUTHENTICATED, "%s does not contain a valid token",
+                        kube->access.token_file);
     }
     if (err == EA_OK) {
         set_bearer(kube, token);
@@ -84,7 +85,7 @@ static enum err get_from_text(struct kube *kube, struct error *error)
 {
     struct str token = str_of(kube->access.token);
     if (!is_token(token)) {
-        return error_set(error, EA_UNAUTHENTICATED, "the kubeconfig's token is none");
+        return error_set(error, EA_UNAUTHENTICATED, "the kubeconfig's token is invalid");
     }
     set_bearer(kube, token);
     return EA_OK;
@@ -105,7 +106,7 @@ static enum err get_from_file(struct kube *kube, struct error *error)
         memcpy(credential->file_mark, mark, sizeof mark);
         credential->known = true;
     } else if (credential->bearer.n > 0) {
-        log_warning("kube", "the token could not be read again, the old one stays",
+        log_warning("kube", "cannot reload the Kubernetes token; using the previous one",
                     LOG_TEXT("why", why.text));
         err = EA_OK;
     } else if (kube->access.token != NULL) {
@@ -127,7 +128,7 @@ void kube_plugin_answer_fini(struct kube_plugin_answer *answer)
 
 static enum err bad(const char *what, struct error *error)
 {
-    return error_set(error, EA_PROTOCOL, "the credential plugin's answer %s", what);
+    return error_set(error, EA_PROTOCOL, "the credential plugin's output %s", what);
 }
 
 static enum err read_text(const json_t *status, const char *key, struct buf *out, struct error *error)
@@ -137,7 +138,7 @@ static enum err read_text(const json_t *status, const char *key, struct buf *out
         return EA_OK;
     }
     if (!json_is_string(value)) {
-        return bad("has a value that is no string", error);
+        return bad("has a value that is not a string", error);
     }
     buf_add(out, json_string_value(value), json_string_length(value));
     return EA_OK;
@@ -159,17 +160,17 @@ static enum err read_status(const json_t *status, struct wall now, struct kube_p
         return err;
     }
     if (out->token.n > 0 && !is_token(buf_str(&out->token))) {
-        return bad("has a token that is none", error);
+        return bad("has an invalid token", error);
     }
     if ((out->cert.n > 0) != (out->key.n > 0)) {
-        return bad("has a certificate without its key, or a key without", error);
+        return bad("must have both a certificate and its key", error);
     }
     if (out->token.n == 0 && out->cert.n == 0) {
         return bad("has neither a token nor a certificate", error);
     }
     if (expires != NULL) {
         if (!kube_time_parse(str_of(expires), &at)) {
-            return bad("has an expirationTimestamp that is no time", error);
+            return bad("has an invalid expirationTimestamp", error);
         }
         out->left_us = at.us - now.us;
     }
@@ -182,14 +183,14 @@ enum err kube_plugin_read(struct str json, const char *api_version, struct wall 
     json_t *doc;
     *out = (struct kube_plugin_answer){.left_us = INT64_MAX};
     if (kube_json_parse(json, &doc, NULL) != EA_OK) {
-        return bad("is no JSON", error);
+        return bad("is not valid JSON", error);
     }
     const char *version = json_string_value(json_object_get(doc, "apiVersion"));
     const char *kind = json_string_value(json_object_get(doc, "kind"));
     enum err err;
     if (kind == NULL || strcmp(kind, "ExecCredential") != 0 || version == NULL ||
         strcmp(version, api_version) != 0) {
-        err = bad("is no ExecCredential of the version that was asked for", error);
+        err = bad("is not an ExecCredential of the requested version", error);
     } else {
         err = read_status(json_object_get(doc, "status"), now, out, error);
     }
@@ -225,7 +226,7 @@ void kube_credential_exec_done(struct kube *kube, enum err err, struct str outpu
             kube_plugin_read(output, kube->access.plugin->api_version, loop_wall(kube->loop), &answer, &why);
     }
     if (err == EA_OK && answer.left_us <= 0) {
-        err = error_set(&why, EA_UNAUTHENTICATED, "the credential plugin's answer has expired");
+        err = error_set(&why, EA_UNAUTHENTICATED, "the credential plugin returned an expired credential");
     }
     if (err == EA_OK) {
         take(kube, &answer);

@@ -16,7 +16,7 @@ static bool refuse(struct kube_transfer *t)
 {
     struct kube_request *request = t->request;
     size_t most = request->answer_bytes_max != 0 ? request->answer_bytes_max : KUBE_BODY_BYTES;
-    request->err = error_set(&request->error, EA_TOO_LARGE, "%s: the answer has more than %zu bytes",
+    request->err = error_set(&request->error, EA_TOO_LARGE, "%s: the response has more than %zu bytes",
                              request->what, most);
     return false;
 }

@@ -105,7 +105,7 @@ static void check_over(struct kube_exec *exec)
     }
     char complaint[COMPLAINT_BYTES];
     (void)str_escape(str_trim(buf_str(&exec->streams[1].text)), complaint, sizeof complaint);
-    (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin ended with %s %d: %s",
+    (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin failed with %s %d: %s",
                     exec->signal != 0 ? "signal" : "exit code",
                     exec->signal != 0 ? exec->signal : (int)exec->exit_status, complaint);
     tell(exec, EA_UNAUTHENTICATED);
@@ -141,7 +141,7 @@ static void on_text(uv_stream_t *pipe, ssize_t n, const uv_buf_t *bytes)
     if (n > 0 && (size_t)n <= OUTPUT_BYTES_MAX - stream->text.n) {
         buf_add(&stream->text, bytes->base, (size_t)n);
     } else if (n > 0) {
-        give_up(exec, "says too much");
+        give_up(exec, "produced too much output");
     } else if (n < 0) {
         stream->over = true;
         (void)uv_read_stop(pipe);
@@ -151,7 +151,7 @@ static void on_text(uv_stream_t *pipe, ssize_t n, const uv_buf_t *bytes)
 
 static void on_late(struct loop *loop, struct loop_timer *timer)
 {
-    give_up(CONTAINER_OF(timer, struct kube_exec, timer), "did not answer in time");
+    give_up(CONTAINER_OF(timer, struct kube_exec, timer), "timed out");
 }
 
 static void on_failed(struct loop *loop, struct loop_task *task)

@@ -33,8 +33,7 @@ enum err kube_json_parse(struct str text, json_t **out, struct error *error)
     if (*out != NULL) {
         return EA_OK;
     }
-    return error_set_str(error, EA_PROTOCOL, "the API server's answer is not the JSON it should be",
-                         str_of(at.text));
+    return error_set_str(error, EA_PROTOCOL, "the API server's response is not valid JSON", str_of(at.text));
 }
 
 /* Keeps bytes where they belong; between two items they are commas and spaces, which nobody needs. */
@@ -47,7 +46,7 @@ static enum err keep(struct kube_items *items, const char *from, const char *to,
         return EA_OK;
     }
     if (n > most - buf->n) {
-        return error_set(error, EA_TOO_LARGE, "the API server's answer has %s of more than %zu bytes",
+        return error_set(error, EA_TOO_LARGE, "the API server's response has %s of more than %zu bytes",
                          items->in_items ? "an object" : "a frame", most);
     }
     buf_add(buf, from, n);
@@ -61,7 +60,7 @@ static bool is_blank(char c)
 
 static enum err broken(struct error *error)
 {
-    return error_set(error, EA_PROTOCOL, "the API server's answer is no list of objects");
+    return error_set(error, EA_PROTOCOL, "the API server's response is not a list of objects");
 }
 
 /* Passes over a string; the byte behind it, or `end` if it does not end here. */

@@ -122,7 +122,7 @@ static enum err check_server(struct kube_access *access, const struct map *map, 
     }
     bool scheme = str_starts(s, STR("https://")) || str_starts(s, STR("http://"));
     if (!scheme || strpbrk(access->server, " \"\\#?@") != NULL) {
-        return error_set_str(error, EA_CONFIG, "the kubeconfig's server is no URL", s);
+        return error_set_str(error, EA_CONFIG, "the kubeconfig's server is not a valid URL", s);
     }
     while (s.n > 0 && s.p[s.n - 1] == '/') {
         access->server[--s.n] = '\0';
@@ -186,8 +186,8 @@ static enum err add_args(struct kube_plugin *plugin, const struct map *map, stru
     for (yaml_node_item_t *p = args->data.sequence.items.start; p < args->data.sequence.items.top; p++) {
         struct str word = kube_yaml_scalar(yaml_document_get_node(map->doc, *p));
         if (n > KUBE_EXEC_WORDS_MAX || (word.n > 0 && memchr(word.p, '\0', word.n) != NULL)) {
-            return error_set(error, EA_CONFIG, "%s: exec.args must be at most %d words", map->text->name,
-                             KUBE_EXEC_WORDS_MAX);
+            return error_set(error, EA_CONFIG, "%s: exec.args must be a list of at most %d strings",
+                             map->text->name, KUBE_EXEC_WORDS_MAX);
         }
         plugin->words[n++] = mem_text(word);
     }
@@ -226,7 +226,8 @@ static enum err check_interactive(const struct map *map, struct error *error)
     char *mode;
     enum err err = get_text(map, "interactiveMode", &mode, error);
     if (err == EA_OK && mode != NULL && strcmp(mode, "Always") == 0) {
-        err = error_set(error, EA_CONFIG, "%s: exec.interactiveMode Always wants a person at a terminal",
+        err = error_set(error, EA_CONFIG,
+                        "%s: exec.interactiveMode Always is not supported; use a non-interactive plugin",
                         map->text->name);
     } else if (err == EA_OK && mode != NULL && strcmp(mode, "Never") != 0 &&
                strcmp(mode, "IfAvailable") != 0) {
@@ -320,7 +321,7 @@ static enum err read_context(struct kube_access *access, struct docs *docs, stru
             kube_yaml_child(&docs->docs[i], yaml_document_get_root_node(&docs->docs[i]), "current-context"));
     }
     if (name.n == 0) {
-        return error_set(error, EA_CONFIG, "%s: there is no current-context", docs->texts[0].name);
+        return error_set(error, EA_CONFIG, "%s: current-context is not set", docs->texts[0].name);
     }
     if (!find(docs, "contexts", name, "context", &context)) {
         return no_such("context", name, error);

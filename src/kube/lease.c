@@ -188,7 +188,7 @@ static bool get_time(const json_t *object, const char *key, struct wall *out)
 
 static enum err wrong(const char *field, struct error *error)
 {
-    return error_set(error, EA_PROTOCOL, "a Lease's %s is not what it should be", field);
+    return error_set(error, EA_PROTOCOL, "a Lease's %s is invalid", field);
 }
 
 static enum err decode_meta(struct kube_lease *out, const json_t *meta, struct error *error)
@@ -255,7 +255,7 @@ enum err kube_lease_decode(struct kube_lease *out, const json_t *object, struct 
     const json_t *spec = json_object_get(object, "spec");
     *out = (struct kube_lease){.meta = NULL};
     if (!json_is_object(meta) || (spec != NULL && !json_is_object(spec) && !json_is_null(spec))) {
-        return error_set(error, EA_PROTOCOL, "that is no Lease");
+        return error_set(error, EA_PROTOCOL, "the object is not a Lease");
     }
     enum err err = decode_meta(out, meta, error);
     if (err == EA_OK) {

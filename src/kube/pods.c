@@ -179,7 +179,7 @@ static void ask(struct kube_pods *s, const char *what, const char *api, const ch
 static void no_owner(struct kube_pods *s, const char *kind)
 {
     struct error error;
-    (void)error_set(&error, EA_NOT_FOUND, "the pod \"%s\" belongs to no %s", s->query->pod_name, kind);
+    (void)error_set(&error, EA_NOT_FOUND, "the pod \"%s\" is not owned by a %s", s->query->pod_name, kind);
     fail(s, EA_NOT_FOUND, &error);
 }
 

@@ -89,7 +89,7 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
     struct place server;
     struct buf base = BUF_EMPTY;
     if (!split(str_of(access->server), &server)) {
-        return error_set_str(error, EA_CONFIG, "the API server's URL is none", str_of(access->server));
+        return error_set_str(error, EA_CONFIG, "the API server's URL is invalid", str_of(access->server));
     }
     struct place peer = server;
     if (access->proxy == NULL) {
@@ -101,7 +101,8 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
             return err;
         }
         if (access->server_name != NULL) {
-            return error_set(error, EA_CONFIG, "the kubeconfig's tls-server-name does not go with a proxy");
+            return error_set(error, EA_CONFIG,
+                             "the kubeconfig's tls-server-name cannot be used with a proxy");
         }
     }
     const char *name = access->server_name;
@@ -158,7 +159,7 @@ static void take_addresses(struct kube *kube, struct error *error)
     } else {
         buf_clear(&resolver->entry);
         if (info != NULL) {
-            (void)error_set(error, EA_IO, "cannot find the host %s: there is no address", resolver->host);
+            (void)error_set(error, EA_IO, "cannot resolve host %s: no address found", resolver->host);
         }
     }
     if (info != NULL) {

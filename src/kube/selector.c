@@ -38,7 +38,7 @@ static bool is_plain(const json_t *text, bool key)
 
 static enum err wrong(struct error *error)
 {
-    return error_set(error, EA_PROTOCOL, "the Deployment's selector is not what it should be");
+    return error_set(error, EA_PROTOCOL, "the Deployment's selector is invalid");
 }
 
 static void comma(struct buf *out, size_t start)

@@ -127,7 +127,7 @@ static void run(struct kube_transfer *t)
     buf_clear(&t->answer);
     sm_move(&t->sm, KUBE_RUNNING);
     if (t->easy == NULL || !kube_easy_set_up(t) || curl_multi_add_handle(kube->multi, t->easy) != CURLM_OK) {
-        (void)error_set(&t->request->error, EA_IO, "%s: libcurl cannot make the request", t->request->what);
+        (void)error_set(&t->request->error, EA_IO, "%s: libcurl cannot create the request", t->request->what);
         finish(t, EA_IO);
     }
 }
@@ -273,9 +273,9 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     }
     request->maybe_done = request->maybe_done || (is_write(request) && sent > 0);
     if (request->error.text[0] != '\0') { /* of the attempt before */
-        (void)error_wrap(&request->error, "no answer in time");
+        (void)error_wrap(&request->error, "request timed out");
     } else {
-        (void)error_set(&request->error, EA_TIMEOUT, "%s: %s gave no answer in time", request->what,
+        (void)error_set(&request->error, EA_TIMEOUT, "%s: %s did not respond in time", request->what,
                         kube_server(t->kube));
     }
     finish(t, EA_TIMEOUT);

@@ -101,8 +101,8 @@ static void fail(struct kube_watch *w, const struct error *error, int64_t retry_
     if (!w->broken) {
         w->broken = true;
         w->since = loop_now(kube_loop(w->kube));
-        log_warning("kube", "a watch is broken", LOG_TEXT("watch", w->options.path),
-                    LOG_TEXT("why", error->text));
+        log_warning("kube", "Kubernetes watch failed; changes are not detected until it is restored",
+                    LOG_TEXT("watch", w->options.path), LOG_TEXT("why", error->text));
         tell(w, KUBE_BROKEN, NULL);
     }
 }
@@ -112,7 +112,7 @@ static void heal(struct kube_watch *w)
     w->error = ERROR_NONE;
     if (w->broken) {
         w->broken = false;
-        log_info("kube", "a watch is whole again", LOG_TEXT("watch", w->options.path));
+        log_info("kube", "Kubernetes watch restored", LOG_TEXT("watch", w->options.path));
     }
 }
 

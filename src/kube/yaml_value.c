@@ -38,13 +38,13 @@ enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
     yaml_parser_t parser;
     enum err err = EA_OK;
     if (yaml_parser_initialize(&parser) == 0) {
-        return error_set(error, EA_NOMEM, "cannot make a YAML parser");
+        return error_set(error, EA_NOMEM, "cannot create a YAML parser");
     }
     yaml_parser_set_input_string(&parser, (const unsigned char *)text.p, text.n);
     for (unsigned i = 0; i < DOCUMENTS_MAX; i++) {
         if (yaml_parser_load(&parser, doc) == 0) {
             err = error_set(error, EA_CONFIG, "%s:%zu: %s", name, parser.problem_mark.line + 1,
-                            parser.problem != NULL ? parser.problem : "is no YAML");
+                            parser.problem != NULL ? parser.problem : "is not valid YAML");
             break;
         }
         bool last = yaml_document_get_root_node(doc) == NULL; /* the stream is over */

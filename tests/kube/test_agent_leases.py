@@ -267,7 +267,7 @@ def test_while_the_api_server_is_away_nobody_is_elected_and_the_agent_is_not_rea
 def test_an_agent_without_an_api_server_starts_and_waits_for_it(agents, kube):
     kube.stop_listening()
     agent = agents(kube).spawn()
-    wait_for(lambda: says(agent, "a watch is broken") or agent.process.poll() is not None, "the agent to find nobody")
+    wait_for(lambda: says(agent, "Kubernetes watch failed; changes are not detected until it is restored") or agent.process.poll() is not None, "the agent to find nobody")
     wait_for(lambda: agent.http("GET", "/livez")[0] == 200, "the agent to live")
     assert not is_ready(agent)
     assert campaign(agent, "job", "a")[0] == 412
@@ -314,7 +314,7 @@ def test_what_the_role_lacks_is_named(agents, kube_servers):
     kube.rbac.clear()
     kube.rbac.bind("user", [{"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]}], NAMESPACE)
     blind = agents(kube, token="t").spawn()
-    wait_for(lambda: says(blind, "a watch is broken", "cannot list resource"), "the agent to say what it lacks")
+    wait_for(lambda: says(blind, "Kubernetes watch failed; changes are not detected until it is restored", "cannot list resource"), "the agent to say what it lacks")
     assert not is_ready(blind)
 
 

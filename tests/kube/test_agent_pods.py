@@ -181,7 +181,7 @@ def test_the_servers_words_come_through(kube_servers, agents):
     assert agent.json("GET", "/kube/Not_a_name/web/pods")[0] == 400
     with grpc.insecure_channel(agent.grpc_target) as channel:
         stub = services.ElectionStub(channel)
-        for name, words in (("none", 'pods "none" not found'), ("alone", "belongs to no ReplicaSet"), ("orphan-a", "belongs to no Deployment")):
+        for name, words in (("none", 'pods "none" not found'), ("alone", "is not owned by a ReplicaSet"), ("orphan-a", "is not owned by a Deployment")):
             with pytest.raises(grpc.RpcError) as refused:
                 stub.GetPods(pb.GetPodsRequest(namespace="default", pod_name=name))
             assert refused.value.code() == grpc.StatusCode.NOT_FOUND

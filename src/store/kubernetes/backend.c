@@ -85,7 +85,9 @@ static void on_rollback(struct cas_store *cas)
     struct kubernetes *store = kubernetes_of(cas);
     if (!store->rolled_back) {
         store->rolled_back = true;
-        log_warning("kubernetes", "the API server's memory is older than before: it was restored");
+        log_warning(
+            "kubernetes",
+            "API server returned an older Lease version, as after an etcd restore; reloading all Leases");
         if (cas->loading.us == MONO_NEVER.us) {
             kube_lease_watch_relist(store->watch);
         }
@@ -96,9 +98,9 @@ const struct cas_backend lease_backend = {
     .format = &lease_format,
     .reads_are_durable = true,
     .enforces_deadlines = true,
-    .timeout_text = "the API server gave no answer in time",
-    .contention_text = "others change the Lease all the time",
-    .full_text = "the namespace has the most Leases that the driver kubernetes takes, 20000: delete "
+    .timeout_text = "the API server did not respond in time",
+    .contention_text = "Lease update failed: too many conflicts with other writers; retry later",
+    .full_text = "election limit reached: the namespace has 20000 Leases; delete "
                  "unused ones with kubectl delete lease, or use another store",
     .key = write_key,
     .read = read_lease,

@@ -56,7 +56,7 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
     if (ns == NULL) {
         kube_close(self->kube);
         return error_set(error, EA_CONFIG,
-                         "driver kubernetes: the pod's service account names no namespace: set "
+                         "driver kubernetes: the pod's service account has no namespace; set "
                          "kube.lease_namespace");
     }
     if (strlen(ns) > KUBE_NAMESPACE_BYTES_MAX) {

@@ -116,19 +116,20 @@ static void what_is_wrong_in_a_pod_is_named(void **state)
     } rows[] = {
         {"X=", "X=", NULL, NULL, EA_NOT_ENABLED, "KUBERNETES_SERVICE_HOST is not set"},
         {"KUBERNETES_SERVICE_HOST=", "X=", NULL, NULL, EA_NOT_ENABLED, "is not set"},
-        {"KUBERNETES_SERVICE_HOST=h", "X=", NULL, NULL, EA_CONFIG, "name no address"},
-        {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=0", NULL, NULL, EA_CONFIG, "name no address"},
+        {"KUBERNETES_SERVICE_HOST=h", "X=", NULL, NULL, EA_CONFIG, "are not a valid address"},
+        {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=0", NULL, NULL, EA_CONFIG,
+         "are not a valid address"},
         {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=tcp://x", NULL, NULL, EA_CONFIG,
-         "name no address"},
+         "are not a valid address"},
         {"KUBERNETES_SERVICE_HOST=h/x@y", "KUBERNETES_SERVICE_PORT=1", NULL, NULL, EA_CONFIG,
-         "name no address"},
+         "are not a valid address"},
         {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=1", "account/token", NULL, EA_NOT_ENABLED,
          "the pod has no service account"},
         {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=1", "account/namespace", NULL, EA_OK, ""},
         {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=1", "account/namespace", "a b\n", EA_CONFIG,
-         "holds no namespace"},
+         "does not contain a valid namespace"},
         {"KUBERNETES_SERVICE_HOST=h", "KUBERNETES_SERVICE_PORT=1", "account/namespace", "", EA_CONFIG,
-         "holds no namespace"},
+         "does not contain a valid namespace"},
     };
     put_service_account();
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {

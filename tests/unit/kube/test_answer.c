@@ -32,7 +32,7 @@ static void the_servers_words_are_kept_but_printable(void **state)
     assert_string_equal(request.error.text, "list pods: User \"bob\" cannot\\nlist");
     assert_string_equal(request.reason, "Forbidden");
     kube_explain(&request, EA_UNAVAILABLE, 502, STR("<html>bad gateway</html>"));
-    assert_string_equal(request.error.text, "list pods: the API server answered 502");
+    assert_string_equal(request.error.text, "list pods: the API server returned status 502");
 }
 
 static void pauses_grow_and_differ_and_obey(void **state)

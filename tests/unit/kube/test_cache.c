@@ -254,8 +254,8 @@ static void what_is_not_there_is_told_in_the_api_servers_words(void **state)
     } rows[] = {
         {{.deployment = "none"}, EA_NOT_FOUND, "deployments.apps \"none\" not found"},
         {{.pod_name = "none"}, EA_NOT_FOUND, "pods \"none\" not found"},
-        {{.pod_name = "bare"}, EA_NOT_FOUND, "the pod \"bare\" belongs to no ReplicaSet"},
-        {{.pod_name = "orphan"}, EA_NOT_FOUND, "the pod \"orphan\" belongs to no Deployment"},
+        {{.pod_name = "bare"}, EA_NOT_FOUND, "the pod \"bare\" is not owned by a ReplicaSet"},
+        {{.pod_name = "orphan"}, EA_NOT_FOUND, "the pod \"orphan\" is not owned by a Deployment"},
         {{.deployment = "broken"}, EA_PROTOCOL, "selects everything"},
     };
     struct scene *s = *state;

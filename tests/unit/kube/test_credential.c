@@ -101,7 +101,7 @@ static void a_plugin_that_fails_is_quoted(void **state)
     rig->once = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_UNAUTHENTICATED);
-    assert_non_null(strstr(answer.error, "the credential plugin ended with exit code 3: please log in"));
+    assert_non_null(strstr(answer.error, "the credential plugin failed with exit code 3: please log in"));
 }
 
 static void a_plugin_that_talks_without_end_is_stopped(void **state)
@@ -110,7 +110,7 @@ static void a_plugin_that_talks_without_end_is_stopped(void **state)
     plugin(rig, "#!/bin/sh\nexec yes\n");
     rig->once = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
-    assert_non_null(strstr(answer.error, "the credential plugin says too much"));
+    assert_non_null(strstr(answer.error, "the credential plugin produced too much output"));
 }
 
 static void a_plugin_that_is_not_there_is_named(void **state)

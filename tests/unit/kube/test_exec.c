@@ -89,14 +89,14 @@ static void what_a_plugin_says_and_how_it_ends_is_told(void **state)
         {"printf a; sleep 0.01; printf b; echo chatter >&2", EA_OK, "ab", ""},
         {"exec >&-; exec 2>&-; exit 0", EA_OK, "", ""},
         {"cat", EA_OK, "", ""}, /* its standard input is at its end */
-        {"printf half; exit 3", EA_UNAUTHENTICATED, NULL, "the credential plugin ended with exit code 3: "},
+        {"printf half; exit 3", EA_UNAUTHENTICATED, NULL, "the credential plugin failed with exit code 3: "},
         {"echo '  log in first  ' >&2; exit 1", EA_UNAUTHENTICATED, NULL,
-         "the credential plugin ended with exit code 1: log in first"},
+         "the credential plugin failed with exit code 1: log in first"},
         {"printf 'a\\nb\\033[31m' >&2; exit 1", EA_UNAUTHENTICATED, NULL,
-         "the credential plugin ended with exit code 1: a\\nb\\x1b[31m"},
-        {"kill -9 $$", EA_UNAUTHENTICATED, NULL, "the credential plugin ended with signal 9: "},
-        {"exec yes", EA_UNAUTHENTICATED, NULL, "the credential plugin says too much"},
-        {"exec yes >&2", EA_UNAUTHENTICATED, NULL, "the credential plugin says too much"},
+         "the credential plugin failed with exit code 1: a\\nb\\x1b[31m"},
+        {"kill -9 $$", EA_UNAUTHENTICATED, NULL, "the credential plugin failed with signal 9: "},
+        {"exec yes", EA_UNAUTHENTICATED, NULL, "the credential plugin produced too much output"},
+        {"exec yes >&2", EA_UNAUTHENTICATED, NULL, "the credential plugin produced too much output"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct client c;
@@ -165,7 +165,7 @@ static void a_plugin_that_says_nothing_for_thirty_seconds_is_killed(void **state
         clock_fake_advance_us(&scene.clock, 200000);
         until_told();
         assert_int_equal(scene.err, EA_UNAUTHENTICATED);
-        assert_string_equal(scene.error, "the credential plugin did not answer in time");
+        assert_string_equal(scene.error, "the credential plugin timed out");
     }
 }
 

@@ -121,7 +121,7 @@ static void what_is_wrong_is_named(void **state)
         const char *text;
         const char *words;
     } rows[] = {
-        {"", "there is no current-context"},
+        {"", "current-context is not set"},
         {"a: [", "config:2: "},
         {"current-context: z\n", "has no context: \"z\""},
         {AROUND, "has no cluster: \"k\""},
@@ -148,7 +148,7 @@ static void what_is_wrong_is_named(void **state)
         {AROUND CLUSTER
          "users: [{name: u, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: x,"
          " interactiveMode: Always}}}]\n",
-         "wants a person at a terminal"},
+         "is not supported; use a non-interactive plugin"},
         {AROUND CLUSTER
          "users: [{name: u, user: {exec: {apiVersion: client.authentication.k8s.io/v1, command: x,"
          " interactiveMode: Perhaps}}}]\n",

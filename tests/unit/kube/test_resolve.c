@@ -128,7 +128,7 @@ static void what_cannot_be_connected_to_is_refused(void **state)
         {"https://[::1]x", NULL, NULL, "URL is none"},
         {"https://h", "ftp://p", NULL, "must be http, https or socks5"},
         {"https://h", "p:3128", NULL, "must be http, https or socks5"},
-        {"https://h", "http://p", "other", "tls-server-name does not go with a proxy"},
+        {"https://h", "http://p", "other", "tls-server-name cannot be used with a proxy"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct kube kube;

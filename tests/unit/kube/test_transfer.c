@@ -183,7 +183,7 @@ static void an_answer_that_is_too_large_is_refused(void **state)
     kube_send(rig->kube, &c.request);
     rig_until(rig, &c.done);
     assert_int_equal(c.request.err, EA_TOO_LARGE);
-    assert_string_equal(c.request.error.text, "get things: the answer has more than 10 bytes");
+    assert_string_equal(c.request.error.text, "get things: the response has more than 10 bytes");
 }
 
 int main(void)

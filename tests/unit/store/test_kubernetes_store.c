@@ -294,8 +294,7 @@ static void beyond_the_bound_no_new_election_is_taken_and_the_answer_says_what_h
     campaign(&q, "one-more");
     assert_true(q.done);
     assert_int_equal(q.request.err, EA_FULL);
-    static const char words[] =
-        "the namespace has the most Leases that the driver kubernetes takes, 20000: delete ";
+    static const char words[] = "election limit reached: the namespace has 20000 Leases; delete ";
     assert_true(str_starts(q.request.why, STR(words)));
     assert_int_equal(played_requests(), before); /* the API server was not troubled */
     arena_reset(&q.arena);
@@ -371,7 +370,8 @@ static void conflicts_without_end_are_no_storm(void **state)
     }
     assert_true(q.done);
     assert_int_equal(q.request.err, EA_UNAVAILABLE);
-    assert_true(str_eq(q.request.why, STR("others change the Lease all the time")));
+    assert_true(str_eq(q.request.why,
+                       STR("Lease update failed: too many conflicts with other writers; retry later")));
     assert_true(played_requests() - before <= 40);
     arena_reset(&q.arena);
     stop();
