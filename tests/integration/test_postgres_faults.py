@@ -1,0 +1,148 @@
+"""Crashes, failovers and restores of real PostgreSQL servers, with the history checker over competing clients."""
+import concurrent.futures
+import contextlib
+import pathlib
+import signal
+import time
+
+import pytest
+
+from harness import history
+from harness.agent import wait_for
+from harness.ports import free_port
+from harness.postgres import PgBouncer, Postgres
+from test_crash import Crowd
+from test_postgres import on, prefix, unavailable  # noqa: F401
+from test_redis import campaign, extend, leader_of, says
+
+pytestmark = pytest.mark.thorough
+
+LONG = 600000
+EPOCHS = "election_agent_store_epoch_changes_total"
+
+
+@pytest.fixture
+def primary():
+    with Postgres() as server:
+        yield server.start()
+
+
+@contextlib.contextmanager
+def checked(agents, directory):
+    """Clients compete before, during and after the block. A lost commit may end a lease early, but must not cause an overlap."""
+    def wait_for_elections():
+        since = time.clock_gettime(time.CLOCK_BOOTTIME)
+        wait_for(lambda: time.sleep(0.1) or len({o["token"] for o in history.load(crowd.files)
+                                                 if o["sent"] > since and history.grants(o)}) >= 8, "new leaders", 30)
+
+    with Crowd(agents, directory, 3, term=2000, pause_ms=20) as crowd:
+        wait_for(crowd.began, "the clients to start", 60)
+        wait_for_elections()
+        yield
+        wait_for_elections()
+        operations = crowd.finish()
+    for election in {o["election"] for o in operations}:
+        of_one = [o for o in operations if o["election"] == election]
+        assert history.one_leader(of_one) + history.tokens(of_one) == []
+
+
+def renews(agent, token):
+    wait_for(lambda: extend(agent, "job", "a", LONG, token=token)[0] != 412, "the store to recover")
+    return extend(agent, "job", "a", LONG, token=token)[1].get("token") == token
+
+
+def assert_holdoff(agents, token):
+    """No rival is elected, and the leader restores its lease through the agent that granted it."""
+    one, two = agents
+    wait_for(lambda: all(agent.metric(EPOCHS) == 1 and agent.ready() for agent in agents), "the new epoch")
+    assert says(one, "database may have lost commits")
+    for status, answer in (campaign(two, "job", "b", LONG), extend(two, "job", "a", LONG, token=token), extend(one, "job", "a", LONG)):
+        assert status == 412 and "hold-off" in answer["message"], answer
+    assert renews(one, token) and renews(two, token) and leader_of(two, "job") == "a"
+
+
+def start_pair(make, url):
+    return [make(url, LEASE_MAX_TERM="1h", THREADS=threads).start() for threads in (1, 2)]
+
+
+def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, tmp_path):  # noqa: F811
+    agents = start_pair(on, primary.url())
+    token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+    with checked(agents, tmp_path):
+        primary.shut_down()
+        unavailable(agents[0], "Connection refused")
+        primary.start().sql("VACUUM FULL")
+        assert renews(agents[1], token) and campaign(agents[1], "new", "b", LONG)[1]["elected"]
+    assert [agent.metric(EPOCHS) for agent in agents] == [0, 0]
+
+
+@pytest.mark.parametrize("pooled", [False, True])
+def test_crash(primary, on, tmp_path, pooled):  # noqa: F811
+    with PgBouncer(primary) as pooler:
+        agents = start_pair(on, (pooler.start() if pooled else primary).url())
+        token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+        with checked(agents, tmp_path):
+            primary.crash()
+            assert_holdoff(agents, token)
+
+
+def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, tmp_path):  # noqa: F811
+    port = free_port()
+    url = primary.url().replace("@", f"@127.0.0.1:{port},")
+    agents = start_pair(on, url)
+    with Postgres(primary, port=port, primary_conninfo="") as standby:
+        standby.start()
+        token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+        with checked(agents, tmp_path):
+            primary.shut_down(signal.SIGQUIT)
+            assert standby.sql(f"SELECT key FROM {prefix}_records WHERE key LIKE '%/job'; SELECT pg_promote()") == "t"
+            newcomer = on(url, LEASE_MAX_TERM="1h").start()
+            assert "hold-off" in campaign(newcomer, "job", "b", LONG)[1]["message"]
+            assert_holdoff(agents, token)
+
+
+@pytest.mark.parametrize("how", ["restore", "drop"])
+def test_restored_dump_or_dropped_tables(primary, on, prefix, tmp_path, how):  # noqa: F811
+    agents = start_pair(on, primary.url())
+    with checked(agents, tmp_path):
+        tables = f"{prefix}_records, {prefix}_epoch"
+        script = primary.tool("pg_dump", "--clean", primary.url()) if how == "restore" else f"DROP TABLE {tables};"
+        token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+        primary.sql(f"BEGIN; SET LOCAL deadlock_timeout = '1min'; LOCK {tables};\n{script}\nCOMMIT;")
+        assert_holdoff(agents, token)
+
+
+def test_nothing_is_confirmed_without_the_synchronous_standby(primary, on, tmp_path):  # noqa: F811
+    waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+    agents = start_pair(on, primary.url())
+    token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+    with checked(agents, tmp_path):
+        primary.configure("synchronous_standby_names", "missing")
+        for agent in agents:
+            unavailable(agent, "statement timeout", "synchronous standby")
+        assert int(primary.sql(f"SELECT count(*) {waiting}")) <= len(agents)
+        primary.configure("synchronous_standby_names", "")
+        assert renews(agents[0], token)
+    # A canceled wait for replication commits locally and reports success.
+    primary.configure("synchronous_standby_names", "missing")
+    primary.sql("CHECKPOINT")  # the checkpointer publishes the setting
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        answer = pool.submit(campaign, agents[0], "canceled", "a", LONG)
+        while not answer.done():
+            primary.sql(f"SELECT pg_cancel_backend(pid) {waiting}")
+    assert answer.result()[0] == 412
+
+
+def test_server_clock_steps_do_not_affect_running_agents(on, tmp_path):  # noqa: F811
+    library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None) or pytest.skip("libfaketime is not installed")
+    with Postgres() as server:
+        offset = server.write("offset", "+0")
+        server.start(LD_PRELOAD=str(library), FAKETIME_TIMESTAMP_FILE=str(offset), FAKETIME_NO_CACHE="1", FAKETIME_DONT_FAKE_MONOTONIC="1")
+        agents = start_pair(on, server.url())
+        token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+        with checked(agents, tmp_path):
+            for days in (2, -2, 3):
+                assert renews(agents[0], token)
+                server.write("next", f"{days:+}d").replace(offset)
+                assert round((float(server.sql("SELECT extract(epoch FROM now())")) - time.time()) / 86400) == days
+                assert wait_for(lambda: campaign(agents[1], "job", "b", LONG)[1].get("leader"), "a response") == "a"
