@@ -213,7 +213,7 @@ static void no_kubeconfig_says_where_it_was_looked_for(void **state)
         {{.env = nothing, .from = KUBE_FROM_POD_OR_FILE},
          EA_NOT_ENABLED,
          "KUBERNETES_SERVICE_HOST is not set"},
-        {{.env = nothing, .kubeconfig = "/tmp"}, EA_IO, "no ordinary file"},
+        {{.env = nothing, .kubeconfig = "/tmp"}, EA_IO, "not a regular file"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct kube_access access;

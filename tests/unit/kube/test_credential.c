@@ -176,7 +176,7 @@ static void an_answer_that_has_expired_already_is_none(void **state)
     rig->once = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_UNAUTHENTICATED);
-    assert_non_null(strstr(answer.error, "has expired"));
+    assert_non_null(strstr(answer.error, "expired credential"));
 }
 
 static void a_slow_plugin_holds_up_nobody_past_the_deadline_and_serves_the_next(void **state)

@@ -170,7 +170,7 @@ static const struct row refused[] = {
      EA_DENIED,
      "get replicasets: no get of replicasets"},
     {"web", NULL, {{APPS "deployments/web", 200, "{'metadata':{}}"}}, EA_PROTOCOL, "has no name"},
-    {"web", NULL, {{APPS "deployments/web", 200, "nonsense"}}, EA_PROTOCOL, "not the JSON"},
+    {"web", NULL, {{APPS "deployments/web", 200, "nonsense"}}, EA_PROTOCOL, "not valid JSON"},
     {"web", NULL, {{APPS "deployments/web", 200, "{'metadata':{'name':'web'}}"}}, EA_PROTOCOL, "selector"},
     {NULL, "x", {{N "pods/x", 404, "pods \"x\" not found"}}, EA_NOT_FOUND, "get pods: pods \"x\" not found"},
     {NULL,
