@@ -162,6 +162,7 @@ install_data(
   'src/core/DESIGN.md',
   'src/core/quorum/DESIGN.md',
   'src/store/embedded/DESIGN.md',
+  'src/store/record/DESIGN.md',
   'src/store/redis/DESIGN.md',
   'tests/chaos/README.md',
   install_dir: doc_dir,
