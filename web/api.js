@@ -3,9 +3,10 @@
 const KEY = 'election-agent-token';
 
 export class Refused extends Error {
-  constructor(status, message, token) {
+  constructor(status, { code, message }, token) {
     super(message);
     this.status = status;
+    this.code = code; // undefined if the response came from a proxy
     this.token = token; // who was refused, while somebody else may have signed in
   }
 }
@@ -22,13 +23,11 @@ async function ask(method, path, { body, accept = 'application/json', signal } =
   const token = signedIn();
   if (token) headers.authorization = `Bearer ${token}`;
   if (body) headers['content-type'] = 'application/json';
-  const answer = await fetch(new URL(path, document.baseURI), {
+  const answer = await fetch(new URL(path, location.origin + location.pathname), {
     method, headers, signal, body: body && JSON.stringify(body), cache: 'no-store', credentials: 'same-origin' });
   if (!answer.ok) {
-    const text = await answer.text();
-    let message = text.trim();
-    try { message = JSON.parse(text).message || message; } catch { /* a proxy's words */ }
-    throw new Refused(answer.status, message.slice(0, 500) || `status ${answer.status}`, token);
+    const error = await answer.json().catch(() => null);
+    throw new Refused(answer.status, error?.message ? error : { message: `HTTP status ${answer.status}` }, token);
   }
   return answer;
 }
@@ -51,12 +50,13 @@ export const election = (kind, name) => json('GET', `elections/${part(kind)}/${p
 const SILENCE = 32000;
 
 // Server-sent events, with the headers that EventSource can't send. Calls `alive` with whatever comes.
-export async function* events(path, alive) {
-  const gone = new AbortController();
+// The AbortController `gone` ends the stream.
+export async function* events(path, alive, gone) {
+  const token = signedIn();
   let timer = 0;
   const hear = () => {
     clearTimeout(timer);
-    timer = setTimeout(() => gone.abort(new Error('the agent is silent')), SILENCE);
+    timer = setTimeout(() => gone.abort(new Error('the event stream timed out')), SILENCE);
   };
   hear();
   try {
@@ -72,7 +72,10 @@ export async function* events(path, alive) {
       rest = blocks.pop();
       for (const block of blocks) {
         const data = block.split('\n').filter((line) => line.startsWith('data: ')).map((line) => line.slice(6)).join('\n');
-        if (data) yield JSON.parse(data);
+        if (!data) continue;
+        const event = JSON.parse(data);
+        if (!event.action) throw new Refused(answer.status, event, token); // the error that ends the stream
+        yield event;
       }
     }
   } finally {

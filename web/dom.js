@@ -31,6 +31,8 @@ export function span(milliseconds) {
   return rest ? `${whole} ${rest} ${next[1]}` : whole;
 }
 
+export const seconds = (milliseconds) => span(Math.ceil(milliseconds / 1e3) * 1e3);
+
 const CLOCK = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 const DAY = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' });
 export const clock = (time) => (Date.now() - time > 20 * 3600e3 ? DAY : CLOCK).format(time);

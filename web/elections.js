@@ -55,15 +55,19 @@ export class Elections {
     election.taken = taken;
     if (event.action === 'leads') {
       if (election.token !== event.token) {
-        Object.assign(election, { leader: event.leader, token: event.token, since: 0, ends: 0, read: false });
+        Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: 0, ends: 0, read: false });
       }
+      return null;
+    }
+    if (event.action === 'vacant') {
+      Object.assign(election, { leader: '', token: '', ends: 0, read: false });
       return null;
     }
     this.change(election, event);
     if (BEGINS.has(event.action)) {
-      Object.assign(election, { leader: event.leader, token: event.token, since: time, ends: 0 });
+      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0 });
     } else if (ENDS.has(event.action) && election.token === event.token) {
-      Object.assign(election, { leader: '', token: '', since: time, ends: 0 });
+      Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false });
     }
     return election;
   }
@@ -85,7 +89,8 @@ export class Elections {
     for (const event of info.events) this.change(election, event);
     if (election.taken > taken) return info;
     Object.assign(election, {
-      read: true, leader: info.leader, token: info.leader ? info.token : '', term: info.term || election.term,
+      read: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
+      lockDelay: info.lock_delay,
       since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || 0,
     });
     this.left(election, info.expires_in);
@@ -95,6 +100,13 @@ export class Elections {
   left(election, milliseconds) {
     election.ends = election.leader ? this.now() + Number(milliseconds) : 0;
     election.asked = this.now();
+  }
+
+  // Milliseconds for which lock_delay still blocks a new leader.
+  lockLeft(election) {
+    const last = election.changes.at(-1);
+    if (election.leader || !election.lockDelay || last?.action !== 'expired') return 0;
+    return Math.max(0, last.time + election.lockDelay - this.now());
   }
 
   // How often the leader has changed within the last hour.

@@ -1,6 +1,6 @@
 // The table of elections. Only rows that can be seen are read from the agent and kept moving.
 import { electionPath, election as readElection, json, reachable } from './api.js';
-import { by, dot, h, reignBar, say, span } from './dom.js';
+import { by, dot, h, reignBar, say, seconds, span } from './dom.js';
 
 const PAGE = 100;
 const MINUTE = 60e3;
@@ -32,7 +32,7 @@ export class List {
       const cell = (label) => h('td', { 'data-label': label });
       const link = h('a', { href: `#${encodeURIComponent(election.kind)}/${encodeURIComponent(election.name)}` }, election.name);
       row = h('tr', {}, h('th', { scope: 'row' }, link, election.kind === 'default' ? '' : h('small', {}, election.kind)),
-        cell('Leader'), cell('Term left'), cell('Leads for'), cell('Before'));
+        cell('Leader'), cell('Expires in'), cell('Leader for'), cell('History'));
       row.election = election;
       row.leader = row.bar = null;
       row.cells[2].append(row.left = h('span', { className: 'left' }, row.fill = h('i'), row.time = h('b')));
@@ -65,8 +65,8 @@ export class List {
     say(by('count'), found.length === total ? `${total}` : `${found.length} of ${total}`);
     by('more').hidden = found.length <= this.shown;
     by('empty').hidden = found.length > 0;
-    say(by('empty'), total ? 'No election has such a name, kind or leader.'
-      : 'Nobody leads anything yet. The first campaign makes an election.');
+    say(by('empty'), total ? 'No elections match the filter.'
+      : 'No elections yet. The first campaign creates one.');
     by('table').hidden = found.length === 0;
     this.kinds();
     this.tick();
@@ -74,10 +74,12 @@ export class List {
 
   name(row) {
     const { leader } = row.election;
-    if (row.leader === leader) return;
-    row.leader = leader;
+    const metadata = (leader && row.election.metadata) || '';
+    if (row.leader === leader && row.metadata === metadata) return;
+    Object.assign(row, { leader, metadata });
     row.classList.toggle('vacant', !leader);
-    row.cells[1].replaceChildren(dot(leader), h('span', {}, leader || 'nobody'));
+    row.cells[1].replaceChildren(dot(leader), h('span', {}, leader || 'No leader'),
+      metadata && h('span', { className: 'metadata', title: metadata }, metadata));
   }
 
   kinds() {
@@ -101,10 +103,12 @@ export class List {
       if (!row) continue;
       this.name(row);
       const left = election.ends - now;
-      row.left.hidden = !election.ends;
-      say(row.time, left > 0 ? span(Math.ceil(left / 1e3) * 1e3) : 'over');
+      const locked = this.elections.lockLeft(election);
+      row.left.hidden = !election.ends && !locked;
+      // A countdown that reaches zero proves nothing: the lease may have been renewed since it was read.
+      say(row.time, locked ? `Locked ${seconds(locked)}` : left > 0 ? seconds(left) : 'Checking');
       row.fill.style.width = `${Math.max(0, Math.min(100, (100 * left) / (election.term || left)))}%`;
-      say(row.cells[3], election.since ? (election.leader ? '' : 'free for ') + span(Math.max(1e3, now - election.since)) : '');
+      say(row.cells[3], election.since ? (election.leader ? '' : 'vacant for ') + span(Math.max(1e3, now - election.since)) : '');
       const version = `${election.changes.at(-1)?.time} ${Math.floor(now / (minutes * 1e3))} ${election.leader}`;
       if (row.bar !== version) {
         row.bar = version;
@@ -141,9 +145,11 @@ export class List {
         return;
       }
       const answer = await json('GET', electionPath(election.kind, election.name));
-      if (answer.token === election.token) this.elections.left(election, answer.expires_in);
+      if (answer.token !== election.token) return;
+      election.metadata = answer.metadata;
+      this.elections.left(election, answer.expires_in);
     } catch (error) {
-      if (error.status === 404) election.read = true; // nothing is known of it any more
+      if (error.code === 'NOT_FOUND') election.read = true; // nothing is known of it any more
     }
   }
 }

@@ -1,4 +1,4 @@
-import { events, metrics, signedIn, signIn } from './api.js';
+import { events, json, metrics, signedIn, signIn } from './api.js';
 import { by, clock, h, say, span } from './dom.js';
 import { Elections } from './elections.js';
 import { List } from './list.js';
@@ -8,19 +8,30 @@ const elections = new Elections();
 const list = new List(elections);
 const one = new One(elections, refused);
 
-// --- in touch or not ---
+// --- connection state ---
 
-let heard = 0; // when the agent was last heard of; 0: never
+let updated = 0; // when the list was last known to be current; 0: never
 let live = false;
-let why = '';
+let failure = null; // why the event stream ended
+let standby = false;
+let stream = new AbortController();
+
+const FAILURES = { UNAVAILABLE: 'Store unavailable', UNAUTHENTICATED: 'Not signed in', PERMISSION_DENIED: 'Permission denied' };
 
 function touch() {
-  const node = by('touch');
-  document.body.classList.toggle('lost', !live && heard > 0);
-  node.className = live ? 'touch live' : 'touch';
-  if (live) say(node, 'Live');
-  else if (!heard) say(node, why || 'Connecting');
-  else say(node, `Lost touch: what you see is of ${clock(heard)}, ${span(Math.floor((Date.now() - heard) / 1e3) * 1e3)} ago`);
+  let state = live ? 'Live' : 'Connecting';
+  let banner = standby ? 'This agent is in standby. It does not grant or renew leases.' : '';
+  if (failure) {
+    state = (FAILURES[failure.code] || 'Disconnected') + (updated ? `. Last updated ${clock(updated)}` : '');
+    banner = `Current leaders are unknown: ${failure instanceof TypeError ? 'cannot reach the agent' : failure.message}`;
+  }
+  document.body.classList.toggle('lost', !!failure);
+  by('touch').classList.toggle('live', live);
+  say(by('touch'), state);
+  say(by('banner'), banner);
+  by('banner').hidden = !banner;
+  say(by('leader-heading'), live ? 'Leader' : 'Last known leader');
+  by('elections').hidden = !live && !elections.all.size;
 }
 
 // --- signing in, where the agent asks for it ---
@@ -29,16 +40,16 @@ function refused(error) {
   if (error.status !== 401 && error.status !== 403) return;
   by('key').hidden = false;
   if (error.status !== 401 || error.token !== signedIn() || by('sign-in').open) return;
-  say(by('sign-in-why'), error.message);
+  if (error.token) say(by('sign-in-why'), 'The agent rejected this token. Enter another one.');
   by('sign-in').showModal();
 }
 
+by('key').hidden = !signedIn();
 by('key').addEventListener('click', () => by('sign-in').showModal());
 by('sign-in').addEventListener('close', () => {
   if (by('sign-in').returnValue === 'ok') {
     signIn(by('token').value.trim());
-    wake();
-    one.refresh();
+    location.reload(); // another token may see other elections
   }
   by('token').value = '';
 });
@@ -55,20 +66,19 @@ function draw() {
   }
 }
 
-let wake = () => {};
-const pause = (milliseconds) => new Promise((resolve) => {
-  wake = resolve;
-  setTimeout(resolve, milliseconds);
-});
+const pause = (milliseconds) => new Promise((resolve) => { setTimeout(resolve, milliseconds); });
 
 async function follow() {
   for (let wait = 500; ; wait = Math.min(wait * 2, 10e3)) {
     try {
       elections.begin();
-      for await (const event of events('elections/*/events', () => { heard = Date.now(); })) {
+      stream = new AbortController();
+      for await (const event of events('elections/*/events?include_vacant=true', () => { if (live) updated = Date.now(); }, stream)) {
         const changed = elections.take(event);
         if (event.action === 'complete') {
           live = true;
+          failure = null;
+          updated = Date.now();
           wait = 500;
           touch();
           look();
@@ -76,13 +86,16 @@ async function follow() {
         if (live) draw();
         if (changed && changed.kind === one.kind && changed.name === one.name) one.refresh();
       }
-      why = 'The agent has ended the stream';
+      failure = new Error('the agent closed the event stream');
     } catch (error) {
-      why = error.message;
+      failure = error;
       refused(error);
     }
     live = false;
     touch();
+    one.clear('Leader unknown.');
+    figures({ time: Date.now(), found: new Map() });
+    look();
     await pause(wait * (0.75 + Math.random() / 2));
   }
 }
@@ -99,7 +112,7 @@ function figure(name, value, title = '') {
 }
 
 function figures(now) {
-  const seconds = before ? (now.time - before.time) / 1e3 : 0;
+  const seconds = before?.found.size ? (now.time - before.time) / 1e3 : 0;
   const rate = (name, wanted) => (seconds ? Math.max(0, sum(now.found.get(name), wanted) - sum(before.found.get(name), wanted)) / seconds : null);
   const of = 'election_agent_';
   const requests = rate(`${of}request_duration_seconds_count`);
@@ -108,9 +121,9 @@ function figures(now) {
   const led = [...elections.all.values()].filter((e) => e.leader).length;
   const streams = now.found.get(`${of}streams`);
   by('figures').replaceChildren(
-    figure('Led', short.format(led)),
-    figure('Without a leader', short.format(elections.all.size - led), 'Elections that were led before'),
-    figure('Time without a leader', gaps.length ? `${at(0.5)} · p99 ${at(0.99)}` : 'none seen', `From ${gaps.length} changes that this page knows`),
+    figure('With leader', live ? short.format(led) : 'Unknown'),
+    figure('Without leader', live ? short.format(elections.all.size - led) : 'Unknown', 'Elections that lost their leader or have waiting candidates'),
+    figure('Time without leader', gaps.length ? `${at(0.5)} · p99 ${at(0.99)}` : 'No data', `Median and p99 of ${gaps.length} leader changes`),
     ...(now.found.size ? [
       figure('Requests', requests === null ? '…' : `${short.format(requests)}/s`),
       figure('Streams', `${short.format(sum(streams, { type: 'hold' }))} hold · ${short.format(sum(streams, { type: 'observe' }))} observe`),
@@ -132,6 +145,7 @@ function figures(now) {
 }
 
 async function look() {
+  if (live) checkStatus();
   let found = new Map();
   try {
     found = await metrics();
@@ -141,6 +155,16 @@ async function look() {
   before = now;
 }
 
+// Detects a hung agent sooner than the stream's timeout does.
+async function checkStatus() {
+  const checked = stream;
+  try {
+    standby = (await json('GET', 'status')).state === 'standby';
+  } catch (error) {
+    if (error.name === 'TimeoutError') checked.abort(new Error('the agent is not responding'));
+  }
+}
+
 setInterval(() => { if (live && !document.hidden) look(); }, 5e3);
 setInterval(() => {
   touch();
@@ -148,7 +172,7 @@ setInterval(() => {
   list.tick();
   if (live) list.refresh();
 }, 1e3);
-setInterval(() => { if (live && !document.hidden) one.refresh(); }, 3e3);
+setInterval(() => { if (live && !document.hidden) one.refresh(); }, 1e3);
 
 one.follow();
 follow();

@@ -1,12 +1,12 @@
 // One election whole, and what an operator may do with it.
 import { election as readElection, electionPath, json } from './api.js';
-import { by, clock, dot, h, reignBar, say, span } from './dom.js';
+import { by, clock, dot, h, reignBar, say, seconds, span } from './dom.js';
 
 const WORDS = {
-  elected: 'was elected', handed_over: 'took over', resigned: 'resigned', expired: 'lost it: the term ended', stepped_down: 'stepped down',
+  elected: 'was elected', handed_over: 'took over', resigned: 'resigned', expired: 'lease expired', stepped_down: 'stepped down',
 };
 
-const OPTIONS = [['Fail-back delay', 'fail_back_delay'], ['Shortest tenure', 'min_tenure'], ['Lock delay', 'lock_delay']];
+const OPTIONS = [['Fail-back delay', 'fail_back_delay'], ['Minimum tenure', 'min_tenure'], ['Lock delay', 'lock_delay']];
 
 export class One {
   kind = '';
@@ -43,7 +43,7 @@ export class One {
       h('header', {}, h('h2', { id: 'one-title', tabIndex: -1, autofocus: true }, this.name, this.kind === 'default' ? '' : h('small', {}, this.kind)),
         h('button', { type: 'button', ariaLabel: 'Close', onclick: () => this.dialog.close() }, '×')),
       part('now'), part('course'), this.actions(),
-      h('h3', {}, 'Candidates'), part('candidates'), h('h3', {}, 'Events'), part('events'));
+      h('h3', {}, 'Candidates', h('small', {}, 'known to this agent')), part('candidates'), h('h3', {}, 'Events'), part('events'));
   }
 
   actions() {
@@ -56,33 +56,41 @@ export class One {
       event.preventDefault();
       this.handOver(to.value, Number(wait.value));
     };
-    this.form = h('form', { className: 'actions', onsubmit },
-      h('label', {}, 'Hand over to ', to, this.names), h('label', {}, 'within ', wait, ' s'), h('button', {}, 'Hand over'),
-      h('button', { type: 'button', className: 'danger', onclick: () => this.resign() }, 'End it now'));
+    this.form = h('form', { className: 'actions', hidden: true, onsubmit },
+      h('label', {}, 'Hand over to ', to, this.names), h('label', {}, 'Drain timeout ', wait, ' s'), h('button', {}, 'Hand over'),
+      this.force = h('button', { type: 'button', className: 'danger', onclick: () => this.resign() }, 'Force resign'));
     return h('div', {}, this.form, this.told);
   }
 
   async act(method, body, done) {
-    say(this.told, body.drain ? `${body.from} is asked to finish.` : '');
+    say(this.told, body.drain && body.from ? `Waiting for ${body.from} to stop.` : '');
     try {
       await json(method, electionPath(this.kind, this.name), body, body.drain);
       say(this.told, done);
     } catch (error) {
-      say(this.told, `Not done: ${error.message}`);
+      say(this.told, `Failed: ${error.message}`);
       this.refused(error);
     }
     this.refresh();
   }
 
-  handOver(to, seconds) {
-    const { leader, token, term } = this.info;
-    return this.act('PUT', { leader: to, from: leader, token, term: term || 10000, drain: seconds * 1000 }, `${to} leads now.`);
+  handOver(to, drainSeconds) {
+    const { leader, token, candidates } = this.info;
+    const term = this.elections.at(this.kind, this.name).term || 10000;
+    const warnings = [];
+    if (!candidates.some((c) => c.name === to)) {
+      warnings.push(`"${to}" is not a known candidate. If no process uses this name, no work is done for ${span(term)}.`);
+    }
+    if (leader && !drainSeconds) warnings.push(`Without a drain timeout, ${leader} may keep acting as leader until its lease expires.`);
+    if (warnings.length && !confirm([`Hand over to ${to}?`, ...warnings].join('\n\n'))) return null;
+    const body = { leader: to, term, drain: drainSeconds * 1000, ...(leader ? { from: leader, token } : {}) };
+    return this.act('PUT', body, `Handed over to ${to}.`);
   }
 
   resign() {
     const { leader, token } = this.info;
-    const sure = confirm(`End the leadership of ${leader}?\n\nIt is not asked first, and may believe in itself until its term is over.`);
-    return sure ? this.act('DELETE', { leader, token }, `${leader} does not lead any more.`) : null;
+    const sure = confirm(`Force ${leader} to resign?\n\nIt may keep acting as leader until its lease expires.`);
+    return sure ? this.act('DELETE', { leader, token }, `${leader} is no longer the leader.`) : null;
   }
 
   async refresh() {
@@ -93,11 +101,20 @@ export class One {
       const info = await this.elections.read(readElection(kind, name));
       if (this.kind === kind && this.name === name) this.show(info);
     } catch (error) {
-      if (this.name === name) say(this.now, error.status === 404 ? 'Nothing is known of this election.' : error.message);
+      if (this.name === name) this.clear(error.code === 'NOT_FOUND' ? 'Election not found.' : `Leader unknown: ${error.message}`);
       this.refused(error);
     } finally {
       this.busy = false;
     }
+  }
+
+  // Removes everything that could be mistaken for the current state.
+  clear(reason) {
+    if (!this.name) return;
+    say(this.now, reason);
+    this.form.hidden = true;
+    this.course.replaceChildren();
+    this.candidates.replaceChildren();
   }
 
   show(info) {
@@ -105,22 +122,26 @@ export class One {
     const now = this.elections.now();
     const election = this.elections.at(info.kind, info.election);
     const fact = (term, ...text) => h('div', {}, h('dt', {}, term), h('dd', {}, ...text));
+    const locked = this.elections.lockLeft(election);
     const elected = Date.parse(info.elected_at);
     this.now.replaceChildren(h('dl', { className: 'figures' },
-      fact('Leader', dot(info.leader), info.leader || 'nobody'),
+      fact('Leader', dot(info.leader), info.leader || 'No leader'),
       ...(info.leader ? [
-        fact('Token', info.token), fact('Term', span(info.term)), fact('Left', span(Number(info.expires_in))),
+        fact('Fencing token', info.token), fact('Term', span(info.term)), fact('Expires in', span(Number(info.expires_in))),
         ...(elected ? [fact('Elected', `${clock(elected)}, ${span(now - elected)} ago`)] : [])] : []),
+      ...(info.metadata ? [fact('Metadata', info.metadata)] : []),
+      ...(locked ? [fact('Locked for', seconds(locked))] : []),
       ...OPTIONS.filter(([, key]) => info[key]).map(([title, key]) => fact(title, span(info[key])))));
     const from = Math.min(now - 60e3, election.changes[0]?.time ?? now);
     this.course.replaceChildren(reignBar(this.elections.reigns(election, from), from, now, election.changes.length),
       h('small', {}, h('span', {}, clock(from)), h('span', {}, 'now')));
-    this.form.hidden = !info.leader;
+    this.form.hidden = false;
+    this.force.hidden = !info.leader;
     this.names.replaceChildren(...info.candidates.filter((c) => !c.leading).map((c) => h('option', { value: c.name })));
     this.candidates.replaceChildren(info.candidates.length ? h('table', {},
-      h('thead', {}, h('tr', {}, ...['Name', 'Priority', 'Last sign of life'].map((title) => h('th', { scope: 'col' }, title)))),
-      h('tbody', {}, ...info.candidates.map((c) => h('tr', {}, h('th', { scope: 'row' }, dot(c.name), c.name, c.leading ? h('small', {}, 'leads') : ''),
-        h('td', {}, `${c.priority}`), h('td', {}, `${span(Math.max(0, now - Date.parse(c.last_seen)))} ago`))))) : h('p', { className: 'quiet' }, 'None is known.'));
+      h('thead', {}, h('tr', {}, ...['Name', 'Priority', 'Last seen'].map((title) => h('th', { scope: 'col' }, title)))),
+      h('tbody', {}, ...info.candidates.map((c) => h('tr', {}, h('th', { scope: 'row' }, dot(c.name), c.name, c.leading ? h('small', {}, 'leader') : ''),
+        h('td', {}, `${c.priority}`), h('td', {}, `${span(Math.max(0, now - Date.parse(c.last_seen)))} ago`))))) : h('p', { className: 'quiet' }, 'No candidates seen recently.'));
     this.events.replaceChildren(h('ol', {}, ...[...info.events].reverse().map((event) => h('li', {},
       h('time', { dateTime: event.at }, clock(Date.parse(event.at))), ' ', dot(event.leader), h('b', {}, event.leader), ` ${WORDS[event.action] || event.action}`,
       event.action === 'handed_over' && event.previous ? ` from ${event.previous}` : ''))));

@@ -1,5 +1,4 @@
 """The status page in a real browser: what people see, and what they do with it."""
-import base64
 import json
 import os
 import shutil
@@ -7,6 +6,7 @@ import shutil
 import pytest
 
 from harness.agent import wait_for
+from harness.events import Events
 from test_callers import callers  # noqa: F401
 
 pytest.importorskip("selenium", reason="a browser is installed for `make test-all` alone")
@@ -28,7 +28,11 @@ def chromium(tmp_path_factory):
     for flag in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}", *(["--no-sandbox"] if os.geteuid() == 0 else [])):
         options.add_argument(flag)
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    driver = webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+    launcher = tmp_path_factory.mktemp("driver") / "chromedriver"
+    # As root, Chromium would raise its own priority and starve the agents of other tests.
+    launcher.write_text(f'#!/bin/sh\nexec {"setpriv --bounding-set -sys_nice" if os.geteuid() == 0 else ""} chromedriver "$@"\n')
+    launcher.chmod(0o755)
+    driver = webdriver.Chrome(service=Service(str(launcher)), options=options)
     yield driver
     driver.quit()
 
@@ -36,18 +40,26 @@ def chromium(tmp_path_factory):
 class Page:
     """What a person finds on it."""
 
-    def __init__(self, driver, url):
+    def __init__(self, driver, url, token=None):
         self.driver = driver
         driver.get("about:blank")
         driver.get_log("browser")
         driver.get(url)
+        if token:
+            self.sign_in(token)
         self.until(lambda: self.text("#touch") == "Live", "the page to be in touch")
+
+    def sign_in(self, token):
+        self.until(lambda: self.all("#token")[0].is_displayed(), "the sign-in form")
+        self.driver.execute_script("window.beforeSignIn = true")
+        self.all("#token")[0].send_keys(token, Keys.ENTER)
+        self.until(lambda: self.driver.execute_script("return !window.beforeSignIn && document.readyState === 'complete'"), "the reload")
 
     def until(self, condition, what):
         def tried():
             try:
                 return condition()
-            except WebDriverException:  # what it looked at was drawn anew
+            except (WebDriverException, IndexError):  # what it looked at was drawn anew
                 return False
         return wait_for(tried, what, 20)
 
@@ -59,7 +71,8 @@ class Page:
 
     def leaders(self):
         """election -> leader, as the table says."""
-        return {row.find_element(By.CSS_SELECTOR, "th a").text: row.find_elements(By.TAG_NAME, "td")[0].text for row in self.all("#rows tr")}
+        return dict(self.driver.execute_script(
+            "return [...document.querySelectorAll('#rows tr')].map((row) => [row.querySelector('a').innerText, row.cells[1].innerText])"))
 
     def shows(self, **leaders):
         self.until(lambda: self.leaders() == leaders, f"the leaders {leaders}")
@@ -69,7 +82,7 @@ class Page:
         return [line["message"] for line in self.driver.get_log("browser") if "ERR_" not in line["message"]]
 
 
-def campaign(agent, election, candidate, term=60000):
+def campaign(agent, election, candidate, term=600000):
     return agent.json("POST", f"/election/{election}", {"candidate": candidate, "term": term})[1]
 
 
@@ -80,10 +93,11 @@ def test_a_new_leader_is_seen_without_a_reload(agents, chromium):
     page.shows(job="ann")
     chromium.execute_script("window.loaded = 'once'")
     agent.json("PUT", "/election/job", {"leader": "bob", "term": 60000})
-    campaign(agent, "other", "cleo", 8000)  # long enough to be seen
+    campaign(agent, "other", "cleo", 600000)
     page.shows(job="bob", other="cleo")
-    page.shows(job="bob", other="nobody")  # its term ends
-    page.until(lambda: "59 s" in page.text("#rows") or "1 min" in page.text("#rows"), "what is left of the term")
+    campaign(agent, "short", "dan", 1000)
+    page.shows(job="bob", other="cleo", short="No leader")
+    page.until(lambda: " min" in page.text("#rows"), "the remaining lease")
     assert chromium.execute_script("return window.loaded") == "once" and page.words() == []
 
 
@@ -98,7 +112,7 @@ def meddle(chromium, script):
         };""" % script)
 
 
-@pytest.mark.parametrize("method, leader, shown", [("PUT", "bob", "bob"), ("DELETE", "ann", "nobody")])
+@pytest.mark.parametrize("method, leader, shown", [("PUT", "bob", "bob"), ("DELETE", "ann", "No leader")])
 def test_an_answer_that_comes_late_brings_no_former_leader_back(agent, chromium, method, leader, shown):
     page = Page(chromium, agent.url + "/")
     meddle(chromium, "const info = await answer.json(); answer.json = () => new Promise((arrive) => seen.push(() => arrive(info)));")
@@ -158,7 +172,7 @@ def test_it_says_when_it_has_lost_touch_and_finds_back(agents, chromium):
     page = Page(chromium, agent.url + "/")
     page.shows(job="ann")
     agent.kill()
-    page.until(lambda: page.text("#touch").startswith("Lost touch: what you see is of"), "the page to say so")
+    page.until(lambda: page.text("#touch").startswith("Disconnected. Last updated"), "the page to say so")
     agent.start()
     agent.json("PUT", "/election/job", {"leader": "bob", "term": 60000})
     page.until(lambda: page.text("#touch") == "Live", "the page to be in touch again")
@@ -173,11 +187,13 @@ def test_an_operator_hands_over_and_ends_a_leadership(agents, chromium):
     page.until(lambda: "ann" in page.text("#one .now"), "the address to lead to the election")
     page.all("#one input[name=wait]")[0].clear()
     page.all("#one input[name=to]")[0].send_keys("bob", Keys.ENTER)  # by keyboard alone
-    page.until(lambda: "bob leads now" in page.text("#one .told") and "bob" in page.text("#one .now"), "the handover")
+    assert "ann may keep acting as leader" in chromium.switch_to.alert.text
+    chromium.switch_to.alert.accept()
+    page.until(lambda: "Handed over to bob" in page.text("#one .told") and "bob" in page.text("#one .now"), "the handover")
     assert agent.json("GET", "/election/cron/backup")[1]["leader"] == "bob"
     page.all("#one .danger")[0].click()
     chromium.switch_to.alert.accept()
-    page.until(lambda: "nobody" in page.text("#one .now"), "the end")
+    page.until(lambda: "No leader" in page.text("#one .now"), "the end")
     assert agent.json("GET", "/election/cron/backup")[0] == 404
     chromium.switch_to.active_element.send_keys(Keys.ESCAPE)
     page.until(lambda: "#" not in chromium.current_url, "the list again")
@@ -192,49 +208,84 @@ def test_the_admin_port_shows_and_changes_nothing(agents, chromium):
     page.until(lambda: "ann" in page.text("#one .now"), "the election")
     page.all("#one .danger")[0].click()
     chromium.switch_to.alert.accept()
-    page.until(lambda: "Not done: method not allowed" in page.text("#one .told"), "the refusal")
+    page.until(lambda: "Failed: method not allowed" in page.text("#one .told"), "the refusal")
     assert agent.json("GET", "/election/job")[1]["leader"] == "ann"
 
 
-@pytest.fixture
-def enter(chromium):
-    """Opens the page as somebody does whom the browser has asked for a user and a password."""
-    def headers(**wanted):
-        chromium.execute_cdp_cmd("Network.enable", {})
-        chromium.execute_cdp_cmd("Network.setExtraHTTPHeaders", {"headers": wanted})
-
-    def go(url, token):
-        headers(authorization="Basic " + base64.b64encode(f"me:{token}".encode()).decode())
-        page = Page(chromium, url)
-        headers()
-        return page
-
-    yield go
-    headers()
-
-
-def test_who_may_do_what_counts_on_the_page_too(agents, chromium, callers, enter):  # noqa: F811
+def test_sign_in_applies_the_role_and_scope_of_the_token(agents, chromium, callers):  # noqa: F811
     agent = agents(AUTH_TOKENS_FILE=callers.path).start()
-    assert agent.http("POST", "/election/job", json.dumps({"candidate": "ann", "term": 60000}), callers.header("boss"))[0] == 200
-    page = enter(agent.url + "/#default/job", callers.tokens["looks"])
+    for election in ("job", "orders/sync"):
+        assert agent.http("POST", f"/election/{election}", json.dumps({"candidate": "ann", "term": 600000}), callers.header("boss"))[0] == 200
 
-    def end_it():
+    def switch_to(token):
+        page.all("#key")[0].click()
+        page.sign_in(token)
+
+    def force_resign():
+        page.shows(job="ann", sync="ann")
+        page.all("#rows a")[0].click()
+        page.until(lambda: page.all("#one .danger")[0].is_displayed(), "the election")
         page.all("#one .danger")[0].click()
         chromium.switch_to.alert.accept()
 
-    def sign_in(name):
-        page.until(lambda: page.all("#token")[0].is_displayed(), "the question who asks")
-        page.all("#token")[0].send_keys(callers.tokens[name], Keys.ENTER)
-        page.until(lambda: page.text("#touch") == "Live" and not page.all("#token")[0].is_displayed(), "the page to be in touch")
-
-    agent.kill()
-    agent.start()
-    sign_in("looks")
-    end_it()
-    page.until(lambda: "Not done:" in page.text("#one .told"), "the refusal")
+    page = Page(chromium, agent.url + "/", callers.tokens["worker"])
+    page.shows(sync="ann")
+    switch_to("mistyped")
+    page.until(lambda: "rejected this token" in page.text("#sign-in-why"), "the rejection")
+    page.sign_in(callers.tokens["looks"])
+    force_resign()
+    page.until(lambda: "Failed: permission denied" in page.text("#one .told"), "the error")
     page.all("#one [aria-label=Close]")[0].click()
-    page.all("#key")[0].click()
-    sign_in("boss")
-    page.all("#rows a")[0].click()
-    end_it()
-    page.until(lambda: "nobody" in page.text("#one .now"), "the end")
+    switch_to(callers.tokens["boss"])
+    force_resign()
+    page.until(lambda: "No leader" in page.text("#one .now"), "the resignation")
+    callers.write("boss")
+    page.until(lambda: page.text("#touch").startswith("Not signed in") and page.all("#token")[0].is_displayed(), "the revocation")
+
+
+def test_store_outage_shows_no_leader_as_current(agents, chromium, redis):
+    agent = agents(DRIVER="redis", STORE=redis.url).start()
+    campaign(agent, "job", "ann", 600000)
+    page = Page(chromium, agent.url + "/#default/job")
+    page.until(lambda: "ann" in page.text("#one .now"), "the election")
+    redis.pause()
+    page.until(lambda: page.text("#touch").startswith("Store unavailable"), "the outage")
+    assert "Current leaders are unknown" in page.text("#banner") and page.text("#leader-heading") == "Last known leader"
+    assert "With leader\nUnknown" in page.text("#figures") and "Leader unknown" in page.text("#one .now")
+    chromium.refresh()
+    page.until(lambda: page.text("#touch") == "Store unavailable" and "down" in page.text("#nodes"), "the outage after a reload")
+    assert page.leaders() == {}
+    redis.go_on()
+    page.shows(job="ann")
+    assert page.text("#banner") == ""
+
+
+def test_standby_shows_a_banner(agents, chromium):
+    page = Page(chromium, agents(DEFAULT_STATE="standby").start().url + "/")
+    page.until(lambda: "standby" in page.text("#banner"), "the banner")
+
+
+def test_metadata_is_shown_as_text(agent, chromium):
+    agent.json("POST", "/election/job", {"candidate": "ann", "term": 600000, "metadata": "<b>ann:9000</b>"})
+    page = Page(chromium, agent.url + "/#default/job")
+    page.shows(job="ann\n<b>ann:9000</b>")
+    page.until(lambda: "<b>ann:9000</b>" in page.text("#one .now"), "the metadata")
+
+
+def test_locked_election_is_listed_and_can_be_handed_over(agent, chromium):
+    agent.json("POST", "/election/job", {"candidate": "ann", "term": 1000, "lock_delay": 600000})
+    wait_for(lambda: agent.json("GET", "/election/job")[0] == 404, "the lease to expire")
+    with Events(agent, "/election/default/job/hold", "-d", '{"candidate":"bob","term":600000}') as bob:
+        wait_for(lambda: bob.told, "bob to wait")
+        page = Page(chromium, agent.url + "/")
+        page.shows(job="No leader")
+        page.until(lambda: "Locked 9 min" in page.text("#rows") and "Without leader\n1" in page.text("#figures"), "the countdown")
+        page.all("#rows a")[0].click()
+        page.until(lambda: "Locked for" in page.text("#one .now"), "the election")
+        field = page.all("#one input[name=to]")[0]
+        field.send_keys("bobb", Keys.ENTER)
+        assert '"bobb" is not a known candidate' in chromium.switch_to.alert.text
+        chromium.switch_to.alert.dismiss()
+        field.send_keys(Keys.BACKSPACE, Keys.ENTER)
+        page.shows(job="bob")
+        assert "bobb" not in agent.http("GET", "/elections/default/job")[2]
