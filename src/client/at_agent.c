@@ -12,7 +12,8 @@ struct at_agent {
     struct remote *remote;
     struct remote_call call;
     struct remote_watch watch;
-    bool busy;
+    struct remote_call checkpoint_call;
+    struct remote_fields fields;
 };
 
 static struct at_agent *at_agent_of(struct store *store)
@@ -24,18 +25,35 @@ static struct at_agent *at_agent_of(struct store *store)
 
 static void answered(struct remote_call *call)
 {
-    struct at_agent *at = call->user;
-    at->busy = false;
     call->request->done(call->request);
 }
 
 static void submit(struct store *store, unsigned lane, struct election_request *request)
 {
     struct at_agent *at = at_agent_of(store);
-    assert(!at->busy);
-    at->busy = true;
-    at->call = (struct remote_call){.request = request, .done = answered, .user = at};
-    remote_ask(at->remote, &at->call);
+    bool checkpoint = request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT;
+    struct remote_call *call = checkpoint ? &at->checkpoint_call : &at->call;
+    assert(call->http.transfer == NULL);
+    *call = (struct remote_call){.request = request, .fields = at->fields, .done = answered};
+    remote_ask(at->remote, call);
+}
+
+void at_agent_set_fields(struct store *store, struct remote_fields fields)
+{
+    at_agent_of(store)->fields = fields;
+}
+
+const char *at_agent_successor(struct store *store)
+{
+    return at_agent_of(store)->call.successor;
+}
+
+void at_agent_cancel_campaign(struct store *store)
+{
+    struct remote_call *call = &at_agent_of(store)->call;
+    remote_cancel(call);
+    election_request_clear(call->request, EA_CANCELLED, STR(""));
+    answered(call);
 }
 
 /* --- news --- */
@@ -75,7 +93,9 @@ static void status(struct store *store, struct store_status *out)
     static const enum store_state states[] = {
         [REMOTE_UNKNOWN] = STORE_STARTING, [REMOTE_HELPS] = STORE_UP, [REMOTE_FAILS] = STORE_DOWN};
     const char *why;
-    out->state = states[remote_state(at_agent_of(store)->remote, &why)];
+    const struct remote *remote = at_agent_of(store)->remote;
+    *out = (struct store_status){.state = states[remote_state(remote, &why)],
+                                 .permanent = remote_is_rejected(remote)};
     (void)snprintf(out->why, sizeof out->why, "%s", why);
 }
 
@@ -118,6 +138,7 @@ static void close_store(struct store *store)
 {
     struct at_agent *at = at_agent_of(store);
     remote_cancel(&at->call);
+    remote_cancel(&at->checkpoint_call);
     remote_unwatch(&at->watch);
     remote_close(at->remote);
     mem_free(at);

@@ -3,6 +3,7 @@
 #define EA_CLIENT_AT_AGENT_H
 
 #include "net/tls.h"
+#include "remote/encode.h"
 #include "store/driver.h"
 
 /* store_options.own; needed during open only. */
@@ -15,7 +16,16 @@ struct at_agent_options {
     struct str election;
 };
 
-/* One question at a time. Of a tenure that was granted `expires` says until when to believe in it. */
+/* One lease request and one checkpoint request at a time. Of a tenure that was granted `expires` says until when to believe in it. */
 extern const struct store_ops at_agent_ops;
+
+/* Sets the fields for the following lease requests. */
+void at_agent_set_fields(struct store *store, struct remote_fields fields);
+
+/* The successor that a renewal named, or an empty string. Valid during the request's `done`. */
+const char *at_agent_successor(struct store *store);
+
+/* Completes a pending campaign with EA_CANCELLED. The agent releases a lease that it could not deliver. */
+void at_agent_cancel_campaign(struct store *store);
 
 #endif

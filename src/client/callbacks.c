@@ -47,7 +47,7 @@ static enum err open_context(struct election_context *context, struct error *err
     if (context->epoll_fd < 0 || !watch(context->epoll_fd, context->over_fd) ||
         !watch(context->epoll_fd, context->timer_fd)) {
         return error_set_errno(error, errno == ENOMEM ? EA_NOMEM : EA_IO, errno,
-                               "cannot make on_start's context");
+                               "cannot create on_start's context");
     }
     return EA_OK;
 }
@@ -234,7 +234,7 @@ enum err callbacks_open(struct election *e, struct error *error)
     if (failed != 0) {
         /* EAGAIN is also what glibc says when there is no memory for the stack. */
         return error_set_errno(error, failed == EAGAIN || failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
-                               "cannot make a thread");
+                               "cannot create a thread");
     }
     worker->started = true;
     e->references++;

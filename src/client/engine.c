@@ -10,6 +10,8 @@
 
 #define STEPS_MAX 64 /* turns in one dispatch; what is left comes with the next */
 
+#define RETIRED_POLL_MS 50
+
 /* Virtual memory; what is not used is never touched. */
 #define POOL_BYTES         ((size_t)4 * 1024 * 1024)
 #define POOL_SERVER_BYTES  ((size_t)512 * 1024)
@@ -169,6 +171,29 @@ static enum failover_outcome outcome_of(const struct election_request *request)
     }
 }
 
+/* With the lock. */
+static void remember_metadata(struct election *e, uint64_t token, struct str metadata)
+{
+    if (metadata.n > 0) {
+        e->metadata_token = token;
+        (void)snprintf(e->leader_metadata, sizeof e->leader_metadata, "%.*s", STR_ARG(metadata));
+    }
+}
+
+/* With the lock. */
+static void remember(struct election *e, const struct election_request *request)
+{
+    char why[STORE_WHY_BYTES] = "";
+    e->failure = outcome_of(request) == FAILOVER_UNKNOWN ? request->err : EA_OK;
+    if (e->failure != EA_OK && request->why.n > 0) {
+        (void)snprintf(why, sizeof why, "%.*s", STR_ARG(request->why));
+    }
+    words_translate(e->failure_why, sizeof e->failure_why, why);
+    if (request->err == EA_OK) {
+        remember_metadata(e, request->tenure.token, request->tenure.metadata);
+    }
+}
+
 static void answered(struct election_request *request)
 {
     struct election *e = request->user;
@@ -180,24 +205,29 @@ static void answered(struct election_request *request)
     struct failover_answer answer = {.outcome = outcome_of(request),
                                      .leader = leader,
                                      .held = request->err == EA_HELD,
-                                     .token = names ? request->tenure.token : 0};
+                                     .token = names ? request->tenure.token : 0,
+                                     .adopted = request->op == OP_CAMPAIGN && request->renewed,
+                                     .options = request->tenure.options};
     if (e->settings.by_agent && request->err == EA_OK) {
         answer.until = request->tenure.expires;
+        answer.successor = at_agent_successor(e->store);
     }
     struct mono now = loop_refresh(e->loop);
     lock(e);
+    enum failover_ask asked = e->failover.busy;
+    remember(e, request);
     failover_answer(&e->failover, &answer, now, loop_wall(e->loop));
     unlock(e);
+    peers_report(e, asked, &answer);
     engine_touch(e);
 }
 
 static void ask(struct election *e, const struct failover_question *question)
 {
-    static const enum election_op ops[] = {[FAILOVER_READ] = OP_GET,
-                                           [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,
-                                           [FAILOVER_EXTEND] = OP_EXTEND,
-                                           [FAILOVER_RESIGN] = OP_RESIGN,
-                                           [FAILOVER_HAND_OVER] = OP_HANDOVER};
+    static const enum election_op ops[] = {
+        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_EXTEND] = OP_EXTEND,
+        [FAILOVER_RESIGN] = OP_RESIGN, [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_EXTEND,
+        [FAILOVER_CLAIM] = OP_HANDOVER};
     const struct failover_settings *settings = &e->settings.failover;
     struct election_request *request = &e->request;
     struct str self = str_of(e->settings.node_id);
@@ -205,6 +235,7 @@ static void ask(struct election *e, const struct failover_question *question)
     arena_reset(&e->arena);
     if (hands_over) {
         memcpy(e->heir, question->heir, sizeof e->heir);
+        e->given = 0;
     }
     *request = (struct election_request){
         .op = ops[question->ask],
@@ -215,13 +246,22 @@ static void ask(struct election *e, const struct failover_question *question)
         .token = question->ask == FAILOVER_CAMPAIGN ? 0 : question->token,
         .past = question->past,
         .term_ms = (int32_t)settings->ttl_ms,
-        .priority = settings->priority,
+        .priority = question->priority,
+        .version = question->version,
+        .metadata = hands_over ? STR("") : str_of(e->settings.metadata),
         .start = question->start,
         .deadline = question->deadline,
         .arena = &e->arena,
         .done = answered,
         .user = e,
     };
+    if (e->settings.by_agent) {
+        at_agent_set_fields(e->store,
+                            (struct remote_fields){.wait_ms = question->wait_ms,
+                                                   .waited_ms = question->waited_ms,
+                                                   .exclusive = true,
+                                                   .preemptible = settings->strategy == ELECTION_PRIORITY});
+    }
     store_submit(e->store, 0, request);
 }
 
@@ -236,14 +276,13 @@ static void seen(void *user, struct str candidate, int32_t priority, int64_t age
     engine_touch(e);
 }
 
-static void beat(struct election *e, bool stands)
+static void beat(struct election *e, bool stands, int32_t priority)
 {
-    const struct failover_settings *settings = &e->settings.failover;
     struct election_beat sign = {
         .kind = str_of(e->settings.kind),
         .election = str_of(e->settings.project),
         .candidate = str_of(e->settings.node_id),
-        .priority = settings->priority,
+        .priority = priority,
         .stands = stands,
         .live_us = failover_live_us(&e->failover),
         .seen = seen,
@@ -256,10 +295,12 @@ static void beat(struct election *e, bool stands)
 
 static void look_at_store(struct election *e)
 {
-    struct store_status status;
+    struct store_status status = {.permanent = false};
     store_status(e->store, &status);
     lock(e);
     e->store_up = status.state == STORE_UP;
+    e->store_permanent = status.permanent;
+    e->store_readmitting = status.readmitting;
     words_translate(e->store_why, sizeof e->store_why, status.why);
     unlock(e);
 }
@@ -277,19 +318,27 @@ static void turn(struct loop *loop, struct loop_task *task)
     bool beats = failover_beat(&e->failover);
     bool stands = failover_stands(&e->failover, now);
     bool over = failover_state(&e->failover) == ELECTION_OVER;
-    struct mono wake = failover_wake(&e->failover);
+    bool cancels = e->settings.by_agent && e->failover.closing && e->failover.queued &&
+                   e->failover.busy == FAILOVER_CAMPAIGN;
+    int32_t priority = failover_priority(&e->failover, now);
+    struct mono wake = over ? mono_add_ms(now, RETIRED_POLL_MS) : failover_wake(&e->failover);
     unlock(e);
     loop_timer_start(loop, &e->timer, wake);
     if (question.ask != FAILOVER_NOTHING) {
         ask(e, &question);
+    } else if (cancels) {
+        at_agent_cancel_campaign(e->store);
+    }
+    if (!stands) {
+        peers_leave(e);
     }
     if (beats) {
-        beat(e, stands);
-        look_at_store(e);
+        beat(e, stands, priority);
     }
+    look_at_store(e);
     tell_entries(e);
     tell_changes(e);
-    if (over && e->settings.own_loop) {
+    if (over && e->close_received && e->settings.own_loop) {
         loop_stop(loop);
     }
 }
@@ -322,6 +371,7 @@ static void on_step_down(struct loop *loop, struct loop_message *message)
 static void on_close(struct loop *loop, struct loop_message *message)
 {
     struct election *e = CONTAINER_OF(message, struct election, close);
+    e->close_received = true;
     lock(e);
     failover_close(&e->failover, loop_now(loop));
     unlock(e);
@@ -344,12 +394,20 @@ void engine_worker_done(struct loop *loop, struct loop_message *message)
 static void on_event(void *user, unsigned lane, const struct election_event *event)
 {
     struct election *e = user;
-    if (event->action == ACTION_ELECTED || !str_eq(event->election, str_of(e->settings.project)) ||
+    if (!str_eq(event->election, str_of(e->settings.project)) ||
         !str_eq(event->kind, str_of(e->settings.kind))) {
         return;
     }
     lock(e);
-    failover_hint(&e->failover, loop_now(e->loop));
+    if (e->settings.by_agent && (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER)) {
+        char leader[ELECTION_NAME_BYTES];
+        (void)snprintf(leader, sizeof leader, "%.*s", STR_ARG(event->leader));
+        remember_metadata(e, event->token, event->metadata);
+        failover_observe(&e->failover, leader, event->token, loop_now(e->loop));
+    }
+    if (event->action != ACTION_ELECTED) {
+        failover_hint(&e->failover, loop_now(e->loop));
+    }
     unlock(e);
     engine_touch(e);
 }
@@ -357,6 +415,9 @@ static void on_event(void *user, unsigned lane, const struct election_event *eve
 static void on_status(void *user)
 {
     struct election *e = user;
+    if (e->store == NULL) {
+        return; /* still opening */
+    }
     look_at_store(e);
     lock(e);
     if (e->store_up) {
@@ -390,7 +451,7 @@ static void fail(struct election *e)
         (void)pthread_cond_broadcast(&e->changed);
     }
     unlock(e);
-    log_error("election", "out of memory: this instance takes no more part");
+    log_error("election", "out of memory; this instance has left the election");
 }
 
 void engine_run(struct election *e)
@@ -418,8 +479,9 @@ void engine_step(struct election *e)
 
 /* --- life --- */
 
-static size_t pool_bytes(const char *urls)
+static size_t pool_bytes(const struct election_config *config)
 {
+    const char *urls = str_of(config->store).n > 0 ? config->store : config->redis_urls;
     size_t servers = 1;
     for (const char *at = urls; at != NULL && *at != '\0'; at++) {
         servers += *at == ',' || *at == '&';
@@ -429,7 +491,6 @@ static size_t pool_bytes(const char *urls)
 
 static enum err open_store(struct election *e, struct error *error)
 {
-    char words[sizeof error->text];
     struct store_options options = {
         .lanes = &e->loop,
         .n_lanes = 1,
@@ -438,23 +499,13 @@ static enum err open_store(struct election *e, struct error *error)
         .on_event = on_event,
         .on_status = on_status,
         .user = e,
-        .own = &e->settings.redis,
+        .on_say = peers_receive,
     };
-    if (e->settings.by_agent) {
-        options.own = &e->settings.agent;
-        if (store_open_driver(&e->store, &at_agent_ops, &options, error) != EA_OK) {
-            return error_wrap(error, "agent");
-        }
+    enum err err = drivers_open(&e->store, &e->settings, options, error);
+    if (err == EA_OK) {
         store_subscribe(e->store, STORE_EVENTS | STORE_MESSAGES);
-        return EA_OK;
     }
-    enum err err = store_open_driver(&e->store, &store_redis_ops, &options, error);
-    if (err != EA_OK) {
-        words_translate(words, sizeof words, error->text);
-        return error_set(error, err, "%s", words);
-    }
-    store_subscribe(e->store, STORE_EVENTS | STORE_MESSAGES);
-    return EA_OK;
+    return err;
 }
 
 static void decide(struct election *e)
@@ -482,7 +533,7 @@ enum err engine_open(struct election *e, struct error *error)
 {
     e->source = (struct mem_source){.pool = &e->pool, .exhausted = exhausted};
     e->tap = (struct log_tap){.take = show_log, .level = (enum log_level)e->settings.program.log_level};
-    if (!pool_init(&e->pool, pool_bytes(e->settings.program.redis_urls))) {
+    if (!pool_init(&e->pool, pool_bytes(&e->settings.program))) {
         return error_set(error, EA_NOMEM, "out of memory");
     }
     struct guest before = engine_enter(e);
@@ -491,6 +542,9 @@ enum err engine_open(struct election *e, struct error *error)
     if (setjmp(e->out_of_memory) == 0) {
         struct election_config program = e->settings.program;
         err = settings_load(&e->settings, &program, error);
+        if (err == EA_OK && program.on_start == NULL) {
+            err = error_set(error, EA_CONFIG, "on_start: required");
+        }
         if (err == EA_OK) {
             err = loop_new(&e->loop, &(struct loop_options){.index = 0}, error);
         }

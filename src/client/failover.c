@@ -5,10 +5,14 @@
 #include <string.h>
 
 #include "core/lease.h"
+#include "core/names.h"
 
 #define TICK_SPREAD_PERCENT 20
-#define DEFER_TICKS         2           /* so long a free election is left to a better node that is alive */
-#define HURRY_MS            INT64_C(20) /* after a hint the nodes don't all come in the same moment */
+#define DEFER_TICKS         2            /* so long a free election is left to a better node that is alive */
+#define HURRY_MS            INT64_C(20)  /* after a hint the nodes don't all come in the same moment */
+#define POLL_FIRST_MS       INT64_C(100) /* short, to learn quickly whether the agent works */
+#define POLL_MAX_MS         INT64_C(20000)
+#define RESERVED_MS         INT64_C(2500) /* a pending handover is announced every second */
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
     [ELECTION_FOLLOWING] = {"following", SM_TO(ELECTION_STANDING) | SM_TO(ELECTION_OVER), false},
@@ -74,7 +78,7 @@ static void doubt(struct failover *f, const char *name, struct mono now)
     set_name(f->doubted, name);
     f->doubted_at = now;
     if (node != NULL) {
-        note(f, ELECTION_ACT_LEFT, name, 0, "its leadership is over");
+        note(f, ELECTION_ACT_LEFT, name, 0, "leadership ended");
         *node = f->nodes[--f->n_nodes];
     }
 }
@@ -89,7 +93,7 @@ static void know_leader(struct failover *f, const char *leader, uint64_t token, 
     }
     set_name(previous, f->leader);
     if (leader[0] == '\0') {
-        note(f, ELECTION_ACT_LOST, previous, f->leader_token, "nobody leads");
+        note(f, ELECTION_ACT_LOST, previous, f->leader_token, "no leader");
     } else {
         note(f, ELECTION_ACT_ELECTED, leader, token, "");
     }
@@ -128,7 +132,7 @@ static void leave_stopping(struct failover *f, struct mono now)
 {
     assert(!f->starting || f->closing); /* F3 */
     f->stop_late_at = MONO_NEVER;
-    if (f->owned && !f->starting) {
+    if ((f->owned || f->releases) && !f->starting) {
         move(f, ELECTION_GIVING);
         return;
     }
@@ -143,6 +147,7 @@ static void stop_leading(struct failover *f, struct mono now, bool owned)
     f->settings.hooks.end(f->settings.hooks.arg, f->token);
     move(f, ELECTION_STOPPING);
     f->owned = owned;
+    f->releases = false;
     f->keep_until = owned ? mono_add_ms(now, f->settings.ttl_ms) : now;
     f->past = f->token > f->past ? f->token : f->past;
     f->beat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
@@ -173,7 +178,7 @@ void failover_step_down(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
         pause_for_ms(f, now, f->settings.ttl_ms);
-        step_down(f, now, true, "it was asked to");
+        step_down(f, now, true, "step-down requested");
     }
 }
 
@@ -190,7 +195,7 @@ void failover_lapsed(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
         pause_for_ms(f, now, f->settings.tick_ms);
-        step_down(f, now, true, "its deadline passed before a renewal was known");
+        step_down(f, now, true, "renewal arrived after the lease deadline");
     }
 }
 
@@ -203,7 +208,7 @@ void failover_close(struct failover *f, struct mono now)
     f->beat_due = true;
     f->give_up_at = mono_add_ms(now, f->settings.close_timeout_ms);
     if (sm_now(&f->state) == ELECTION_LEADING) {
-        step_down(f, now, true, "it is closed");
+        step_down(f, now, true, "closing");
     }
 }
 
@@ -249,6 +254,9 @@ static void begin_leading(struct failover *f, uint64_t token, struct mono now, s
     f->renewed_wall = wall;
     f->deferred = 0;
     f->handing_over = false;
+    f->namesake = false;
+    f->stranger_gone = true;
+    f->challenged_at = (struct mono){0};
     know_leader(f, f->settings.node_id, token, now);
     /* F1: before on_start can ask */
     f->settings.hooks.lead(f->settings.hooks.arg, lease_valid_until(f->renewed, f->settings.ttl_ms), token);
@@ -271,6 +279,24 @@ bool failover_stands(const struct failover *f, struct mono now)
         return false;
     }
     return state == ELECTION_LEADING || (f->callback == 0 && !mono_before(now, f->pause_until));
+}
+
+int32_t failover_priority(const struct failover *f, struct mono now)
+{
+    bool demoted = sm_now(&f->state) != ELECTION_LEADING && mono_before(now, f->demoted_until);
+    return demoted ? PRIORITY_MAX : f->settings.priority;
+}
+
+int32_t failover_waited_ms(const struct failover *f, struct mono now)
+{
+    int64_t ms = mono_sub(now, f->standing_since) / 1000;
+    return ms < 0 ? 0 : ms < STRATEGY_MS_MAX ? (int32_t)ms : STRATEGY_MS_MAX;
+}
+
+/* Both this node's setting and the election's option must have elapsed. */
+static bool has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms)
+{
+    return mono_sub(now, since) >= (setting_ms > option_ms ? setting_ms : option_ms) * 1000;
 }
 
 /* A place for a node that is seen for the first time, or NULL. A full table keeps the most wanted nodes, because the heir is chosen
@@ -319,7 +345,7 @@ static void forget_silent(struct failover *f, struct mono now)
 {
     for (size_t i = 0; i < f->n_nodes;) {
         if (mono_sub(now, f->nodes[i].seen) > failover_live_us(f)) {
-            note(f, ELECTION_ACT_LEFT, f->nodes[i].name, 0, "it is not seen any more");
+            note(f, ELECTION_ACT_LEFT, f->nodes[i].name, 0, "heartbeat timed out");
             f->nodes[i] = f->nodes[--f->n_nodes];
         } else {
             i++;
@@ -333,8 +359,9 @@ static const struct failover_node *better_node(const struct failover *f, struct 
     const struct failover_node *best = NULL;
     for (size_t i = 0; f->settings.strategy == ELECTION_PRIORITY && i < f->n_nodes; i++) {
         const struct failover_node *node = &f->nodes[i];
-        bool ready = !is_self(f, node->name) && node->priority < f->settings.priority &&
-                     mono_sub(now, node->since) >= f->settings.fail_back_delay_ms * 1000;
+        bool ready =
+            !is_self(f, node->name) && node->priority < failover_priority(f, now) &&
+            has_elapsed(node->since, now, f->settings.fail_back_delay_ms, f->options.fail_back_delay_ms);
         if (ready && (best == NULL || node->priority < best->priority)) {
             best = node;
         }
@@ -342,13 +369,46 @@ static const struct failover_node *better_node(const struct failover *f, struct 
     return best;
 }
 
+static void preempt(struct failover *f, const char *heir, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING && f->settings.strategy == ELECTION_PRIORITY &&
+        !is_self(f, heir) &&
+        has_elapsed(f->elected_at, now, f->settings.min_tenure_ms, f->options.min_tenure_ms)) {
+        set_name(f->heir, heir);
+        f->handing_over = true;
+        step_down(f, now, true, "a preferred node is available");
+    }
+}
+
 static void look_for_better(struct failover *f, struct mono now)
 {
     const struct failover_node *better = better_node(f, now);
-    if (better != NULL && mono_sub(now, f->elected_at) >= f->settings.min_tenure_ms * 1000) {
-        set_name(f->heir, better->name);
-        f->handing_over = true;
-        step_down(f, now, true, "a more wanted node is alive");
+    if (better != NULL) {
+        preempt(f, better->name, now);
+    }
+}
+
+void failover_hear(struct failover *f, const struct plea *plea, struct mono now)
+{
+    char name[ELECTION_NAME_BYTES];
+    (void)snprintf(name, sizeof name, "%.*s", STR_ARG(plea->candidate));
+    if (is_self(f, name)) {
+        if (plea->what == PLEA_TAKE && plea->token != f->token) {
+            f->offer = plea->token;
+            f->offer_version = plea->version;
+            f->urgent = true;
+        }
+    } else if (plea->what == PLEA_DONE) {
+        f->reserved_until = now;
+    } else if (plea->what == PLEA_MOVE && plea->named) {
+        f->reserved_until = mono_add_ms(now, RESERVED_MS);
+        if (plea->token == f->token) {
+            failover_hand_over(f, name, now);
+        }
+    } else if (plea->what == PLEA_MOVE && plea->token == f->token && plea->priority < f->settings.priority &&
+               has_elapsed(mono_add_ms(now, -(int64_t)plea->alive_ms), now, f->settings.fail_back_delay_ms,
+                           f->options.fail_back_delay_ms)) {
+        preempt(f, name, now);
     }
 }
 
@@ -374,9 +434,12 @@ void failover_tick(struct failover *f, struct mono now)
 {
     unsigned state = sm_now(&f->state);
     forget_silent(f, now);
+    if (state == ELECTION_LEADING || state == ELECTION_STOPPING) {
+        f->standing_since = now;
+    }
     if (state == ELECTION_LEADING) {
         if (!mono_before(now, lease_valid_until(f->renewed, f->settings.ttl_ms))) {
-            lose(f, now, "it could not be renewed in time");
+            lose(f, now, "lease expired without a renewal");
         } else if (!mono_before(now, mono_add_ms(f->renewed, f->settings.max_drift_ms))) {
             pause_for_ms(f, now, f->settings.tick_ms);
             step_down(f, now, true, "no renewal has succeeded for max_drift");
@@ -402,8 +465,16 @@ void failover_tick(struct failover *f, struct mono now)
 void failover_hint(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
-        struct mono soon = mono_add_us(now, rng_range(&f->rng, 0, HURRY_MS * 1000));
+        /* At startup there is no herd to spread out. */
+        struct mono soon = f->stranger_gone ? mono_add_us(now, rng_range(&f->rng, 0, HURRY_MS * 1000)) : now;
         f->tick_at = mono_min(f->tick_at, soon);
+    }
+}
+
+void failover_observe(struct failover *f, const char *leader, uint64_t token, struct mono now)
+{
+    if (f->token == 0 && !f->closing && !is_self(f, leader) && token > f->leader_token && token > f->past) {
+        know_leader(f, leader, token, now);
     }
 }
 
@@ -438,7 +509,7 @@ bool failover_beat(struct failover *f)
 
 static bool may_stand(struct failover *f, struct mono now)
 {
-    if (!failover_stands(f, now)) {
+    if (!failover_stands(f, now) || mono_before(now, f->reserved_until)) {
         return false;
     }
     if (f->leader[0] == '\0' && f->deferred < DEFER_TICKS && better_node(f, now) != NULL) {
@@ -452,6 +523,8 @@ static enum failover_ask choose(struct failover *f, struct mono now)
 {
     bool urgent = f->urgent;
     switch (sm_now(&f->state)) {
+    case ELECTION_STANDING:
+        return FAILOVER_CONFIRM;
     case ELECTION_GIVING:
         return f->handing_over ? FAILOVER_HAND_OVER : FAILOVER_RESIGN;
     case ELECTION_LEADING:
@@ -464,6 +537,10 @@ static enum failover_ask choose(struct failover *f, struct mono now)
         f->urgent = false;
         if (!urgent || f->closing) {
             return FAILOVER_NOTHING;
+        }
+        if (f->offer != 0 && f->callback == 0) {
+            move(f, ELECTION_STANDING);
+            return FAILOVER_CLAIM;
         }
         if (!f->stranger_gone || !may_stand(f, now)) {
             return FAILOVER_READ;
@@ -493,6 +570,19 @@ struct failover_question failover_next(struct failover *f, struct mono now)
     question.token = f->token;
     question.past = f->past;
     question.heir = f->heir;
+    question.priority = failover_priority(f, now);
+    if (question.ask == FAILOVER_CLAIM) {
+        question.token = f->offer;
+        question.version = f->offer_version;
+        f->offer = 0;
+    } else if (question.ask == FAILOVER_CAMPAIGN && f->settings.long_poll) {
+        f->wait_ms = !f->queued                         ? POLL_FIRST_MS
+                     : f->settings.ttl_ms < POLL_MAX_MS ? f->settings.ttl_ms
+                                                        : POLL_MAX_MS;
+        question.wait_ms = f->wait_ms;
+        question.waited_ms = failover_waited_ms(f, now);
+        question.deadline = mono_add_ms(question.deadline, question.wait_ms);
+    }
     return question;
 }
 
@@ -509,32 +599,54 @@ static struct mono proven_from(const struct failover *f, const struct failover_a
 static void learn_leader(struct failover *f, const struct failover_answer *answer, struct mono now)
 {
     bool given_up = is_self(f, answer->leader) && answer->token != 0 && answer->token <= f->past;
-    if (!given_up) {
+    f->namesake = is_self(f, answer->leader);
+    if (f->namesake && !given_up) {
+        forget_leader(f); /* reporting the name would tell the program that this node leads */
+    } else if (!given_up) {
         know_leader(f, answer->leader, answer->token, now);
     }
+}
+
+/* Leads under f->token, or releases that lease if it is unconfirmed or came too late. */
+static void accept_grant(struct failover *f, const struct failover_answer *answer, struct mono now,
+                         struct wall wall)
+{
+    f->renewed = proven_from(f, answer);
+    bool valid = mono_before(now, lease_valid_until(f->renewed, f->settings.ttl_ms));
+    if (answer->outcome == FAILOVER_OK && !f->closing && valid) {
+        begin_leading(f, f->token, now, wall);
+        return;
+    }
+    f->past = f->token > f->past ? f->token : f->past;
+    f->handing_over = false;
+    move(f, ELECTION_GIVING);
 }
 
 static void answer_campaign(struct failover *f, const struct failover_answer *answer, struct mono now,
                             struct wall wall)
 {
-    if (answer->outcome != FAILOVER_OK) {
+    f->queued = answer->outcome == FAILOVER_LOST;
+    if (answer->outcome == FAILOVER_UNKNOWN) {
         move(f, ELECTION_FOLLOWING);
-        if (answer->outcome == FAILOVER_LOST) {
-            f->deferred = 0;
-            learn_leader(f, answer, now);
+        return;
+    }
+    f->campaigned = true;
+    if (answer->outcome == FAILOVER_LOST || answer->adopted) { /* F4 */
+        move(f, ELECTION_FOLLOWING);
+        f->deferred = 0;
+        learn_leader(f, answer, now);
+        if (f->settings.long_poll) {
+            /* Stay in the agent's queue, unless it responded early, as a standby agent does. */
+            f->urgent = f->urgent || mono_sub(now, f->asked) >= f->wait_ms * 1000 / 2;
+        } else if (f->namesake) {
+            f->stranger_gone = false; /* further campaigns would keep renewing that lease */
         }
         return;
     }
-    f->renewed = proven_from(f, answer);
-    bool valid = mono_before(now, lease_valid_until(f->renewed, f->settings.ttl_ms));
-    if (!f->closing && valid) {
-        begin_leading(f, answer->token, now, wall);
-        return;
-    }
-    f->token = answer->token; /* too late to lead: given back */
-    f->past = f->token > f->past ? f->token : f->past;
-    f->handing_over = false;
-    move(f, ELECTION_GIVING);
+    f->token = answer->token;
+    if (!f->settings.long_poll || mono_sub(now, f->asked) <= f->settings.tick_ms * 1000) {
+        accept_grant(f, answer, now, wall);
+    } /* otherwise choose() confirms it */
 }
 
 static void answer_extend(struct failover *f, const struct failover_answer *answer, struct mono now,
@@ -545,7 +657,10 @@ static void answer_extend(struct failover *f, const struct failover_answer *answ
         return; /* being given away already */
     }
     if (answer->outcome == FAILOVER_LOST) {
-        lose(f, now, answer->held ? "another node holds it" : "the servers do not know it any more");
+        lose(f, now,
+             answer->held ? "held by another node, or handover in progress" : "lease not found in the store");
+        /* An agent also rejects renewals during a handover. Resigning once the work has stopped completes it. */
+        f->releases = answer->held && f->settings.long_poll;
         return;
     }
     struct mono from = proven_from(f, answer);
@@ -556,6 +671,14 @@ static void answer_extend(struct failover *f, const struct failover_answer *answ
         if (state == ELECTION_LEADING && mono_before(now, until)) {
             f->settings.hooks.lead(f->settings.hooks.arg, until, f->token); /* F1 */
         }
+    }
+    if (answer->outcome == FAILOVER_OK && str_of(answer->successor).n > 0) {
+        f->challenged_at = f->challenged_at.us != 0 ? f->challenged_at : now;
+        if (has_elapsed(f->challenged_at, now, f->settings.fail_back_delay_ms, 0)) {
+            preempt(f, answer->successor, now);
+        }
+    } else {
+        f->challenged_at = (struct mono){0};
     }
 }
 
@@ -572,7 +695,7 @@ static void answer_giving(struct failover *f, enum failover_ask ask, const struc
         pause_for_ms(f, now, f->settings.tick_ms);
     } else {
         note(f, ELECTION_ACT_RESIGNED, f->settings.node_id, f->token,
-             answer->outcome == FAILOVER_OK ? "" : "the servers did not say so: it lapses by itself");
+             answer->outcome == FAILOVER_OK ? "" : "not confirmed; the lease will expire");
     }
     f->token = 0;
     move(f, f->closing ? ELECTION_OVER : ELECTION_FOLLOWING);
@@ -589,6 +712,7 @@ static void answer_read(struct failover *f, const struct failover_answer *answer
         return;
     }
     if (!f->stranger_gone && is_self(f, answer->leader)) {
+        f->namesake = true;
         f->past = answer->token > f->past ? answer->token : f->past;
         return;
     }
@@ -603,9 +727,17 @@ void failover_answer(struct failover *f, const struct failover_answer *answer, s
     enum failover_ask ask = f->busy;
     assert(ask != FAILOVER_NOTHING);
     f->busy = FAILOVER_NOTHING;
+    if ((ask == FAILOVER_CAMPAIGN && answer->outcome != FAILOVER_UNKNOWN) ||
+        strategy_is_set(&answer->options)) {
+        f->options = answer->options;
+    }
     switch (ask) {
     case FAILOVER_CAMPAIGN:
+    case FAILOVER_CLAIM:
         answer_campaign(f, answer, now, wall);
+        break;
+    case FAILOVER_CONFIRM:
+        accept_grant(f, answer, now, wall);
         break;
     case FAILOVER_EXTEND:
         answer_extend(f, answer, now, wall);
@@ -629,6 +761,7 @@ void failover_init(struct failover *f, const struct failover_settings *settings,
     rng_seed(&f->rng, settings->seed);
     f->tick_at = now;
     f->pause_until = now;
+    f->standing_since = now;
     f->stop_late_at = MONO_NEVER;
     f->give_up_at = MONO_NEVER;
 }

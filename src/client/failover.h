@@ -3,11 +3,13 @@
  * program's callbacks run. Deciding code: times, chance and answers come in, wants go out; at most one question to the
  * store is under way. One thread at a time.
  *
- * What is safe rests on three rules, each asserted where it is kept:
+ * What is safe rests on four rules, each asserted where it is kept:
  *   F1  A leadership is told (hooks.lead) only up to the start of the last proven renewal + lease_ttl - drift.
  *   F2  start and stop alternate, and a stop carries the token of its start.
  *   F3  A lease is given away (resigned, handed over) only after on_start has returned and on_stop has, or has had its
  *       time.
+ *   F4  A node leads only under a lease that its own request created, because another process may have the same name. It
+ *       claims a lease that was handed to its name with a compare-and-set, which only one such process can win.
  */
 #ifndef EA_CLIENT_FAILOVER_H
 #define EA_CLIENT_FAILOVER_H
@@ -18,6 +20,7 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "base/sm.h"
+#include "core/plea.h"
 #include "election.h"
 
 #define FAILOVER_STOP_MS 1000 /* on_stop's time */
@@ -42,7 +45,9 @@ enum failover_ask {
     FAILOVER_CAMPAIGN,
     FAILOVER_EXTEND,
     FAILOVER_RESIGN,
-    FAILOVER_HAND_OVER
+    FAILOVER_HAND_OVER,
+    FAILOVER_CONFIRM, /* the renewal that gives a lease won after a long wait a usable deadline */
+    FAILOVER_CLAIM    /* a handover to this node, conditional on the offered token */
 };
 
 /* What the store is asked. `start` and the texts are valid until the answer. */
@@ -50,9 +55,13 @@ struct failover_question {
     enum failover_ask ask;
     struct mono start;
     struct mono deadline;
-    uint64_t token;   /* extend, resign, hand over: of our tenure */
-    uint64_t past;    /* campaign */
-    const char *heir; /* hand over: to whom */
+    uint64_t token;                /* extend, resign, hand over: of our tenure */
+    uint64_t past;                 /* campaign */
+    const char *heir;              /* hand over: to whom */
+    struct tenure_version version; /* claim */
+    int32_t priority;
+    int64_t wait_ms;   /* campaign: long poll */
+    int64_t waited_ms; /* campaign: duration of the candidacy so far */
 };
 
 enum failover_outcome {
@@ -67,7 +76,10 @@ struct failover_answer {
     uint64_t token;     /* of the leader; 0: not known */
     bool held;          /* extend, lost: by another tenure, also if `leader` is not known */
     struct mono
-        until; /* campaign, extend: granted until then, if that is sooner than the lease says; 0: not */
+        until;    /* campaign, extend: granted until then, if that is sooner than the lease says; 0: not */
+    bool adopted; /* campaign: the lease already existed under this name */
+    const char *successor;   /* extend: a waiting candidate with a better priority; NULL or empty: none */
+    struct strategy options; /* of the election, if reported */
 };
 
 /* Called inside the functions below; must not call back. */
@@ -92,6 +104,7 @@ struct failover_settings {
     int64_t fail_back_delay_ms;
     int64_t min_tenure_ms;
     int64_t close_timeout_ms;
+    bool long_poll; /* campaigns wait at an agent */
     uint64_t seed;
     struct failover_hooks hooks;
 };
@@ -122,6 +135,17 @@ struct failover {
     uint64_t token;     /* of our tenure, until it was given or lost; 0: none */
     uint64_t past;      /* the highest that was given up */
     bool stranger_gone; /* no tenure of a former life has this node's name any more: it may stand */
+    bool namesake;      /* a lease with this node's name belongs to another process */
+    bool campaigned;    /* the store has decided at least one campaign */
+    int64_t wait_ms;    /* of the last campaign */
+    bool queued;        /* that campaign was lost, so the next one can wait long */
+    uint64_t offer;     /* token of a lease to claim; 0: none */
+    struct tenure_version offer_version;
+    struct mono standing_since;
+    struct mono reserved_until; /* a handover to another node is in progress */
+    struct mono demoted_until;  /* campaigns with the worst priority until then */
+    struct mono challenged_at;  /* since then every renewal has named a successor; 0: the last one did not */
+    struct strategy options;
     struct mono elected_at;
     struct mono renewed; /* the start of the last proven renewal */
     struct wall renewed_wall;
@@ -130,6 +154,7 @@ struct failover {
     bool starting;          /* on_start runs */
     bool stopping;          /* on_stop runs */
     bool owned;             /* STOPPING: the lease is still ours */
+    bool releases;          /* STOPPING: resign even if the lease seems lost */
     struct mono keep_until; /* STOPPING: renewed until then */
     struct mono stop_late_at;
     struct mono give_up_at; /* closing: on_start is not waited for any longer */
@@ -159,9 +184,13 @@ void failover_started(struct failover *f, int result, struct mono now); /* on_st
 void failover_stopped(struct failover *f, struct mono now);             /* on_stop returned */
 /* The election changed hands, somebody said: the truth is asked for now. */
 void failover_hint(struct failover *f, struct mono now);
+/* An event reported a new leader. During a long poll there is no other way to learn of it. */
+void failover_observe(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_step_down(struct failover *f, struct mono now);
 /* The same, and `heir` leads next. */
 void failover_hand_over(struct failover *f, const char *heir, struct mono now);
+/* A message about this election from another process on the store. */
+void failover_hear(struct failover *f, const struct plea *plea, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /* What hooks.lead prolonged was over already: somebody was told so. */
 void failover_lapsed(struct failover *f, struct mono now);
@@ -176,6 +205,11 @@ void failover_see(struct failover *f, const char *name, int32_t priority, int64_
 int64_t failover_live_us(const struct failover *f);
 /* Whether this node may be elected or leads: only then it says that it lives. */
 bool failover_stands(const struct failover *f, struct mono now);
+
+/* The priority to advertise, which is the worst one while the node is demoted. */
+int32_t failover_priority(const struct failover *f, struct mono now);
+/* How long the node has been a candidate without interruption. */
+int32_t failover_waited_ms(const struct failover *f, struct mono now);
 
 /* --- wants --- */
 

@@ -3,6 +3,9 @@
  *
  *   failover.c   decides (see failover.h)
  *   config.c     checks a configuration and copies it
+ *   drivers.c    selects and opens the store
+ *   peers.c      handover messages between the processes on a store
+ *   job.c        private extensions for electctl run
  *   engine.c     carries out what is decided: the loop's side
  *   at_agent.c   what it asks, where an election agent is between it and the store
  *   term.c       how long this node leads, for readers without a lock (see term.h)
@@ -36,30 +39,15 @@
 #include "base/pool.h"
 #include "client/at_agent.h"
 #include "client/failover.h"
+#include "client/job.h"
+#include "client/settings.h"
 #include "client/term.h"
 #include "core/names.h"
 #include "election.h"
 #include "net/loop.h"
-#include "store/redis/options.h"
-#include "store/redis/redis.h"
 #include "store/store.h"
 
 #define CHANGES_MAX 8
-
-struct election_settings {
-    char project[ELECTION_NAME_BYTES];
-    char node_id[ELECTION_NAME_BYTES];
-    char kind[KIND_BYTES_MAX + 1];
-    char prefix[ELECTION_NAME_BYTES];
-    struct failover_settings failover; /* without seed and hooks */
-    bool by_agent;
-    struct at_agent_options agent; /* the program's texts, during election_run() */
-    struct redis_options redis;    /* without agent */
-    const char *urls[15];
-    char *url_text; /* the pool's */
-    bool own_loop;
-    struct election_config program; /* its callbacks; texts are not looked at after the run */
-};
 
 /* What on_start gets. One serves all leaderships of an instance, one after the other. */
 struct election_context {
@@ -122,6 +110,11 @@ struct election {
     struct arena arena;
     char arena_block[2048] __attribute__((aligned(16)));
     char heir[ELECTION_NAME_BYTES];
+    struct loop_message retire;
+    bool close_received;
+    struct mono announce_at; /* earliest time for the next PLEA_MOVE */
+    uint64_t announced;      /* the leader's token in the last one; 0: none was sent */
+    uint64_t given;          /* token of the last lease that this node handed over */
 
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t changed;
@@ -142,12 +135,13 @@ struct election {
     unsigned n_changes;
     bool store_up;
     char store_why[STORE_WHY_BYTES];
+    bool store_permanent;
+    bool store_readmitting;
+    enum err failure; /* of the last request; EA_OK if the store decided it */
+    char failure_why[STORE_WHY_BYTES];
+    uint64_t metadata_token; /* the lease that leader_metadata belongs to */
+    char leader_metadata[ELECTION_TEXT_BYTES];
 };
-
-/* --- config.c --- */
-
-enum err settings_load(struct election_settings *out, const struct election_config *config,
-                       struct error *error) EA_MUST_CHECK;
 
 /* --- engine.c --- */
 
@@ -165,6 +159,13 @@ struct guest {
 };
 struct guest engine_enter(struct election *e);
 void engine_leave(struct guest before);
+
+/* --- peers.c: on the loop's thread, without the lock --- */
+
+void peers_receive(void *election, struct str text);
+void peers_leave(struct election *e);
+/* Publishes what other processes need to know about a completed request. */
+void peers_report(struct election *e, enum failover_ask ask, const struct failover_answer *answer);
 
 /* --- callbacks.c --- */
 

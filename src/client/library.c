@@ -84,7 +84,7 @@ static enum err open_program_fd(struct election *e, struct error *error)
         epoll_ctl(e->program_fd, EPOLL_CTL_ADD, e->program_timer, &event) != 0 ||
         epoll_ctl(e->program_fd, EPOLL_CTL_ADD, uv_backend_fd(loop_uv(e->loop)), &event) != 0) {
         return error_set_errno(error, errno == ENOMEM ? EA_NOMEM : EA_IO, errno,
-                               "cannot make a descriptor to poll");
+                               "cannot create a descriptor to poll");
     }
     return EA_OK;
 }
@@ -106,7 +106,7 @@ static enum err start_loop(struct election *e, struct error *error)
     int failed = pthread_create(&e->loop_thread, NULL, run_loop, e);
     if (failed != 0) {
         return error_set_errno(error, failed == EAGAIN || failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
-                               "cannot make a thread");
+                               "cannot create a thread");
     }
     return EA_OK;
 }

@@ -9,7 +9,7 @@
 #include "client/version.h"
 #include "client/words.h"
 
-#define VALUE_BYTES  300
+#define VALUE_BYTES  1100
 #define FIELDS_MAX   8
 #define LINE_BYTES   4096
 #define SHOWN_NODES  10
@@ -24,15 +24,15 @@ const char *election_error_text(enum election_error error)
 {
     static const char *const words[] = {
         [ELECTION_OK] = "ok",
-        [ELECTION_CONFIG] = "wrong configuration",
+        [ELECTION_CONFIG] = "invalid configuration",
         [ELECTION_NOMEM] = "out of memory",
-        [ELECTION_SYSTEM] = "the system refuses something",
+        [ELECTION_SYSTEM] = "system call failed",
         [ELECTION_TIMEOUT] = "timed out",
         [ELECTION_CALLBACK] = "not allowed inside a callback",
         [ELECTION_CLOSED] = "closed",
-        [ELECTION_NOT_LEADING] = "this node does not lead",
-        [ELECTION_FORKED] = "a child of fork() has no part in the election",
-        [ELECTION_ABANDONED] = "closed while a callback still runs",
+        [ELECTION_NOT_LEADING] = "this node is not the leader",
+        [ELECTION_FORKED] = "not allowed in a forked child process",
+        [ELECTION_ABANDONED] = "closed while a callback is still running",
         [ELECTION_INVALID] = "invalid argument",
     };
     return WORDS(words, error);
@@ -125,7 +125,7 @@ void election_log_stderr(void *user, enum election_level level, const char *mess
                                  log_level_name((enum log_level)level), message);
     for (size_t i = 0; i < n; i++) {
         int more =
-            snprintf(line + at, sizeof line - 1 - at, " %.64s=\"%.512s\"", fields[i].name, fields[i].value);
+            snprintf(line + at, sizeof line - 1 - at, " %.64s=\"%.1100s\"", fields[i].name, fields[i].value);
         if (more < 0 || (size_t)more >= sizeof line - 1 - at) {
             break;
         }
@@ -179,6 +179,23 @@ static void fill_entries(const struct election *e, struct election_stats *out)
     }
 }
 
+/* A follower at an agent nearly always has a campaign waiting there. */
+static enum election_state shown_state(const struct failover *f)
+{
+    bool waiting = failover_state(f) == ELECTION_STANDING && f->leader[0] != '\0';
+    return waiting ? ELECTION_FOLLOWING : failover_state(f);
+}
+
+/* Text that does not fit ends with " ..." after a whole word. */
+static void abbreviate(char *out, size_t bytes, const char *text)
+{
+    static const char ellipsis[] = " ...";
+    if ((size_t)snprintf(out, bytes, "%s", text) >= bytes) {
+        char *space = memrchr(out, ' ', bytes - sizeof ellipsis);
+        memcpy(space != NULL ? space : out, ellipsis, sizeof ellipsis);
+    }
+}
+
 enum election_error election_node_info(struct election *e, struct election_node *out)
 {
     if (e == NULL || out == NULL) {
@@ -195,25 +212,33 @@ enum election_error election_node_info(struct election *e, struct election_node 
 
 enum election_error election_stats(struct election *e, struct election_stats *out)
 {
-    if (e == NULL || out == NULL || out->size != sizeof *out) {
+    /* Programs built before store_reason was added have a shorter struct. */
+    size_t size = out != NULL ? out->size : 0;
+    if (e == NULL || (size != sizeof *out && size != offsetof(struct election_stats, store_reason))) {
         return ELECTION_INVALID;
     }
     if (show_is_forked(e)) {
         return ELECTION_FORKED;
     }
-    memset(out, 0, sizeof *out);
-    out->size = sizeof *out;
+    memset(out, 0, size);
+    out->size = size;
     (void)pthread_mutex_lock(&e->lock);
     memcpy(out->project, e->settings.project, sizeof out->project);
     memcpy(out->leader, e->failover.leader, sizeof out->leader);
     out->leader_token = e->failover.leader_token;
     out->is_leader = election_is_leader(e);
     out->revision = election_revision(e);
-    out->state = failover_state(&e->failover);
+    out->state = shown_state(&e->failover);
     out->renewed_ms = e->failover.renewed_wall.us / 1000;
     out->store_up = e->store_up && e->phase != PHASE_CLOSED;
-    (void)snprintf(out->store_why, sizeof out->store_why, "%.*s", (int)sizeof out->store_why - 1,
-                   e->store_why);
+    abbreviate(out->store_why, sizeof out->store_why, e->store_why);
+    if (size == sizeof *out) {
+        const char *metadata = out->is_leader                           ? e->settings.metadata
+                               : out->leader_token == e->metadata_token ? e->leader_metadata
+                                                                        : "";
+        (void)snprintf(out->store_reason, sizeof out->store_reason, "%s", e->store_why);
+        (void)snprintf(out->leader_metadata, sizeof out->leader_metadata, "%s", metadata);
+    }
     fill_nodes(e, out);
     fill_entries(e, out);
     (void)pthread_mutex_unlock(&e->lock);
@@ -301,7 +326,7 @@ static void write_page(const struct election *e, struct page *page)
         add_line(page, "Leader: <i>none</i>\n");
     }
     add_line(page, "This node: %s, %s\n", html(e->settings.node_id, name),
-             election_state_text(failover_state(f)));
+             election_state_text(shown_state(f)));
     if (!e->store_up) {
         add_line(page, "Store: <i>%s</i>\n",
                  html(e->store_why[0] != '\0' ? e->store_why : "not connected", name));

@@ -3,12 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-struct pair {
-    const char *agent;
-    const char *library;
-};
-
-static const struct pair pairs[] = {
+static const struct words_pair library_names[] = {
     {"redis.urls", "redis_urls"},
     {"redis.mode", "redis_mode"},
     {"redis.key_layout", "redis_layout"},
@@ -23,6 +18,8 @@ static const struct pair pairs[] = {
     {"redis.operation_timeout", "lease_ttl_ms"},
     {"lease.max_term", "lease_ttl_ms"},
     {"every agent", "every node"},
+    {"store.holdoff", "store_holdoff_ms"},
+    {NULL, NULL},
 };
 
 static bool of_a_name(char c)
@@ -36,11 +33,11 @@ static bool ends_name(const char *at)
     return !of_a_name(at[0]) && !(at[0] == '.' && of_a_name(at[1]));
 }
 
-static const struct pair *find(const char *at)
+static const struct words_pair *find(const char *at, const struct words_pair *pairs)
 {
-    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
-        size_t n = strlen(pairs[i].agent);
-        if (strncmp(at, pairs[i].agent, n) == 0 && ends_name(at + n)) {
+    for (size_t i = 0; pairs[i].from != NULL; i++) {
+        size_t n = strlen(pairs[i].from);
+        if (strncmp(at, pairs[i].from, n) == 0 && ends_name(at + n)) {
             return &pairs[i];
         }
     }
@@ -49,19 +46,24 @@ static const struct pair *find(const char *at)
 
 void words_translate(char *out, size_t bytes, const char *from)
 {
+    words_replace(out, bytes, from, library_names);
+}
+
+void words_replace(char *out, size_t bytes, const char *from, const struct words_pair *pairs)
+{
     size_t n = 0;
     char before = ' ';
     while (*from != '\0' && n + 1 < bytes) {
-        const struct pair *pair = of_a_name(before) || before == '.' ? NULL : find(from);
+        const struct words_pair *pair = of_a_name(before) || before == '.' ? NULL : find(from, pairs);
         before = *from;
         if (pair == NULL) {
             out[n++] = *from++;
             continue;
         }
-        for (const char *p = pair->library; *p != '\0' && n + 1 < bytes; p++) {
+        for (const char *p = pair->to; *p != '\0' && n + 1 < bytes; p++) {
             out[n++] = *p;
         }
-        from += strlen(pair->agent);
+        from += strlen(pair->from);
     }
     if (bytes > 0) {
         out[n] = '\0';

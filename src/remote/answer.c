@@ -1,4 +1,5 @@
 #include "remote/answer.h"
+#include "base/mem.h"
 
 #include <jansson.h>
 
@@ -14,6 +15,30 @@ static bool read_text(const json_t *doc, const char *name, char *out, size_t cap
     }
     memcpy(out, json_string_value(value), json_string_length(value) + 1);
     return strlen(out) == json_string_length(value);
+}
+
+static bool read_int(const json_t *doc, const char *name, int64_t max, int64_t *out)
+{
+    const json_t *value = json_object_get(doc, name);
+    *out = json_integer_value(value);
+    return json_is_integer(value) && *out >= 0 && *out <= max;
+}
+
+static int32_t read_option(const json_t *doc, const char *name)
+{
+    int64_t ms;
+    return read_int(doc, name, STRATEGY_MS_MAX, &ms) ? (int32_t)ms : 0;
+}
+
+static enum err read_code(const json_t *doc)
+{
+    struct str code = str_of(json_string_value(json_object_get(doc, "code")));
+    for (enum err err = EA_OK; err < EA_COUNT; err++) {
+        if (str_eq(code, str_of(err_name(err)))) {
+            return err;
+        }
+    }
+    return EA_OK;
 }
 
 bool remote_answer_read(struct remote_answer *answer, struct str json)
@@ -32,15 +57,39 @@ bool remote_answer_read(struct remote_answer *answer, struct str json)
     if (!read_text(doc, "message", answer->message, sizeof answer->message)) {
         answer->message[0] = '\0';
     }
+    good = good && read_text(doc, "successor", answer->successor, sizeof answer->successor);
+    (void)read_text(doc, "metadata", answer->metadata, sizeof answer->metadata);
+    (void)read_text(doc, "value", answer->checkpoint, sizeof answer->checkpoint);
+    answer->options = (struct strategy){read_option(doc, "fail_back_delay"), read_option(doc, "min_tenure"),
+                                        read_option(doc, "lock_delay")};
+    answer->code = read_code(doc);
     json_decref(doc);
     return good;
 }
 
-static bool read_int(const json_t *doc, const char *name, int64_t max, int64_t *out)
+enum err remote_answer_result(const struct remote_answer *answer, int status)
 {
-    const json_t *value = json_object_get(doc, name);
-    *out = json_integer_value(value);
-    return json_is_integer(value) && *out >= 0 && *out <= max;
+    static const enum err by_status[] = {EA_INVALID,  EA_UNAUTHENTICATED, EA_DENIED,     EA_UNAVAILABLE,
+                                         EA_STANDBY,  EA_EXHAUSTED,       EA_LEAVING,    EA_DEADLINE,
+                                         EA_INTERNAL, EA_TOO_LARGE,       EA_BAD_METHOD, EA_NOT_ENABLED};
+    if (answer != NULL) {
+        if (status == 200 || answer->code != EA_OK) {
+            return status == 200 ? EA_OK : answer->code;
+        }
+        /* Older agents send no code. */
+        if (status == 404 || status == 409) {
+            return status == 404 ? EA_NOT_FOUND : EA_HELD;
+        }
+        if (status == 400 && strstr(answer->message, "stands by") != NULL) {
+            return EA_STANDBY;
+        }
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(by_status); i++) {
+        if (err_http(by_status[i]) == status) {
+            return by_status[i];
+        }
+    }
+    return EA_PROTOCOL;
 }
 
 bool remote_candidates_read(struct str json,

@@ -1,11 +1,14 @@
-/* What an election agent says, in JSON (docs/use.md). Deciding code. */
+/* Parses an agent's JSON responses. */
 #ifndef EA_REMOTE_ANSWER_H
 #define EA_REMOTE_ANSWER_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/error.h"
 #include "base/str.h"
+#include "core/names.h"
+#include "core/request.h"
 
 #define REMOTE_NAME_BYTES 254 /* of a leader, with a terminator */
 
@@ -15,11 +18,19 @@ struct remote_answer {
     char leader[REMOTE_NAME_BYTES];
     uint64_t token;
     int64_t expires_in_ms;
-    char message[160]; /* why it refuses; empty also if it is longer */
+    char successor[REMOTE_NAME_BYTES];
+    char metadata[METADATA_BYTES_MAX + 1];
+    char checkpoint[CHECKPOINT_BYTES_MAX + 1];
+    struct strategy options;
+    enum err code;      /* EA_OK: the body has no known error code, as with older agents */
+    char message[1200]; /* of an error; empty if it is longer */
 };
 
 /* What is not said is empty. False: this is none, or something in it is of another kind or too long. */
 bool remote_answer_read(struct remote_answer *answer, struct str json) __attribute__((warn_unused_result));
+
+/* The result of a response. `answer` is NULL if the body could not be parsed. EA_PROTOCOL: not an agent's response. */
+enum err remote_answer_result(const struct remote_answer *answer, int status);
 
 /* What it says to a sign of life: each candidate that lives, its name terminated. False: this is no such answer, and perhaps
  * some of it was told. */

@@ -1,7 +1,7 @@
 remote_deps = [http_client_dep, net_dep, core_dep, base_dep, jansson_dep]
 remote_lib = static_library(
   'remote',
-  files('answer.c', 'remote.c'),
+  files('answer.c', 'encode.c', 'remote.c'),
   include_directories: src_inc,
   dependencies: remote_deps,
 )

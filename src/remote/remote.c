@@ -1,5 +1,6 @@
 #include "remote/remote.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -11,13 +12,15 @@
 #define LISTEN_AGAIN_US INT64_C(500000)
 #define REFUSED_US      INT64_C(5000000)
 #define LIVE_MAX_MS     60000
+#define WHY_BYTES       1500
 
 struct remote {
     struct remote_options options;
     struct http_client *client;
     struct remote_watch *watch; /* NULL: nobody watches */
     enum remote_state state;
-    struct error trouble;
+    enum err failure; /* of the last request */
+    char why[WHY_BYTES];
     struct election_beat sign; /* the last one; its texts are gone */
     struct http_request beat;
     bool old; /* an agent that does not know of signs of life was told of */
@@ -25,19 +28,20 @@ struct remote {
 
 /* --- whether they help: told when it changes, not at every try and not for each agent --- */
 
-static void set_state(struct remote *remote, enum remote_state state, const struct error *trouble)
+static void set_state(struct remote *remote, enum remote_state state, enum err failure, const char *why)
 {
-    bool news = remote->state != state || remote->trouble.code != trouble->code;
+    bool news = remote->state != state || remote->failure != failure;
     bool recovers = remote->state == REMOTE_FAILS && state == REMOTE_HELPS;
     remote->state = state;
-    remote->trouble = *trouble;
+    remote->failure = failure;
+    (void)snprintf(remote->why, sizeof remote->why, "%s", why);
     if (!news) {
         return;
     }
     if (state == REMOTE_FAILS) {
-        log_warning("election", "the election agent does not help", LOG_TEXT("why", trouble->text));
+        log_warning("election", "request to agent failed; retrying", LOG_TEXT("why", why));
     } else if (recovers) {
-        log_info("election", "the election agent helps again");
+        log_info("election", "requests to agent succeed again");
     }
     if (remote->options.changed != NULL) {
         remote->options.changed(remote->options.user);
@@ -46,8 +50,18 @@ static void set_state(struct remote *remote, enum remote_state state, const stru
 
 enum remote_state remote_state(const struct remote *remote, const char **why)
 {
-    *why = remote->trouble.text;
+    *why = remote->why;
     return remote->state;
+}
+
+static bool is_permanent(enum err err)
+{
+    return err == EA_INVALID || err == EA_UNAUTHENTICATED || err == EA_DENIED;
+}
+
+bool remote_is_rejected(const struct remote *remote)
+{
+    return is_permanent(remote->failure);
 }
 
 /* --- changes --- */
@@ -70,7 +84,8 @@ static void tell_event(struct remote_watch *watch, const struct remote_answer *a
                                                          .kind = watch->kind,
                                                          .election = watch->election,
                                                          .leader = str_of(answer->leader),
-                                                         .token = answer->token});
+                                                         .token = answer->token,
+                                                         .metadata = str_of(answer->metadata)});
         }
     }
 }
@@ -79,6 +94,12 @@ static void on_event(struct http_request *http, const struct sse_event *event)
 {
     struct remote_watch *watch = http->user;
     struct remote_answer answer;
+    if (watch->raw != NULL) {
+        buf_clear(&watch->last_id);
+        buf_add_str(&watch->last_id, event->id);
+        watch->raw(watch, event->data);
+        return;
+    }
     if (!remote_answer_read(&answer, event->data)) {
         return;
     }
@@ -92,41 +113,42 @@ static void on_event(struct http_request *http, const struct sse_event *event)
 static void events_over(struct http_request *http)
 {
     struct remote_watch *watch = http->user;
+    if (watch->broken != NULL) {
+        watch->broken(watch, http);
+    }
     if (http->err == EA_OK) { /* it refuses */
         http_client_avoid(watch->remote->client, http);
     }
     /* What is refused as wrong is wrong a moment later, too. */
-    bool wrong = http->err == EA_OK && http->status < 500;
+    bool wrong = http->err == EA_OK && http->status < 500 && http->status != err_http(EA_UNAVAILABLE);
     listen_after(watch, wrong ? REFUSED_US : LISTEN_AGAIN_US);
 }
 
 static void on_listen(struct loop *loop, struct loop_timer *timer)
 {
     struct remote_watch *watch = CONTAINER_OF(timer, struct remote_watch, again);
+    struct buf path = BUF_EMPTY;
+    remote_encode_path(&path, watch->election.n > 0 ? "election" : "elections", watch->kind, watch->election);
+    buf_add_str(&path, STR("/events"));
+    if (watch->last_id.n > 0) {
+        buf_add_str(&path, STR("?last_event_id="));
+        http_escape(&path, buf_str(&watch->last_id));
+    }
     watch->http = (struct http_request){.method = "GET",
-                                        .path = buf_str(&watch->path),
+                                        .path = buf_str(&path),
                                         .deadline = mono_add_us(loop_refresh(loop), HEAD_US),
                                         .event = on_event,
                                         .silence_ms = SILENCE_MS,
                                         .done = events_over,
                                         .user = watch};
     http_send(watch->remote->client, &watch->http);
-}
-
-static void add_path(struct buf *out, const char *what, struct str kind, struct str election)
-{
-    buf_format(out, "/%s/", what);
-    http_escape(out, kind);
-    buf_add_str(out, STR("/"));
-    http_escape(out, election);
+    buf_fini(&path);
 }
 
 void remote_watch(struct remote *remote, struct remote_watch *watch)
 {
     watch->remote = remote;
     watch->again.fire = on_listen;
-    add_path(&watch->path, "election", watch->kind, watch->election);
-    buf_add_str(&watch->path, STR("/events"));
     remote->watch = watch;
     on_listen(remote->options.http.loop, &watch->again);
 }
@@ -136,7 +158,7 @@ void remote_unwatch(struct remote_watch *watch)
     if (watch->remote != NULL) {
         loop_timer_stop(watch->remote->options.http.loop, &watch->again);
         http_cancel(&watch->http);
-        buf_fini(&watch->path);
+        buf_fini(&watch->last_id);
         watch->remote->watch = NULL;
         watch->remote = NULL;
     }
@@ -144,45 +166,10 @@ void remote_unwatch(struct remote_watch *watch)
 
 /* --- questions --- */
 
-static void add_text(struct buf *json, const char *name, struct str value)
-{
-    if (value.n > 0) {
-        buf_format(json, "%s\"%s\":", json->n > 1 ? "," : "", name);
-        buf_add_json(json, value);
-    }
-}
-
-/* 64 bits are a string in JSON. */
-static void add_token(struct buf *json, const char *name, uint64_t value)
-{
-    if (value != 0) {
-        buf_format(json, ",\"%s\":\"%llu\"", name, (unsigned long long)value);
-    }
-}
-
-static void add_question(struct buf *json, const struct remote_call *call)
-{
-    const struct election_request *request = call->request;
-    bool campaign = request->op == OP_CAMPAIGN;
-    buf_add_str(json, STR("{"));
-    add_text(json, campaign ? "candidate" : "leader", request->candidate);
-    if (request->op != OP_RESIGN) {
-        buf_format(json, ",\"term\":%d", (int)request->term_ms);
-    }
-    if (campaign) {
-        buf_format(json, ",\"priority\":%d,\"wait\":%lld", (int)request->priority, (long long)call->wait_ms);
-        add_token(json, "past", request->past);
-    } else {
-        add_token(json, "token", request->token);
-        add_text(json, "from", request->from);
-    }
-    buf_add_str(json, STR("}"));
-}
-
 /* The second time would say the same as the first. */
 static bool is_repeatable(const struct election_request *request)
 {
-    return request->op == OP_GET ||
+    return request->op == OP_GET || request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT ||
            ((request->op == OP_EXTEND || request->op == OP_RESIGN) && request->token != 0);
 }
 
@@ -190,11 +177,6 @@ static void answered(struct http_request *http);
 
 static void send_question(struct remote_call *call)
 {
-    static const char *const methods[OP_COUNT] = {[OP_CAMPAIGN] = "POST",
-                                                  [OP_EXTEND] = "PATCH",
-                                                  [OP_RESIGN] = "DELETE",
-                                                  [OP_HANDOVER] = "PUT",
-                                                  [OP_GET] = "GET"};
     struct remote *remote = call->remote;
     const struct election_request *request = call->request;
     struct buf path = BUF_EMPTY;
@@ -204,11 +186,8 @@ static void send_question(struct remote_call *call)
     bool last = ++call->tries >= http_client_servers(remote->client) || !is_repeatable(request);
     struct mono deadline =
         last ? request->deadline : mono_add_us(call->sent, mono_sub(request->deadline, call->sent) / 2);
-    add_path(&path, "election", request->kind, request->election);
-    if (request->op != OP_GET) {
-        add_question(&json, call);
-    }
-    call->http = (struct http_request){.method = methods[request->op],
+    const char *method = remote_encode(request, &call->fields, &path, &json);
+    call->http = (struct http_request){.method = method,
                                        .path = buf_str(&path),
                                        .json = buf_str(&json),
                                        .deadline = deadline,
@@ -220,35 +199,34 @@ static void send_question(struct remote_call *call)
     buf_fini(&json);
 }
 
-/* What the agent's status means (docs/use.md, "Status codes"). `understood`: the answer is an agent's. */
-static enum err err_of(const struct http_request *http, bool understood)
+/* Parses the response into `answer` and returns the result of the call. */
+static enum err read_response(const struct remote_call *call, struct remote_answer *answer)
 {
-    static const enum err refusals[] = {EA_INVALID,     EA_UNAUTHENTICATED, EA_DENIED,
-                                        EA_UNAVAILABLE, EA_STANDBY,         EA_EXHAUSTED,
-                                        EA_LEAVING,     EA_DEADLINE,        EA_INTERNAL};
+    const struct http_request *http = &call->http;
+    enum election_op op = call->request->op;
     if (http->err != EA_OK) {
         return http->err;
     }
-    if (understood && (http->status == 200 || http->status == 404 || http->status == 409)) {
-        return http->status == 200 ? EA_OK : http->status == 404 ? EA_NOT_FOUND : EA_HELD;
+    enum err err = remote_answer_result(remote_answer_read(answer, http->body) ? answer : NULL, http->status);
+    if (op == OP_CAMPAIGN && (err == EA_NOT_FOUND || err == EA_HELD)) {
+        return EA_PROTOCOL; /* an agent never responds to a campaign this way */
     }
-    for (size_t i = 0; i < ARRAY_LENGTH(refusals); i++) {
-        if (err_http(refusals[i]) == http->status) {
-            return refusals[i];
-        }
+    if ((op == OP_GET_CHECKPOINT || op == OP_SET_CHECKPOINT) && err == EA_NOT_FOUND &&
+        answer->code == EA_OK) {
+        return EA_UNKNOWN_METHOD; /* an older agent's 404 must not pass for "no checkpoint" */
     }
-    return EA_PROTOCOL;
+    return err;
 }
 
-static void tell_refusal(struct error *error, enum err err, const struct remote *remote,
-                         const struct http_request *http, const char *message)
+static void tell_refusal(char why[WHY_BYTES], const struct remote *remote, const struct http_request *http,
+                         const char *message)
 {
     struct buf place = BUF_EMPTY;
     char words[sizeof((struct remote_answer){0}).message];
     http_client_place(remote->client, http->server, &place);
     str_escape(str_of(message), words, sizeof words);
-    (void)error_set(error, err, "%.*s answers %d%s%s", STR_ARG(buf_str(&place)), http->status,
-                    words[0] != '\0' ? ": " : "", words);
+    (void)snprintf(why, WHY_BYTES, "%.*s returned HTTP %d%s%s", STR_ARG(buf_str(&place)), http->status,
+                   words[0] != '\0' ? ": " : "", words);
     buf_fini(&place);
 }
 
@@ -257,22 +235,23 @@ static bool failed(struct remote_call *call, enum err err, const char *message)
 {
     struct remote *remote = call->remote;
     const struct http_request *http = &call->http;
-    struct error error = http->error;
+    char why[WHY_BYTES];
+    (void)snprintf(why, sizeof why, "%s", http->error.text);
     if (http->err == EA_OK) {
-        tell_refusal(&error, err, remote, http, message);
+        tell_refusal(why, remote, http, message);
         http_client_avoid(remote->client, http);
     }
     struct remote_watch *watch = remote->watch;
     if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
         listen_after(watch, LISTEN_AGAIN_US); /* where questions go now */
     }
-    bool wrong = err == EA_INVALID || err == EA_UNAUTHENTICATED || err == EA_DENIED;
-    if (!wrong && is_repeatable(call->request) && call->tries < http_client_servers(remote->client) &&
+    if (!is_permanent(err) && is_repeatable(call->request) &&
+        call->tries < http_client_servers(remote->client) &&
         mono_before(loop_refresh(remote->options.http.loop), call->request->deadline)) {
         send_question(call);
         return true;
     }
-    set_state(remote, REMOTE_FAILS, &error);
+    set_state(remote, REMOTE_FAILS, err, why);
     return false;
 }
 
@@ -281,20 +260,16 @@ static void answered(struct http_request *http)
     struct remote_call *call = http->user;
     struct election_request *request = call->request;
     struct remote_answer answer = {.elected = false};
-    bool understood = http->err == EA_OK && remote_answer_read(&answer, http->body);
-    enum err err = err_of(http, understood);
+    enum err err = read_response(call, &answer);
     bool campaign = request->op == OP_CAMPAIGN;
-    if (campaign && (err == EA_NOT_FOUND || err == EA_HELD)) {
-        err = EA_PROTOCOL; /* this is no agent */
-    }
     bool decided = err == EA_OK || err == EA_NOT_FOUND || err == EA_HELD;
     call->unsure = http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
     if (decided) {
-        set_state(call->remote, REMOTE_HELPS, &ERROR_NONE);
+        set_state(call->remote, REMOTE_HELPS, EA_OK, "");
     } else if (failed(call, err, answer.message)) {
         return;
     }
-    election_request_clear(request, err, decided ? STR("") : str_of(call->remote->trouble.text));
+    election_request_clear(request, err, decided ? STR("") : str_of(call->remote->why));
     if (err == EA_OK) {
         bool own = !campaign || answer.elected;
         request->elected = campaign && answer.elected;
@@ -304,8 +279,12 @@ static void answered(struct http_request *http)
             .token = answer.token,
             .expires = own && request->op != OP_GET ? mono_add_ms(call->sent, answer.expires_in_ms)
                                                     : (struct mono){0},
-            .term_ms = request->term_ms};
+            .term_ms = request->term_ms,
+            .options = answer.options,
+            .metadata = str_of(answer.metadata)};
+        request->info.checkpoint = str_of(answer.checkpoint);
     }
+    call->successor = answer.successor;
     call->done(call);
 }
 
@@ -341,7 +320,8 @@ static void beat_over(struct http_request *http)
                 remote_candidates_read(http->body, remote->sign.seen, remote->sign.user);
     if (!good && http->err == EA_OK && http->status == 404 && !remote->old) {
         remote->old = true;
-        log_warning("election", "the election agent does not tell who lives: it is too old for priorities");
+        log_warning("election",
+                    "agent does not support heartbeats; priorities have no effect until it is upgraded");
     }
     end_beat(remote);
 }
@@ -353,10 +333,10 @@ void remote_beat(struct remote *remote, const struct election_beat *sign)
     http_cancel(&remote->beat);
     end_beat(remote);
     remote->sign = *sign;
-    add_path(&path, "elections", sign->kind, sign->election);
+    remote_encode_path(&path, "elections", sign->kind, sign->election);
     buf_add_str(&path, STR("/candidates"));
-    buf_add_str(&json, STR("{"));
-    add_text(&json, "candidate", sign->candidate);
+    buf_add_str(&json, STR("{\"candidate\":"));
+    buf_add_json(&json, sign->candidate);
     int64_t live_ms = sign->live_us / 1000;
     live_ms = live_ms < 1 ? 1 : live_ms > LIVE_MAX_MS ? LIVE_MAX_MS : live_ms;
     buf_format(&json, ",\"priority\":%d,\"absent\":%s,\"live\":%lld}", (int)sign->priority,

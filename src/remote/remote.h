@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "core/request.h"
 #include "http/client.h"
+#include "remote/encode.h"
 
 #define REMOTE_PORT 8080 /* of agents, where none is said */
 
@@ -40,24 +41,28 @@ enum remote_state {
 /* Of the last answer. *why in words, without secrets, until the next one; empty if it helps. */
 enum remote_state remote_state(const struct remote *remote, const char **why);
 
+/* True if the last request failed for a reason that retrying cannot fix, such as rejected credentials. */
+bool remote_is_rejected(const struct remote *remote);
+
 /* --- questions --- */
 
 /* The caller's memory from remote_ask() until `done` or remote_cancel(). */
 struct remote_call {
     /*
-     * The question, and where the answer goes; its own `done` is not called. OP_CAMPAIGN, OP_EXTEND, OP_RESIGN, OP_HANDOVER
-     * and OP_GET. Of the tenure the answer has the leader (valid during the call; not if it is another's that keeps us from
+     * The question, and where the answer goes; its own `done` is not called. Any operation that remote_encode() supports.
+     * Of the tenure the answer has the leader (valid during the call; not if it is another's that keeps us from
      * extending), the token, and for a granted one in `expires` until when to believe in it, counted from before it was
      * asked for.
      *
      * Besides the errors of a store: EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED, and with `why` those of the way.
      */
     struct election_request *request;
-    int64_t wait_ms; /* a campaign waits so long at the agent */
+    struct remote_fields fields;
     void (*done)(struct remote_call *call);
     void *user;
 
-    bool unsure; /* it may have been carried out, whatever the error says */
+    bool unsure;           /* it may have been carried out, whatever the error says */
+    const char *successor; /* named by a renewal, or empty; valid during `done` */
 
     /* --- its own --- */
     struct remote *remote;
@@ -89,13 +94,18 @@ struct remote_watch {
     void (*event)(struct remote_watch *watch, const struct election_event *event);
     /* Nothing is heard until there is a state again. NULL: not wanted. */
     void (*deaf)(struct remote_watch *watch);
+    /* Optional. Receives each event's JSON in place of `state` and `event`. A broken stream then resumes after the last
+     * event, and `election` may be empty to watch a whole kind. */
+    void (*raw)(struct remote_watch *watch, struct str json);
+    /* Optional. The stream ended or was rejected, and will be reopened. */
+    void (*broken)(struct remote_watch *watch, const struct http_request *http);
     void *user;
 
     /* --- its own --- */
     struct remote *remote;
     struct http_request http;
     struct loop_timer again;
-    struct buf path;
+    struct buf last_id;
 };
 
 void remote_watch(struct remote *remote, struct remote_watch *watch);

@@ -259,7 +259,7 @@ def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node):
     low.wait("start")
     high = node(nodes, "high", priority=1)
     assert not overlap(low, high)
-    assert low.find("log 1 election: handed_over")
+    low.wait("log 1 election: handed_over")
     low.wait("change high ")
     high.kill()
     after = low.find("stopped")[0]

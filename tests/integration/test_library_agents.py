@@ -143,7 +143,7 @@ def test_it_leads_over_tls_with_a_token(guarded, node):
 
 
 @pytest.mark.parametrize("change, words", [
-    ({"token": "wr0ng"}, "answers 401"),
+    ({"token": "wr0ng"}, "HTTP 401"),
     ({"host": "elsewhere.test"}, "hostname mismatch"),
     ({"ca": "other-ca.crt"}, "TLS"),
 ])

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "core/names.h"
 #include "electctl/bench/simulate.h"
 
 #define WAIT_MS                INT64_C(10000)
@@ -91,11 +92,13 @@ static void ask(struct candidate *candidate, enum election_op op, struct str who
         .token = token,
         .past = candidate->past,
         .term_ms = simulation->term_ms,
-        .priority = 1,
+        .priority = PRIORITY_DEFAULT,
         .deadline = mono_add_ms(now_of(candidate), PATIENCE_MS + (waits ? WAIT_MS : 0)),
     };
-    candidate->call = (struct remote_call){
-        .request = &candidate->request, .wait_ms = waits ? WAIT_MS : 0, .done = answered, .user = candidate};
+    candidate->call = (struct remote_call){.request = &candidate->request,
+                                           .fields.wait_ms = waits ? WAIT_MS : 0,
+                                           .done = answered,
+                                           .user = candidate};
     candidate->known = safety_check_asks(&candidate->election->judge);
     candidate->asking = true;
     simulation->asked++;

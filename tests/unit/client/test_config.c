@@ -27,8 +27,7 @@ static struct election_settings settings;
 
 static void fini(void)
 {
-    mem_free(settings.url_text);
-    assert_null(settings.redis.tls_server_name);
+    settings_fini(&settings);
 }
 
 /* By the field's name first, and with what would be right. */
@@ -111,12 +110,12 @@ static void every_wrong_text_is_refused_by_its_name_and_with_a_cure(void **state
     REFUSED(project, "\xC3", "project", "UTF-8");
     REFUSED(kind, "a/b", "kind", "A-Z a-z 0-9 . _ -");
     REFUSED(project, big, "project", "1 to 200");
-    REFUSED(project, big + sizeof big - 202, "project", "201 bytes; 1 to 200");
+    REFUSED(project, big + sizeof big - 202, "project", "1 to 200 bytes, got 201");
     REFUSED(node_id, "", "node_id", "1 to 253");
     REFUSED(node_id, big, "node_id", "1 to 253");
     REFUSED(node_id, "a\tb", "node_id", "without control characters");
-    REFUSED(redis_urls, NULL, "redis_urls", "redis://");
-    REFUSED(redis_urls, "", "redis_urls", "redis://");
+    REFUSED(redis_urls, NULL, "store", "redis://");
+    REFUSED(redis_urls, "", "store", "redis://");
     REFUSED(redis_urls,
             "redis://1,redis://2,redis://3,redis://4,redis://5,redis://6,redis://7,redis://8,redis://9,"
             "redis://10,redis://11,redis://12,redis://13,redis://14,redis://15,redis://16",
@@ -124,11 +123,12 @@ static void every_wrong_text_is_refused_by_its_name_and_with_a_cure(void **state
     REFUSED(redis_prefix, "", "redis_prefix", "1 to 200");
     REFUSED(redis_prefix, big, "redis_prefix", "1 to 200");
     REFUSED(redis_prefix, "\x7F", "redis_prefix", "without control characters");
-    REFUSED(redis_tls_cert, "/x", "redis_tls_key", "go together");
-    REFUSED(redis_tls_key, "/x", "redis_tls_cert", "go together");
-    REFUSED(agent, "localhost:1", "agent", "leave this NULL, or redis_urls");
-    REFUSED(agent_tls_cert, "/x", "agent_tls_key", "go together");
-    REFUSED(on_start, NULL, "on_start", "required");
+    REFUSED(redis_tls_cert, "/x", "redis_tls_key", "set together");
+    REFUSED(redis_tls_key, "/x", "redis_tls_cert", "set together");
+    REFUSED(agent, "localhost:1", "agent", "conflicts with redis_urls");
+    REFUSED(agent_tls_cert, "/x", "agent_tls_key", "set together");
+    REFUSED(store, "redis://other", "store", "conflicts with redis_urls");
+    REFUSED(metadata, "\xC3", "metadata", "UTF-8");
 }
 
 static void every_wrong_number_is_refused_by_its_name_and_with_its_range(void **state)
@@ -138,7 +138,7 @@ static void every_wrong_number_is_refused_by_its_name_and_with_its_range(void **
     REFUSED(node_priority, 1000001, "node_priority", "1 to 1000000");
     REFUSED(strategy, (enum election_strategy)2, "strategy", "ELECTION_RACE or ELECTION_PRIORITY");
     REFUSED(redis_mode, (enum election_redis_mode)3, "redis_mode", "ELECTION_REDIS_CLUSTER");
-    REFUSED(redis_layout, (enum election_redis_layout)2, "redis_layout", "ELECTION_REDIS_KIND");
+    REFUSED(redis_layout, (enum election_redis_layout)3, "redis_layout", "ELECTION_REDIS_KIND");
     REFUSED(lease_ttl_ms, 99, "lease_ttl_ms", "100 to 3600000");
     REFUSED(lease_ttl_ms, -1, "lease_ttl_ms", "100 to 3600000");
     REFUSED(lease_ttl_ms, 3600001, "lease_ttl_ms", "100 to 3600000");

@@ -585,10 +585,82 @@ static void closing_does_not_wait_for_ever_and_then_does_not_resign(void **state
     assert_true(s.f.abandoned);
 }
 
+static void reply(struct scene *s, struct failover_answer result)
+{
+    failover_answer(&s->f, &result, s->now, (struct wall){s->now.us});
+}
+
+static void lease_of_a_namesake_is_neither_used_nor_renewed(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+    reply(&s, (struct failover_answer){.leader = "me", .token = 5, .adopted = true});
+    assert_int_equal(s.starts, 0);
+    assert_string_equal(s.leader, "");
+    assert_int_equal(until_question(&s), FAILOVER_READ);
+    answer(&s, FAILOVER_LOST, "", 0);
+    elect(&s, 6);
+}
+
+static void offered_lease_is_used_only_after_a_successful_claim(void **state)
+{
+    for (unsigned wins = 0; wins < 2; wins++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        failover_hear(&s.f, &(struct plea){.what = PLEA_TAKE, .token = 5, .candidate = STR("me")}, s.now);
+        assert_int_equal(until_question(&s), FAILOVER_CLAIM);
+        assert_int_equal(s.question.token, 5);
+        answer(&s, wins ? FAILOVER_OK : FAILOVER_LOST, "me", 6);
+        assert_int_equal(s.starts, wins);
+        assert_int_equal(until_question(&s), wins ? FAILOVER_EXTEND : FAILOVER_READ);
+    }
+}
+
+static void grant_after_a_long_poll_is_confirmed_before_work_starts(void **state)
+{
+    for (unsigned confirmed = 0; confirmed < 2; confirmed++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        s.f.settings.long_poll = true;
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+        s.now = mono_add_ms(s.now, 2900);
+        answer(&s, FAILOVER_OK, "me", 5);
+        assert_int_equal(s.starts, 0);
+        assert_int_equal(until_question(&s), FAILOVER_CONFIRM);
+        answer(&s, confirmed ? FAILOVER_OK : FAILOVER_UNKNOWN, "me", 5);
+        assert_int_equal(s.until.us, confirmed ? lease_valid_until(s.now, 3000).us : 0);
+        assert_int_equal(until_question(&s), confirmed ? FAILOVER_EXTEND : FAILOVER_RESIGN);
+    }
+}
+
+static void successor_or_rejected_renewal_releases_the_lease_after_the_work(void **state)
+{
+    const struct failover_answer replies[] = {{.leader = "me", .successor = "next"},
+                                              {.outcome = FAILOVER_LOST, .leader = "", .held = true}};
+    for (unsigned i = 0; i < 2; i++) {
+        struct scene s;
+        init(&s, ELECTION_PRIORITY, 5);
+        s.f.settings.long_poll = true;
+        elect(&s, 5);
+        assert_int_equal(until_question(&s), FAILOVER_EXTEND);
+        reply(&s, replies[i]);
+        assert_int_equal(s.ends, 1);
+        assert_false(step(&s, s.now));
+        failover_started(&s.f, 0, s.now);
+        failover_stopped(&s.f, s.now);
+        assert_int_equal(until_question(&s), i == 0 ? FAILOVER_HAND_OVER : FAILOVER_RESIGN);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_is_sound),
+        cmocka_unit_test(lease_of_a_namesake_is_neither_used_nor_renewed),
+        cmocka_unit_test(offered_lease_is_used_only_after_a_successful_claim),
+        cmocka_unit_test(grant_after_a_long_poll_is_confirmed_before_work_starts),
+        cmocka_unit_test(successor_or_rejected_renewal_releases_the_lease_after_the_work),
         cmocka_unit_test(validity_counts_from_before_the_question_was_sent),
         cmocka_unit_test(an_election_that_comes_too_late_is_given_back),
         cmocka_unit_test(ticks_are_up_to_a_fifth_shorter_or_longer),

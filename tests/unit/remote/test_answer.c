@@ -82,9 +82,27 @@ static void candidates_are_read_one_by_one(void **state)
     assert_int_equal(sum, 4006006);
 }
 
+static enum err result_of(int status, const char *body)
+{
+    struct remote_answer answer;
+    return remote_answer_result(remote_answer_read(&answer, str_of(body)) ? &answer : NULL, status);
+}
+
+static void error_code_overrides_status_and_text(void **state)
+{
+    assert_int_equal(result_of(404, "{\"code\":\"UNKNOWN_METHOD\"}"), EA_UNKNOWN_METHOD);
+    assert_int_equal(result_of(400, "{\"code\":\"STANDBY\"}"), EA_STANDBY);
+    assert_int_equal(result_of(400, "{\"code\":\"INVALID\",\"message\":\"stands by\"}"), EA_INVALID);
+    assert_int_equal(result_of(400, "{\"message\":\"this agent stands by\"}"), EA_STANDBY);
+    assert_int_equal(result_of(404, "{}"), EA_NOT_FOUND);
+    assert_int_equal(result_of(404, "<html>"), EA_PROTOCOL);
+    assert_int_equal(result_of(500, "{\"code\":\"OK\"}"), EA_INTERNAL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(error_code_overrides_status_and_text),
         cmocka_unit_test(what_an_agent_says_is_read),
         cmocka_unit_test(what_else_comes_is_no_answer),
         cmocka_unit_test(candidates_are_read_one_by_one),

@@ -1,0 +1,131 @@
+#include "client/job.h"
+
+#include <stdio.h>
+
+#include "client/internal.h"
+
+#define CHECKPOINT_TIMEOUT_MS 3000
+
+void job_status(struct election *e, struct job_status *out)
+{
+    const struct failover *f = &e->failover;
+    (void)pthread_mutex_lock(&e->lock);
+    *out = (struct job_status){
+        .failing = !e->store_up || e->failure != EA_OK,
+        .permanent = !f->campaigned && (e->store_permanent || e->failure == EA_INVALID),
+        .held = f->namesake || (f->leader[0] != '\0' && f->token == 0),
+        .handing_over = f->handing_over,
+        .readmitting = e->store_readmitting && !e->failed,
+    };
+    memcpy(out->leader, f->leader, sizeof out->leader);
+    (void)snprintf(out->why, sizeof out->why, "%s", e->store_up ? e->failure_why : e->store_why);
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
+/* Lives on the stack of the blocked caller. */
+struct checkpoint_call {
+    struct election *election;
+    struct election_request request;
+    struct loop_message submit;
+    struct loop_message release;
+    struct arena arena;
+    char block[2048] __attribute__((aligned(16)));
+    char *out;
+    bool done;
+};
+
+static void release_caller(struct loop *loop, struct loop_message *message)
+{
+    struct checkpoint_call *call = CONTAINER_OF(message, struct checkpoint_call, release);
+    struct election *e = call->election;
+    arena_reset(&call->arena);
+    (void)pthread_mutex_lock(&e->lock);
+    call->done = true;
+    (void)pthread_cond_broadcast(&e->changed);
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
+static void checkpoint_done(struct election_request *request)
+{
+    struct checkpoint_call *call = request->user;
+    struct str text = request->err == EA_OK ? request->info.checkpoint
+                      : request->why.n > 0  ? request->why
+                                            : str_of(err_text(request->err));
+    (void)snprintf(call->out, ELECTION_TEXT_BYTES, "%.*s", (int)text.n, text.n > 0 ? text.p : "");
+    loop_post(call->election->loop, &call->release); /* after the store's call stack has unwound */
+}
+
+static void submit_checkpoint(struct loop *loop, struct loop_message *message)
+{
+    struct checkpoint_call *call = CONTAINER_OF(message, struct checkpoint_call, submit);
+    const struct election_settings *settings = &call->election->settings;
+    struct election_request *request = &call->request;
+    arena_init(&call->arena, call->block, sizeof call->block);
+    request->kind = str_of(settings->kind);
+    request->election = str_of(settings->project);
+    request->candidate = str_of(settings->node_id);
+    request->start = loop_refresh(loop);
+    request->deadline = mono_add_ms(request->start, CHECKPOINT_TIMEOUT_MS);
+    request->arena = &call->arena;
+    request->done = checkpoint_done;
+    request->user = call;
+    store_submit(call->election->store, 0, request);
+}
+
+static enum err call_store(struct election *e, struct election_request request, char *out)
+{
+    struct checkpoint_call call = {.election = e,
+                                   .request = request,
+                                   .submit.deliver = submit_checkpoint,
+                                   .release.deliver = release_caller,
+                                   .out = out};
+    (void)snprintf(out, ELECTION_TEXT_BYTES, "%s", err_text(EA_NOMEM));
+    (void)pthread_mutex_lock(&e->lock);
+    if (!e->deaf) {
+        loop_post(e->loop, &call.submit);
+    }
+    while (!call.done && !e->deaf) {
+        (void)pthread_cond_wait(&e->changed, &e->lock);
+    }
+    (void)pthread_mutex_unlock(&e->lock);
+    return call.done ? call.request.err : EA_NOMEM;
+}
+
+enum err job_read_checkpoint(struct election *e, char out[ELECTION_TEXT_BYTES])
+{
+    return call_store(e, (struct election_request){.op = OP_GET_CHECKPOINT}, out);
+}
+
+enum err job_write_checkpoint(struct election *e, uint64_t token, const char *text,
+                              char out[ELECTION_TEXT_BYTES])
+{
+    return call_store(
+        e, (struct election_request){.op = OP_SET_CHECKPOINT, .token = token, .checkpoint = str_of(text)},
+        out);
+}
+
+void job_demote(struct election *e, int64_t ms)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    e->failover.demoted_until = mono_add_ms(clock_mono(&clock_system), ms);
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
+static void on_retire(struct loop *loop, struct loop_message *message)
+{
+    struct election *e = CONTAINER_OF(message, struct election, retire);
+    (void)pthread_mutex_lock(&e->lock);
+    failover_close(&e->failover, loop_now(loop));
+    (void)pthread_mutex_unlock(&e->lock);
+    engine_touch(e);
+}
+
+void job_retire(struct election *e)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    if (!e->deaf) {
+        e->retire.deliver = on_retire;
+        loop_post(e->loop, &e->retire);
+    }
+    (void)pthread_mutex_unlock(&e->lock);
+}

@@ -1,0 +1,31 @@
+/* Extensions of libelection for `electctl run`. Not part of the public ABI. Call them from one thread, outside callbacks. */
+#ifndef EA_CLIENT_JOB_H
+#define EA_CLIENT_JOB_H
+
+#include "base/error.h"
+#include "election.h"
+
+struct job_status {
+    bool failing;                     /* the store is down, or the last request failed */
+    bool permanent;                   /* the failure dates from startup, and retrying cannot fix it */
+    bool held;                        /* another process holds the lease */
+    bool handing_over;                /* the last leadership ended in favor of another candidate */
+    bool readmitting;                 /* a Redis node is about to rejoin the quorum */
+    char leader[ELECTION_NAME_BYTES]; /* empty: unknown */
+    char why[ELECTION_TEXT_BYTES];
+};
+
+void job_status(struct election *e, struct job_status *out);
+
+/* Both block for up to 3 seconds. On failure, `out` receives the reason. EA_NOT_FOUND from a read: there is no checkpoint. */
+enum err job_read_checkpoint(struct election *e, char out[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+enum err job_write_checkpoint(struct election *e, uint64_t token, const char *text,
+                              char out[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+
+/* For this long, the node does not preempt a leader. It can still win a vacant election. */
+void job_demote(struct election *e, int64_t ms);
+
+/* Resigns and stops campaigning, but keeps the store open until election_close(). Call it at most once. */
+void job_retire(struct election *e);
+
+#endif

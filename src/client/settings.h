@@ -1,0 +1,43 @@
+/* A validated copy of struct election_config (config.c), and the store that it selects (drivers.c). */
+#ifndef EA_CLIENT_SETTINGS_H
+#define EA_CLIENT_SETTINGS_H
+
+#include "client/at_agent.h"
+#include "client/failover.h"
+#include "core/names.h"
+#include "election.h"
+#include "store/redis/options.h"
+
+struct election_settings {
+    char project[ELECTION_NAME_BYTES];
+    char node_id[ELECTION_NAME_BYTES];
+    char kind[KIND_BYTES_MAX + 1];
+    char prefix[ELECTION_NAME_BYTES];
+    struct failover_settings failover; /* without seed and hooks */
+    char metadata[METADATA_BYTES_MAX + 1];
+    const struct store_ops *driver;
+    const void *driver_options; /* one of the members below */
+    bool by_agent;
+    struct at_agent_options agent; /* the program's texts, during election_run() */
+    struct redis_options redis;    /* without agent */
+    const char *urls[15];
+    char *url_text;    /* owned */
+    char *server_name; /* owned */
+    bool own_loop;
+    struct election_config program; /* its callbacks; texts are not looked at after the run */
+};
+
+/* Errors begin with the name of the invalid field. `out` points into itself and must not be moved. */
+enum err settings_load(struct election_settings *out, const struct election_config *config,
+                       struct error *error) EA_MUST_CHECK;
+void settings_fini(struct election_settings *settings);
+
+/* The part of settings_load() that selects a driver by URL scheme and fills in its options. */
+enum err drivers_select(struct election_settings *out, const struct election_config *config,
+                        struct error *error) EA_MUST_CHECK;
+
+/* Opens the selected store. The configuration's strings must still be valid. */
+enum err drivers_open(struct store **out, const struct election_settings *settings,
+                      struct store_options options, struct error *error) EA_MUST_CHECK;
+
+#endif

@@ -1,0 +1,26 @@
+/* Encodes election requests for the agent's HTTP API. */
+#ifndef EA_REMOTE_ENCODE_H
+#define EA_REMOTE_ENCODE_H
+
+#include "base/buf.h"
+#include "core/request.h"
+
+/* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
+struct remote_fields {
+    int64_t wait_ms;           /* campaign: long poll */
+    int64_t waited_ms;         /* campaign: duration of the candidacy so far */
+    bool exclusive;            /* campaign: never adopt a lease of another process with the same name */
+    bool preemptible;          /* renewal: send the priority, so that the response can name a successor */
+    int64_t retries;           /* renewal */
+    int64_t retry_interval_ms; /* renewal */
+    int64_t drain_ms;          /* handover */
+};
+
+/* Appends "/ROOT/KIND/ELECTION", escaped. An empty election is omitted. */
+void remote_encode_path(struct buf *path, const char *root, struct str kind, struct str election);
+
+/* Appends the path and the body, if any, and returns the HTTP method. Not for paged operations. */
+const char *remote_encode(const struct election_request *request, const struct remote_fields *fields,
+                          struct buf *path, struct buf *json);
+
+#endif
