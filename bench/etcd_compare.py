@@ -28,6 +28,7 @@ class Etcd:
         sys.path.append(tmp)
         self.pb: Any = importlib.import_module("etcd_pb2")
         url, peer = (f"http://127.0.0.1:{common.free_port()}" for _ in range(2))
+        self.url = url
         self.process = subprocess.Popen(
             ["etcd", "--data-dir", f"{tmp}/etcd", "--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer,
              "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

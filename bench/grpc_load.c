@@ -76,7 +76,7 @@ static const struct load_request *next(void *user, unsigned client)
             load_add_number(&message, 3, plan->term);
         }
         buf_fini(&request->bytes);
-        load_grpc(request, method, buf_str(&message));
+        load_grpc(request, method, buf_str(&message), NULL);
         buf_fini(&message);
     }
     plan->asked++;

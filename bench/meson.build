@@ -9,4 +9,4 @@ executable(
 # What bench/run.py --only live compares holders with.
 executable('echo', 'echo.c')
 # The load of bench/run.py --only redis.
-executable('grpc_load', 'grpc_load.c', electctl_load, dependencies: base_dep, include_directories: src_inc)
+executable('grpc_load', 'grpc_load.c', electctl_load, dependencies: [net_dep, ssl_dep, base_dep], include_directories: src_inc)

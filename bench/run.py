@@ -2,7 +2,7 @@
 """One table: the agent beside nginx, measured in turn in the same run.
 
     bench/run.py                      everything, about half an hour
-    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd
+    bench/run.py --seconds 5 --rounds 3 --only http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd,run
 
 nginx answers `return 200` with one worker: about the least that a server can do for a request. Each case runs in rounds, ours and
 nginx's in turn, and the medians are printed, so that a machine whose speed drifts does not favour one of them. CPU is user + system time
@@ -32,6 +32,7 @@ import library
 import live
 import own_load
 import redis_store
+import run_overhead
 from common import CONNECTIONS, Agent, Nginx, h2load, measure, report_limit, resident, wait_for, wrk
 
 
@@ -345,7 +346,7 @@ def main():
     parser.add_argument("--runs", type=int, default=200, help="failover, handover, library, etcd: failovers of each kind")
     parser.add_argument("--live-runs", type=int, default=500, help="live: the same")
     parser.add_argument("--cases", default="", help="redis: only cases with this in their name")
-    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd")
+    parser.add_argument("--only", default="http,grpc,memory,loops,leases,redis,failover,handover,live,library,load,flood,etcd,run")
     options = parser.parse_args()
     wanted = options.only.split(",")
     tmp = tempfile.mkdtemp(prefix="election-agent-bench-")
@@ -390,6 +391,8 @@ def main():
             flood.bench(make_agent, options, tmp)
         if "etcd" in wanted:
             etcd_compare.bench(make_agent, options, tmp)
+        if "run" in wanted:
+            run_overhead.bench(make_agent, options, tmp)
     finally:
         for agent in running:
             if agent.process is not None and agent.process.poll() is None:

@@ -26,7 +26,7 @@ MAY_USE: dict[str, list[str]] = {
     "remote": ["http", "net", "core", "base"],
     "client": ["remote", "http", "store/redis", "store", "net", "core", "base"],
     "elector": ["remote", "kube", "http", "net", "config", "core", "base"],
-    "electctl": ["store/redis", "remote", "http", "net", "config", "core", "base"],
+    "electctl": ["client", "store/redis", "store", "remote", "http", "net", "config", "core", "base"],
     "agent": ["api", "auth", "store", "kube", "http", "net", "config", "metrics", "core", "base"],
 }
 

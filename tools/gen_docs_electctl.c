@@ -1,5 +1,4 @@
-/* Writes the commands and options of docs/man/electctl.1 from their tables. A program of its own, since electctl has libelection
- * inside, whose functions are called like some of the agent's. */
+/* Writes the commands and options of docs/man/electctl.1 from their tables. */
 #include "electctl/command.h"
 #include "gen_docs.h"
 
@@ -46,19 +45,21 @@ static enum err write_commands(struct buf *out)
             add(out, " Ar ");
             gen_docs_man_name(out, command->arguments);
         }
-        buf_format(&words, "%s.", command->summary);
+        buf_format(&words, "%s.%s", command->summary, command->store ? " Accepts the store options." : "");
         add(out, "\n");
         gen_docs_man_text(out, buf_str(&words));
         buf_fini(&words);
         if (command > commands && command->options == command[-1].options &&
             command->options->value.key != NULL) {
-            buf_format(out, "It has the options of\n.Ic %s .\n", command[-1].name);
+            buf_format(out, "Accepts the same options as\n.Ic %s .\n", command[-1].name);
         } else if (command->options->value.key != NULL) {
             options(out, command->options);
         }
     }
-    add(out, ".El\n.Pp\nOptions of all commands:\n");
+    add(out, ".El\n.Pp\nGlobal options:\n");
     options(out, options_shared);
+    add(out, ".Pp\nStore options:\n");
+    options(out, options_store);
     return EA_OK;
 }
 

@@ -19,25 +19,27 @@ static const struct config_word output_words[] = {{"text", OUTPUT_TEXT, false},
 const struct option options_none[] = {OPTION_END(struct shared)};
 
 const struct option options_shared[] = {
-    OPTION(TEXT, struct shared, host, 'h', "host", "HOST:PORT", "localhost:8080", "where an agent answers",
+    OPTION(TEXT, struct shared, host, 'h', "host", "HOST:PORT", "localhost:8080",
+           "Agent addresses, separated by commas. Use https://HOST:PORT for TLS",
            .variable = "ELECTCTL_HOST"),
-    OPTION(TEXT, struct shared, kind, 'k', "kind", "KIND", "default", "the kind of the election"),
-    OPTION(ENUM(output), struct shared, output, 'o', "output", "FORMAT", "text",
-           "for people, or for programs", .words = output_words),
+    OPTION(TEXT, struct shared, kind, 'k', "kind", "KIND", "default", "Kind (namespace) of the election"),
+    OPTION(ENUM(output), struct shared, output, 'o', "output", "FORMAT", "text", "Output format",
+           .words = output_words),
     OPTION(PATH, struct shared, tls_ca, 0, "tls-ca", "FILE", NULL,
-           "trusts these authorities at https:// and rediss:// addresses, instead of the system's",
+           "CA certificates for https:// and rediss://, instead of the system's",
            .variable = "ELECTCTL_TLS_CA"),
-    OPTION(PATH, struct shared, tls_cert, 0, "tls-cert", "FILE", NULL, "the certificate that is shown there",
+    OPTION(PATH, struct shared, tls_cert, 0, "tls-cert", "FILE", NULL, "Client certificate for mutual TLS",
            .variable = "ELECTCTL_TLS_CERT"),
-    OPTION(PATH, struct shared, tls_key, 0, "tls-key", "FILE", NULL, "its key",
+    OPTION(PATH, struct shared, tls_key, 0, "tls-key", "FILE", NULL, "Private key of the client certificate",
            .variable = "ELECTCTL_TLS_KEY"),
     OPTION(TEXT, struct shared, bearer, 0, "bearer", "TOKEN", NULL,
-           "shown to whoever guards the agents; better as a variable", .variable = "ELECTCTL_BEARER"),
+           "Bearer token. Prefer the variable: other local users can see arguments",
+           .variable = "ELECTCTL_BEARER"),
     OPTION_END(struct shared)};
 
 const struct command commands[] = {
-#define C(name, function, options, least, most, arguments, summary) \
-    {name, command_##function, options_##options, least, most, arguments, summary},
+#define C(name, function, options, store, least, most, arguments, summary, example) \
+    {name, command_##function, options_##options, store, least, most, arguments, summary, example},
 #include "electctl/commands.def"
 #undef C
     {.name = NULL}};
@@ -62,13 +64,10 @@ int command_fail(const struct error *error)
 
 int command_print(struct buf *text, int code)
 {
-    size_t written = text->n > 0 ? fwrite(text->p, 1, text->n, stdout) : 0;
-    bool failed = written != text->n || fflush(stdout) != 0;
-    buf_fini(text);
-    if (failed) {
-        fprintf(stderr, "electctl: cannot write to standard output: %s\n", strerror(errno));
-        return err_exit(EA_IO);
+    if (text->n > 0) {
+        (void)fwrite(text->p, 1, text->n, stdout);
     }
+    buf_fini(text);
     return code;
 }
 
@@ -124,10 +123,10 @@ enum err command_unknown(char *const *words, struct error *error)
     if (near != NULL) {
         err = error_set(error, EA_CONFIG, "%s: no such command; did you mean electctl %s?", shown, near);
     } else if (second.n > 0) {
-        err = error_set(error, EA_CONFIG, "%s: no such command; behind %s stands one of %.*s", shown,
+        err = error_set(error, EA_CONFIG, "%s: no such command; %s must be followed by one of %.*s", shown,
                         words[0], STR_ARG(buf_str(&second)));
     } else {
-        err = error_set(error, EA_CONFIG, "%s: no such command; electctl --help lists them", shown);
+        err = error_set(error, EA_CONFIG, "%s: no such command; see electctl --help", shown);
     }
     buf_fini(&typed);
     buf_fini(&second);
@@ -137,13 +136,18 @@ enum err command_unknown(char *const *words, struct error *error)
 static enum err check_words(const struct call *call, struct error *error)
 {
     const struct command *command = call->command;
+    uint64_t store = call->options[OPTIONS_STORE].given;
+    if (!command->store && store != 0) {
+        return error_set(error, EA_CONFIG, "--%s: not supported by electctl %s; use --host with an agent",
+                         options_store[__builtin_ctzll(store)].value.key, command->name);
+    }
     if (call->n_words < command->least) {
-        return error_set(error, EA_CONFIG, "%s wants more: electctl %s %s", command->name, command->name,
-                         command->arguments);
+        return error_set(error, EA_CONFIG, "%s: missing argument; usage: electctl %s %s", command->name,
+                         command->name, command->arguments);
     }
     for (int i = 0; i < call->n_words && command->most >= 0; i++) { /* else they are somebody else's */
         if (call->words[i][0] == '\0') {
-            return error_set(error, EA_CONFIG, "an argument is empty: electctl %s %s", command->name,
+            return error_set(error, EA_CONFIG, "empty argument; usage: electctl %s %s", command->name,
                              command->arguments);
         }
         if (!str_is_utf8(str_of(call->words[i]))) { /* JSON has no other text */
@@ -153,8 +157,8 @@ static enum err check_words(const struct call *call, struct error *error)
     if (command->most >= 0 && call->n_words > command->most) {
         char shown[SHOWN_BYTES];
         str_escape(str_of(call->words[command->most]), shown, sizeof shown);
-        return error_set(error, EA_CONFIG, "\"%s\" is too much: electctl %s %s", shown, command->name,
-                         command->arguments);
+        return error_set(error, EA_CONFIG, "unexpected argument \"%s\"; usage: electctl %s %s", shown,
+                         command->name, command->arguments);
     }
     return EA_OK;
 }
@@ -169,16 +173,32 @@ static bool ends_options(const struct call *call)
     return call->n_words == 2 && strstr(call->command->arguments, "-- ") != NULL;
 }
 
-/* Everything that is there, in any order; what stands behind "--" is no option. */
-static enum err read_words(struct call *call, struct option_target *shared, struct option_target *own,
-                           char **argv, enum asked *asked, struct error *error)
+/* -h means --host, but without a value it can only be a request for help. */
+static enum asked asked_by(const struct call *call, char *const *words)
 {
-    struct option_target *targets[] = {own, shared}; /* a command's own options come first */
+    if (strcmp(words[0], "--help") == 0 ||
+        (strcmp(words[0], "-h") == 0 && words[1] == NULL && call->n_words == 0)) {
+        return ASKED_HELP;
+    }
+    bool version =
+        strcmp(words[0], "--version") == 0 || (strcmp(words[0], "version") == 0 && call->command == NULL);
+    return version ? ASKED_VERSION : ASKED_COMMAND;
+}
+
+/* Everything that is there, in any order; what stands behind "--" is no option. */
+static enum err read_words(struct call *call, char **argv, enum asked *asked, struct error *error)
+{
+    struct option_target *own = &call->options[OPTIONS_OWN];
+    struct option_target *targets[] = {own, &call->options[OPTIONS_SHARED], &call->options[OPTIONS_STORE]};
     enum err err = EA_OK;
     bool only_words = false;
     *asked = ASKED_COMMAND;
     for (int i = 1; argv[i] != NULL && err == EA_OK; i++) {
         const char *word = argv[i];
+        *asked = only_words ? ASKED_COMMAND : asked_by(call, &argv[i]);
+        if (*asked != ASKED_COMMAND) {
+            return EA_OK;
+        }
         if (only_words || word[0] != '-' || word[1] == '\0') {
             if (call->command != NULL) {
                 call->words[call->n_words++] = argv[i];
@@ -199,10 +219,12 @@ static enum err read_words(struct call *call, struct option_target *shared, stru
             option_free(own);
             *own = option_new(call->command->options);
         } else if (strcmp(word, "--") == 0) {
+            if (call->command != NULL && call->command->run == command_run && call->n_words == 0) {
+                return error_set(error, EA_CONFIG,
+                                 "missing election name before \"--\"; usage: electctl run %s",
+                                 call->command->arguments);
+            }
             only_words = true;
-        } else if (strcmp(word, "--help") == 0 || strcmp(word, "--version") == 0) {
-            *asked = word[2] == 'h' ? ASKED_HELP : ASKED_VERSION;
-            return EA_OK;
         } else {
             err = option_read(targets, ARRAY_LENGTH(targets), argv, &i, error);
         }
@@ -210,13 +232,12 @@ static enum err read_words(struct call *call, struct option_target *shared, stru
     return err;
 }
 
-static int run(struct call *call, struct option_target *shared, struct option_target *own, char **argv,
-               char **env)
+static int run(struct call *call, char **argv, char **env)
 {
     struct error error = ERROR_NONE;
     struct buf text = BUF_EMPTY;
     enum asked asked;
-    enum err err = read_words(call, shared, own, argv, &asked, &error);
+    enum err err = read_words(call, argv, &asked, &error);
     if (err != EA_OK) {
         return command_fail(&error);
     }
@@ -232,25 +253,28 @@ static int run(struct call *call, struct option_target *shared, struct option_ta
         return command_print(&text, asked == ASKED_HELP ? OUTCOME_YES : OUTCOME_WRONG_USE);
     }
     err = check_words(call, &error);
-    if (err == EA_OK) {
-        err = option_complete(shared, env, &error);
+    for (unsigned i = 0; i < OPTIONS_COUNT && err == EA_OK; i++) {
+        err = option_complete(&call->options[i], env, &error);
     }
-    if (err == EA_OK) {
-        err = option_complete(own, env, &error);
-    }
-    call->shared = shared->values;
-    call->own = own->values;
+    call->shared = call->options[OPTIONS_SHARED].values;
+    call->own = call->options[OPTIONS_OWN].values;
     return err == EA_OK ? call->command->run(call) : command_fail(&error);
 }
 
 int command_main(int argc, char **argv, char **env)
 {
-    struct option_target shared = option_new(options_shared);
-    struct option_target own = option_new(options_none);
-    struct call call = {.words = mem_zalloc(((size_t)argc + 1) * sizeof(char *))};
-    int code = run(&call, &shared, &own, argv, env);
-    option_free(&own);
-    option_free(&shared);
+    struct call call = {
+        .options = {option_new(options_none), option_new(options_shared), option_new(options_store)},
+        .words = mem_zalloc(((size_t)argc + 1) * sizeof(char *))};
+    int code = run(&call, argv, env);
+    for (unsigned i = 0; i < OPTIONS_COUNT; i++) {
+        option_free(&call.options[i]);
+    }
     mem_free(call.words);
+    int errnum = fflush(stdout) != 0 ? errno : EIO;
+    if (ferror(stdout)) {
+        fprintf(stderr, "electctl: cannot write to standard output: %s\n", strerror(errnum));
+        return err_exit(EA_IO);
+    }
     return code;
 }

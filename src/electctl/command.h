@@ -35,7 +35,10 @@ struct shared {
     char *bearer; /* a token that is shown to agents */
 };
 
+enum { OPTIONS_OWN, OPTIONS_SHARED, OPTIONS_STORE, OPTIONS_COUNT };
+
 struct call {
+    struct option_target options[OPTIONS_COUNT];
     const struct command *command;
     const struct shared *shared;
     const void *own; /* the struct of the command's own options */
@@ -47,14 +50,17 @@ struct command {
     const char *name;                    /* also of two words: "elect leader" */
     int (*run)(const struct call *call); /* returns the exit code */
     const struct option *options;
-    int least; /* words behind its name */
-    int most;  /* -1: any number */
+    bool store; /* accepts options_store */
+    int least;  /* words behind its name */
+    int most;   /* -1: any number */
     const char *arguments;
     const char *summary;
+    const char *example;
 };
 
 extern const struct command commands[]; /* ends with .name NULL */
 extern const struct option options_shared[];
+extern const struct option options_store[];
 
 /* The command that the words begin with, and how many of them are its name; NULL: none. */
 const struct command *command_find(char *const *words, int *used);
@@ -68,11 +74,11 @@ int command_main(int argc, char **argv, char **env);
 /* "electctl: words" on standard error; the exit code that belongs to the error. */
 int command_fail(const struct error *error);
 
-/* Writes the text to standard output and frees it: `code`, or another exit code where that failed. */
+/* Writes the text to standard output and frees it. Returns `code`; command_main() reports write errors. */
 int command_print(struct buf *text, int code);
 
-#define C(name, function, options, least, most, arguments, summary) \
-    extern const struct option options_##options[];                 \
+#define C(name, function, options, store, least, most, arguments, summary, example) \
+    extern const struct option options_##options[];                                 \
     int command_##function(const struct call *call);
 #include "electctl/commands.def"
 #undef C

@@ -39,6 +39,7 @@ static const struct option *find_option(const struct option *table, const char *
 static const struct option *option_of(const struct typed *typed, const char *word)
 {
     const struct option *own = typed->command != NULL ? find_option(typed->command->options, word) : NULL;
+    own = own != NULL ? own : find_option(options_store, word);
     return own != NULL ? own : find_option(options_shared, word);
 }
 
@@ -149,6 +150,9 @@ void completion_add(char *const *words, struct buf *out)
         if (typed.command != NULL) {
             offer_options(out, &typed, typed.command->options);
         }
+        if (typed.command != NULL && typed.command->store) {
+            offer_options(out, &typed, options_store);
+        }
         offer_options(out, &typed, options_shared);
     } else if (typed.command == NULL) {
         offer_commands(out, &typed);
@@ -215,7 +219,7 @@ int command_completion(const struct call *call)
         }
     }
     struct error error;
-    (void)error_set_str(&error, EA_CONFIG, "there is completion for bash, zsh and fish, and none for",
+    (void)error_set_str(&error, EA_CONFIG, "unsupported shell (expected bash, zsh or fish)",
                         str_of(call->words[0]));
     return command_fail(&error);
 }

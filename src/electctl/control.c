@@ -44,7 +44,10 @@ int command_set_status(const struct call *call)
     inquiry_begin(&inquiry, call, 0);
     json_t *body =
         json_pack("{s:s,s:s}", "state", call->words[0], "mode", call->n_words > 1 ? call->words[1] : "");
-    enum outcome outcome = inquiry_ask(&inquiry, "PUT", "/status", body);
+    char *text = json_dumps(body, JSON_COMPACT);
+    enum outcome outcome = inquiry_ask(&inquiry, "PUT", "/status", text);
+    free(text);
+    json_decref(body);
     if (outcome == OUTCOME_YES) {
         outcome = inquiry_ask(&inquiry, "GET", "/status", NULL);
     }
@@ -96,7 +99,7 @@ int command_active_zone(const struct call *call)
     struct inquiry inquiry;
     inquiry_begin(&inquiry, &mine, 0);
     if (inquiry.answer.err == EA_OK) {
-        request_send(&inquiry.agent, "GET", str_of(path.p), NULL, &inquiry.answer);
+        request_send(&inquiry.agent, "GET", str_of(path.p), STR(""), &inquiry.answer);
     }
     json_t *list = NULL;
     struct str zone = zone_of(&inquiry.answer, &list);
@@ -104,7 +107,8 @@ int command_active_zone(const struct call *call)
     if (inquiry.answer.err != EA_OK) {
         outcome = output_failure(&inquiry.answer, call->shared->output);
     } else if (inquiry.answer.status != 200 || zone.n == 0) {
-        (void)error_set(&error, EA_TIMEOUT, "the answer names no zone (status %d)", inquiry.answer.status);
+        (void)error_set(&error, EA_TIMEOUT, "the coordinator's response contains no zone (HTTP %d)",
+                        inquiry.answer.status);
         outcome = (enum outcome)command_fail(&error);
     } else if (call->shared->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:s%}", "active_zone", zone.p, zone.n);

@@ -8,11 +8,17 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/mem.h"
+#include "core/names.h"
+#include "electctl/direct.h"
 #include "electctl/output.h"
+#include "electctl/target.h"
 
 #define PATIENCE_MS \
     INT64_C(10000) /* the agent answers within redis.operation_timeout, 3 s if nobody changed it */
-#define PAGE_SIZE 100
+#define PAGE_SIZE         100
+#define STEP_DOWN_NAME    "electctl/step-down"
+#define STEP_DOWN_TERM_MS 10000
 #define SILENT_MS \
     (CONFIG_HOUR_US / 1000) /* a leader that does not answer may believe in itself for its term */
 
@@ -22,9 +28,16 @@ void inquiry_begin(struct inquiry *inquiry, const struct call *call, int64_t mor
 {
     struct error error = ERROR_NONE;
     *inquiry = (struct inquiry){.call = call, .kind = call->shared->kind};
-    if (request_open(&inquiry->agent, call->shared, str_of(call->shared->host), PATIENCE_MS + more_ms,
-                     &error) != EA_OK) {
-        inquiry->answer = (struct response){.err = error.code, .error = error};
+    struct election_config config = {.store = NULL};
+    enum err err = call->command->store ? target_select(&config, call, NULL, &error) : EA_OK;
+    if (err == EA_OK) {
+        err = config.store != NULL ? direct_open(&inquiry->direct, call, &config, &error)
+                                   : request_open(&inquiry->agent, call->shared, str_of(call->shared->host),
+                                                  PATIENCE_MS + more_ms, &error);
+    }
+    if (err != EA_OK) {
+        inquiry->answer = (struct response){.err = err == EA_INVALID ? EA_CONFIG : err, .result = err};
+        target_translate(call, inquiry->answer.error.text, sizeof error.text, error.text);
     }
 }
 
@@ -32,80 +45,88 @@ int inquiry_end(struct inquiry *inquiry, enum outcome outcome)
 {
     response_fini(&inquiry->answer);
     request_close(&inquiry->agent);
+    if (inquiry->direct != NULL) {
+        direct_close(inquiry->direct);
+    }
     return (int)outcome;
 }
 
-enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, json_t *body)
+enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, const char *body)
 {
     if (inquiry->agent.loop != NULL) {
-        request_send(&inquiry->agent, method, str_of(path), body, &inquiry->answer);
+        request_send(&inquiry->agent, method, str_of(path), str_of(body), &inquiry->answer);
     }
-    json_decref(body);
     return output_failure(&inquiry->answer, inquiry->call->shared->output);
 }
 
-/* About the election that the first word names. */
-static enum outcome ask_election(struct inquiry *inquiry, const char *method, json_t *body)
+enum err inquiry_submit(struct inquiry *inquiry, struct election_request request)
 {
-    struct buf path = BUF_EMPTY;
-    add_path(&path, "election", inquiry->kind, inquiry->call->words[0]);
-    buf_add(&path, "", 1);
-    enum outcome outcome = inquiry_ask(inquiry, method, path.p, body);
-    buf_fini(&path);
-    return outcome;
-}
-
-/* --- what is said --- */
-
-/* Fields of a question: those without a value are left out. */
-static void set_text(json_t *body, const char *name, const char *text)
-{
-    if (text != NULL) {
-        (void)json_object_set_new(body, name, json_string(text));
+    request.kind = str_of(inquiry->kind);
+    request.election = str_of(inquiry->call->words[0]);
+    if (inquiry->direct != NULL) {
+        direct_election(inquiry->direct, &request, &inquiry->fields, &inquiry->answer);
+    } else if (inquiry->agent.loop != NULL) {
+        request_election(&inquiry->agent, &request, &inquiry->fields, &inquiry->answer);
     }
+    return inquiry->answer.result;
 }
 
-/* Of lease.min_term: a number below it was meant in seconds. */
+static enum outcome ask_election(struct inquiry *inquiry, struct election_request request)
+{
+    (void)inquiry_submit(inquiry, request);
+    return output_failure(&inquiry->answer, inquiry->call->shared->output);
+}
+
+/* --- arguments: a parser that returns false has printed the error --- */
+
+/* The lowest possible lease.min_term. A smaller number was meant as seconds. */
 #define TERM_LEAST_MS 100
 
-/* "10s", or milliseconds as the API has them. Whether a term is within the bounds is told by the agent, which knows them. */
-static bool set_term(json_t *body, const char *name, const char *text)
+static bool reject(const char *name, const char *text, const char *expected)
+{
+    char shown[80];
+    (void)str_escape(str_of(text), shown, sizeof shown);
+    (void)fprintf(stderr, "electctl: %s \"%s\": expected %s\n", name, shown, expected);
+    return false;
+}
+
+/* "10s", or milliseconds as in the API. The agent checks the range. */
+static bool parse_ms(const char *name, const char *text, int64_t *ms)
 {
     int64_t us;
-    int64_t ms;
-    bool plain = str_to_i64(str_of(text), &ms);
-    if (!plain && str_to_duration_us(str_of(text), &us)) {
-        plain = us % 1000 == 0;
-        ms = us / 1000;
-    } else if (plain && ms > 0 && ms < TERM_LEAST_MS && strcmp(name, "term") == 0) {
+    if (str_to_duration_us(str_of(text), &us) && us % 1000 == 0) {
+        *ms = us / 1000;
+        return true;
+    }
+    return str_to_i64(str_of(text), ms) || reject(name, text, "a duration such as 10s, or milliseconds");
+}
+
+static bool parse_term(const char *text, int32_t *term_ms)
+{
+    int64_t ms = 0;
+    if (str_to_i64(str_of(text), &ms) && ms > 0 && ms < TERM_LEAST_MS) {
         (void)fprintf(
-            stderr, "electctl: term \"%s\": it has no unit, and would be milliseconds: write %" PRId64 "s\n",
+            stderr,
+            "electctl: term \"%s\": a number without a unit means milliseconds; for seconds, write %" PRId64
+            "s\n",
             text, ms);
         return false;
     }
-    if (!plain) {
-        char shown[80];
-        (void)str_escape(str_of(text), shown, sizeof shown);
-        (void)fprintf(stderr, "electctl: %s \"%s\": expected a duration such as 10s, or milliseconds\n", name,
-                      shown);
+    if (!parse_ms("term", text, &ms)) {
         return false;
     }
-    (void)json_object_set_new(body, name, json_integer(ms));
-    return true;
+    *term_ms = (int32_t)ms;
+    return (ms > 0 && ms <= INT32_MAX) ||
+           reject("term", text, "a positive duration within the agent's lease.max_term");
 }
 
-static bool set_count(json_t *body, const char *name, const char *text)
+static bool parse_token(const char *name, const char *text, uint64_t *token)
 {
-    int64_t count;
-    if (!str_to_i64(str_of(text), &count)) {
-        char shown[80];
-        (void)str_escape(str_of(text), shown, sizeof shown);
-        (void)fprintf(stderr, "electctl: %s \"%s\": expected a whole number\n", name, shown);
-        return false;
-    }
-    (void)json_object_set_new(body, name, json_integer(count));
-    return true;
+    return text == NULL || str_to_u64(str_of(text), token) ||
+           reject(name, text, "a fencing token (an integer)");
 }
+
+/* --- output --- */
 
 /* "NAME SAYS, token 17..., for 9.9 s" */
 static void say_tenure(const struct inquiry *inquiry, const char *name, const char *says)
@@ -143,38 +164,36 @@ struct campaign {
 };
 
 const struct option options_campaign[] = {
-    OPTION(DURATION, struct campaign, wait_us, 'w', "wait", "TIME", "0",
-           "wait for the leader's end, so long at most", .high = INT64_C(3600) * 1000000),
+    OPTION(DURATION, struct campaign, wait_us, 'w', "wait", "TIME", "0", "Maximum time to wait for the lease",
+           .high = INT64_C(3600) * 1000000),
     OPTION(COUNT, struct campaign, priority, 'p', "priority", "NUMBER", "1",
-           "of those who wait the lowest goes first", .high = 1000000),
-    OPTION(TEXT, struct campaign, metadata, 0, "metadata", "TEXT", NULL, "about the candidate", .high = 1024),
+           "Priority among waiting candidates; the lowest number wins", .high = PRIORITY_MAX),
+    OPTION(TEXT, struct campaign, metadata, 0, "metadata", "TEXT", NULL,
+           "Text to store with the lease, such as the leader's address", .high = 1024),
     OPTION(TEXT, struct campaign, past, 0, "past", "TOKEN", NULL,
-           "the highest token that the candidate has given up: never led again"),
+           "Highest fencing token that this candidate has released; such a lease is never resumed"),
     OPTION_END(struct campaign)};
 
 int command_campaign(const struct call *call)
 {
     const struct campaign *own = call->own;
     struct inquiry inquiry;
-    json_t *body = json_object();
-    set_text(body, "candidate", call->words[1]);
-    set_text(body, "metadata", own->metadata);
-    set_text(body, "past", own->past);
-    (void)json_object_set_new(body, "priority", json_integer(own->priority));
-    (void)json_object_set_new(body, "wait", json_integer(own->wait_us / 1000));
-    if (!set_term(body, "term", call->words[2])) {
-        json_decref(body);
+    struct election_request request = {.op = OP_CAMPAIGN,
+                                       .candidate = str_of(call->words[1]),
+                                       .priority = (int32_t)own->priority,
+                                       .metadata = str_of(own->metadata)};
+    if (!parse_term(call->words[2], &request.term_ms) || !parse_token("--past", own->past, &request.past)) {
         return OUTCOME_WRONG_USE;
     }
     inquiry_begin(&inquiry, call, own->wait_us / 1000);
-    enum outcome outcome = ask_election(&inquiry, "POST", body);
+    inquiry.fields.wait_ms = own->wait_us / 1000;
+    enum outcome outcome = ask_election(&inquiry, request);
     if (outcome == OUTCOME_YES) {
         bool elected = response_is(&inquiry.answer, "elected");
         const char *leader = response_text(&inquiry.answer, "leader");
         outcome = elected ? OUTCOME_YES : OUTCOME_NO;
         if (!elected && leader[0] == '\0' && call->shared->output != OUTPUT_JSON) {
-            (void)puts(
-                "not elected, and nobody is known to lead"); /* the agent stands by, or two were equal */
+            (void)puts("not elected; no leader is known"); /* the agent stands by, or two were equal */
         } else {
             say_answer(&inquiry, leader, elected ? "is elected" : "leads");
         }
@@ -190,16 +209,17 @@ struct tenure {
     int64_t drain_us;
 };
 
-const struct option options_tenure[] = {
-    OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL, "only this tenure"),
-    OPTION_END(struct tenure)};
+const struct option options_tenure[] = {OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL,
+                                               "Fail unless the lease has this fencing token"),
+                                        OPTION_END(struct tenure)};
 
 const struct option options_handover[] = {
-    OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL, "only this tenure"),
+    OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL,
+           "Fail unless the lease has this fencing token"),
     OPTION(TEXT, struct tenure, from, 'f', "from", "LEADER", NULL,
-           "only if this one leads; without it whoever leads is overridden"),
+           "Fail unless this candidate is the leader"),
     OPTION(DURATION, struct tenure, drain_us, 0, "drain", "TIME", "0",
-           "for which the leader may finish its work first; 0: it is overridden at once",
+           "Time for the leader to stop its work. With 0, the two leaders can overlap",
            .high = CONFIG_HOUR_US),
     OPTION_END(struct tenure)};
 
@@ -207,19 +227,22 @@ int command_extend(const struct call *call)
 {
     const struct tenure *own = call->own;
     struct inquiry inquiry;
-    json_t *body = json_object();
-    set_text(body, "leader", call->words[1]);
-    set_text(body, "token", own->token);
-    if (!set_term(body, "term", call->words[2]) ||
-        (call->n_words > 3 && !set_count(body, "retries", call->words[3])) ||
-        (call->n_words > 4 && !set_term(body, "retry_interval", call->words[4]))) {
-        json_decref(body);
+    struct election_request request = {.op = OP_EXTEND, .candidate = str_of(call->words[1])};
+    struct remote_fields fields = {.retries = 0};
+    if (call->n_words > 3 && !str_to_i64(str_of(call->words[3]), &fields.retries)) {
+        (void)reject("retries", call->words[3], "an integer");
+        return OUTCOME_WRONG_USE;
+    }
+    if (!parse_term(call->words[2], &request.term_ms) ||
+        !parse_token("--token", own->token, &request.token) ||
+        (call->n_words > 4 && !parse_ms("retry_interval", call->words[4], &fields.retry_interval_ms))) {
         return OUTCOME_WRONG_USE;
     }
     inquiry_begin(&inquiry, call, INT64_C(40000)); /* ten retries of 3 s, and a second between them */
-    enum outcome outcome = ask_election(&inquiry, "PATCH", body);
+    inquiry.fields = fields;
+    enum outcome outcome = ask_election(&inquiry, request);
     if (outcome == OUTCOME_YES) {
-        say_answer(&inquiry, call->words[1], "leads on");
+        say_answer(&inquiry, call->words[1], "has renewed");
     }
     return inquiry_end(&inquiry, outcome);
 }
@@ -228,11 +251,12 @@ int command_resign(const struct call *call)
 {
     const struct tenure *own = call->own;
     struct inquiry inquiry;
-    json_t *body = json_object();
-    set_text(body, "leader", call->words[1]);
-    set_text(body, "token", own->token);
+    struct election_request request = {.op = OP_RESIGN, .candidate = str_of(call->words[1])};
+    if (!parse_token("--token", own->token, &request.token)) {
+        return OUTCOME_WRONG_USE;
+    }
     inquiry_begin(&inquiry, call, 0);
-    enum outcome outcome = ask_election(&inquiry, "DELETE", body);
+    enum outcome outcome = ask_election(&inquiry, request);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
         output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) {
@@ -248,20 +272,60 @@ int command_handover(const struct call *call)
 {
     const struct tenure *own = call->own;
     struct inquiry inquiry;
-    json_t *body = json_object();
-    set_text(body, "leader", call->words[1]);
-    set_text(body, "token", own->token);
-    set_text(body, "from", own->from);
-    if (!set_term(body, "term", call->words[2])) {
-        json_decref(body);
+    struct election_request request = {
+        .op = OP_HANDOVER, .candidate = str_of(call->words[1]), .from = str_of(own->from)};
+    if (!parse_term(call->words[2], &request.term_ms) ||
+        !parse_token("--token", own->token, &request.token)) {
         return OUTCOME_WRONG_USE;
     }
-    (void)json_object_set_new(body, "drain", json_integer(own->drain_us / 1000));
     inquiry_begin(&inquiry, call, own->drain_us > 0 ? own->drain_us / 1000 + SILENT_MS : 0);
-    enum outcome outcome = ask_election(&inquiry, "PUT", body);
+    inquiry.fields.drain_ms = own->drain_us / 1000;
+    enum outcome outcome = ask_election(&inquiry, request);
     if (outcome == OUTCOME_YES) {
         say_answer(&inquiry, call->words[1], "leads now");
     }
+    return inquiry_end(&inquiry, outcome);
+}
+
+const struct option options_step_down[] = {OPTION(TEXT, struct tenure, from, 'f', "from", "LEADER", NULL,
+                                                  "Fail unless this candidate is the leader"),
+                                           OPTION(DURATION, struct tenure, drain_us, 0, "drain", "TIME",
+                                                  "10s", "Time for the leader to stop its work",
+                                                  .low = CONFIG_MS_US, .high = CONFIG_HOUR_US),
+                                           OPTION_END(struct tenure)};
+
+/* A drained handover to a placeholder, which then resigns. Every client that supports handovers supports this too. */
+int command_step_down(const struct call *call)
+{
+    const struct tenure *own = call->own;
+    struct inquiry inquiry;
+    inquiry_begin(&inquiry, call, own->drain_us / 1000 + SILENT_MS);
+    enum outcome outcome = ask_election(&inquiry, (struct election_request){.op = OP_GET});
+    if (outcome != OUTCOME_YES) {
+        return inquiry_end(&inquiry, outcome);
+    }
+    char *leader = mem_text(str_of(own->from != NULL ? own->from : response_text(&inquiry.answer, "leader")));
+    inquiry.fields.drain_ms = own->drain_us / 1000;
+    outcome = ask_election(&inquiry, (struct election_request){.op = OP_HANDOVER,
+                                                               .candidate = STR(STEP_DOWN_NAME),
+                                                               .from = str_of(leader),
+                                                               .term_ms = STEP_DOWN_TERM_MS});
+    inquiry.fields.drain_ms = 0;
+    if (outcome == OUTCOME_YES) {
+        outcome = ask_election(&inquiry,
+                               (struct election_request){.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME)});
+    }
+    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
+        json_t *value = json_pack("{s:o}", "previous", output_json_string(str_of(leader)));
+        output_json(value);
+        json_decref(value);
+    } else if (outcome == OUTCOME_YES) {
+        struct buf line = BUF_EMPTY;
+        output_escape(&line, leader);
+        buf_format(&line, " has stepped down\n");
+        (void)command_print(&line, OUTCOME_YES);
+    }
+    mem_free(leader);
     return inquiry_end(&inquiry, outcome);
 }
 
@@ -271,7 +335,7 @@ int command_leader(const struct call *call)
 {
     struct inquiry inquiry;
     inquiry_begin(&inquiry, call, 0);
-    enum outcome outcome = ask_election(&inquiry, "GET", NULL);
+    enum outcome outcome = ask_election(&inquiry, (struct election_request){.op = OP_GET});
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
         output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) { /* the name alone, as scripts want it */
@@ -289,8 +353,7 @@ static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *pa
 {
     struct buf next = BUF_EMPTY;
     const char *token = response_text(&inquiry->answer, "next_page_token");
-    buf_format(&next, "/elections/");
-    http_escape(&next, str_of(inquiry->kind));
+    remote_encode_path(&next, "elections", str_of(inquiry->kind), STR(""));
     buf_format(&next, "?page_size=%d", PAGE_SIZE);
     if (token[0] != '\0') {
         buf_format(&next, "&page_token=");
@@ -308,15 +371,22 @@ static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *pa
 
 static void print_leaders(const json_t *all)
 {
-    struct output_table table = {.columns = 3};
+    struct output_table table = {.columns = 4};
     size_t i;
     json_t *one;
-    output_table_heads(&table, (const char *const[]){"ELECTION", "LEADER", "TOKEN"});
+    bool metadata = false;
+    json_array_foreach(all, i, one)
+    {
+        metadata = metadata || json_string_length(json_object_get(one, "metadata")) > 0;
+    }
+    output_table_heads(&table,
+                       (const char *const[]){"ELECTION", "LEADER", "TOKEN", metadata ? "METADATA" : ""});
     json_array_foreach(all, i, one)
     {
         output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "election")));
         output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "name")));
         output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "token")));
+        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "metadata")));
     }
     output_table_print(&table, stdout);
 }

@@ -8,6 +8,8 @@ struct inquiry {
     const struct call *call;
     const char *kind;
     struct request_client agent;
+    struct direct *direct; /* used instead of `agent`; may be NULL */
+    struct remote_fields fields;
     struct response answer;
 };
 
@@ -15,8 +17,11 @@ struct inquiry {
  * question. */
 void inquiry_begin(struct inquiry *inquiry, const struct call *call, int64_t more_ms);
 
-/* Takes `body` (NULL: none). What is wrong is told. */
-enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, json_t *body);
+/* Sends a request to the agent and reports a failure. `body` may be NULL. */
+enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, const char *body);
+
+/* Submits a request for the election that the first argument names, to the agent or the store. Prints nothing. */
+enum err inquiry_submit(struct inquiry *inquiry, struct election_request request);
 
 int inquiry_end(struct inquiry *inquiry, enum outcome outcome);
 

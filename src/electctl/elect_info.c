@@ -1,10 +1,12 @@
-/* electctl elect info, pods: what agents know as a whole. */
+/* electctl elect info, options and pods. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
+#include "base/mem.h"
 #include "electctl/elect.h"
 #include "electctl/output.h"
+#include "electctl/run/once_per.h"
 
 /* --- info --- */
 
@@ -41,17 +43,26 @@ static void add_moment(struct output_table *table, const char *label, const char
     }
 }
 
+static const char *const option_names[] = {"fail_back_delay", "min_tenure", "lock_delay"};
+
 /* Those of the election that are set. */
 static void add_options(struct output_table *table, const struct response *answer)
 {
-    static const char *const names[] = {"fail_back_delay", "min_tenure", "lock_delay"};
     char span[OUTPUT_DURATION_BYTES];
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        int64_t ms = response_number(answer, names[i]);
+    for (size_t i = 0; i < ARRAY_LENGTH(option_names); i++) {
+        int64_t ms = response_number(answer, option_names[i]);
         if (ms > 0) {
-            output_table_add(table, SHADE_FAINT, names[i]);
+            output_table_add(table, SHADE_FAINT, option_names[i]);
             output_table_add(table, SHADE_PLAIN, output_duration_ms(ms, span));
         }
+    }
+}
+
+static void add_text(struct output_table *table, const char *label, const char *text)
+{
+    if (text[0] != '\0') {
+        output_table_add(table, SHADE_FAINT, label);
+        output_table_add(table, SHADE_PLAIN, text);
     }
 }
 
@@ -66,20 +77,26 @@ static void print_tenure(const struct response *answer)
     output_table_add(&table, SHADE_PLAIN, response_text(answer, "kind"));
     output_table_add(&table, SHADE_FAINT, "leader");
     if (leader[0] == '\0') {
-        output_table_add(&table, SHADE_BAD, "nobody");
+        output_table_add(&table, SHADE_BAD, "none");
     } else {
         output_table_add(&table, SHADE_GOOD, leader);
         output_table_add(&table, SHADE_FAINT, "token");
         output_table_add(&table, SHADE_PLAIN, response_text(answer, "token"));
-        output_table_add(&table, SHADE_FAINT, "ends in");
+        output_table_add(&table, SHADE_FAINT, "expires in");
         output_table_add(&table, SHADE_PLAIN,
                          output_duration_ms(response_number(answer, "expires_in"), span));
         output_table_add(&table, SHADE_FAINT, "term");
         output_table_add(&table, SHADE_PLAIN, output_duration_ms(response_number(answer, "term"), span));
         add_moment(&table, "elected", response_text(answer, "elected_at"));
-        add_moment(&table, "extended", response_text(answer, "renewed_at"));
+        add_moment(&table, "renewed", response_text(answer, "renewed_at"));
     }
+    add_text(&table, "metadata", response_text(answer, "metadata"));
     add_options(&table, answer);
+    const json_t *success = json_object_get(answer->json, "last_success");
+    add_moment(&table, "last success", text_of(success, "finished_at"));
+    add_moment(&table, "  invoked", text_of(success, "invoked_at"));
+    add_text(&table, "  host", text_of(success, "host"));
+    add_text(&table, "  candidate", text_of(success, "candidate"));
     output_table_print(&table, stdout);
 }
 
@@ -113,7 +130,7 @@ static void print_events(const json_t *events)
     if (n == 0) {
         return;
     }
-    output_table_heads(&table, (const char *const[]){"WHEN", "WHAT", "WHO", "TOKEN"});
+    output_table_heads(&table, (const char *const[]){"TIME", "EVENT", "CANDIDATE", "TOKEN"});
     for (size_t i = n > EVENTS_SHOWN ? n - EVENTS_SHOWN : 0; i < n; i++) {
         const json_t *one = json_array_get(events, i);
         output_table_add(&table, SHADE_PLAIN, text_of(one, "at"));
@@ -125,15 +142,39 @@ static void print_events(const json_t *events)
     output_table_print(&table, stdout);
 }
 
+/* Adds the record of --once-per to the response. It outlives everything else that is known about an election. */
+static void add_last_success(struct inquiry *inquiry)
+{
+    struct response info = inquiry->answer;
+    inquiry->answer = (struct response){.json = NULL};
+    enum err err = inquiry_submit(inquiry, (struct election_request){.op = OP_GET_CHECKPOINT});
+    if (err_retryable(err)) { /* omitting the record would suggest that the job has never succeeded */
+        response_fini(&info);
+        return;
+    }
+    time_t invoked;
+    json_t *success = once_per_parse(str_of(response_text(&inquiry->answer, "value")), &invoked);
+    if (success != NULL && info.result == EA_NOT_FOUND) {
+        response_fini(&info);
+        info.json = json_pack("{s:s,s:s,s:s}", "kind", inquiry->kind, "election", inquiry->call->words[0],
+                              "leader", "");
+    }
+    if (success != NULL) {
+        (void)json_object_set_new(info.json, "last_success", success);
+    }
+    response_fini(&inquiry->answer);
+    inquiry->answer = info;
+}
+
 int command_info(const struct call *call)
 {
     struct inquiry inquiry;
-    struct buf path = BUF_EMPTY;
     inquiry_begin(&inquiry, call, 0);
-    add_path(&path, "elections", inquiry.kind, call->words[0]);
-    buf_add(&path, "", 1);
-    enum outcome outcome = inquiry_ask(&inquiry, "GET", path.p, NULL);
-    buf_fini(&path);
+    enum err err = inquiry_submit(&inquiry, (struct election_request){.op = OP_INFO});
+    if (err == EA_OK || err == EA_NOT_FOUND) {
+        add_last_success(&inquiry);
+    }
+    enum outcome outcome = output_failure(&inquiry.answer, call->shared->output);
     if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
         output_json(inquiry.answer.json);
     } else if (outcome == OUTCOME_YES) {
@@ -142,6 +183,63 @@ int command_info(const struct call *call)
         print_events(json_object_get(inquiry.answer.json, "events"));
     }
     return inquiry_end(&inquiry, outcome);
+}
+
+/* --- options --- */
+
+struct election_options {
+    int64_t us[ARRAY_LENGTH(option_names)];
+};
+
+const struct option options_election[] = {
+    OPTION(DURATION, struct election_options, us[0], 0, "fail-back-delay", "TIME", NULL,
+           "Time that a preferred candidate must wait before it preempts the leader", .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct election_options, us[1], 0, "min-tenure", "TIME", NULL,
+           "Time for which a new leader cannot be preempted", .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct election_options, us[2], 0, "lock-delay", "TIME", NULL,
+           "Time after a lease expires in which no other candidate is elected", .high = CONFIG_HOUR_US),
+    OPTION_END(struct election_options)};
+
+static void print_options(const int32_t *ms, enum output output)
+{
+    if (output == OUTPUT_JSON) {
+        json_t *value = json_pack("{s:i,s:i,s:i}", option_names[0], ms[0], option_names[1], ms[1],
+                                  option_names[2], ms[2]);
+        output_json(value);
+        json_decref(value);
+        return;
+    }
+    struct output_table table = {.columns = 2};
+    char span[OUTPUT_DURATION_BYTES];
+    for (size_t i = 0; i < ARRAY_LENGTH(option_names); i++) {
+        add_text(&table, option_names[i], ms[i] > 0 ? output_duration_ms(ms[i], span) : "0");
+    }
+    output_table_print(&table, stdout);
+}
+
+/* The API replaces all options, so those that are not given are read first. */
+int command_options(const struct call *call)
+{
+    const struct election_options *own = call->own;
+    const struct option_target *given = &call->options[OPTIONS_OWN];
+    struct inquiry inquiry;
+    int32_t ms[ARRAY_LENGTH(option_names)];
+    inquiry_begin(&inquiry, call, 0);
+    enum err err = inquiry_submit(&inquiry, (struct election_request){.op = OP_INFO});
+    err = err == EA_NOT_FOUND ? EA_OK : err;
+    for (size_t i = 0; i < ARRAY_LENGTH(ms); i++) {
+        bool changes = option_source(given, options_election[i].value.key) == OPTION_ARGUMENT;
+        ms[i] = (int32_t)(changes ? own->us[i] / 1000 : response_number(&inquiry.answer, option_names[i]));
+    }
+    if (err == EA_OK && given->given != 0) {
+        err = inquiry_submit(
+            &inquiry, (struct election_request){.op = OP_SET_OPTIONS, .options = {ms[0], ms[1], ms[2]}});
+    }
+    if (err != EA_OK) {
+        return inquiry_end(&inquiry, output_failure(&inquiry.answer, call->shared->output));
+    }
+    print_options(ms, call->shared->output);
+    return inquiry_end(&inquiry, OUTCOME_YES);
 }
 
 /* --- pods --- */
@@ -184,11 +282,12 @@ int command_pods(const struct call *call)
     const char *deployment = call->n_words > 1 ? call->words[1] : "-";
     if (call->n_words == 1 || (call->n_words == 2 && strcmp(deployment, "-") == 0)) {
         struct error error;
-        (void)error_set(&error, EA_CONFIG, "which pods? Name a deployment, or a pod behind a -");
+        (void)error_set(&error, EA_CONFIG,
+                        "missing argument: specify a deployment, or - followed by a pod name");
         return command_fail(&error);
     }
     inquiry_begin(&inquiry, call, 0);
-    add_path(&path, "kube", call->words[0], deployment);
+    remote_encode_path(&path, "kube", str_of(call->words[0]), str_of(deployment));
     buf_format(&path, "/pods");
     if (call->n_words > 2) {
         buf_format(&path, "?pod_name=");

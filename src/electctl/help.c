@@ -4,72 +4,111 @@
 
 #include "config/value.h"
 
-static void write_options(const struct option *table, struct buf *out)
+#define COLUMNS 80
+#define INDENT  6
+
+static void write_wrapped(struct str text, struct buf *out)
 {
+    size_t column = COLUMNS;
+    for (struct str word; str_split(&text, ' ', &word);) {
+        if (column + 1 + word.n > COLUMNS) {
+            buf_format(out, "\n%*s", INDENT - 1, "");
+            column = INDENT - 1;
+        }
+        buf_format(out, " %.*s", STR_ARG(word));
+        column += 1 + word.n;
+    }
+    buf_add_str(out, STR("\n"));
+}
+
+/* `omit`: the name of an option to leave out, or "". */
+static void write_options(const char *title, const struct option *table, const char *omit, struct buf *out)
+{
+    if (table->value.key != NULL) {
+        buf_format(out, "\n%s:\n", title);
+    }
     for (const struct option *o = table; o->value.key != NULL; o++) {
         const struct config_row *row = &o->value;
         const char letter[] = {'-', o->letter, ',', ' ', '\0'};
-        buf_format(out, "  %s--%s%s%s\n      %s", o->letter != '\0' ? letter : "", row->key,
-                   o->argument != NULL ? " " : "", o->argument != NULL ? o->argument : "", row->help);
+        struct buf text = BUF_EMPTY;
+        if (strcmp(row->key, omit) == 0) {
+            continue;
+        }
+        buf_format(out, "  %s--%s%s%s", o->letter != '\0' ? letter : "", row->key,
+                   o->argument != NULL ? " " : "", o->argument != NULL ? o->argument : "");
+        if (row->variable != NULL) {
+            buf_format(out, "  ($%s)", row->variable);
+        }
+        buf_add_str(&text, str_of(row->help));
         if (row->words != NULL) {
-            buf_add_str(out, STR(": "));
-            config_value_expected(row, out);
+            buf_add_str(&text, STR(": "));
+            config_value_expected(row, &text);
         }
         if (row->fallback != NULL) {
-            buf_format(out, " (default: %s)", row->fallback);
+            buf_format(&text, " (default: %s)", row->fallback);
         }
-        buf_format(out, row->variable != NULL ? "\n      $%s\n" : "\n", row->variable);
+        write_wrapped(buf_str(&text), out);
+        buf_fini(&text);
     }
-}
-
-/* Those whose first word this is; NULL: all. How many there are. */
-static size_t write_commands(const char *first, struct buf *out)
-{
-    size_t n_first = first != NULL ? strlen(first) : 0;
-    size_t widest = 0;
-    size_t n = 0;
-    for (int printing = 0; printing < 2; printing++) {
-        for (const struct command *c = commands; c->name != NULL; c++) {
-            size_t width = strlen(c->name) + 1 + strlen(c->arguments);
-            if (first != NULL && (strncmp(c->name, first, n_first) != 0 || c->name[n_first] != ' ')) {
-                continue;
-            }
-            if (printing == 0) {
-                widest = width > widest ? width : widest;
-                n++;
-            } else {
-                buf_format(out, "  %s %s%*s  %s\n", c->name, c->arguments, (int)(widest - width), "",
-                           c->summary);
-            }
-        }
-    }
-    return n;
 }
 
 bool help_write_group(const char *first, struct buf *out)
 {
-    return write_commands(first, out) > 0;
+    size_t n = strlen(first);
+    size_t before = out->n;
+    for (const struct command *c = commands; c->name != NULL; c++) {
+        if (strncmp(c->name, first, n) == 0 && c->name[n] == ' ') {
+            buf_format(out, "  %s %s", c->name, c->arguments);
+            write_wrapped(str_of(c->summary), out);
+        }
+    }
+    return out->n > before;
 }
 
-static void write_all(struct buf *out)
+static void write_overview(struct buf *out)
 {
-    buf_add_str(out, STR("electctl asks election agents, and runs commands only while they lead.\n\n"
-                         "    electctl [OPTION...] COMMAND [ARGUMENT...]\n\n"));
-    (void)write_commands(NULL, out);
+    buf_add_str(out, STR("Usage: electctl [OPTION...] COMMAND [ARGUMENT...]\n\n"
+                         "Manage leader elections, and run commands on one host at a time.\n\nCommands:\n"));
+    for (const struct command *c = commands; c->name != NULL; c++) {
+        buf_format(out, "  %-20s %s\n", c->name, c->summary);
+    }
+    buf_add_str(out, STR("\nExamples:\n"
+                         "  electctl run worker --restart -- ./worker\n"
+                         "  electctl elect leader worker\n"
+                         "  electctl help run\n"));
 }
+
+static const char statuses[] = "\nExit status:\n"
+                               "  0  success\n"
+                               "  1  not elected, no leader, or a check failed\n"
+                               "  2  usage error or rejected credentials\n"
+                               "  3  agent or store unavailable\n";
+
+static const char run_statuses[] = "\nExit status: that of the command, or\n"
+                                   "  0    skipped because the job has already succeeded\n"
+                                   "  2    usage error\n"
+                                   "  69   not started: agent or store unavailable\n"
+                                   "  70   aborted: the supervisor process was killed\n"
+                                   "  73   not started: held by another host\n"
+                                   "  75   aborted: lease lost, handover, or failed health check\n"
+                                   "  78   not started: credentials or configuration rejected\n"
+                                   "  124  aborted: --timeout expired\n"
+                                   "  126  command not executable\n"
+                                   "  127  command not found\n";
 
 void help_write(const struct command *command, struct buf *out)
 {
+    bool is_run = command != NULL && command->run == command_run;
     if (command == NULL) {
-        write_all(out);
+        write_overview(out);
     } else {
-        buf_format(out, "electctl %s %s\n\n%s.\n\n", command->name, command->arguments, command->summary);
-        write_options(command->options, out);
+        buf_format(out, "Usage: electctl %s %s\n\n%s.\n\nExample:\n  electctl %s %s\n", command->name,
+                   command->arguments, command->summary, command->name, command->example);
+        write_options("Options", command->options, "", out);
+        write_options("Store options", command->store ? options_store : options_none, "", out);
     }
-    buf_add_str(out, command == NULL ? STR("\nOptions of all commands:\n") : STR(""));
-    write_options(options_shared, out);
-    buf_add_str(out, STR("  --help, --version\n\n"
-                         "Exit codes: 0 yes, 1 no, 2 wrong use, 3 nobody answers who could say.\n"));
+    write_options("Global options", options_shared, is_run ? "output" : "", out);
+    buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : statuses);
 }
 
 int command_help(const struct call *call)

@@ -1,6 +1,6 @@
 # The command line. All but main is a library, so that its parts have unit tests; the program itself is declared in the top meson.build.
 # libelection is inside it, so that the program can be copied into an image by itself.
-electctl_deps = [store_redis_dep, remote_dep, http_dep, net_dep, config_dep, core_dep, base_dep, jansson_dep]
+electctl_deps = [client_dep, ssl_dep, store_redis_dep, remote_dep, http_dep, net_dep, config_dep, core_dep, base_dep, jansson_dep]
 electctl_load = files('bench/histogram.c', 'bench/load.c', 'bench/load_grpc.c', 'bench/load_http.c') # also in bench/
 electctl_lib = static_library(
   'electctl',
@@ -13,6 +13,7 @@ electctl_lib = static_library(
     'command.c',
     'completion.c',
     'control.c',
+    'direct.c',
     'doctor/agent.c',
     'doctor/doctor.c',
     'doctor/metrics_parser.c',
@@ -26,10 +27,13 @@ electctl_lib = static_library(
     'run/frontend.c',
     'run/health.c',
     'run/leadership.c',
+    'run/once_per.c',
     'run/process_tree.c',
     'run/run.c',
     'run/spawn.c',
     'run/supervisor.c',
+    'run/wait.c',
+    'target.c',
     'watch.c',
   ),
   include_directories: [src_inc, include_directories('../../include')],
@@ -37,8 +41,6 @@ electctl_lib = static_library(
 )
 electctl_dep = declare_dependency(
   link_with: electctl_lib,
-  sources: election_archive,
-  link_args: election_archive.full_path(),
   include_directories: src_inc,
-  dependencies: electctl_deps + client_external,
+  dependencies: electctl_deps,
 )

@@ -9,6 +9,7 @@
 #include "config/value.h"
 
 #define SHOWN_BYTES 80
+#define HOURS_BYTES 24
 
 struct option_target option_new(const struct option *table)
 {
@@ -33,6 +34,17 @@ void option_free(struct option_target *target)
     target->values = NULL;
 }
 
+/* Turns "7d" into "168h". */
+static struct str expand_days(struct str text, char hours[HOURS_BYTES])
+{
+    uint64_t days;
+    if (!str_ends(text, STR("d")) || !str_to_u64(str_from(text.p, text.n - 1), &days) || days > UINT32_MAX) {
+        return text;
+    }
+    (void)snprintf(hours, HOURS_BYTES, "%lluh", (unsigned long long)days * 24);
+    return str_of(hours);
+}
+
 static enum err take(struct option_target *target, const struct option *option, const char *name,
                      const char *value, struct error *error)
 {
@@ -40,7 +52,10 @@ static enum err take(struct option_target *target, const struct option *option, 
     config_value_fini(&option->value, member); /* the last of several wins */
     memset(member, 0, option->value.size);
     struct str text = config_value_trim(&option->value, str_of(value));
-    enum err err = config_value_parse(&option->value, text, member, error);
+    char hours[HOURS_BYTES];
+    enum err err = config_value_parse(
+        &option->value, option->value.type == CONFIG_TYPE_DURATION ? expand_days(text, hours) : text, member,
+        error);
     if (err != EA_OK) {
         struct buf masked = BUF_EMPTY;
         char shown[SHOWN_BYTES];
@@ -65,10 +80,9 @@ static enum err fail_unknown(struct option_target *const *targets, size_t n, str
         }
     }
     const char *dashes = name.n > 1 ? "--" : "-";
-    return near.word != NULL
-               ? error_set(error, EA_CONFIG, "%s%s: no such option; did you mean --%s?", dashes, shown,
-                           near.word)
-               : error_set(error, EA_CONFIG, "%s%s: no such option; --help lists them", dashes, shown);
+    return near.word != NULL ? error_set(error, EA_CONFIG, "%s%s: no such option; did you mean --%s?", dashes,
+                                         shown, near.word)
+                             : error_set(error, EA_CONFIG, "%s%s: no such option; see --help", dashes, shown);
 }
 
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
@@ -93,7 +107,7 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
             if (value == NULL && o->value.type == CONFIG_TYPE_BOOL) {
                 value = "true";
             } else if (value == NULL && argv[*at + 1] == NULL) {
-                return error_set(error, EA_CONFIG, "%s wants a value: %s", shown, o->argument);
+                return error_set(error, EA_CONFIG, "%s requires a value: %s", shown, o->argument);
             } else if (value == NULL) {
                 value = argv[++*at];
             }
@@ -124,10 +138,22 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
         }
         if (set != NULL) {
             err = take(target, o, o->value.variable, set, error);
+            target->inherited |= UINT64_C(1) << (o - target->table);
         } else if (o->value.fallback != NULL) {
             err = take(target, o, o->value.key, o->value.fallback, error);
             target->given &= ~(UINT64_C(1) << (o - target->table)); /* nobody gave it */
         }
     }
     return err;
+}
+
+enum option_source option_source(const struct option_target *target, const char *key)
+{
+    for (const struct option *o = target->table; o->value.key != NULL; o++) {
+        uint64_t bit = UINT64_C(1) << (o - target->table);
+        if (strcmp(o->value.key, key) == 0 && (target->given & bit) != 0) {
+            return (target->inherited & bit) != 0 ? OPTION_VARIABLE : OPTION_ARGUMENT;
+        }
+    }
+    return OPTION_DEFAULT;
 }

@@ -39,8 +39,9 @@ struct option {
 /* A struct being filled in from a table. */
 struct option_target {
     const struct option *table;
-    void *values;   /* of option_new() */
-    uint64_t given; /* a bit for each row */
+    void *values;       /* of option_new() */
+    uint64_t given;     /* a bit for each row */
+    uint64_t inherited; /* those of them that came from a variable */
 };
 
 struct option_target option_new(const struct option *table);
@@ -55,5 +56,10 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
 
 /* What was not given: from its variable, or else its default. */
 enum err option_complete(struct option_target *target, char *const *env, struct error *error) EA_MUST_CHECK;
+
+/* In order of precedence. */
+enum option_source { OPTION_DEFAULT, OPTION_VARIABLE, OPTION_ARGUMENT };
+
+enum option_source option_source(const struct option_target *target, const char *key);
 
 #endif

@@ -157,35 +157,21 @@ enum outcome output_outcome(const struct response *answer)
     if (answer->err != EA_OK) {
         return answer->err == EA_CONFIG ? OUTCOME_WRONG_USE : OUTCOME_UNREACHABLE;
     }
-    switch (answer->status) {
-    case 200:
-    case 404: /* an agent's has a body; another server's page says nothing about elections */
-        return answer->json == NULL ? OUTCOME_UNREACHABLE : answer->status == 200 ? OUTCOME_YES : OUTCOME_NO;
-    case 409:
-        return OUTCOME_NO;
-    case 412: /* the store cannot decide */
-    case 418: /* the agent stands by */
-    case 429:
-        return OUTCOME_UNREACHABLE;
-    case 400: /* so does the one that is asked to extend: to old clients that is no more than "no" */
-        return strstr(response_text(answer, "message"), "stands by") != NULL ? OUTCOME_UNREACHABLE
-                                                                             : OUTCOME_WRONG_USE;
-    default:
-        return answer->status >= 500 && answer->status != 501 ? OUTCOME_UNREACHABLE : OUTCOME_WRONG_USE;
-    }
+    int code = err_exit(answer->result);
+    return code <= OUTCOME_UNREACHABLE ? (enum outcome)code : OUTCOME_UNREACHABLE;
 }
 
 static const char *hint(const struct response *answer)
 {
     if (answer->err != EA_OK && (strstr(answer->error.text, "protocol version") != NULL ||
                                  strstr(answer->error.text, "wrong version number") != NULL)) {
-        return " (does it speak TLS? Without https:// it is asked in plain text)";
+        return "; if the agent does not use TLS, remove https://";
     }
     if (answer->err == EA_PROTOCOL) {
-        return " (is it an election agent? --host takes its address, HTTP or gRPC)";
+        return "; check that --host is the HTTP or gRPC address of an agent";
     }
     if (answer->err != EA_OK && answer->err != EA_CONFIG) {
-        return " (--host or ELECTCTL_HOST say where an election agent is)";
+        return "; set the agent's address with --host or ELECTCTL_HOST";
     }
     return "";
 }
@@ -198,12 +184,9 @@ static void add_words(const struct response *answer, struct buf *out)
     } else if (message[0] != '\0') {
         output_escape(out, message);
     } else if (answer->status == 401 || answer->status == 403) {
-        buf_format(
-            out,
-            "somebody on the way does not let you in (status %d): --tls-cert and --bearer say who you are",
-            answer->status);
+        buf_format(out, "access denied (HTTP %d); check --bearer and --tls-cert", answer->status);
     } else {
-        buf_format(out, "the answer is no election agent's (status %d)", answer->status);
+        buf_format(out, "the response is not from an election agent (HTTP %d)", answer->status);
     }
 }
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "remote/answer.h"
 #include "remote/remote.h"
 
 struct http_client_options request_options(struct loop *loop, const struct shared *shared, struct str servers,
@@ -66,25 +67,20 @@ struct question {
 static void done(struct http_request *request)
 {
     const struct question *question = request->user;
-    struct response *answer = question->answer;
-    answer->err = request->err;
-    answer->error = request->error;
-    answer->status = request->status;
-    buf_add_str(&answer->text, request->body);
+    response_init(question->answer, request);
     loop_stop(question->agent->loop);
 }
 
-void request_send(struct request_client *agent, const char *method, struct str path, const json_t *body,
+void request_send(struct request_client *agent, const char *method, struct str path, struct str body,
                   struct response *answer)
 {
-    char *json = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
     struct mono began = loop_refresh(agent->loop);
     struct question question = {.agent = agent, .answer = answer};
     response_fini(answer);
     question.request = (struct http_request){
         .method = method,
         .path = path,
-        .json = str_of(json),
+        .json = body,
         .deadline = mono_add_ms(began, agent->timeout_ms),
         .done = done,
         .user = &question,
@@ -92,7 +88,30 @@ void request_send(struct request_client *agent, const char *method, struct str p
     http_send(agent->client, &question.request);
     loop_run(agent->loop);
     answer->took_us = mono_sub(loop_refresh(agent->loop), began);
-    free(json); /* jansson's */
+}
+
+void request_election(struct request_client *agent, const struct election_request *request,
+                      const struct remote_fields *fields, struct response *answer)
+{
+    struct buf path = BUF_EMPTY;
+    struct buf body = BUF_EMPTY;
+    const char *method = remote_encode(request, fields, &path, &body);
+    request_send(agent, method, buf_str(&path), buf_str(&body), answer);
+    buf_fini(&path);
+    buf_fini(&body);
+}
+
+void response_init(struct response *answer, const struct http_request *request)
+{
+    struct remote_answer parsed;
+    *answer = (struct response){
+        .err = request->err, .result = request->err, .error = request->error, .status = request->status};
+    if (request->err != EA_OK) {
+        return;
+    }
+    answer->result =
+        remote_answer_result(remote_answer_read(&parsed, request->body) ? &parsed : NULL, request->status);
+    buf_add_str(&answer->text, request->body);
     if (answer->text.n > 0) {
         answer->json = json_loadb(answer->text.p, answer->text.n, 0, NULL);
     }
@@ -123,14 +142,4 @@ int64_t response_number(const struct response *answer, const char *name)
 bool response_is(const struct response *answer, const char *name)
 {
     return json_is_true(json_object_get(answer->json, name));
-}
-
-void add_path(struct buf *out, const char *page, const char *kind, const char *name)
-{
-    buf_format(out, "/%s/", page);
-    http_escape(out, str_of(kind));
-    if (name != NULL) { /* what an empty one lacks is told by the agent */
-        buf_add(out, "/", 1);
-        http_escape(out, str_of(name));
-    }
 }

@@ -9,9 +9,7 @@
 #include "http/client.h"
 #include "net/loop.h"
 #include "net/tls.h"
-
-#define ASK_PORT \
-    8080 /* where none is said: that of an agent in development, as the whole default of --host */
+#include "remote/encode.h"
 
 struct request_client {
     struct loop *loop;
@@ -31,23 +29,26 @@ void request_close(struct request_client *agent);
 struct response {
     enum err err; /* EA_OK: there is one, whatever its status */
     struct error error;
+    enum err result; /* EA_OK, or the error code of the agent, the store or the connection */
     int status;
     int64_t took_us;
     struct buf text;
     json_t *json; /* NULL: it is no object */
 };
 
-/* `body` may be NULL. The answer belongs to the caller, and may be of an earlier question: that is freed. */
-void request_send(struct request_client *agent, const char *method, struct str path, const json_t *body,
+/* `body` may be empty. The answer belongs to the caller, and may be of an earlier question: that is freed. */
+void request_send(struct request_client *agent, const char *method, struct str path, struct str body,
                   struct response *answer);
+void request_election(struct request_client *agent, const struct election_request *request,
+                      const struct remote_fields *fields, struct response *answer);
+
+/* Copies and parses the response to a completed request. */
+void response_init(struct response *answer, const struct http_request *request);
 void response_fini(struct response *answer);
 
 /* A field of the answer: "" and 0 where there is none. */
 const char *response_text(const struct response *answer, const char *name);
 int64_t response_number(const struct response *answer, const char *name);
 bool response_is(const struct response *answer, const char *name); /* true */
-
-/* Adds "/PAGE/KIND/NAME", escaped. Without a name (NULL) it ends there. */
-void add_path(struct buf *out, const char *page, const char *kind, const char *name);
 
 #endif

@@ -96,3 +96,13 @@ bool tls_expect_name(SSL *ssl, struct str server_name)
     }
     return SSL_set_tlsext_host_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1;
 }
+
+SSL *tls_client_new(struct tls_context *context, struct str server_name)
+{
+    SSL *ssl = SSL_new(context->ctx);
+    if (ssl != NULL && !tls_expect_name(ssl, server_name)) {
+        SSL_free(ssl);
+        return NULL;
+    }
+    return ssl;
+}

@@ -43,9 +43,9 @@ static struct outcome take(struct str text, size_t piece, bool grpc, unsigned cl
     struct outcome outcome = {.err = EA_OK};
     struct error error = ERROR_NONE;
     if (grpc) {
-        load_grpc(&outcome.request, "/s/M", STR("\x08\x01"));
+        load_grpc(&outcome.request, "/s/M", STR("\x08\x01"), NULL);
     } else {
-        load_http(&outcome.request, "h", "GET", STR("/"), STR(""));
+        load_http(&outcome.request, "h", "GET", STR("/"), STR(""), NULL);
     }
     struct load_options options = {.grpc = grpc,
                                    .host = "h",

@@ -141,6 +141,11 @@ static void set(struct election_config *config, const char *name, const char *va
     } else if (strcmp(name, "by") == 0) {
         config->agent = config->redis_urls;
         config->redis_urls = NULL;
+    } else if (strcmp(name, "store") == 0) {
+        config->store = value;
+        config->redis_urls = NULL;
+    } else if (strcmp(name, "metadata") == 0) {
+        config->metadata = value;
     } else if (strcmp(name, "token") == 0) {
         config->agent_token = value;
     } else if (strcmp(name, "mode") == 0) {
@@ -187,6 +192,11 @@ static void show_stats(void)
         say("node %s %d %d %d", stats.nodes[i].node_id, stats.nodes[i].priority, stats.nodes[i].leading,
             stats.nodes[i].self);
     }
+    say("metadata %s", stats.leader_metadata);
+    stats.size = offsetof(struct election_stats, store_reason); /* as compiled with the first header */
+    stats.store_reason[0] = '!';
+    error = election_stats(election, &stats);
+    say("short-stats %d %c", (int)error, stats.store_reason[0]);
     say("stats-end revision %llu", (unsigned long long)stats.revision);
 }
 

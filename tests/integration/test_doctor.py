@@ -58,7 +58,7 @@ def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa:
     [node] = servers(1)
     if is_new(node):
         node.call("ACL", "SETUSER", "default", "-pexpiretime")
-        code, found = findings(Electctl(), "--redis", node.url)
+        code, found = findings(Electctl(agents().start()), "--redis", node.url)
         assert code == YES and "PEXPIRETIME is denied" in found[(address(node), "note")], found
 
 
@@ -125,8 +125,8 @@ def test_agents_that_are_none_not_ready_or_stand_by(agents, servers):  # noqa: F
     _, found = findings(Electctl(standing))
     assert "control set-status active" in found[(f"127.0.0.1:{standing.http_port}", "note")]
     wait_for(lambda: answers(waiting), "the agent to answer")
-    assert "it is not ready: " in findings(Electctl(waiting))[1][(f"127.0.0.1:{waiting.http_port}", "wrong")]
-    assert "no agent answers" in findings(Electctl(standing), host=address(node))[1][(address(node), "wrong")]
+    assert "agent not ready: " in findings(Electctl(waiting))[1][(f"127.0.0.1:{waiting.http_port}", "wrong")]
+    assert "agent unreachable" in findings(Electctl(standing), host=address(node))[1][(address(node), "wrong")]
 
 
 def test_it_waits_until_a_server_that_was_restarted_counts_again(agents, servers):  # noqa: F811

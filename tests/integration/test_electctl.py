@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import subprocess
 import threading
 import time
 
@@ -15,6 +16,9 @@ from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
 from harness.program import BUILD, SANITIZER, Program
 from harness.proxy import Proxy
 from harness.terminal import Terminal
+from test_callers import Callers
+from test_secure import pki, secure  # noqa: F401
+
 
 @pytest.fixture
 def ctl(agent):
@@ -74,7 +78,7 @@ def test_exit_codes_tell_wrong_use_from_an_agent_that_is_not_there(ctl, agent):
     code, _, err = ctl.run("elect", "leader", "job", host=f"127.0.0.1:{free_port()}")
     assert code == UNREACHABLE and "ELECTCTL_HOST" in err
     code, _, err = ctl.run("elect", "leader", "job", host=f"https://127.0.0.1:{agent.http_port}")
-    assert code == UNREACHABLE and "does it speak TLS?" in err
+    assert code == UNREACHABLE and "does not use TLS" in err
     code, out, err = ctl.run("elect", "leader", "job", "-o", "json", host=f"127.0.0.1:{free_port()}")
     assert code == UNREACHABLE and "cannot connect" in json.loads(out)["message"] and err == ""
 
@@ -112,7 +116,7 @@ def test_colours_are_for_terminals_that_want_them(ctl):
 def test_an_agent_that_stands_by_is_told_and_tells(ctl):
     assert ctl.run("control", "set-status", "standby")[0] == YES
     wait_for(lambda: "standby" in ctl.run("control", "status")[1], "the agent to stand by")
-    assert ctl.run("elect", "campaign", "job", "alice", "10s")[:2] == (NO, "not elected, and nobody is known to lead\n")
+    assert ctl.run("elect", "campaign", "job", "alice", "10s")[:2] == (NO, "not elected; no leader is known\n")
     assert ctl.run("elect", "extend", "job", "alice", "10s")[0] == UNREACHABLE
     assert ctl.run("elect", "resign", "job", "alice")[0] == UNREACHABLE
     assert ctl.run("control", "set-status", "active", "normal")[0] == YES
@@ -195,13 +199,13 @@ def test_watch_goes_on_behind_the_last_event_when_its_agent_comes_back(agents, w
     agent = agents(EMBEDDED_PATH=tmp_path / "db").start()
     ctl = Electctl(agent)
     watching = watch("job", ELECTCTL_HOST=ctl.host)
-    watching.sees(r"Z  job  nobody leads$")
+    watching.sees(r"Z  job  no leader$")
     ctl.run("elect", "campaign", "job", "alice", "60s")
     token = watching.sees(r"Z  job  alice is elected, token (\d+)$")[1]
     agent.stop()
-    watching.sees(r"^electctl: .*trying again$")
+    watching.sees(r"^electctl: .*reconnecting$")
     agent.start()
-    watching.sees("^electctl: goes on$")
+    watching.sees("^electctl: reconnected$")
     watching.sees(rf"alice leads, token {token}$")
     ctl.run("elect", "resign", "job", "alice")
     watching.sees(rf"alice has resigned, token {token}$")
@@ -307,3 +311,34 @@ def test_an_agent_behind_tls_that_asks_for_a_certificate(agent, tmp_path):
         assert code == UNREACHABLE and "TLS: " in err  # it is not signed by those whom the system trusts
     finally:
         proxy.stop()
+
+
+def test_load_and_jobs_use_mutual_tls_and_the_bearer_token(secure, pki, tmp_path):  # noqa: F811
+    callers = Callers(tmp_path / "tokens", worker="candidate *")
+    host = f"https://localhost:{secure(AUTH_TOKENS_FILE=callers.path, TLS_CLIENT_CA=pki / 'ca.crt').start().http_port}"
+    tls = ("--tls-ca", pki / "ca.crt", "--tls-cert", pki / "worker.crt", "--tls-key", pki / "worker.key")
+    for command in (("bench", "grpc"), ("bench", "http"), ("test", "latency")):
+        code, result = Electctl().json(*command, "-c", 4, "-s", 2, "-i", 10, "-h", host, *tls, "--bearer", callers.tokens["worker"])
+        assert (code, result["requests"], result["failed"]) == (YES, 48, 0)
+        assert Electctl().run(*command, "-c", 1, "-i", 1, *tls, "--bearer", "x" * 300, host=host)[0] == NO
+        code, _, err = Electctl().run(*command, host=host)
+        assert code == UNREACHABLE and "certificate" in err
+    job = ("run", "job", "--once-per=1h", *tls, "--", "echo", "ran")
+    assert Electctl().run(*job, host=host, ELECTCTL_BEARER="unknown")[:2] == (78, "")
+    assert Electctl().run(*job, host=host, ELECTCTL_BEARER=callers.tokens["worker"]) == (YES, "ran\n", "")
+
+
+def test_metadata_is_shown_with_the_leader(ctl, watch):
+    ctl.run("elect", "campaign", "job", "alice", "10m", "--metadata", "10.0.0.5:9000")
+    assert ctl.run("elect", "leader", "job")[1] == "alice\n"
+    for words in (("leader", "job", "-o", "json"), ("leaders",), ("info", "job")):
+        assert "10.0.0.5:9000" in ctl.run("elect", *words)[1]
+    watch("job", ELECTCTL_HOST=ctl.host).sees("metadata 10.0.0.5:9000")
+
+
+def test_help_version_and_write_errors(ctl):
+    assert ctl.run("-h") == ctl.run("--help") and ctl.run("version") == ctl.run("--version")
+    assert "--output" not in ctl.run("run", "--help")[1]
+    with open("/dev/full", "w") as full:
+        done = subprocess.run([BUILD / "electctl", "-h", ctl.host, "elect", "leaders"], stdout=full, stderr=subprocess.PIPE, text=True)
+    assert done.returncode == 74 and "No space left" in done.stderr

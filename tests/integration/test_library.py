@@ -253,6 +253,15 @@ def test_the_programs_loop_does_the_same(servers, node):
     b.wait("stopped")
 
 
+def test_followers_see_the_leaders_metadata(redis, node, way):
+    settings = {"ttl": 60000} if way == "agent" else {"ttl": 60000, "store": redis.url}
+    node([redis], "a", metadata="10.0.0.5:9000", **settings).wait("start")
+    b = node([redis], "b", metadata="other", **settings)
+    b.wait("change a ")
+    assert b.ask("stats", "metadata") == "metadata 10.0.0.5:9000"
+    assert b.wait("short-stats")[2] == "short-stats 0 !"
+
+
 def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node):
     nodes = servers(3)
     low = node(nodes, "low", priority=5)

@@ -10,7 +10,7 @@ import pytest
 
 from harness import certificates
 from harness.program import SEED, SLOW, wait_for
-from harness.run import ELECTCTL, Run, children, environment, is_alive, keeper_of, stat_of
+from harness.run import ABORTED, ELECTCTL, Run, children, environment, is_alive, keeper_of, stat_of
 from harness.terminal import Terminal
 from test_redis_tls import TlsServer
 from test_tour import ROOT
@@ -59,14 +59,15 @@ def test_a_command_runs_with_its_token_and_ends_with_its_code(redis):
 
 def test_what_can_not_work_is_refused_before_anybody_is_elected(redis, tmp_path):
     code, said = run_once(redis, "job", "--", "no-such-program")
-    assert (code, said) == (127, "electctl: no-such-program: no such command\n")
+    assert (code, said) == (127, "electctl: no-such-program: command not found\n")
     (tmp_path / "script").write_text("#!/bin/sh\n")
     assert run_once(redis, "job", "--", tmp_path / "script")[0] == 126
     code, said = run_once(redis, "job", "--term=3s", "--kill-after=2500ms", "--", "true")
-    assert code == 2 and "--kill-after=2500ms does not fit --term=3s" in said and "At most 1668ms" in said
-    code, said = run_once(redis, "job", "--agent=localhost:1", "--", "true")
+    assert code == 2 and "--kill-after=2500ms does not fit --term=3s" in said and "at most 1668ms" in said
+    code, said = run_once(redis, "job", "--agent=localhost:1", "--store", redis.url, "--", "true")
     assert code == 2 and "one of them" in said
-    assert run_once(redis, "job", "--redis=redis:/a", "--", "true") == (2, "electctl: --redis: redis:/***: a URL begins with redis:// or rediss://\n")
+    code, said = run_once(redis, "job", "--redis=redis:/a", "--", "true")
+    assert code == 2 and said.startswith("electctl: --redis: the URL must begin with one of redis://")
     assert redis.call("KEYS", "*") == []
 
 
@@ -92,7 +93,7 @@ def test_a_waiting_electctl_ends_when_it_is_told_to(start):
 def test_what_a_command_leaves_running_ends_with_it(start):
     run = start(command="sleep 1000 & setsid sleep 0.3 & exit 5")
     assert run.ended() == 5
-    assert "what the command left running ends, too" in run.output
+    assert "stopping processes that the command left running" in run.output
     run = start(command="(sleep 0.3; echo last words) & exit 0")
     assert run.ended() == 0 and run.output == "last words\n"
 
@@ -109,7 +110,7 @@ def test_who_wakes_up_after_the_term_ends_at_once(start):
         with contextlib.suppress(ProcessLookupError):  # who wakes up first has ended the others
             os.kill(pid, signal.SIGCONT)
     wait_for(lambda: not is_alive(frozen[0]), "the command to end", 1)
-    assert run.ended() == 128 + signal.SIGKILL
+    assert run.ended() == ABORTED
 
 
 @pytest.mark.parametrize("policy, guarding, ending", [(("--other", "0"), os.SCHED_RR, os.SCHED_OTHER), (("--batch", "0"), os.SCHED_BATCH, os.SCHED_BATCH)])
@@ -164,7 +165,7 @@ def test_the_command_ends_with_the_keeper_of_the_leadership(start):
     group = [run.command, *wait_for(lambda: len(children(run.command)) == 2 and children(run.command), "a pipeline")]
     os.kill(run.keeper, signal.SIGKILL)
     assert run.ended() == 70
-    assert "its keeper was killed" in run.output and not any(map(is_alive, group))
+    assert "supervisor killed" in run.output and not any(map(is_alive, group))
 
 
 def test_the_command_ends_when_both_of_its_guards_are_killed(start):
@@ -188,8 +189,8 @@ def test_a_command_that_ignores_term_is_dead_before_the_term_is_over(start, stor
     wait_for(lambda: not is_alive(command), "its end")
     assert 1 < time.monotonic() - before < 3.5  # failovers.py measures it exactly; this machine may be busy
     store.go_on()
-    assert run.ended() == 128 + signal.SIGKILL
-    assert "asked" in run.output and "the leadership is lost" in run.output
+    assert run.ended() == ABORTED
+    assert "asked" in run.output and "lease lost" in run.output
 
 
 def test_a_stopped_keeper_goes_on_and_a_stopped_front_disturbs_nothing(start):
@@ -289,7 +290,7 @@ def test_the_most_wanted_takes_over(start):
     reserve.says("leads")
     primary = start("--priority=1", command="echo primary; sleep 1000")
     primary.says("primary")
-    assert reserve.ended() == 128 + signal.SIGTERM
+    assert reserve.ended() == ABORTED
 
 
 def test_a_sick_command_gives_the_leadership_up(start, tmp_path):
@@ -300,7 +301,7 @@ def test_a_sick_command_gives_the_leadership_up(start, tmp_path):
     wait_for(lambda: asked.exists() and asked.stat().st_size > 2, "more questions than may fail")
     assert run.running()
     (tmp_path / "sick").touch()
-    assert run.ended() == 128 + signal.SIGTERM and "the health command has failed" in run.output
+    assert run.ended() == ABORTED and "health check failed" in run.output
     other.says("leads")
 
 
@@ -336,7 +337,7 @@ def test_a_service_manager_hears_how_it_stands(start, tmp_path):
         heard = ""
         while "leading with token" not in heard or "WATCHDOG=1" not in heard:
             heard += manager.recv(4096).decode() + "\n"
-        assert "READY=1\nSTATUS=standing for election" in heard and heard.index("standing") < heard.index("leading"), heard
+        assert "READY=1\nSTATUS=campaigning" in heard and heard.index("campaigning") < heard.index("leading"), heard
         run.says("0")
         run.signal(signal.SIGTERM)
         while "STOPPING=1" not in heard:
@@ -387,10 +388,12 @@ def shell(redis):
 
 
 def test_the_keys_of_a_terminal_reach_the_command(shell):
-    shell.type("electctl run job -- sh -c 'echo go; exec sleep 1000'; echo code $?\n")
+    shell.type("electctl run job -- sh -c 'echo go; exec sleep 1000'\n")
     shell.hears(".*electctl: leading with token .*")
     shell.hears("go")
     shell.type("\x03")
+    shell.hears("ready> .*")
+    shell.type("echo code $?\n")
     shell.hears(".*code 130")
     shell.type("electctl run job -- sh -c 'read a; echo \"<$a>\"; exec sleep 1000'\n")
     shell.hears(".*electctl: leading with token .*")
@@ -428,6 +431,6 @@ def test_a_pipeline_keeps_the_terminal(shell):
 
 def test_who_can_never_have_the_terminal_is_not_stopped_for_ever(shell):
     shell.type("(electctl run job -- sh -c 'read a </dev/tty; echo code $?' &)\n")
-    shell.hears(".*electctl: the command wants a terminal that it can't have.*")
+    shell.hears(".*electctl: the command needs a terminal.*")
     shell.type("electctl run job -- echo next\n")
     shell.hears("next")

@@ -41,6 +41,14 @@ def test_agents_and_servers_may_fail_meanwhile(agents, servers):  # noqa: F811
     assert result["violations"] == 0 and result["tenures"] > 6, result
 
 
+def test_agents_without_a_shared_store_fail_simulate_and_doctor(agents):
+    ctl = Electctl(agents("a").start(), agents("b").start())
+    code, out, _ = ctl.run("simulate", "-d", "2s", "-t", "1m")
+    assert code == NO and "two leaders: " in out
+    code, out, _ = ctl.run("doctor")
+    assert code == NO and "split brain" in out
+
+
 class Careless(http.server.BaseHTTPRequestHandler):
     """Speaks as an agent does, and elects whoever asks."""
     protocol_version = "HTTP/1.1"
@@ -62,7 +70,7 @@ class Careless(http.server.BaseHTTPRequestHandler):
         pass
 
 
-@pytest.mark.parametrize("tokens, words", [(itertools.count(1), "two leaders: "), (itertools.count(10**9, -1), "tokens went back: ")])
+@pytest.mark.parametrize("tokens, words", [(itertools.count(1), "two leaders: "), (itertools.count(10**9, -1), "fencing token decreased: ")])
 def test_agents_that_elect_two_are_found_out(tokens, words):
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (Careless,), {"tokens": tokens}))
     threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -3,14 +3,17 @@
  * losing campaigns, and resigns. The latency test uses one client at a fixed rate and prints a histogram.
  */
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "base/random.h"
+#include "core/names.h"
 #include "electctl/bench/histogram.h"
 #include "electctl/bench/load.h"
 #include "electctl/output.h"
+#include "http/place.h"
 #include "remote/remote.h"
 
 #define SECOND_NS   INT64_C(1000000000)
@@ -28,18 +31,16 @@ struct bench_options {
 
 #define BENCH_OPTIONS(clients_, iterations_, rate_)                                                         \
     OPTION(COUNT, struct bench_options, clients, 'c', "clients", "NUMBER", clients_,                        \
-           "clients, with one request at a time each", .low = 1, .high = 60000),                            \
+           "Number of clients, each with one request in flight", .low = 1, .high = 60000),                  \
         OPTION(COUNT, struct bench_options, shared, 's', "shared", "NUMBER", "1",                           \
-               "so many clients have a connection together: over gRPC as streams, over HTTP in a pipeline", \
-               .low = 1, .high = 1000),                                                                     \
+               "Clients per connection (gRPC streams or HTTP pipelining)", .low = 1, .high = 1000),         \
         OPTION(COUNT, struct bench_options, iterations, 'i', "iterations", "NUMBER", iterations_,           \
-               "requests of each client, besides its campaign and resignation", .low = 1,                   \
+               "Requests per client, excluding its first campaign and its resignation", .low = 1,           \
                .high = INT64_C(1000000000)),                                                                \
         OPTION(COUNT, struct bench_options, rate, 'r', "rate", "NUMBER", rate_,                             \
-               "requests per second of all clients; a delay counts from when the request was due. 0: as "   \
-               "many as are answered",                                                                      \
+               "Total requests per second; 0 is unlimited. Latency counts from the time a request was due", \
                .high = INT64_C(10000000)),                                                                  \
-        OPTION(DURATION, struct bench_options, term_us, 't', "term", "TIME", "1m", "term of the elections", \
+        OPTION(DURATION, struct bench_options, term_us, 't', "term", "TIME", "1m", "Lease duration",        \
                .low = 1000000, .high = INT64_C(3600) * 1000000),                                            \
         OPTION_END(struct bench_options)
 
@@ -59,6 +60,9 @@ struct client {
 
 struct bench {
     const struct bench_options *options;
+    struct http_place places[HTTP_PLACES_MAX];
+    struct buf authority; /* "host:port", terminated */
+    struct tls_context *tls;
     struct client *clients;
     struct histogram all;
     struct histogram lately;
@@ -69,12 +73,12 @@ struct bench {
 
 /* --- requests --- */
 
-static const char *const verbs[STEPS] = {"POST", "PATCH", "POST", "DELETE"};
+static const enum election_op ops[STEPS] = {OP_CAMPAIGN, OP_EXTEND, OP_CAMPAIGN, OP_RESIGN};
 static const char *const methods[STEPS] = {"Campaign", "ExtendElectedTerm", "Campaign", "Resign"};
 
 /* Fields 1, 2 and 3 are election, who, and term in all four; the kind is 4, of a resignation 3. */
-static void make_grpc(struct load_request *request, enum step step, const char *kind, const char *name,
-                      const char *who, int64_t term_ms)
+static void make_grpc(struct load_request *request, enum step step, const struct shared *shared,
+                      const char *name, const char *who, int64_t term_ms)
 {
     struct buf message = BUF_EMPTY;
     char method[96];
@@ -83,25 +87,25 @@ static void make_grpc(struct load_request *request, enum step step, const char *
     if (step != STEP_RESIGN) {
         load_add_number(&message, 3, (uint64_t)term_ms);
     }
-    load_add_text(&message, step == STEP_RESIGN ? 3 : 4, kind);
+    load_add_text(&message, step == STEP_RESIGN ? 3 : 4, shared->kind);
     (void)snprintf(method, sizeof method, "/grpc.election_agent.v1.Election/%s", methods[step]);
-    load_grpc(request, method, buf_str(&message));
+    load_grpc(request, method, buf_str(&message), shared->bearer);
     buf_fini(&message);
 }
 
-static void make_http(struct load_request *request, enum step step, const char *host, const char *kind,
-                      const char *name, const char *who, int64_t term_ms)
+static void make_http(struct load_request *request, enum step step, const char *host,
+                      const struct shared *shared, const char *name, const char *who, int64_t term_ms)
 {
     struct buf path = BUF_EMPTY;
     struct buf json = BUF_EMPTY;
-    bool leads = step == STEP_EXTEND || step == STEP_RESIGN;
-    add_path(&path, "election", kind, name);
-    buf_format(&json, "{\"%s\":\"%s\"", leads ? "leader" : "candidate", who);
-    if (step != STEP_RESIGN) {
-        buf_format(&json, ",\"term\":%" PRId64, term_ms);
-    }
-    buf_format(&json, "}");
-    load_http(request, host, verbs[step], buf_str(&path), buf_str(&json));
+    struct election_request election = {.op = ops[step],
+                                        .kind = str_of(shared->kind),
+                                        .election = str_of(name),
+                                        .candidate = str_of(who),
+                                        .term_ms = (int32_t)term_ms,
+                                        .priority = PRIORITY_DEFAULT};
+    const char *verb = remote_encode(&election, &(struct remote_fields){0}, &path, &json);
+    load_http(request, host, verb, buf_str(&path), buf_str(&json), shared->bearer);
     buf_fini(&path);
     buf_fini(&json);
 }
@@ -121,9 +125,9 @@ static void make_clients(struct bench *bench, const struct call *call, bool grpc
             const char *who = step == STEP_LOSE ? "loser" : "leader";
             int64_t term_ms = bench->options->term_us / 1000;
             if (grpc) {
-                make_grpc(&client->requests[step], step, call->shared->kind, name, who, term_ms);
+                make_grpc(&client->requests[step], step, call->shared, name, who, term_ms);
             } else {
-                make_http(&client->requests[step], step, call->shared->host, call->shared->kind, name, who,
+                make_http(&client->requests[step], step, bench->authority.p, call->shared, name, who,
                           term_ms);
             }
         }
@@ -213,7 +217,7 @@ static void print_result(const struct bench *bench, double seconds)
     if (bench->lost > 0 || bench->stolen > 0) {
         output_table_add(&table, SHADE_FAINT, "unexpected");
         output_table_format(&table, SHADE_BAD,
-                            "%" PRIu64 " lost what nobody else held, %" PRIu64 " won what was held",
+                            "%" PRIu64 " lost a vacant election, %" PRIu64 " won a held election",
                             bench->lost, bench->stolen);
     }
     output_table_print(&table, stdout);
@@ -270,22 +274,61 @@ static enum err run(struct bench *bench, struct load *load, double *seconds, str
     return err;
 }
 
+static enum err read_target(struct bench *bench, const struct shared *shared, bool grpc, struct error *error)
+{
+    unsigned n;
+    if (http_places_read(bench->places, &n, str_of(shared->host), REMOTE_PORT, error) != EA_OK ||
+        http_check_token(str_of(shared->bearer), error) != EA_OK) {
+        return EA_CONFIG;
+    }
+    if (n != 1 || bench->places[0].port == 0) {
+        return error_set(error, EA_CONFIG,
+                         "--host: this command requires the TCP address of exactly one agent");
+    }
+    http_place_write(&bench->places[0], &bench->authority);
+    buf_add(&bench->authority, "", 1);
+    if (!bench->places[0].tls) {
+        return EA_OK;
+    }
+    struct tls_options tls = {.ca_file = shared->tls_ca,
+                              .cert_file = shared->tls_cert,
+                              .key_file = shared->tls_key,
+                              .alpn = {grpc ? "h2" : "http/1.1"}};
+    (void)signal(SIGPIPE, SIG_IGN); /* OpenSSL writes without MSG_NOSIGNAL */
+    return tls_context_new(&bench->tls, &tls, error);
+}
+
+static void free_bench(struct bench *bench)
+{
+    for (uint32_t i = 0; bench->clients != NULL && i < bench->options->clients; i++) {
+        for (enum step step = 0; step < STEPS; step++) {
+            buf_fini(&bench->clients[i].requests[step].bytes);
+        }
+    }
+    if (bench->tls != NULL) {
+        tls_context_release(bench->tls);
+    }
+    buf_fini(&bench->authority);
+    mem_free(bench->clients);
+    mem_free(bench);
+}
+
 static int bench_run(const struct call *call, bool grpc, bool bars)
 {
     struct bench *bench = mem_zalloc(sizeof *bench);
     struct error error = ERROR_NONE;
     struct load *load;
-    struct load_target target;
     double seconds = 0;
     int code;
     bench->options = call->own;
-    enum err err = load_target_of(call->shared->host, REMOTE_PORT, &target, &error);
+    enum err err = read_target(bench, call->shared, grpc, &error);
     if (err == EA_OK) {
         make_clients(bench, call, grpc);
         err = load_open(&load,
                         &(struct load_options){.grpc = grpc,
-                                               .host = target.host,
-                                               .port = target.port,
+                                               .host = bench->places[0].host,
+                                               .port = bench->places[0].port,
+                                               .tls = bench->tls,
                                                .clients = bench->options->clients,
                                                .shared = bench->options->shared,
                                                .rate = bench->options->rate,
@@ -311,13 +354,7 @@ static int bench_run(const struct call *call, bool grpc, bool bars)
         }
         code = bench->failed + bench->lost + bench->stolen > 0 ? OUTCOME_NO : OUTCOME_YES;
     }
-    for (uint32_t i = 0; bench->clients != NULL && i < bench->options->clients; i++) {
-        for (enum step step = 0; step < STEPS; step++) {
-            buf_fini(&bench->clients[i].requests[step].bytes);
-        }
-    }
-    mem_free(bench->clients);
-    mem_free(bench);
+    free_bench(bench);
     return code;
 }
 

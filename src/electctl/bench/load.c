@@ -4,6 +4,8 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -14,6 +16,7 @@
 
 #include "base/mem.h"
 #include "electctl/bench/load_private.h"
+#include "net/tls.h"
 
 #define SECOND_NS   INT64_C(1000000000)
 #define EVENTS      256
@@ -148,8 +151,51 @@ static void shut(struct load_conn *conn)
         (void)close(conn->fd);
     }
     conn->fd = -1;
+    SSL_free(conn->ssl);
+    conn->ssl = NULL;
     buf_fini(&conn->out);
     buf_fini(&conn->kept);
+}
+
+static void fail_tls(struct load_conn *conn)
+{
+    char text[160];
+    long verified = conn->ssl != NULL ? SSL_get_verify_result(conn->ssl) : X509_V_OK;
+    const char *why = verified != X509_V_OK ? X509_verify_cert_error_string(verified)
+                                            : ERR_reason_error_string(ERR_get_error());
+    (void)snprintf(text, sizeof text, "TLS: %s", why != NULL ? why : "handshake failed");
+    load_refuse(conn, text);
+}
+
+/* The handshake and writes block. Later input goes through a memory BIO, so a partial record does not. */
+static void start_tls(struct load_conn *conn)
+{
+    const struct load_options *options = &conn->load->options;
+    conn->ssl = tls_client_new(options->tls, str_of(options->host));
+    if (conn->ssl == NULL || SSL_set_fd(conn->ssl, conn->fd) != 1 || SSL_connect(conn->ssl) != 1) {
+        fail_tls(conn);
+        return;
+    }
+    (void)SSL_clear_mode(conn->ssl, SSL_MODE_ENABLE_PARTIAL_WRITE);
+    SSL_set0_rbio(conn->ssl, BIO_new(BIO_s_mem()));
+}
+
+static void read_tls(struct load_conn *conn, char input[INPUT_BYTES], int n)
+{
+    (void)BIO_write(SSL_get_rbio(conn->ssl), input, n);
+    while ((n = SSL_read(conn->ssl, input, INPUT_BYTES)) > 0) {
+        (void)load_read(conn, str_from(input, (size_t)n));
+    }
+    if (SSL_get_error(conn->ssl, n) == SSL_ERROR_SSL) {
+        fail_tls(conn);
+    }
+}
+
+static bool send_output(struct load_conn *conn)
+{
+    ssize_t n = conn->ssl != NULL ? SSL_write(conn->ssl, conn->out.p, (int)conn->out.n)
+                                  : send(conn->fd, conn->out.p, conn->out.n, MSG_NOSIGNAL);
+    return n == (ssize_t)conn->out.n;
 }
 
 /* What waits there is asked on the new one. */
@@ -170,11 +216,15 @@ static void open_conn(struct load_conn *conn)
     conn->fd = socket(load->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (conn->fd >= 0) {
         (void)setsockopt(conn->fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+        (void)setsockopt(conn->fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
         (void)setsockopt(conn->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
     }
     if (conn->fd < 0 || connect(conn->fd, (struct sockaddr *)&load->address, load->address_n) < 0) {
         fail(load, "cannot connect", errno == EINPROGRESS ? ETIMEDOUT : errno);
         return;
+    }
+    if (load->options.tls != NULL) {
+        start_tls(conn);
     }
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = conn};
     if (epoll_ctl(load->epoll, EPOLL_CTL_ADD, conn->fd, &event) < 0) {
@@ -209,8 +259,7 @@ static void flush(struct load *load)
         if (conn->leaving && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
             open_conn(conn);
         }
-        if (conn->out.n > 0 && load->err == EA_OK &&
-            send(conn->fd, conn->out.p, conn->out.n, MSG_NOSIGNAL) != (ssize_t)conn->out.n) {
+        if (conn->out.n > 0 && load->err == EA_OK && !send_output(conn)) {
             lose(conn);
         }
         buf_clear(&conn->out);
@@ -237,6 +286,8 @@ static void read_input(struct load *load, struct load_conn *conn)
     if (n <= 0) {
         lose(conn);
         open_conn(conn);
+    } else if (conn->ssl != NULL) {
+        read_tls(conn, input, (int)n);
     } else {
         (void)load_read(conn, str_from(input, (size_t)n));
     }
@@ -335,24 +386,6 @@ enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
 }
 
 /* --- life --- */
-
-enum err load_target_of(const char *text, uint16_t fallback, struct load_target *target, struct error *error)
-{
-    struct str host;
-    int32_t port;
-    const char *wrong = str_split_host(str_of(text), &host, &port);
-    if (wrong == NULL &&
-        (port == 0 || host.n == 0 || host.n >= sizeof target->host || str_has_control(host))) {
-        wrong = "want host:port of one server";
-    }
-    if (wrong != NULL) {
-        return error_set_str(error, EA_CONFIG, wrong, str_of(text));
-    }
-    memcpy(target->host, host.p, host.n);
-    target->host[host.n] = '\0';
-    target->port = port > 0 ? (uint16_t)port : fallback;
-    return EA_OK;
-}
 
 static enum err look_up(struct load *load, struct error *error)
 {

@@ -20,22 +20,14 @@ struct load_request {
     size_t data_at; /* gRPC: where its second frame begins */
 };
 
-/* `method` is "/package.Service/Method"; `message` is encoded. */
-void load_grpc(struct load_request *request, const char *method, struct str message);
+/* `method` is "/package.Service/Method"; `message` is encoded. `bearer` may be NULL. */
+void load_grpc(struct load_request *request, const char *method, struct str message, const char *bearer);
 void load_http(struct load_request *request, const char *host, const char *verb, struct str path,
-               struct str json);
+               struct str json, const char *bearer);
 
 /* Adds a field to a message: nothing where the value is empty or 0. */
 void load_add_text(struct buf *message, unsigned field, const char *text);
 void load_add_number(struct buf *message, unsigned field, uint64_t value);
-
-/* One server; `fallback`: the port where none is said. */
-struct load_target {
-    char host[256];
-    uint16_t port;
-};
-enum err load_target_of(const char *text, uint16_t fallback, struct load_target *target,
-                        struct error *error) EA_MUST_CHECK;
 
 struct load_answer {
     bool good; /* status 200; a message */
@@ -47,6 +39,7 @@ struct load_options {
     bool grpc;
     const char *host;
     uint16_t port;
+    struct tls_context *tls; /* NULL: plain text */
     unsigned clients;
     unsigned shared; /* so many have a connection together: streams, or a pipeline; 0 counts as 1 */
     int64_t rate;    /* requests per second of all clients; 0: as many as are answered */

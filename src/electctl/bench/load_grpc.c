@@ -66,7 +66,7 @@ static void add_short(struct buf *out, const char *text)
     buf_add_str(out, str_of(text));
 }
 
-void load_grpc(struct load_request *request, const char *method, struct str message)
+void load_grpc(struct load_request *request, const char *method, struct str message, const char *bearer)
 {
     struct buf fields = BUF_EMPTY;
     add_byte(&fields, 0x20); /* a table of 0 bytes, as the agent offers */
@@ -82,6 +82,16 @@ void load_grpc(struct load_request *request, const char *method, struct str mess
     add_byte(&fields, 0);
     add_short(&fields, "te");
     add_short(&fields, "trailers");
+    if (bearer != NULL) {
+        size_t n = strlen("Bearer ") + strlen(bearer);
+        add_byte(&fields, 0x1F); /* authorization, never indexed */
+        add_byte(&fields, 23 - 0x0F);
+        add_byte(&fields, n < 127 ? (unsigned)n : 127);
+        if (n >= 127) {
+            add_varint(&fields, n - 127);
+        }
+        buf_format(&fields, "Bearer %s", bearer);
+    }
     *request = (struct load_request){0};
     add_frame(&request->bytes, fields.n, FRAME_HEADERS, FLAG_END_HEADERS);
     buf_add_str(&request->bytes, buf_str(&fields));
@@ -230,7 +240,7 @@ void load_grpc_read(struct load_conn *conn, struct str input)
             break;
         }
         if (wanted == FRAME_HEAD_BYTES && !is_frame(conn)) {
-            load_refuse(conn, "what answers there speaks no gRPC");
+            load_refuse(conn, "the server does not support gRPC; for TLS, use an https:// address");
             return;
         }
         if (wanted == FRAME_HEAD_BYTES && frame_length(conn) != 0) {

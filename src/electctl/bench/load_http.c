@@ -9,12 +9,15 @@
 #define ELECTED        STR("{\"elected\":true")
 
 void load_http(struct load_request *request, const char *host, const char *verb, struct str path,
-               struct str json)
+               struct str json, const char *bearer)
 {
     *request = (struct load_request){0};
     buf_format(&request->bytes, "%s ", verb);
     buf_add_str(&request->bytes, path);
     buf_format(&request->bytes, " HTTP/1.1\r\nHost: %s\r\n", host);
+    if (bearer != NULL) {
+        buf_format(&request->bytes, "Authorization: Bearer %s\r\n", bearer);
+    }
     if (json.n > 0) {
         buf_format(&request->bytes, "Content-Type: application/json\r\nContent-Length: %zu\r\n", json.n);
     }
@@ -53,11 +56,11 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
     const char *end = memmem(input.p, input.n, "\r\n\r\n", 4);
     struct str begins = {input.p, input.n < PROTOCOL.n ? input.n : PROTOCOL.n};
     if (!str_starts(PROTOCOL, begins)) {
-        load_refuse(conn, "what answers there speaks no HTTP/1.1");
+        load_refuse(conn, "the server does not support HTTP/1.1");
         return 0;
     }
     if ((end != NULL ? (size_t)(end - input.p) + 3 : input.n) > HEAD_BYTES_MAX) {
-        load_refuse(conn, "the head of an answer has no end");
+        load_refuse(conn, "response headers exceed 16 KiB");
         return 0;
     }
     if (end == NULL) {
@@ -78,7 +81,7 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
         }
     }
     if (!sized && !last) {
-        load_refuse(conn, "an answer does not say how long it is: name the agent itself, no proxy before it");
+        load_refuse(conn, "response has no Content-Length; connect to the agent without a proxy");
         return 0;
     }
     size_t head = (size_t)(end - input.p) + 4;

@@ -24,6 +24,7 @@ struct load_client {
 struct load_conn {
     struct load *load;
     int fd;
+    struct ssl_st *ssl;        /* NULL: plain text */
     bool leaving;              /* the server takes nothing more here */
     struct load_client *first; /* under way, in the order in which they asked */
     struct load_client **end;

@@ -31,8 +31,8 @@ static void find_others(const struct safety_check *judge, const char *who, uint6
         const struct belief *other = &judge->beliefs[i];
         if (other->token != 0 && other->token != token && mono_before(now, other->until)) {
             buf_format(wrong,
-                       "two leaders: %s was told that it leads with token %" PRIu64
-                       ", and %s may believe so with token %" PRIu64 " for %" PRId64 " ms more\n",
+                       "two leaders: %s was granted token %" PRIu64 " while %s holds token %" PRIu64
+                       " for %" PRId64 " ms more\n",
                        who, token, other->who, other->token, mono_sub(other->until, now) / 1000);
         }
     }
@@ -45,18 +45,19 @@ void safety_check_leads(struct safety_check *judge, const char *who, uint64_t to
     bool fresh = belief->token == 0;
     *gap_us = -1;
     if (token == 0) {
-        buf_format(wrong, "%s was told that it leads, without a token\n", who);
+        buf_format(wrong, "%s was elected without a fencing token\n", who);
     }
     if (fresh && token < known) {
         buf_format(wrong,
-                   "tokens went back: %s asked when %" PRIu64 " was known, and was given %" PRIu64 "\n", who,
-                   known, token);
+                   "fencing token decreased: %s campaigned after %" PRIu64
+                   " was issued, and received %" PRIu64 "\n",
+                   who, known, token);
     }
     if (!fresh && strcmp(belief->who, who) != 0) {
         buf_format(wrong, "token %" PRIu64 " was given to %s and to %s\n", token, belief->who, who);
     }
     if (belief->ended) {
-        buf_format(wrong, "%s leads again with token %" PRIu64 ", which had been given up\n", who, token);
+        buf_format(wrong, "%s leads again with token %" PRIu64 ", which had been released\n", who, token);
     }
     judge->highest = token > judge->highest ? token : judge->highest;
     if (!mono_before(now, until)) {

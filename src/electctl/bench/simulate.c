@@ -26,22 +26,20 @@ struct simulate_options {
 
 const struct option options_simulate[] = {
     OPTION(COUNT, struct simulate_options, clients, 'n', "clients", "NUMBER", "10",
-           "clients, spread over the agents that --host names", .low = 1, .high = 1000),
-    OPTION(COUNT, struct simulate_options, candidates, 'c', "candidates", "NUMBER", "5", "of each client",
-           .low = 1, .high = 1000),
-    OPTION(COUNT, struct simulate_options, elections, 'e', "elections", "NUMBER", "10",
-           "for which they stand, each for one", .low = 1, .high = 10000),
+           "Number of clients, spread over the agents in --host", .low = 1, .high = 1000),
+    OPTION(COUNT, struct simulate_options, candidates, 'c', "candidates", "NUMBER", "5",
+           "Candidates per client", .low = 1, .high = 1000),
+    OPTION(COUNT, struct simulate_options, elections, 'e', "elections", "NUMBER", "10", "Number of elections",
+           .low = 1, .high = 10000),
     OPTION(DURATION, struct simulate_options, interval_us, 'i', "interval", "TIME", "100ms",
-           "between two campaigns of one that lost, unless it waits at the agent", .low = 10 * CONFIG_MS_US,
-           .high = CONFIG_HOUR_US),
-    OPTION(DURATION, struct simulate_options, term_us, 't', "term", "TIME", "2s", "of the elections",
+           "Retry interval of candidates that poll", .low = 10 * CONFIG_MS_US, .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct simulate_options, term_us, 't', "term", "TIME", "2s", "Lease duration",
            .low = 100 * CONFIG_MS_US, .high = CONFIG_HOUR_US),
     OPTION(DURATION, struct simulate_options, duration_us, 'd', "duration", "TIME", "30s",
-           "until the verdict; Ctrl-C brings it sooner", .low = CONFIG_SECOND_US,
+           "Duration of the simulation; Ctrl-C ends it early", .low = CONFIG_SECOND_US,
            .high = INT64_C(168) * CONFIG_HOUR_US),
     OPTION(COUNT, struct simulate_options, faults, 'f', "failures", "PERCENT", "25",
-           "of a leader's steps, three a term, at which it crashes, pauses, loses an answer, resigns or "
-           "hands over",
+           "Share of renewals that are replaced by a crash, pause, lost response, resignation or handover",
            .high = 100),
     OPTION_END(struct simulate_options)};
 
@@ -80,22 +78,17 @@ static uint64_t tenures_of(const struct simulation *simulation)
 static void print_progress(struct show_run *run)
 {
     const struct simulation *simulation = &run->simulation;
-    char p50[OUTPUT_DURATION_BYTES];
-    char p99[OUTPUT_DURATION_BYTES];
     uint32_t led = 0;
     for (uint32_t i = 0; i < simulation->n_elections; i++) {
         led += simulation->elections[i].leader != NULL;
     }
     int64_t past_us = mono_sub(loop_now(simulation->loop), run->began);
     bool terminal = isatty(STDERR_FILENO) == 1;
-    (void)fprintf(stderr,
-                  "%s%4" PRId64 " s  %u of %u led  %" PRIu64 " tenures  %" PRIu64
-                  " unanswered  without a leader p50 %s p99 %s  %" PRIu64 " violations%s",
-                  terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections,
-                  tenures_of(simulation), simulation->unanswered,
-                  output_duration(histogram_at(&simulation->gaps, 500000), p50),
-                  output_duration(histogram_at(&simulation->gaps, 990000), p99), simulation->violations,
-                  terminal ? "\033[K" : "\n");
+    (void)fprintf(
+        stderr,
+        "%s%4" PRId64 " s  %u of %u led  %" PRIu64 " leaders  %" PRIu64 " failed  %" PRIu64 " violations%s",
+        terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections, tenures_of(simulation),
+        simulation->unanswered, simulation->violations, terminal ? "\033[K" : "\n");
     run->told = terminal;
 }
 
@@ -133,11 +126,11 @@ static void print_verdict(const struct simulation *simulation)
     char longest[OUTPUT_DURATION_BYTES];
     add_faults(simulation, &faults);
     output_table_add(&table, SHADE_FAINT, "requests");
-    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " without an answer that decides",
-                        simulation->asked, simulation->unanswered);
-    output_table_add(&table, SHADE_FAINT, "happened");
+    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " failed", simulation->asked,
+                        simulation->unanswered);
+    output_table_add(&table, SHADE_FAINT, "injected");
     output_table_add(&table, SHADE_PLAIN, faults.p);
-    output_table_add(&table, SHADE_FAINT, "tenures");
+    output_table_add(&table, SHADE_FAINT, "leaders");
     output_table_format(&table, SHADE_PLAIN, "%" PRIu64, tenures_of(simulation));
     output_table_add(&table, SHADE_FAINT, "without a leader");
     output_table_format(&table, SHADE_PLAIN, "p50 %s, p99 %s, longest %s",
@@ -146,7 +139,7 @@ static void print_verdict(const struct simulation *simulation)
                         output_duration(histogram_at(&simulation->gaps, 1000000), longest));
     output_table_add(&table, SHADE_FAINT, "verdict");
     if (simulation->violations == 0) {
-        output_table_add(&table, SHADE_GOOD, "never two leaders, and tokens only grew");
+        output_table_add(&table, SHADE_GOOD, "no split brain; fencing tokens always increased");
     } else {
         output_table_format(&table, SHADE_BAD, "%" PRIu64 " violations", simulation->violations);
     }
@@ -255,10 +248,11 @@ static void people(struct show_run *run)
     for (uint32_t i = 0; i < simulation->n_candidates; i++) {
         struct candidate *candidate = &simulation->candidates[i];
         candidate->simulation = simulation;
-        candidate->election = &simulation->elections[i % own->elections];
-        candidate->remote = run->remotes[i / own->candidates];
+        /* Consecutive candidates share an election, and consecutive clients prefer different agents. */
+        candidate->election = &simulation->elections[(uint64_t)i * own->elections / simulation->n_candidates];
+        candidate->remote = run->remotes[i % own->clients];
         candidate->number = i;
-        candidate->waits = i / own->elections % 2 == 1; /* some of those for each election */
+        candidate->waits = i / 2 % 2 == 1; /* some of those for each election */
         candidate_start(candidate);
     }
 }
@@ -289,7 +283,7 @@ static int judge_all(const struct show_run *run)
         const char *why;
         struct error error;
         (void)remote_state(run->remotes[0], &why);
-        (void)error_set(&error, EA_TIMEOUT, "nobody was ever elected%s%s", why[0] != '\0' ? ": " : "", why);
+        (void)error_set(&error, EA_TIMEOUT, "no leader was elected%s%s", why[0] != '\0' ? ": " : "", why);
         return command_fail(&error);
     }
     if (run->call->shared->output == OUTPUT_JSON) {

@@ -11,7 +11,7 @@
 #define FAULTS(FAULT)                             \
     FAULT(CRASH, "crashes", "crashes")            \
     FAULT(PAUSE, "pauses", "pauses")              \
-    FAULT(CUT, "lost answers", "lost_answers")    \
+    FAULT(CUT, "lost responses", "lost_answers")  \
     FAULT(RESIGN, "resignations", "resignations") \
     FAULT(HANDOVER, "handovers", "handovers")
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/names.h"
 #include "electctl/doctor/doctor.h"
 #include "electctl/doctor/metrics_parser.h"
 #include "electctl/request.h"
@@ -20,6 +21,7 @@ struct patient {
     char about[ABOUT_BYTES];
     struct request_client agent;
     struct response answer;
+    bool elects; /* a test campaign succeeded */
 };
 
 static void __attribute__((format(printf, 3, 4)))
@@ -62,8 +64,7 @@ static void look_at_nodes(struct patient *patient)
         if (sample.value > 0 && strcmp(metrics_parser_label(&sample, "state", state), "up") != 0) {
             patient->doctor->settled = false;
             tell(patient, strcmp(state, "down") == 0 ? GRADE_WRONG : GRADE_NOTE,
-                 "its store's node %s is %s: the agent's log says why, and electctl doctor --redis looks at "
-                 "it",
+                 "store node %s is %s; check the agent's log, or run electctl doctor --store",
                  metrics_parser_label(&sample, "node", node), state);
         }
     }
@@ -75,11 +76,12 @@ static bool look_at_metrics(struct patient *patient, char version[SAMPLE_LABEL_B
     struct str rest;
     struct sample sample;
     version[0] = '\0';
-    request_send(&patient->agent, "GET", STR("/metrics"), NULL, &patient->answer);
+    request_send(&patient->agent, "GET", STR("/metrics"), STR(""), &patient->answer);
     if (patient->answer.err != EA_OK || patient->answer.status != 200) {
         patient->doctor->settled = false;
-        tell(patient, GRADE_NOTE,
-             "it shows no metrics here (metric.enable, admin.port): its store was not looked at");
+        tell(
+            patient, GRADE_NOTE,
+            "cannot read /metrics, so the store was not checked; see metric.enable, admin.port and --bearer");
         return false;
     }
     rest = buf_str(&patient->answer.text);
@@ -91,13 +93,14 @@ static bool look_at_metrics(struct patient *patient, char version[SAMPLE_LABEL_B
     double files = sum_of(&patient->answer, "process_open_fds");
     double files_max = sum_of(&patient->answer, "process_max_fds");
     if (files_max > 0 && files > files_max * FILES_FULL) {
-        tell(patient, GRADE_WRONG,
-             "it has %.0f of %.0f files and connections open: raise its limit (ulimit -n)", files, files_max);
+        tell(patient, GRADE_WRONG, "%.0f of %.0f file descriptors in use; raise the limit (ulimit -n)", files,
+             files_max);
     }
     bool standby = sum_of(&patient->answer, "election_agent_standby") > 0;
     if (standby) {
         tell(patient, GRADE_NOTE,
-             "it stands by, and elects nobody: electctl control set-status active changes that");
+             "agent is in standby and grants no leases; to activate it, run electctl control set-status "
+             "active");
     }
     return standby;
 }
@@ -154,31 +157,49 @@ static bool wait_for_events(struct trial *trial, unsigned wanted)
     return trial->heard >= wanted;
 }
 
-/* A change that there is something to tell of. False: nobody could be elected, which is told. */
-static bool elect_somebody(struct patient *patient)
+/* Sends a campaign or a resignation for the test election. */
+static bool submit(struct patient *patient, enum election_op op)
 {
-    char path[] = "/election/default/" TRIAL;
-    json_t *body = json_pack("{s:s,s:i}", "candidate", TRIAL, "term", TRIAL_MS);
-    request_send(&patient->agent, "POST", str_of(path), body, &patient->answer);
-    json_decref(body);
-    if (patient->answer.err != EA_OK || patient->answer.status != 200) {
-        tell(patient, GRADE_WRONG, "a trial election failed: %s",
+    struct election_request request = {.op = op,
+                                       .kind = str_of(patient->doctor->shared->kind),
+                                       .election = STR(TRIAL),
+                                       .candidate = STR(TRIAL),
+                                       .term_ms = TRIAL_MS,
+                                       .priority = PRIORITY_DEFAULT};
+    request_election(&patient->agent, &request, &(struct remote_fields){0}, &patient->answer);
+    if (op == OP_CAMPAIGN && patient->answer.result != EA_OK) {
+        tell(patient, GRADE_WRONG, "test election failed: %s",
              patient->answer.err != EA_OK ? patient->answer.error.text
                                           : response_text(&patient->answer, "message"));
-        return false;
     }
-    body = json_pack("{s:s,s:s}", "leader", TRIAL, "token", response_text(&patient->answer, "token"));
-    request_send(&patient->agent, "DELETE", str_of(path), body, &patient->answer);
-    json_decref(body);
-    return true;
+    return patient->answer.result == EA_OK;
+}
+
+/* Causes a leader change and waits for its event. The first can be lost while a new agent subscribes to its store. */
+static bool delivers_change(struct patient *patient, struct trial *trial)
+{
+    for (unsigned attempt = 0; attempt < 2; attempt++) {
+        patient->elects = submit(patient, OP_CAMPAIGN);
+        if (!patient->elects) {
+            return false;
+        }
+        (void)submit(patient, OP_RESIGN);
+        if (wait_for_events(trial, 2)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void try_election(struct patient *patient)
 {
     struct trial trial = {.loop = patient->agent.loop, .timer = {.fire = too_late}};
+    struct buf path = BUF_EMPTY;
+    remote_encode_path(&path, "election", str_of(patient->doctor->shared->kind), STR(TRIAL));
+    buf_add_str(&path, STR("/events"));
     trial.events = (struct http_request){
         .method = "GET",
-        .path = STR("/election/default/" TRIAL "/events"),
+        .path = buf_str(&path),
         .deadline = mono_add_ms(loop_refresh(trial.loop), 2 * EVENT_MS),
         .event = on_event,
         .silence_ms = SILENCE_MS,
@@ -186,16 +207,20 @@ static void try_election(struct patient *patient)
         .user = &trial,
     };
     http_send(patient->agent.client, &trial.events);
+    buf_fini(&path);
     /* The present state may come at once all the same: proxies pass on what arrives with the answer's head. */
-    bool heard = wait_for_events(&trial, 1) && elect_somebody(patient) && wait_for_events(&trial, 2);
+    bool opened = wait_for_events(&trial, 1);
+    bool heard = opened && delivers_change(patient, &trial);
     http_cancel(&trial.events);
-    if (trial.over) {
-        tell(patient, GRADE_WRONG, "it tells no events: %s",
-             trial.events.err != EA_OK ? trial.events.error.text : "the stream was refused");
-    } else if (!heard && (patient->answer.err == EA_OK && patient->answer.status == 200)) {
+    if (trial.over && trial.events.err != EA_OK) {
+        tell(patient, GRADE_WRONG, "event stream failed: %s", trial.events.error.text);
+    } else if (trial.over) {
+        tell(patient, GRADE_WRONG, "event stream rejected with HTTP %d%s", trial.events.status,
+             trial.events.status == 401 || trial.events.status == 403 ? "; check --bearer and --kind" : "");
+    } else if (!heard && (!opened || patient->elects)) {
         tell(patient, GRADE_WRONG,
-             "events are held back on their way, by a proxy that buffers: let it pass them on (nginx: "
-             "proxy_buffering off, and no proxy_ignore_headers X-Accel-Buffering), or go around it");
+             "no event received within 3 s; if a proxy is in the path, disable response buffering (nginx: "
+             "proxy_buffering off, and no proxy_ignore_headers X-Accel-Buffering)");
     }
 }
 
@@ -204,24 +229,24 @@ static void try_election(struct patient *patient)
 static void examine(struct patient *patient, bool expected)
 {
     char version[SAMPLE_LABEL_BYTES];
-    request_send(&patient->agent, "GET", STR("/readyz"), NULL, &patient->answer);
+    request_send(&patient->agent, "GET", STR("/readyz"), STR(""), &patient->answer);
     int64_t took_us = patient->answer.took_us;
     int status = patient->answer.status;
     if (patient->answer.err != EA_OK) {
-        tell(patient, expected ? GRADE_WRONG : GRADE_NOTE, "no agent answers: %s",
+        tell(patient, expected ? GRADE_WRONG : GRADE_NOTE, "agent unreachable: %s",
              patient->answer.error.text);
         return;
     }
     if (patient->answer.json == NULL || (status != 200 && status != 503)) {
-        tell(patient, GRADE_WRONG, "who answers is no election agent (status %d)", status);
+        tell(patient, GRADE_WRONG, "the server is not an election agent (HTTP %d)", status);
         return;
     }
     if (status == 503) {
-        tell(patient, GRADE_WRONG, "it is not ready: %s", response_text(&patient->answer, "message"));
+        tell(patient, GRADE_WRONG, "agent not ready: %s", response_text(&patient->answer, "message"));
     }
     bool standby = look_at_metrics(patient, version);
     if (status == 200) {
-        tell(patient, GRADE_GOOD, "version %s, ready, answers in %.1f ms",
+        tell(patient, GRADE_GOOD, "version %s, ready, latency %.1f ms",
              version[0] != '\0' ? version : "unknown", (double)took_us / 1000);
         if (!standby) {
             try_election(patient);
@@ -229,17 +254,56 @@ static void examine(struct patient *patient, bool expected)
     }
 }
 
-void doctor_agent(struct doctor *doctor, struct str host, bool expected)
+static bool open_patient(struct patient *patient, struct str host)
+{
+    struct error error = ERROR_NONE;
+    (void)snprintf(patient->about, sizeof patient->about, "%.*s",
+                   (int)(host.n < ABOUT_BYTES ? host.n : ABOUT_BYTES - 1), host.p);
+    if (request_open(&patient->agent, patient->doctor->shared, host, ANSWER_MS, &error) != EA_OK) {
+        tell(patient, GRADE_WRONG, "%s", error.text);
+        return false;
+    }
+    return true;
+}
+
+static void close_patient(struct patient *patient)
+{
+    response_fini(&patient->answer);
+    request_close(&patient->agent);
+}
+
+bool doctor_agent(struct doctor *doctor, struct str host, bool expected)
 {
     struct patient patient = {.doctor = doctor};
-    struct error error = ERROR_NONE;
-    (void)snprintf(patient.about, sizeof patient.about, "%.*s",
-                   (int)(host.n < ABOUT_BYTES ? host.n : ABOUT_BYTES - 1), host.p);
-    if (request_open(&patient.agent, doctor->shared, host, ANSWER_MS, &error) != EA_OK) {
-        tell(&patient, GRADE_WRONG, "%s", error.text);
-        return;
+    if (open_patient(&patient, host)) {
+        examine(&patient, expected);
     }
-    examine(&patient, expected);
-    response_fini(&patient.answer);
-    request_close(&patient.agent);
+    close_patient(&patient);
+    return patient.elects;
+}
+
+/* On one store, campaigns under one name share a lease. The third campaign shows that the lease did not change meanwhile. */
+void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second)
+{
+    struct patient patients[2] = {{.doctor = doctor}, {.doctor = doctor}};
+    uint64_t tokens[3] = {0};
+    bool opened = open_patient(&patients[0], first) && open_patient(&patients[1], second);
+    bool complete = opened;
+    for (unsigned i = 0; i < 3 && complete; i++) {
+        struct patient *patient = &patients[i % 2];
+        complete = submit(patient, OP_CAMPAIGN) &&
+                   str_to_u64(str_of(response_text(&patient->answer, "token")), &tokens[i]);
+    }
+    if (complete && tokens[0] == tokens[2] && tokens[0] != tokens[1]) {
+        tell(&patients[1], GRADE_WRONG,
+             "split brain: this agent and %s granted separate leases for one election; configure the same "
+             "shared store and key_prefix on both",
+             patients[0].about);
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        if (opened) {
+            (void)submit(&patients[i], OP_RESIGN);
+        }
+        close_patient(&patients[i]);
+    }
 }

@@ -6,38 +6,21 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "client/settings.h"
 #include "electctl/output.h"
+#include "electctl/target.h"
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
 
-#define OPERATION_TIMEOUT_MS 3000
-#define LOOK_AGAIN_MS        1000
-
-static const struct config_word mode_words[] = {{"single", REDIS_SINGLE, false},
-                                                {"sharding", REDIS_SHARDING, false},
-                                                {"cluster", REDIS_CLUSTER, false},
-                                                {NULL, 0, false}};
+#define LOOK_AGAIN_MS 1000
 
 struct doctor_options {
-    struct config_list redis;
-    int mode;
-    char *prefix;
-    char *server_name;
     int64_t wait_us;
 };
 
 const struct option options_doctor[] = {
-    OPTION(LIST, struct doctor_options, redis, 0, "redis", "URL,...", NULL,
-           "looks at these Redis servers, too; what agents have in redis.urls", .variable = "ELECTCTL_REDIS",
-           .flags = CONFIG_MASKED, .low = 1, .high = 15),
-    OPTION(ENUM(mode), struct doctor_options, mode, 0, "redis-mode", "MODE", "single",
-           "redis.mode of the agents", .words = mode_words),
-    OPTION(TEXT, struct doctor_options, prefix, 0, "redis-prefix", "TEXT", "ela", "key_prefix of the agents"),
-    OPTION(TEXT, struct doctor_options, server_name, 0, "redis-server-name", "NAME", NULL,
-           "redis.tls.server_name of the agents"),
     OPTION(DURATION, struct doctor_options, wait_us, 'w', "wait", "TIME", "0",
-           "looks again, for so long, until nothing is wrong and each server of the agents' store counts: "
-           "before the next one is restarted",
+           "Repeat the checks for this long, until all pass and every store node is part of the quorum",
            .low = 0, .high = INT64_C(86400) * 1000000),
     OPTION_END(struct doctor_options)};
 
@@ -92,7 +75,8 @@ static void on_done(void *user)
     loop_stop(examination->loop);
 }
 
-static enum err examine(struct doctor *doctor, const struct doctor_options *own, struct error *error)
+static enum err examine_redis(struct doctor *doctor, const struct election_settings *settings,
+                              struct error *error)
 {
     struct examination examination = {.doctor = doctor};
     struct redis_examination *redis;
@@ -102,15 +86,7 @@ static enum err examine(struct doctor *doctor, const struct doctor_options *own,
     }
     struct redis_examine_options options = {
         .loop = examination.loop,
-        .redis = {.mode = (enum redis_mode)own->mode,
-                  .urls = (const char *const *)own->redis.items,
-                  .n_urls = own->redis.n,
-                  .prefix = own->prefix,
-                  .operation_timeout_ms = OPERATION_TIMEOUT_MS,
-                  .tls_ca = doctor->shared->tls_ca,
-                  .tls_cert = doctor->shared->tls_cert,
-                  .tls_key = doctor->shared->tls_key,
-                  .tls_server_name = own->server_name},
+        .redis = settings->redis,
         .tell = on_finding,
         .done = on_done,
         .user = &examination,
@@ -126,18 +102,37 @@ static enum err examine(struct doctor *doctor, const struct doctor_options *own,
 
 /* --- the command --- */
 
-static void look_at_agents(struct doctor *doctor, const struct call *call)
+static enum err examine_store(struct doctor *doctor, const struct election_config *config,
+                              struct error *error)
 {
-    const struct doctor_options *own = call->own;
+    struct election_settings settings;
+    enum err err = settings_load(&settings, config, error);
+    if (err == EA_OK) {
+        err = examine_redis(doctor, &settings, error);
+    }
+    settings_fini(&settings);
+    return err;
+}
+
+static void look_at_agents(struct doctor *doctor, const struct call *call, bool has_store)
+{
     struct str rest = str_of(call->shared->host);
     /* Who names Redis servers alone may have no agent: programs with libelection need none. */
-    bool named = strcmp(call->shared->host, options_shared->value.fallback) != 0;
+    bool named = option_source(&call->options[OPTIONS_SHARED], "host") != OPTION_DEFAULT;
+    struct str first = STR("");
     for (struct str host; str_split(&rest, ',', &host);) {
-        doctor_agent(doctor, str_trim(host), named || own->redis.n == 0);
+        host = str_trim(host);
+        if (!doctor_agent(doctor, host, named || !has_store)) {
+            continue;
+        }
+        if (first.n == 0) {
+            first = host;
+        } else {
+            doctor_compare_agents(doctor, first, host);
+        }
     }
     if (json_object_size(doctor->versions) > 1) {
-        doctor_tell(doctor, GRADE_NOTE, "agents",
-                    "they have different versions: bring the upgrade to its end");
+        doctor_tell(doctor, GRADE_NOTE, "agents", "agents run different versions; complete the upgrade");
     }
 }
 
@@ -149,8 +144,12 @@ static bool look(struct doctor *doctor, const struct call *call, struct error *e
     json_object_clear(doctor->versions);
     doctor->healthy = true;
     doctor->settled = true;
-    look_at_agents(doctor, call);
-    if (own->redis.n > 0 && examine(doctor, own, error) != EA_OK) {
+    struct election_config config;
+    if (target_store(&config, call, error) != EA_OK) {
+        return false;
+    }
+    look_at_agents(doctor, call, config.store != NULL);
+    if (config.store != NULL && examine_store(doctor, &config, error) != EA_OK) {
         return false;
     }
     doctor->healthy = doctor->healthy && (doctor->settled || own->wait_us == 0);
@@ -170,7 +169,7 @@ int command_doctor(const struct call *call)
         looked = look(&doctor, call, &error);
     }
     if (!looked) {
-        code = command_fail(&error);
+        code = target_fail(call, &error);
     } else {
         if (call->shared->output == OUTPUT_JSON) {
             json_t *value = json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings);

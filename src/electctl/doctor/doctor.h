@@ -19,7 +19,10 @@ struct doctor {
 /* `about`: an address, or what it is about as a whole. Text that came from elsewhere is escaped when it is printed. */
 void doctor_tell(struct doctor *doctor, enum grade grade, const char *about, const char *text);
 
-/* An agent's answers. `expected`: somebody has named it, so that it has to be there. */
-void doctor_agent(struct doctor *doctor, struct str host, bool expected);
+/* Checks one agent and returns whether it can elect a leader. Unless `expected`, a missing agent is only a note. */
+bool doctor_agent(struct doctor *doctor, struct str host, bool expected);
+
+/* Checks that two working agents share a store. */
+void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second);
 
 #endif

@@ -31,12 +31,12 @@ enum err deadlines_plan(struct deadlines *times, int64_t term_ms, int64_t kill_a
         char term[CONFIG_DURATION_BYTES];
         char wanted[CONFIG_DURATION_BYTES];
         char most[CONFIG_DURATION_BYTES];
-        return error_set(
-            error, EA_CONFIG,
-            "--kill-after=%s does not fit --term=%s: the command must be dead before another may "
-            "lead. At most %s, or a longer term",
-            config_duration_text(kill_after_ms * 1000, wanted), config_duration_text(term_ms * 1000, term),
-            config_duration_text(longest_ms * 1000, most));
+        return error_set(error, EA_CONFIG,
+                         "--kill-after=%s does not fit --term=%s: the command must stop before the lease "
+                         "expires; use at most %s, or a longer term",
+                         config_duration_text(kill_after_ms * 1000, wanted),
+                         config_duration_text(term_ms * 1000, term),
+                         config_duration_text(longest_ms * 1000, most));
     }
     int64_t proof_ms = usable_ms - kill_after_ms;
     *times = (struct deadlines){.term_ms = term_ms,

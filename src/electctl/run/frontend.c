@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
 #include <termios.h>
@@ -15,8 +16,6 @@
 #include "electctl/run/process_tree.h"
 #include "electctl/run/run.h"
 #include "electctl/run/spawn.h"
-
-#define KEEPER_DIED 70 /* exit code */
 
 struct frontend {
     struct run *run;
@@ -43,6 +42,22 @@ static void lend_terminal(struct frontend *f)
 {
     pid_t group = atomic_load(&f->run->bond->group);
     f->lent = in_foreground(f) && group > 0 && tcsetpgrp(f->terminal, group) == 0;
+}
+
+static bool is_pipe(int fd)
+{
+    struct stat file;
+    return fstat(fd, &file) == 0 && (S_ISFIFO(file.st_mode) || S_ISSOCK(file.st_mode));
+}
+
+/* Wrappers such as runuser and timeout hide that their child needs the terminal, so an interactive command gets it up front.
+ * In a pipeline, another member may need it. */
+static void on_started(struct frontend *f)
+{
+    if (isatty(STDIN_FILENO) == 1 && !is_pipe(STDOUT_FILENO) && !is_pipe(STDERR_FILENO) && in_foreground(f)) {
+        lend_terminal(f);
+        run_send(f->link, RUN_CONTINUE, 0, NULL);
+    }
 }
 
 static void take_terminal(struct frontend *f)
@@ -79,11 +94,15 @@ static void on_stopped(struct frontend *f, int signal)
     if (!wants_terminal && signal != SIGTSTP) {
         return; /* somebody stopped it on purpose, and lets it go on */
     }
+    if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->bond->group)) {
+        run_send(f->link, RUN_CONTINUE, 0, NULL); /* it stopped just before it got the terminal */
+        return;
+    }
     if (!wants_terminal || !in_foreground(f)) {
         take_terminal(f);
         if (!stop_job(signal) && wants_terminal && !in_foreground(f)) {
             run_say(f->run, RUN_ALWAYS,
-                    "the command wants a terminal that it can't have; start it with </dev/null");
+                    "the command needs a terminal, but none is available; start it with </dev/null");
             run_send(f->link, RUN_GIVE_UP, 0, NULL);
             return;
         }
@@ -103,9 +122,9 @@ static void on_child(struct frontend *f)
         bool ended = info.si_code == CLD_EXITED || info.si_code == CLD_KILLED || info.si_code == CLD_DUMPED;
         if (info.si_pid == f->keeper && ended) {
             f->keeper = 0;
-            f->code = info.si_code == CLD_EXITED ? info.si_status : KEEPER_DIED;
+            f->code = info.si_code == CLD_EXITED ? info.si_status : RUN_EXIT_SUPERVISOR_DIED;
             if (info.si_code != CLD_EXITED) {
-                run_say(f->run, RUN_ALWAYS, "its keeper was killed (signal %d), and the command ends with it",
+                run_say(f->run, RUN_ALWAYS, "supervisor killed by signal %d; stopping the command",
                         info.si_status);
             }
         } else if (info.si_pid == f->keeper) {
@@ -161,6 +180,9 @@ static void on_note(struct frontend *f, const struct run_note *note)
         run_set_timer(f->timer, (struct mono){atomic_load(&f->run->bond->end_us)});
         run_send(f->link, RUN_GO, note->value, NULL);
         break;
+    case RUN_STARTED:
+        on_started(f);
+        break;
     case RUN_STOPPED:
         on_stopped(f, note->value);
         break;
@@ -173,6 +195,13 @@ static void on_note(struct frontend *f, const struct run_note *note)
 }
 
 /* --- the other guard of the command's time --- */
+
+static unsigned signal_command(const struct frontend *f, int signal)
+{
+    struct process_tree tree = {.group = atomic_load(&f->run->bond->group),
+                                .spare = {f->keeper, f->run->witness}};
+    return process_tree_signal(tree, signal);
+}
 
 /* The keeper has not done it: it hangs, or somebody stopped it. */
 static void on_timer(struct frontend *f)
@@ -187,7 +216,7 @@ static void on_timer(struct frontend *f)
     } else if (group == SPAWN_BEGINS) {
         run_set_timer(f->timer, deadlines_look(end, now));
     } else {
-        (void)process_tree_signal(group, f->keeper, SIGKILL);
+        (void)signal_command(f, SIGKILL);
         run_set_timer(f->timer, deadlines_look(end, now));
     }
 }
@@ -204,11 +233,11 @@ static bool end_alone(struct frontend *f)
         f->asked = true;
         f->end = mono_min(mono_add_ms(now, f->run->times.kill_after_ms),
                           (struct mono){atomic_load(&f->run->bond->end_us)});
-        (void)process_tree_signal(group, 0, SIGTERM);
-        (void)process_tree_signal(group, 0, SIGCONT);
+        (void)signal_command(f, f->run->options->stop_signal);
+        (void)signal_command(f, SIGCONT);
     }
     bool late = !mono_before(now, f->end);
-    if (process_tree_signal(group, 0, late ? SIGKILL : 0) == 0) {
+    if (signal_command(f, late ? SIGKILL : 0) == 0) {
         atomic_store(&f->run->bond->group, 0);
         return true;
     }

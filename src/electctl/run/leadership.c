@@ -1,5 +1,7 @@
 #include "electctl/run/leadership.h"
 
+#include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -7,7 +9,12 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "client/job.h"
 #include "electctl/command.h"
+#include "electctl/output.h"
+#include "electctl/target.h"
+
+#define RECORD_RETRY_MS 200
 
 /* --- on libelection's threads --- */
 
@@ -44,13 +51,15 @@ static void on_log(void *user, enum election_level level, const char *message,
                    const struct election_field *fields, size_t n)
 {
     const struct leadership *l = user;
-    char line[512];
+    char line[ELECTION_TEXT_BYTES];
+    char text[ELECTION_TEXT_BYTES];
     size_t at = (size_t)snprintf(line, sizeof line, "%s", message);
     for (size_t i = 0; i < n && at < sizeof line; i++) {
         at += (size_t)snprintf(line + at, sizeof line - at, "%s%s=%s", i == 0 ? ": " : ", ", fields[i].name,
                                fields[i].value);
     }
-    run_say(l->run, RUN_VERBOSE, "%s", line);
+    target_translate(l->run->call, text, sizeof text, line);
+    run_say(l->run, RUN_VERBOSE, "%s", text);
 }
 
 /* --- on the main thread --- */
@@ -79,50 +88,24 @@ void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES])
     (void)pthread_mutex_unlock(&l->lock);
 }
 
-/* libelection begins with the field of its configuration that is wrong: people have given an option. */
-static void complain(const struct run *run, const char *words)
-{
-    static const struct {
-        const char *field;
-        const char *option;
-    } names[] = {{"redis_urls", "--redis"},  {"redis_prefix", "--redis-prefix"}, {"agent", "--agent"},
-                 {"node_id", "--candidate"}, {"project", "the election"},        {"kind", "--kind"},
-                 {"strategy", "--priority"}};
-    size_t field = strcspn(words, ":");
-    for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
-        if (str_eq(str_from(words, field), str_of(names[i].field))) {
-            run_say(run, RUN_ALWAYS, "%s%s", names[i].option, words + field);
-            return;
-        }
-    }
-    run_say(run, RUN_ALWAYS, "%s", words);
-}
-
 int leadership_begin(struct leadership *l, const struct run *run)
 {
     const struct run_options *options = run->options;
     char words[ELECTION_WORDS_BYTES];
-    struct election_config config;
+    char text[ELECTION_TEXT_BYTES];
+    struct election_config config = run->config;
     *l = (struct leadership){.run = run,
                              .news = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
                              .lock = PTHREAD_MUTEX_INITIALIZER,
                              .changed = PTHREAD_COND_INITIALIZER};
-    election_config_init(&config);
     config.project = run->election;
-    config.kind = run->shared->kind;
     config.node_id = run->candidate;
-    config.agent = run->agent;
-    config.agent_token = run->shared->bearer;
-    config.agent_tls_ca = run->shared->tls_ca;
-    config.agent_tls_cert = run->shared->tls_cert;
-    config.agent_tls_key = run->shared->tls_key;
-    config.redis_urls = options->redis;
-    config.redis_tls_ca = run->shared->tls_ca;
-    config.redis_tls_cert = run->shared->tls_cert;
-    config.redis_tls_key = run->shared->tls_key;
-    config.redis_prefix = options->redis_prefix;
-    config.redis_layout = (enum election_redis_layout)options->redis_layout;
-    config.strategy = options->priority > 0 ? ELECTION_PRIORITY : ELECTION_RACE;
+    config.metadata = options->metadata;
+    /* Preempting a job that is meant to run once would only repeat its work. */
+    bool yields = options->priority > 0 && !options->once && options->once_per_us == 0;
+    config.strategy = yields ? ELECTION_PRIORITY : ELECTION_RACE;
+    config.fail_back_delay_ms = options->fail_back_delay_us / 1000;
+    config.min_tenure_ms = options->min_tenure_us / 1000;
     config.node_priority = (int32_t)options->priority;
     config.lease_ttl_ms = run->times.term_ms;
     config.max_drift_ms = run->times.proof_ms;
@@ -136,15 +119,67 @@ int leadership_begin(struct leadership *l, const struct run *run)
     if (err == ELECTION_OK) {
         return 0;
     }
-    complain(run, words);
+    target_translate(run->call, text, sizeof text, words);
+    run_say(run, RUN_ALWAYS, "%s", text);
     return err == ELECTION_CONFIG ? OUTCOME_WRONG_USE : err_exit(EA_IO);
 }
 
-void leadership_end(struct leadership *l)
+void leadership_retire(struct leadership *l)
 {
     (void)pthread_mutex_lock(&l->lock);
     l->over = true;
     (void)pthread_mutex_unlock(&l->lock);
     leadership_release(l, true);
+    job_retire(l->election);
+}
+
+void leadership_end(struct leadership *l)
+{
     (void)election_free(l->election);
+}
+
+/* --- the record of --once-per --- */
+
+enum err leadership_check_success(struct leadership *l, bool *done, char why[ELECTION_TEXT_BYTES])
+{
+    time_t invoked = 0;
+    enum err err = job_read_checkpoint(l->election, why);
+    json_t *record = err == EA_OK ? once_per_parse(str_of(why), &invoked) : NULL;
+    *done = record != NULL && once_per_covers(l->run->period, invoked);
+    if (*done) {
+        struct buf text = BUF_EMPTY;
+        output_escape(&text, json_string_value(json_object_get(record, "host")));
+        buf_add_str(&text, STR(" at "));
+        output_escape(&text, json_string_value(json_object_get(record, "finished_at")));
+        run_say(l->run, RUN_ON_TERMINAL, "skipped: already succeeded in this period, on %.*s",
+                STR_ARG(buf_str(&text)));
+        buf_fini(&text);
+    } else if (record != NULL && invoked >= l->run->period.end) {
+        run_say(l->run, RUN_ALWAYS,
+                "ignoring a success recorded in the future; check the clocks of all hosts");
+    }
+    json_decref(record);
+    return err == EA_NOT_FOUND ? EA_OK : err;
+}
+
+void leadership_record_success(struct leadership *l)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    char why[ELECTION_TEXT_BYTES];
+    struct buf record = BUF_EMPTY;
+    struct mono deadline = mono_add_ms(clock_mono(&clock_system), l->run->times.term_ms);
+    uint64_t token = election_context_token(leadership_context(l));
+    (void)gethostname(host, sizeof host);
+    once_per_format(&record, l->run->invoked, clock_wall(&clock_system), host, l->run->candidate);
+    enum err err;
+    while ((err = job_write_checkpoint(l->election, token, record.p, why)) != EA_OK) {
+        bool lost = err == EA_HELD || err == EA_NOT_FOUND;
+        if (lost || !mono_before(clock_mono(&clock_system), deadline)) {
+            run_say(l->run, RUN_ALWAYS, "cannot record the success: %s; the job may run again in this period",
+                    lost ? "lease lost" : why);
+            break;
+        }
+        (void)poll(NULL, 0, RECORD_RETRY_MS);
+    }
+    buf_fini(&record);
 }

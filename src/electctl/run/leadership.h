@@ -24,7 +24,10 @@ struct leadership {
 /* Begins to stand for election. 0, or the exit code after it has said what is wrong. */
 int leadership_begin(struct leadership *l, const struct run *run);
 
-/* Resigns, and ends all that belongs to it. */
+/* Resigns and stops campaigning. The store stays open until leadership_end(). */
+void leadership_retire(struct leadership *l);
+
+/* Call it after leadership_retire(). */
 void leadership_end(struct leadership *l);
 
 /* While this node leads; NULL: it does not. Valid until leadership_release(). */
@@ -35,5 +38,12 @@ void leadership_release(struct leadership *l, bool stays);
 
 /* Copies who leads. */
 void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES]);
+
+/* Sets *done if --once-per has nothing left to do in this period, and reports the skip. Blocks for up to 3 seconds. */
+enum err leadership_check_success(struct leadership *l, bool *done,
+                                  char why[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+
+/* Records a success for --once-per, retrying for up to one term. Reports a failure. */
+void leadership_record_success(struct leadership *l);
 
 #endif

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -127,8 +128,13 @@ void process_tree_end_boost(void)
     (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none); /* only root may drop the flag */
 }
 
-unsigned process_tree_signal(pid_t group, pid_t spare, int signal)
+unsigned process_tree_signal(struct process_tree tree, int signal)
 {
+    siginfo_t info;
+    if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0) {
+        return 0; /* no children, so no need to scan /proc */
+    }
+    pid_t group = tree.group;
     struct processes processes = {NULL, 0, 0};
     unsigned living = 0;
     pid_t session = getsid(0);
@@ -139,7 +145,10 @@ unsigned process_tree_signal(pid_t group, pid_t spare, int signal)
     find_below(&processes, getpid());
     for (size_t i = 0; i < processes.n; i++) {
         struct process *process = &processes.all[i];
-        process->below = process->below && process->session == session && process->pid != spare;
+        bool in_scope = tree.scope == PROCESS_ALL ||
+                        (process->session == session) == (tree.scope == PROCESS_SAME_SESSION);
+        process->below =
+            process->below && in_scope && process->pid != tree.spare[0] && process->pid != tree.spare[1];
         if (!process->below || process->dead) {
             continue;
         }

@@ -1,9 +1,6 @@
 /*
- * The processes that a command consists of: all that descend from it and have not left its session, whatever process group they
- * are in (`timeout`, a shell with job control) and whether their parents still live. What begins a session of its own
- * (`setsid`, a daemon) is on its own.
- *
- * They are found by descent: a subreaper (PR_SET_CHILD_SUBREAPER) inherits all orphans below it.
+ * Finds and signals all descendants of this process, including those in other process groups or sessions (`su -c`,
+ * `setsid`). The caller is a subreaper (PR_SET_CHILD_SUBREAPER), so orphans remain its descendants.
  */
 #ifndef EA_ELECTCTL_FAMILY_H
 #define EA_ELECTCTL_FAMILY_H
@@ -11,10 +8,16 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Sends a signal to every process below this one, and to the group; 0 only counts. Not to `spare` (0: nobody), but to
- * those below it. SIGKILL to each process, others to each process group. Returns how many there are that are no
- * zombies. */
-unsigned process_tree_signal(pid_t group, pid_t spare, int signal);
+enum process_scope { PROCESS_ALL, PROCESS_SAME_SESSION, PROCESS_OTHER_SESSIONS };
+
+struct process_tree {
+    pid_t group;    /* the command's; 0: unknown */
+    pid_t spare[2]; /* not part of the tree, although their descendants are */
+    enum process_scope scope;
+};
+
+/* Sends SIGKILL to each process, or another signal to each process group; 0 only counts. Returns the number alive. */
+unsigned process_tree_signal(struct process_tree tree, int signal);
 
 /* Lets a process (0: this thread) have the processor before others, where that is allowed: who has to end something in time, and
  * whoever was killed, which takes a processor, too. What it starts is as urgent as before. False: nothing has changed. */

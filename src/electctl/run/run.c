@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,53 +18,81 @@
 #include "base/fd.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "core/names.h"
 #include "electctl/command.h"
 #include "electctl/run/process_tree.h"
 #include "electctl/run/spawn.h"
+#include "electctl/target.h"
 
 #define COMMAND_LINE_MAX    ((size_t)1 << 20)
-#define LINE_BYTES          1024
+#define LINE_BYTES          2048
 #define SAY_MS              100
 #define TERM_MAX_US         CONFIG_HOUR_US
 #define TERM_MIN_US         (300 * CONFIG_MS_US)
-#define PRIORITY_MAX        1000000
+#define WEEK_US             (168 * CONFIG_HOUR_US)
 #define HEALTH_FAILURES_MAX 1000
 
-static const struct config_word layout_words[] = {
-    {"flat", ELECTION_REDIS_FLAT, false}, {"kind", ELECTION_REDIS_KIND, false}, {NULL, 0, false}};
+static const struct config_word signal_words[] = {{"TERM", SIGTERM, false},
+                                                  {"SIGTERM", SIGTERM, true},
+                                                  {"INT", SIGINT, false},
+                                                  {"SIGINT", SIGINT, true},
+                                                  {"QUIT", SIGQUIT, false},
+                                                  {"SIGQUIT", SIGQUIT, true},
+                                                  {"HUP", SIGHUP, false},
+                                                  {"SIGHUP", SIGHUP, true},
+                                                  {"USR1", SIGUSR1, false},
+                                                  {"SIGUSR1", SIGUSR1, true},
+                                                  {"USR2", SIGUSR2, false},
+                                                  {"SIGUSR2", SIGUSR2, true},
+                                                  {"WINCH", SIGWINCH, false},
+                                                  {"SIGWINCH", SIGWINCH, true},
+                                                  {"KILL", SIGKILL, false},
+                                                  {"SIGKILL", SIGKILL, true},
+                                                  {NULL, 0, false}};
 
 const struct option options_run[] = {
-    OPTION(TEXT, struct run_options, redis, 0, "redis", "URL,...", NULL,
-           "elects on these Redis servers, an odd number, without an agent", .variable = "ELECTCTL_REDIS"),
-    OPTION(TEXT, struct run_options, agent, 0, "agent", "HOST:PORT,...", NULL,
-           "elects at these agents; another is asked when one fails (default: --host)"),
+    OPTION(DURATION, struct run_options, once_per_us, 0, "once-per", "PERIOD", NULL,
+           "Succeed once per clock-aligned period across all hosts, from 1s to 7d", .low = CONFIG_SECOND_US,
+           .high = WEEK_US),
     OPTION(BOOL, struct run_options, once, 0, "once", NULL, NULL,
-           "the command is to succeed once: whoever waits meanwhile, or comes within a term, ends with 0"),
+           "After a success, skip invocations that are waiting or start within one term"),
     OPTION(BOOL, struct run_options, restart, 0, "restart", NULL, NULL,
-           "when the command or the leadership has ended, stands for election again"),
+           "Campaign again after the command exits or the lease is lost"),
+    OPTION(DURATION, struct run_options, wait_us, 'w', "wait", "TIME", NULL,
+           "Maximum wait for the lease; 0 skips the command if it is held (default: no limit)",
+           .high = WEEK_US),
+    OPTION(DURATION, struct run_options, timeout_us, 0, "timeout", "TIME", NULL,
+           "Stop the command after it has run this long (default: no limit)", .high = WEEK_US),
     OPTION(DURATION, struct run_options, term_us, 't', "term", "TIME", "15s",
-           "so long after a crash another one leads", .low = TERM_MIN_US, .high = TERM_MAX_US),
+           "Lease duration, which is also the failover time after a crash", .low = TERM_MIN_US,
+           .high = TERM_MAX_US),
+    OPTION(ENUM(signal), struct run_options, stop_signal, 0, "stop-signal", "SIGNAL", "TERM",
+           "Signal that stops the command", .words = signal_words),
     OPTION(DURATION, struct run_options, kill_after_us, 0, "kill-after", "TIME", NULL,
-           "from TERM to KILL when the leadership is lost (default: a third of the term, at most 5s)",
+           "Time from the stop signal to SIGKILL (default: a third of the term, at most 5s)",
            .low = CONFIG_MS_US, .high = TERM_MAX_US),
+    OPTION(BOOL, struct run_options, allow_daemons, 0, "allow-daemons", NULL, NULL,
+           "When the command exits on its own, leave processes in other sessions running without the lease"),
     OPTION(TEXT, struct run_options, candidate, 0, "candidate", "NAME", NULL,
-           "who stands; never the same twice at a time (default: the host's name and something random)",
-           .high = RUN_CANDIDATE_BYTES),
+           "Candidate name (default: the host name and a random suffix)", .high = RUN_CANDIDATE_BYTES),
+    OPTION(TEXT, struct run_options, metadata, 0, "metadata", "TEXT", NULL,
+           "Text to store with the lease, such as this host's address", .high = METADATA_BYTES_MAX),
     OPTION(COUNT, struct run_options, priority, 0, "priority", "NUMBER", NULL,
-           "the lowest leads while it lives; for all candidates or none", .low = 1, .high = PRIORITY_MAX),
+           "Yield to candidates with a lower number. Set it on all candidates or none", .low = 1,
+           .high = PRIORITY_MAX),
+    OPTION(DURATION, struct run_options, fail_back_delay_us, 0, "fail-back-delay", "TIME", "0",
+           "Yield only to a candidate that has been waiting this long", .high = CONFIG_HOUR_US),
+    OPTION(DURATION, struct run_options, min_tenure_us, 0, "min-tenure", "TIME", "0",
+           "Yield only after leading this long", .high = CONFIG_HOUR_US),
     OPTION(TEXT, struct run_options, health_cmd, 0, "health-cmd", "COMMAND", NULL,
-           "for sh; the leadership is given up when it has failed --health-failures times in a row"),
+           "Shell command that checks the health of the running command"),
     OPTION(DURATION, struct run_options, health_interval_us, 0, "health-interval", "TIME", "10s",
-           "between two health commands, and the time that one has", .low = 10 * CONFIG_MS_US,
-           .high = CONFIG_HOUR_US),
+           "Interval and timeout of health checks", .low = 10 * CONFIG_MS_US, .high = CONFIG_HOUR_US),
     OPTION(COUNT, struct run_options, health_failures, 0, "health-failures", "NUMBER", "3",
-           "see --health-cmd", .low = 1, .high = HEALTH_FAILURES_MAX),
-    OPTION(TEXT, struct run_options, redis_prefix, 0, "redis-prefix", "TEXT", "ela",
-           "what all keys begin with, as at the agents"),
-    OPTION(ENUM(layout), struct run_options, redis_layout, 0, "redis-layout", "LAYOUT", "flat",
-           "redis.key_layout of the agents", .words = layout_words),
+           "Consecutive failed health checks that stop the command", .low = 1, .high = HEALTH_FAILURES_MAX),
+    OPTION(TEXT, struct run_options, agent, 0, "agent", "HOST:PORT,...", NULL, "Alias for --host"),
     OPTION(BOOL, struct run_options, verbose, 'v', "verbose", NULL, NULL,
-           "says who leads, as it does on a terminal, and what is wrong with the store"),
+           "Report leader changes, skipped runs and store warnings"),
     OPTION_END(struct run_options)};
 
 /* --- what both processes use --- */
@@ -115,18 +144,17 @@ bool run_receive(int fd, struct run_note *out, bool *gone)
 
 static enum err name_candidate(struct run *run, struct error *error)
 {
-    char host[RUN_CANDIDATE_BYTES + 1] = "";
+    char host[HOST_NAME_MAX + 2] = "";
     struct rng rng;
     if (str_ends(str_of(run->options->candidate), STR(RUN_DONE))) {
-        return error_set(error, EA_CONFIG,
-                         "--candidate: a name that ends with " RUN_DONE " says that --once is done");
+        return error_set(error, EA_CONFIG, "--candidate: the suffix " RUN_DONE " is reserved for --once");
     }
     if (run->options->candidate != NULL) {
         (void)snprintf(run->candidate, sizeof run->candidate, "%s", run->options->candidate);
         return EA_OK;
     }
     if (gethostname(host, sizeof host - 1) != 0) {
-        return error_set_errno(error, EA_CONFIG, errno, "this machine has no name; say --candidate=NAME");
+        return error_set_errno(error, EA_CONFIG, errno, "--candidate is required: cannot read the host name");
     }
     rng_seed_system(&rng);
     (void)snprintf(run->candidate, sizeof run->candidate, "%s.%08x", host[0] != '\0' ? host : "localhost",
@@ -137,12 +165,33 @@ static enum err name_candidate(struct run *run, struct error *error)
 static enum err check(struct run *run, const struct call *call, struct error *error)
 {
     const struct run_options *options = run->options;
-    if (options->redis != NULL && options->agent != NULL) {
-        return error_set(error, EA_CONFIG, "--redis and --agent: one of them holds the election");
+    if (options->once && options->once_per_us > 0) {
+        return error_set(error, EA_CONFIG, "--once conflicts with --once-per; set only one of them");
     }
-    run->agent = options->redis != NULL ? NULL : options->agent != NULL ? options->agent : call->shared->host;
+    if (options->once_per_us % CONFIG_SECOND_US != 0) {
+        return error_set(error, EA_CONFIG, "--once-per: must be a multiple of 1s");
+    }
+    if (target_select(&run->config, call, options->agent, error) != EA_OK) {
+        return EA_CONFIG;
+    }
     enum err err = deadlines_plan(&run->times, options->term_us / 1000, options->kill_after_us / 1000, error);
     return err == EA_OK ? name_candidate(run, error) : err;
+}
+
+static void plan_wait(struct run *run)
+{
+    const struct run_options *options = run->options;
+    struct mono now = clock_mono(&clock_system);
+    bool bounded = option_source(&run->call->options[OPTIONS_OWN], "wait") == OPTION_ARGUMENT;
+    run->invoked = clock_wall(&clock_system);
+    run->wait_end = bounded ? mono_add_us(now, options->wait_us) : MONO_NEVER;
+    run->period_end = MONO_NEVER;
+    if (options->once_per_us > 0) {
+        tzset();
+        run->period =
+            once_per_period(run->invoked.us / CONFIG_SECOND_US, options->once_per_us / CONFIG_SECOND_US);
+        run->period_end = mono_add_us(now, run->period.end * CONFIG_SECOND_US - run->invoked.us);
+    }
 }
 
 /* Copies: the keeper writes its own name over the command line. */
@@ -195,9 +244,10 @@ static _Noreturn void witness(const struct run *run, int alive)
 }
 
 /* Front and keeper hold the other end, and nobody else. Without a witness they guard each other all the same. */
-static void start_witness(const struct run *run, const int alive[2])
+static void start_witness(struct run *run, const int alive[2])
 {
-    if (fork() == 0) {
+    run->witness = fork();
+    if (run->witness == 0) {
         (void)close(alive[1]);
         witness(run, alive[0]);
     }
@@ -212,6 +262,16 @@ static int become_keeper(struct run *run, int link)
     return supervisor_run(run, link);
 }
 
+/* A calling shell ends its script only if it received SIGINT too and its child died of that signal. */
+static void die_of_interrupt(const struct run *run)
+{
+    sigset_t interrupt;
+    (void)sigemptyset(&interrupt);
+    (void)sigaddset(&interrupt, SIGINT);
+    (void)kill(atomic_load(&run->bond->keyboard) ? 0 : getpid(), SIGINT);
+    (void)sigprocmask(SIG_UNBLOCK, &interrupt, NULL);
+}
+
 static int run_all(struct run *run)
 {
     int link[2];
@@ -223,13 +283,13 @@ static int run_all(struct run *run)
     (void)sigprocmask(SIG_SETMASK, &all, &run->mask);
     run->nice = getpriority(PRIO_PROCESS, 0);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, link) != 0 || pipe2(alive, O_CLOEXEC) != 0) {
-        run_say(run, RUN_ALWAYS, "cannot make a socket: %s", strerror(errno));
+        run_say(run, RUN_ALWAYS, "cannot create a socket: %s", strerror(errno));
         return err_exit(EA_IO);
     }
     start_witness(run, alive);
     pid_t keeper = fork();
     if (keeper < 0) {
-        run_say(run, RUN_ALWAYS, "cannot make a process: %s", strerror(errno));
+        run_say(run, RUN_ALWAYS, "cannot create a process: %s", strerror(errno));
         return err_exit(EA_IO);
     }
     (void)close(link[keeper == 0 ? 0 : 1]);
@@ -238,20 +298,24 @@ static int run_all(struct run *run)
     if (hurries) {
         process_tree_end_boost();
     }
+    if (keeper > 0 && atomic_load(&run->bond->interrupted)) {
+        die_of_interrupt(run);
+    }
     return code;
 }
 
 int command_run(const struct call *call)
 {
     struct error error = ERROR_NONE;
-    struct run run = {.options = call->own, .shared = call->shared};
+    struct run run = {.options = call->own, .call = call};
     if (check(&run, call, &error) != EA_OK) {
         return command_fail(&error);
     }
+    plan_wait(&run);
     int missing = spawn_check(call->words[1]);
     if (missing != 0) {
         run_say(&run, RUN_ALWAYS, "%s: %s", call->words[1],
-                missing == SPAWN_NOT_FOUND ? "no such command" : "it is not executable");
+                missing == SPAWN_NOT_FOUND ? "command not found" : "not executable");
         return missing;
     }
     run.bond = mmap(NULL, sizeof *run.bond, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);

@@ -21,6 +21,7 @@
 
 #include "base/clock.h"
 #include "electctl/run/deadlines.h"
+#include "electctl/run/once_per.h"
 #include "election.h"
 
 #define RUN_CANDIDATE_BYTES 240 /* of what people choose: more is added to it */
@@ -28,16 +29,31 @@
 /* Behind the name of a leader: its command has done the work of --once, and nobody is to begin it again. */
 #define RUN_DONE "/done"
 
+/* Exit statuses of `run` itself, from sysexits.h and timeout(1). */
+enum run_exit {
+    RUN_EXIT_UNAVAILABLE = 69,
+    RUN_EXIT_SUPERVISOR_DIED = 70,
+    RUN_EXIT_HELD = 73,
+    RUN_EXIT_ABORTED = 75,
+    RUN_EXIT_CONFIG = 78,
+    RUN_EXIT_TIMEOUT = 124,
+};
+
 /* As the command line has them. */
 struct run_options {
-    char *redis;
-    char *redis_prefix;
-    int redis_layout;
     char *agent;
+    char *metadata;
     char *candidate;
     int64_t term_us;
     int64_t kill_after_us; /* 0: not given */
     uint32_t priority;     /* 0: none */
+    int64_t fail_back_delay_us;
+    int64_t min_tenure_us;
+    int64_t once_per_us; /* 0: not given */
+    int64_t wait_us;
+    int64_t timeout_us; /* 0: none */
+    int stop_signal;
+    bool allow_daemons;
     bool once;
     bool restart;
     char *health_cmd;
@@ -50,13 +66,20 @@ struct run_options {
 struct bond {
     _Atomic int64_t end_us; /* clock_mono(): when everything must be dead */
     _Atomic int32_t group;
+    _Atomic bool interrupted; /* SIGINT ended the run */
+    _Atomic bool keyboard;    /* it came from the terminal and reached only the command's group */
 };
 
 struct run {
     const struct run_options *options;
     const char *election;
-    const char *agent; /* NULL: Redis */
-    const struct shared *shared;
+    const struct call *call;
+    struct election_config config; /* selects the agents or the store */
+    struct wall invoked;
+    struct period period;   /* of --once-per */
+    struct mono period_end; /* MONO_NEVER without --once-per */
+    struct mono wait_end;   /* MONO_NEVER without --wait */
+    pid_t witness;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
     struct deadlines times;
@@ -71,6 +94,7 @@ enum run_note_what {
     /* to the front */
     RUN_STATUS,  /* text: for the service manager, and whoever looks on */
     RUN_ASK,     /* may the command start? `value` is said again in the answer */
+    RUN_STARTED, /* the command is running */
     RUN_STOPPED, /* the command was stopped by the signal `value` */
     RUN_ENDED,   /* the command is no more */
     /* to the keeper */

@@ -126,3 +126,24 @@ pid_t spawn_start(const struct spawn *spawn)
     }
     return why != 0 ? -why : pid;
 }
+
+pid_t spawn_interrupt_probe(pid_t group)
+{
+    pid_t parent = getpid();
+    pid_t pid = fork();
+    if (pid == 0) {
+        sigset_t blocked;
+        (void)close_range(0, ~0U, 0);
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        (void)sigfillset(&blocked);
+        (void)sigdelset(&blocked, SIGINT);
+        while (getppid() == parent) {
+            (void)sigsuspend(&blocked);
+        }
+        _exit(0);
+    }
+    if (pid > 0) {
+        (void)setpgid(pid, group);
+    }
+    return pid > 0 ? pid : 0;
+}

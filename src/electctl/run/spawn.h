@@ -29,6 +29,10 @@ struct spawn {
 /* Its process id, or -errno: nothing runs. -ETIME: its time had ended. */
 pid_t spawn_start(const struct spawn *spawn);
 
+/* Adds an idle process to a group. It dies of SIGINT, which reveals a Ctrl-C that the command handles itself. Returns 0 on
+ * failure. The caller must have all signals blocked. */
+pid_t spawn_interrupt_probe(pid_t group);
+
 /* 0, or the exit code that it would have now. */
 int spawn_check(const char *program);
 

@@ -1,9 +1,9 @@
 /*
- * The process that keeps the leadership and the command. Its main thread alone starts and ends processes.
+ * The process that holds the lease and supervises the command. Only its main thread starts and stops processes.
  *
- *   WAITING ──leads──► ASKING ──the front lets it──► RUNNING ──its end, or that of the leadership──► ENDING ──all dead──► RESTING
- *      ▲                 │                                                                                                 │
- *      └─────────────────┴──────────────────────────────────── --restart ─────────────────────────────────────────────────┘
+ *   WAITING ──elected──► ASKING ──frontend is armed──► RUNNING ──exit or abort──► ENDING ──all dead──► RESTING
+ *      ▲                   │                                                                              │
+ *      └───────────────────┴───────────────────────────── --restart ──────────────────────────────────────┘
  */
 #include <errno.h>
 #include <poll.h>
@@ -15,16 +15,22 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "client/job.h"
 #include "electctl/run/health.h"
 #include "electctl/run/leadership.h"
 #include "electctl/run/process_tree.h"
 #include "electctl/run/run.h"
 #include "electctl/run/spawn.h"
+#include "electctl/run/wait.h"
 
-#define ASK_MS        1000 /* a front that is stopped does not answer: then another should lead */
-#define LEFT_MS       1000 /* so long what a command has left running may end by itself */
-#define START_PACE_MS 1000 /* with --restart: at most one start in that time */
-#define TROUBLE_MS    3000
+#define ASK_MS          1000 /* a front that is stopped does not answer: then another should lead */
+#define LEFT_MS         1000 /* so long what a command has left running may end by itself */
+#define START_PACE_MS   1000 /* with --restart: at most one start in that time */
+#define BACKOFF_MIN_MS  INT64_C(30000)
+#define BACKOFF_MAX_MS  INT64_C(3600000)
+#define STABLE_MS       600000 /* a run of this length resets the backoff */
+#define READMIT_MS      30000
+#define READMIT_POLL_MS 10
 
 enum stage { WAITING, ASKING, RUNNING, ENDING, RESTING };
 
@@ -37,9 +43,8 @@ struct supervisor {
     int timer;
 
     enum stage stage;
-    struct mono look_at; /* WAITING: whether elections are possible */
-    bool trouble;        /* they are not, and that was said */
-    int asked;           /* number of the question to the front */
+    struct wait wait;
+    int asked; /* number of the question to the front */
     struct mono asked_at;
     bool allowed;
     struct mono started_at;
@@ -50,8 +55,14 @@ struct supervisor {
     int code;             /* then: its exit code */
     const char *why;      /* the leadership ended before the command; NULL: it did not */
     int leaving;          /* the signal that asked for the end of everything; 0: none did */
+    int abort_code;       /* exit status that goes with `why` */
+    bool failed;          /* the command, not the lease, caused the last run to end badly */
+    bool detached;        /* RUNNING: the command has exited, but its processes in other sessions have not */
+    int64_t backoff_ms;
+    pid_t probe; /* see spawn_interrupt_probe(); 0: none */
     struct health health;
-    char **env; /* of the command */
+    char variables[3][ELECTION_NAME_BYTES + 32]; /* referenced by `env` */
+    char **env;                                  /* of the command */
 };
 
 /* Takes note of renewals. False: the leadership is over. */
@@ -77,12 +88,27 @@ static void tell(struct supervisor *k, const char *format, const char *what)
     run_say(k->run, RUN_ON_TERMINAL, "%s", text);
 }
 
+static unsigned signal_command(const struct supervisor *k, int signal)
+{
+    bool spares_daemons =
+        k->run->options->allow_daemons && k->command == 0 && k->why == NULL && k->leaving == 0;
+    struct process_tree tree = {.group = atomic_load(&k->run->bond->group),
+                                .scope = spares_daemons ? PROCESS_SAME_SESSION : PROCESS_ALL};
+    return process_tree_signal(tree, signal);
+}
+
+/* A successful command can have moved its work to another session, as `setsid job` does. That work still needs the lease. */
+static bool has_detached_work(const struct supervisor *k)
+{
+    return k->code == 0 && k->leaving == 0 && !k->run->options->allow_daemons &&
+           process_tree_signal((struct process_tree){.scope = PROCESS_OTHER_SESSIONS}, 0) > 0;
+}
+
 static void ask_to_end(struct supervisor *k, struct mono now)
 {
-    pid_t group = atomic_load(&k->run->bond->group);
     k->kill_at = mono_add_ms(now, k->run->times.kill_after_ms);
-    (void)process_tree_signal(group, 0, SIGTERM);
-    (void)process_tree_signal(group, 0, SIGCONT); /* what is stopped ends only when it goes on */
+    (void)signal_command(k, k->run->options->stop_signal);
+    (void)signal_command(k, SIGCONT); /* a suspended process cannot handle the signal */
 }
 
 /* `why` unless the command has ended by itself: then what it left may still be writing its last lines. */
@@ -94,7 +120,7 @@ static void begin_end(struct supervisor *k, struct mono now, const char *why)
     k->kill_at = MONO_NEVER;
     health_stop(&k->health);
     if (why != NULL) {
-        run_say(k->run, RUN_ALWAYS, "%s: the command ends", why);
+        run_say(k->run, RUN_ALWAYS, "%s; stopping the command", why);
         ask_to_end(k, now);
     }
 }
@@ -108,12 +134,12 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
                                        "WATCHDOG_USEC",
                                        "WATCHDOG_PID",
                                        NULL};
-    char token_text[64];
-    char name[ELECTION_NAME_BYTES + 32];
-    char candidate[RUN_CANDIDATE_BYTES + 32];
-    (void)snprintf(token_text, sizeof token_text, "ELECTION_TOKEN=%llu", (unsigned long long)token);
-    (void)snprintf(name, sizeof name, "ELECTION_NAME=%s", k->run->election);
-    (void)snprintf(candidate, sizeof candidate, "ELECTION_CANDIDATE=%s", k->run->candidate);
+    char *token_text = k->variables[0];
+    char *name = k->variables[1];
+    char *candidate = k->variables[2];
+    (void)snprintf(token_text, sizeof k->variables[0], "ELECTION_TOKEN=%llu", (unsigned long long)token);
+    (void)snprintf(name, sizeof k->variables[0], "ELECTION_NAME=%s", k->run->election);
+    (void)snprintf(candidate, sizeof k->variables[0], "ELECTION_CANDIDATE=%s", k->run->candidate);
     mem_free(k->env);
     k->env = spawn_env(environ, ours, (char *[]){token_text, name, candidate, NULL});
     struct spawn spawn = {.argv = k->run->command,
@@ -130,9 +156,16 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
     }
     k->started_at = now;
     k->why = NULL;
+    k->abort_code = RUN_EXIT_ABORTED;
+    k->failed = false;
+    k->detached = false;
+    k->wait.deadline = k->run->period_end; /* --wait limits only the first start */
+    k->wait.contended = true;
     k->command = pid > 0 ? pid : 0;
     k->stage = RUNNING;
     if (pid > 0) {
+        k->probe = isatty(STDIN_FILENO) == 1 ? spawn_interrupt_probe(pid) : 0;
+        run_send(k->link, RUN_STARTED, 0, NULL);
         tell(k, "leading with token %s", token_text + strlen("ELECTION_TOKEN="));
         health_start(&k->health, k->env, now);
     } else {
@@ -151,7 +184,8 @@ static void on_signal(struct supervisor *k, int signal)
         k->leaving = ends || signal == SIGHUP ? signal : k->leaving;
     } else if (ends || signal == SIGTSTP || signal == SIGCONT) {
         k->leaving = ends ? signal : k->leaving;
-        (void)kill(-group, signal); /* as a terminal does */
+        (void)kill(-group,
+                   signal == SIGTERM ? k->run->options->stop_signal : signal); /* as a terminal does */
     } else {
         /* What a program means by it only it knows: its children may die of it. */
         (void)kill(k->command, signal);
@@ -171,7 +205,7 @@ static void on_notes(struct supervisor *k)
             on_signal(k, note.value);
             break;
         case RUN_CONTINUE:
-            (void)process_tree_signal(atomic_load(&k->run->bond->group), 0, SIGCONT);
+            (void)signal_command(k, SIGCONT);
             break;
         case RUN_GIVE_UP:
             if (k->stage == RUNNING) {
@@ -189,6 +223,32 @@ static void on_notes(struct supervisor *k)
     }
 }
 
+/* SIGINT that electctl did not send came from the keyboard. */
+static void on_probe_exit(struct supervisor *k, int signal)
+{
+    bool sent = k->leaving != 0 || (k->why != NULL && k->run->options->stop_signal == SIGINT);
+    k->probe = 0;
+    if (signal == SIGINT && !sent) {
+        k->leaving = SIGINT;
+        atomic_store(&k->run->bond->keyboard, true);
+    }
+}
+
+static void on_command_exit(struct supervisor *k, bool exited, int status)
+{
+    k->command = 0;
+    k->code = exited ? status : 128 + status;
+    if (k->probe != 0) {
+        siginfo_t info = {.si_pid = 0};
+        (void)kill(k->probe, SIGKILL); /* an earlier SIGINT remains the cause of death */
+        (void)waitid(P_PID, (id_t)k->probe, &info, WEXITED);
+        on_probe_exit(k, info.si_status);
+    }
+    if (!exited && k->why == NULL && k->leaving == 0 && (status == SIGHUP || status == SIGINT)) {
+        k->leaving = status; /* the terminal was closed, or the user pressed Ctrl-C */
+    }
+}
+
 static void on_children(struct supervisor *k)
 {
     siginfo_t info = {.si_pid = 0};
@@ -199,11 +259,9 @@ static void on_children(struct supervisor *k)
                 run_send(k->link, RUN_STOPPED, info.si_status, NULL);
             }
         } else if (info.si_pid == k->command) {
-            k->command = 0;
-            k->code = exited ? info.si_status : 128 + info.si_status;
-            if (!exited && info.si_status == SIGHUP) {
-                k->leaving = SIGHUP; /* its terminal has gone */
-            }
+            on_command_exit(k, exited, info.si_status);
+        } else if (info.si_pid == k->probe) {
+            on_probe_exit(k, info.si_status);
         } else {
             health_ended(&k->health, info.si_pid, exited && info.si_status == 0);
         }
@@ -213,35 +271,15 @@ static void on_children(struct supervisor *k)
 
 /* --- the stages --- */
 
-/* True: another has done the work of --once, and nobody is to begin it again. */
-static bool hear_leader(struct supervisor *k)
+static void report_leader(struct supervisor *k)
 {
     char leader[ELECTION_NAME_BYTES];
     leadership_leader(&k->leadership, leader);
     bool is_news = strcmp(leader, k->leader) != 0;
     memcpy(k->leader, leader, sizeof leader);
-    if (k->run->options->once && str_ends(str_of(leader), STR(RUN_DONE))) {
-        return true;
-    }
-    if (is_news && leader[0] != '\0' && strcmp(leader, k->run->candidate) != 0) {
+    if (is_news && !str_ends(str_of(leader), STR(RUN_DONE)) && leader[0] != '\0' &&
+        strcmp(leader, k->run->candidate) != 0) {
         tell(k, "waiting, %s leads", leader);
-    }
-    return false;
-}
-
-/* Whoever waits for an election that can't be held is told so, once. */
-static void tell_trouble(struct supervisor *k, struct mono now)
-{
-    struct election_stats stats = {.size = sizeof stats};
-    if (mono_before(now, k->look_at)) {
-        return;
-    }
-    k->look_at = mono_add_ms(now, TROUBLE_MS);
-    if (election_stats(k->leadership.election, &stats) == ELECTION_OK && stats.store_up == k->trouble) {
-        k->trouble = !stats.store_up;
-        run_say(k->run, k->trouble ? RUN_ALWAYS : RUN_ON_TERMINAL, "%s%s",
-                k->trouble ? "nobody can be elected now, trying on: " : "elections are possible again",
-                stats.store_why);
     }
 }
 
@@ -249,11 +287,18 @@ static void tell_trouble(struct supervisor *k, struct mono now)
 static bool wait_to_lead(struct supervisor *k, struct mono now, int *code)
 {
     *code = k->leaving != 0 ? 128 + k->leaving : 0;
-    if (k->leaving != 0 || k->link < 0 || hear_leader(k)) {
+    if (k->leaving != 0 || k->link < 0) {
         return true;
     }
-    if (leadership_context(&k->leadership) == NULL) {
-        tell_trouble(k, now);
+    int verdict = wait_check(&k->wait, now);
+    if (verdict >= 0) {
+        *code = verdict != 0 && k->code != 0 ? k->code
+                                             : verdict; /* the failure of an earlier attempt matters more */
+        return true;
+    }
+    now = clock_mono(&clock_system);
+    if (verdict == WAIT_CONTINUE) {
+        report_leader(k);
     } else if (!prove(k, now)) {
         leadership_release(&k->leadership, false); /* elected so late that nothing can begin */
     } else {
@@ -276,37 +321,83 @@ static void ask_front(struct supervisor *k, struct mono now)
     }
 }
 
+static struct mono timeout_at(const struct supervisor *k)
+{
+    int64_t timeout_us = k->run->options->timeout_us;
+    return timeout_us > 0 ? mono_add_us(k->started_at, timeout_us) : MONO_NEVER;
+}
+
 static void look_after(struct supervisor *k, struct mono now)
 {
-    if (k->command == 0) {
+    bool leads = prove(k, now);
+    /* Past the deadline, the frontend may have killed the processes before this one noticed the loss. */
+    bool killed = !mono_before(now, k->end) && (k->detached || k->code == 128 + SIGKILL);
+    if (k->command == 0 && !killed && !(k->detached && has_detached_work(k))) {
+        k->failed = k->code != 0;
         begin_end(k, now, NULL);
     } else if (k->link < 0) {
         k->leaving = SIGKILL;
         begin_end(k, now, "electctl was killed");
-    } else if (!prove(k, now)) {
-        begin_end(k, now, "the leadership is lost");
+    } else if (!leads) {
+        struct job_status status;
+        job_status(k->leadership.election, &status);
+        begin_end(k, now, status.handing_over ? "handing over leadership" : "lease lost");
+    } else if (!mono_before(now, timeout_at(k))) {
+        k->failed = true;
+        k->abort_code = RUN_EXIT_TIMEOUT;
+        begin_end(k, now, "--timeout expired");
     } else if (!health_is_good(&k->health, now)) {
-        begin_end(k, now, "the health command has failed too often");
+        k->failed = true;
+        begin_end(k, now, "health check failed");
+    }
+}
+
+/* Settles the exit status of a run, and keeps a failing host from preempting a healthy one. */
+static void conclude(struct supervisor *k, struct mono now)
+{
+    const struct run_options *options = k->run->options;
+    if (k->why != NULL) {
+        k->code = k->abort_code;
+    } else if (k->code == 0 && k->leaving != 0 && (options->once_per_us > 0 || k->detached)) {
+        k->code = 128 + k->leaving; /* interrupted, so the job is not done */
+    }
+    if (!mono_before(now, mono_add_ms(k->started_at, STABLE_MS))) {
+        k->backoff_ms = 0;
+    }
+    if (k->failed && k->leaving == 0 && options->restart && options->priority > 0) {
+        int64_t doubled_ms = k->backoff_ms > 0 ? 2 * k->backoff_ms : BACKOFF_MIN_MS;
+        k->backoff_ms = doubled_ms < BACKOFF_MAX_MS ? doubled_ms : BACKOFF_MAX_MS;
+        job_demote(k->leadership.election, k->backoff_ms);
+        run_say(k->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
+                (int)(k->backoff_ms / 1000));
     }
 }
 
 static void end_all(struct supervisor *k, struct mono now)
 {
-    pid_t group = atomic_load(&k->run->bond->group);
     bool leads = prove(k, now);
     bool late = !mono_before(now, mono_min(k->kill_at, k->end));
     if (k->command != 0 && !late) {
         return;
     }
-    if (process_tree_signal(group, 0, late ? SIGKILL : 0) == 0 && k->command == 0) {
+    if (signal_command(k, late ? SIGKILL : 0) == 0 && k->command == 0) {
         atomic_store(&k->run->bond->group, 0);
         run_send(k->link, RUN_ENDED, 0, NULL);
         k->stage = RESTING;
+        conclude(k, now);
     } else if (k->kill_at.us == MONO_NEVER.us &&
                (!leads || mono_sub(now, k->ended_at) >= LEFT_MS * INT64_C(1000))) {
-        run_say(k->run, RUN_ALWAYS,
-                "what the command left running ends, too (let it `wait` for that, or `setsid` it)");
-        ask_to_end(k, now);
+        if (has_detached_work(k)) {
+            run_say(k->run, RUN_ALWAYS,
+                    "the command left processes in another session; holding the lease until they exit (see "
+                    "--allow-daemons)");
+            k->detached = true;
+            k->stage = RUNNING;
+            health_start(&k->health, k->env, now);
+        } else {
+            run_say(k->run, RUN_ALWAYS, "stopping processes that the command left running");
+            ask_to_end(k, now);
+        }
     }
 }
 
@@ -315,14 +406,17 @@ static bool rest(struct supervisor *k, struct mono now, int *code)
 {
     const struct run_options *options = k->run->options;
     /* Who was asked to end, and did so in order, has not done its work. */
-    bool done = options->once && k->code == 0 && k->why == NULL && k->leaving == 0;
+    bool done =
+        (options->once || options->once_per_us > 0) && k->code == 0 && k->why == NULL && k->leaving == 0;
     bool leads = prove(k, now);
     *code = k->code;
     if (!options->restart || k->leaving != 0 || done) {
         char name[ELECTION_NAME_BYTES];
         (void)snprintf(name, sizeof name, "%s" RUN_DONE, k->run->candidate);
-        if (done && (!leads || election_hand_over(k->leadership.election, name) != ELECTION_OK)) {
-            run_say(k->run, RUN_ALWAYS, "the leadership ended with the command: another may run it again");
+        if (done && !options->once) {
+            leadership_record_success(&k->leadership);
+        } else if (done && (!leads || election_hand_over(k->leadership.election, name) != ELECTION_OK)) {
+            run_say(k->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
         }
         return true;
     }
@@ -371,11 +465,11 @@ static struct mono next_look(const struct supervisor *k, struct mono now)
     struct mono ask = deadlines_ask(&k->run->times, k->end);
     switch (k->stage) {
     case WAITING:
-        return k->look_at;
+        return k->wait.check_at;
     case ASKING:
         return mono_add_ms(k->asked_at, ASK_MS);
     case RUNNING:
-        return mono_min(mono_min(half, ask), health_wake(&k->health));
+        return mono_min(mono_min(half, ask), mono_min(health_wake(&k->health), timeout_at(k)));
     case ENDING:
         return deadlines_look(mono_min(k->kill_at, k->end), now);
     case RESTING:
@@ -409,6 +503,20 @@ static void wait_for_news(struct supervisor *k)
 
 /* --- life --- */
 
+/* Readmitting a restarted Redis node takes seconds. If only short jobs use the store, no other process would complete it. */
+static void finish_readmission(struct supervisor *k)
+{
+    struct mono deadline = mono_add_ms(clock_mono(&clock_system), READMIT_MS);
+    struct job_status status;
+    job_status(k->leadership.election, &status);
+    while (status.readmitting && !status.failing && k->leaving == 0 && k->link >= 0 &&
+           mono_before(clock_mono(&clock_system), deadline)) {
+        (void)poll(&(struct pollfd){.fd = k->link, .events = POLLIN}, 1, READMIT_POLL_MS);
+        on_notes(k);
+        job_status(k->leadership.election, &status);
+    }
+}
+
 int supervisor_run(struct run *run, int link)
 {
     sigset_t children;
@@ -427,12 +535,17 @@ int supervisor_run(struct run *run, int link)
     if (code != 0) {
         return code;
     }
-    k.look_at = mono_add_ms(clock_mono(&clock_system), TROUBLE_MS);
-    run_send(link, RUN_STATUS, 0, "standing for election");
+    wait_init(&k.wait, &k.leadership, clock_mono(&clock_system));
+    run_send(link, RUN_STATUS, 0, "campaigning");
     while (!advance(&k, &code)) {
         wait_for_news(&k);
     }
+    leadership_retire(&k.leadership);
+    if (k.started_at.us != 0) {
+        finish_readmission(&k);
+    }
     leadership_end(&k.leadership);
+    atomic_store(&run->bond->interrupted, k.leaving == SIGINT && code == 128 + SIGINT);
     mem_free(k.env);
     return code;
 }

@@ -6,6 +6,7 @@ foreach path : [
   'bench/test_safety_check',
   'doctor/test_metrics_parser',
   'run/test_deadlines',
+  'run/test_once_per',
   'run/test_spawn',
 ]
   name = path.split('test_')[1]

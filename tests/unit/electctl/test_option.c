@@ -75,11 +75,11 @@ static void what_is_wrong_is_told_what_would_be_right(void **state)
         const char *text;
     } wrong[] = {
         {"--term=10",
-         "--term \"10\": expected a duration from 1ms to 1m in whole milliseconds; it has no unit: "
+         "--term \"10\": expected a duration from 1ms to 1m in whole milliseconds; the unit is missing: "
          "write 10ms or 10s"},
         {"--tern=10s", "--tern: no such option; did you mean --term?"},
-        {"-x", "-x: no such option; --help lists them"},
-        {"--name", "--name wants a value: NAME"},
+        {"-x", "-x: no such option; see --help"},
+        {"--name", "--name requires a value: NAME"},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         struct option_target target;

@@ -44,9 +44,9 @@ static void begin(struct rig *rig, bool grpc)
 {
     *rig = (struct rig){.answered = 0};
     if (grpc) {
-        load_grpc(&rig->request, "/s/M", STR(""));
+        load_grpc(&rig->request, "/s/M", STR(""), NULL);
     } else {
-        load_http(&rig->request, "h", "GET", STR("/"), STR(""));
+        load_http(&rig->request, "h", "GET", STR("/"), STR(""), NULL);
     }
     rig->load = load_new(&(struct load_options){.grpc = grpc,
                                                 .host = "h",
@@ -181,11 +181,12 @@ static void what_is_no_agent_ends_the_run_with_words(void **state)
         const char *text;
         const char *words;
     } rows[] = {
-        {false, "SSH-2.0-OpenSSH_9.2p1\r\n", "h:1: what answers there speaks no HTTP/1.1"},
-        {false, "-ERR unknown command\r\n", "h:1: what answers there speaks no HTTP/1.1"},
+        {false, "SSH-2.0-OpenSSH_9.2p1\r\n", "h:1: the server does not support HTTP/1.1"},
+        {false, "-ERR unknown command\r\n", "h:1: the server does not support HTTP/1.1"},
         {false, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
-         "h:1: an answer does not say how long it is: name the agent itself, no proxy before it"},
-        {true, "HTTP/1.1 400 Bad Request\r\n\r\n", "h:1: what answers there speaks no gRPC"},
+         "h:1: response has no Content-Length; connect to the agent without a proxy"},
+        {true, "HTTP/1.1 400 Bad Request\r\n\r\n",
+         "h:1: the server does not support gRPC; for TLS, use an https:// address"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct rig rig;

@@ -60,10 +60,10 @@ static void two_at_a_time_are_found(void **state)
 {
     (void)leads("a", 1, 0, 100);
     (void)leads("b", 2, 99, 200);
-    assert_true(says("two leaders: b was told that it leads with token 2, and a may believe so with token 1 "
+    assert_true(says("two leaders: b was granted token 2 while a holds token 1 "
                      "for 1 ms more"));
     (void)leads("a", 1, 150, 250); /* extended, though b leads */
-    assert_true(says("two leaders: a was told that it leads with token 1"));
+    assert_true(says("two leaders: a was granted token 1"));
 }
 
 static void an_answer_that_comes_too_late_makes_no_leader(void **state)
@@ -78,11 +78,11 @@ static void tokens_that_go_back_are_found(void **state)
 {
     (void)leads("a", 5, 0, 100);
     (void)leads("b", 4, 200, 300);
-    assert_true(says("tokens went back: b asked when 5 was known, and was given 4"));
+    assert_true(says("fencing token decreased: b campaigned after 5 was issued, and received 4"));
     (void)leads("c", 4, 400, 500);
     assert_true(says("token 4 was given to b and to c"));
     (void)leads("c", 0, 600, 700);
-    assert_true(says("without a token"));
+    assert_true(says("without a fencing token"));
 }
 
 static void a_token_of_a_question_asked_before_may_be_smaller(void **state)
@@ -100,7 +100,7 @@ static void what_was_given_up_is_never_led_again(void **state)
     (void)leads("a", 1, 0, 100);
     safety_check_gives_up(&judge, 1, at(10));
     (void)leads("a", 1, 20, 120);
-    assert_true(says("a leads again with token 1, which had been given up"));
+    assert_true(says("a leads again with token 1, which had been released"));
 }
 
 int main(void)

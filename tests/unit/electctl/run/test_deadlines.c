@@ -34,7 +34,7 @@ static void what_does_not_fit_is_refused_with_what_would(void **state)
     struct error error;
     assert_int_equal(deadlines_plan(&times, 15000, 15000, &error), EA_CONFIG);
     assert_non_null(strstr(error.text, "--kill-after=15s does not fit --term=15s"));
-    assert_non_null(strstr(error.text, "At most 9348ms"));
+    assert_non_null(strstr(error.text, "at most 9348ms"));
     assert_int_equal(deadlines_plan(&times, 15000, 9348, &error), EA_OK);
     assert_int_equal(times.kill_after_ms, 9348);
 }

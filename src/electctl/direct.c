@@ -1,0 +1,305 @@
+#include "electctl/direct.h"
+
+#include <inttypes.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "client/settings.h"
+#include "core/lease.h"
+#include "core/plea.h"
+#include "electctl/output.h"
+#include "electctl/target.h"
+
+#define CONNECT_MS      5000
+#define CONNECT_POLL_MS 2
+#define REQUEST_MS      3000
+#define DRAIN_POLL_MS   100
+#define DRAIN_SLACK_MS  2000
+#define TERM_MIN_MS     100
+#define TERM_MAX_MS     3600000
+
+struct direct {
+    const struct call *call;
+    struct election_settings settings;
+    struct loop *loop;
+    struct store *store;
+    struct store_status status;
+    struct election_request request; /* after it completes, only its numbers remain valid */
+    struct response *answer;
+    bool done;
+};
+
+/* --- responses --- */
+
+static void set_text(json_t *object, const char *key, struct str text)
+{
+    (void)json_object_set_new(object, key, output_json_string(text));
+}
+
+static void set_time(json_t *object, const char *key, struct wall at)
+{
+    char text[WALL_TEXT_BYTES] = "";
+    if (at.us != 0) {
+        wall_format(at, text);
+    }
+    set_text(object, key, str_of(text));
+}
+
+static json_t *new_leader(struct str name, uint64_t token)
+{
+    return json_pack("{s:o,s:o}", "leader", output_json_string(name), "token",
+                     json_sprintf("%" PRIu64, token));
+}
+
+static void add_info(json_t *out, const struct election_request *request)
+{
+    const struct election_info *info = &request->info;
+    json_t *candidates = json_array();
+    json_t *events = json_array();
+    for (size_t i = 0; i < info->n_candidates; i++) {
+        const struct election_candidate *from = &info->candidates[i];
+        json_t *to = json_pack("{s:o,s:i,s:b}", "name", output_json_string(from->name), "priority",
+                               from->priority, "leading", from->leading);
+        set_time(to, "last_seen", from->last_seen);
+        (void)json_array_append_new(candidates, to);
+    }
+    for (size_t i = 0; i < info->n_events; i++) {
+        const struct election_event *from = &info->events[i];
+        json_t *to = new_leader(from->leader, from->token);
+        set_time(to, "at", from->at);
+        set_text(to, "action", str_of(election_action_word(from->action)));
+        set_text(to, "previous", from->previous);
+        (void)json_array_append_new(events, to);
+    }
+    set_text(out, "kind", request->kind);
+    set_text(out, "election", request->election);
+    set_time(out, "elected_at", request->tenure.elected_at);
+    set_time(out, "renewed_at", request->tenure.renewed_at);
+    (void)json_object_update_new(
+        out, json_pack("{s:i,s:o,s:o,s:i,s:i,s:i}", "term", request->tenure.term_ms, "candidates", candidates,
+                       "events", events, "fail_back_delay", info->options.fail_back_delay_ms, "min_tenure",
+                       info->options.min_tenure_ms, "lock_delay", info->options.lock_delay_ms));
+}
+
+static void fail(struct direct *direct, enum err err, const char *why)
+{
+    char text[ELECTION_TEXT_BYTES];
+    target_translate(direct->call, text, sizeof text, why);
+    response_fini(direct->answer);
+    direct->answer->result = err;
+    direct->answer->json =
+        json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(str_of(text)));
+}
+
+static void on_done(struct election_request *request)
+{
+    struct direct *direct = request->user;
+    const struct election_tenure *tenure = &request->tenure;
+    direct->done = true;
+    loop_stop(direct->loop);
+    if (request->err != EA_OK) {
+        fail(direct, request->err,
+             request->err == EA_NOT_FOUND ? "the election has no leader"
+             : request->why.n > 0
+                 ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->why)).p
+                 : err_text(request->err));
+        return;
+    }
+    json_t *out = new_leader(tenure->leader, tenure->token);
+    (void)json_object_set_new(out, "expires_in",
+                              json_integer(lease_left_ms(tenure->expires, loop_now(direct->loop))));
+    if (tenure->metadata.n > 0) {
+        set_text(out, "metadata", tenure->metadata);
+    }
+    if (request->op == OP_INFO) {
+        add_info(out, request);
+    } else if (request->op == OP_GET_CHECKPOINT) {
+        set_text(out, "value", request->info.checkpoint);
+    }
+    response_fini(direct->answer);
+    direct->answer->json = out;
+}
+
+/* --- requests --- */
+
+static void on_timer(struct loop *loop, struct loop_timer *timer)
+{
+    loop_stop(loop);
+}
+
+/* Returns early when a request completes. */
+static void run_for(struct loop *loop, int64_t ms)
+{
+    struct loop_timer timer = {.fire = on_timer};
+    loop_timer_start(loop, &timer, mono_add_ms(loop_refresh(loop), ms));
+    loop_run(loop);
+    loop_timer_stop(loop, &timer);
+}
+
+static enum err submit(struct direct *direct, const struct election_request *request, enum election_op op)
+{
+    char block[2048] __attribute__((aligned(16)));
+    struct arena arena;
+    struct election_request *copy = &direct->request;
+    arena_init(&arena, block, sizeof block);
+    *copy = *request;
+    copy->op = op;
+    copy->start = loop_refresh(direct->loop);
+    copy->deadline = mono_add_ms(copy->start, REQUEST_MS);
+    copy->arena = &arena;
+    copy->done = on_done;
+    copy->user = direct;
+    direct->done = false;
+    store_submit(direct->store, 0, copy);
+    while (!direct->done) {
+        run_for(direct->loop, REQUEST_MS);
+    }
+    arena_reset(&arena);
+    copy->arena = NULL;
+    return copy->err;
+}
+
+static void publish(struct direct *direct, const struct election_request *handover, enum plea_what what,
+                    uint64_t token, int64_t drain_ms)
+{
+    struct buf text = BUF_EMPTY;
+    plea_write(&(struct plea){.what = what,
+                              .kind = handover->kind,
+                              .election = handover->election,
+                              .token = token,
+                              .candidate = handover->candidate,
+                              .named = true,
+                              .drain_ms = (int32_t)drain_ms},
+               &text);
+    store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
+    buf_fini(&text);
+    run_for(direct->loop, DRAIN_POLL_MS); /* sends it */
+}
+
+static bool is_leader(const struct direct *direct, struct str name)
+{
+    return str_eq(str_of(response_text(direct->answer, "leader")), name);
+}
+
+/* Asks the leader to stop until it has passed the lease on or released it. It is never overridden, so nothing overlaps. */
+static void drain(struct direct *direct, const struct election_request *handover, int64_t drain_ms)
+{
+    const struct election_tenure *tenure = &direct->request.tenure;
+    const struct election_request campaign = {.kind = handover->kind,
+                                              .election = handover->election,
+                                              .candidate = handover->candidate,
+                                              .term_ms = handover->term_ms,
+                                              .priority = PRIORITY_DEFAULT,
+                                              .named = true};
+    bool conditional = handover->from.n > 0 || handover->token != 0;
+    enum err err = submit(direct, &campaign, OP_INFO);
+    if (err != EA_OK && err != EA_NOT_FOUND) {
+        return;
+    }
+    if ((handover->from.n > 0 && !is_leader(direct, handover->from)) ||
+        (handover->token != 0 && handover->token != tenure->token)) {
+        fail(direct, EA_HELD, "handover rejected: --from or --token does not match the current leader");
+        return;
+    }
+    uint64_t first = tenure->token;
+    struct mono deadline =
+        mono_add_ms(mono_max(loop_now(direct->loop), tenure->expires), drain_ms + DRAIN_SLACK_MS);
+    while (!is_leader(direct, handover->candidate)) {
+        if (conditional && tenure->token != 0 && tenure->token != first) {
+            fail(direct, EA_HELD, "handover failed: another candidate was elected first");
+            break;
+        }
+        if (!mono_before(loop_now(direct->loop), deadline)) {
+            if (err == EA_OK) {
+                fail(direct, EA_HELD, "handover timed out: the leader did not step down");
+            }
+            break;
+        }
+        if (tenure->token != 0) {
+            publish(direct, handover, PLEA_MOVE, tenure->token, drain_ms);
+        } else {
+            run_for(direct->loop, DRAIN_POLL_MS);
+        }
+        err = submit(direct, &campaign, OP_GET);
+        if (err == EA_NOT_FOUND && submit(direct, &campaign, OP_CAMPAIGN) == EA_OK &&
+            direct->request.elected && !direct->request.renewed) {
+            publish(direct, handover, PLEA_TAKE, tenure->token, 0);
+        }
+    }
+    publish(direct, handover, PLEA_DONE, 1, 0); /* receivers ignore its token */
+}
+
+/* A store asserts what an agent would have validated. */
+static enum err check_handover(const struct election_request *request, struct error *error)
+{
+    enum err err = name_check("leader", request->candidate, error);
+    if (err == EA_OK && request->from.n > 0) {
+        err = name_check("--from", request->from, error);
+    }
+    if (err == EA_OK && (request->term_ms < TERM_MIN_MS || request->term_ms > TERM_MAX_MS)) {
+        err = error_set(error, EA_INVALID, "term: must be between %d and %d milliseconds, got %d",
+                        TERM_MIN_MS, TERM_MAX_MS, request->term_ms);
+    }
+    return err;
+}
+
+void direct_election(struct direct *direct, const struct election_request *request,
+                     const struct remote_fields *fields, struct response *answer)
+{
+    struct error error;
+    direct->answer = answer;
+    if (request->op == OP_HANDOVER && check_handover(request, &error) != EA_OK) {
+        fail(direct, EA_INVALID, error.text);
+    } else if (direct->status.state != STORE_UP) {
+        char why[ELECTION_TEXT_BYTES];
+        (void)snprintf(why, sizeof why, "store unavailable: %s", direct->status.why);
+        fail(direct, direct->status.permanent ? EA_INVALID : EA_UNAVAILABLE, why);
+    } else if (request->op == OP_HANDOVER && fields->drain_ms > 0) {
+        drain(direct, request, fields->drain_ms);
+    } else if (submit(direct, request, request->op) == EA_OK && request->op == OP_HANDOVER) {
+        publish(direct, request, PLEA_TAKE, direct->request.tenure.token, 0);
+    }
+}
+
+/* --- lifecycle --- */
+
+enum err direct_open(struct direct **out, const struct call *call, const struct election_config *config,
+                     struct error *error)
+{
+    struct direct *direct = mem_zalloc(sizeof *direct);
+    direct->call = call;
+    log_set_level(LOG_ERROR); /* failures are reported with the request */
+    enum err err = settings_load(&direct->settings, config, error);
+    if (err == EA_OK) {
+        err = loop_new(&direct->loop, &(struct loop_options){0}, error);
+    }
+    if (err == EA_OK) {
+        struct store_options options = {
+            .lanes = &direct->loop, .n_lanes = 1, .clock = &clock_system, .max_term_ms = TERM_MAX_MS};
+        err = drivers_open(&direct->store, &direct->settings, options, error);
+    }
+    if (err != EA_OK) {
+        direct_close(direct);
+        return err;
+    }
+    struct mono deadline = mono_add_ms(loop_refresh(direct->loop), CONNECT_MS);
+    do {
+        run_for(direct->loop, CONNECT_POLL_MS);
+        store_status(direct->store, &direct->status);
+    } while (direct->status.state != STORE_UP && !direct->status.permanent &&
+             mono_before(loop_now(direct->loop), deadline));
+    *out = direct;
+    return EA_OK;
+}
+
+void direct_close(struct direct *direct)
+{
+    if (direct->store != NULL) {
+        store_close(direct->store);
+    }
+    if (direct->loop != NULL) {
+        loop_free(direct->loop);
+    }
+    settings_fini(&direct->settings);
+    mem_free(direct);
+}

@@ -1,0 +1,85 @@
+#include "electctl/run/once_per.h"
+
+#define HOUR_S   INT64_C(3600)
+#define DAY_S    (24 * HOUR_S)
+#define MONDAY_S (-3 * DAY_S) /* 1969-12-29 */
+#define SKEW_S   300
+
+/* The local wall clock at `t`, in seconds since MONDAY_S. */
+static int64_t local_s(time_t t)
+{
+    struct tm parts = {0};
+    (void)localtime_r(&t, &parts);
+    return t + parts.tm_gmtoff - MONDAY_S;
+}
+
+/* The first instant at which the wall clock shows at least `local`. That reading may occur twice, or not at all. */
+static time_t first_instant(int64_t local)
+{
+    time_t day_before = local + MONDAY_S - DAY_S;
+    time_t unchanged = day_before + (local - local_s(day_before));
+    if (local_s(unchanged) == local) {
+        return unchanged;
+    }
+    /* The UTC offset changed before the clock reached `local`, so the clock passes that value only once. */
+    time_t low = day_before;
+    time_t high = day_before + 2 * DAY_S;
+    while (high - low > 1) {
+        time_t middle = low + (high - low) / 2;
+        if (local_s(middle) < local) {
+            low = middle;
+        } else {
+            high = middle;
+        }
+    }
+    return high;
+}
+
+struct period once_per_period(time_t now, int64_t length_s)
+{
+    int64_t local = local_s(now);
+    if (length_s <= HOUR_S) {
+        /* Only the fraction of an hour in the UTC offset counts, so a change by whole hours moves no boundary. */
+        int64_t utc = now - MONDAY_S;
+        time_t start = now - (utc + (local - utc + DAY_S) % HOUR_S) % length_s;
+        return (struct period){start, start + length_s};
+    }
+    local -= local % length_s;
+    while (first_instant(local + length_s) <= now) { /* the clock was set back across a boundary */
+        local += length_s;
+    }
+    return (struct period){first_instant(local), first_instant(local + length_s)};
+}
+
+/* A host whose clock is slightly ahead can be in a later period. A record far in the future must not block the job. */
+bool once_per_covers(struct period period, time_t invoked)
+{
+    return invoked >= period.start && invoked < period.end + SKEW_S;
+}
+
+void once_per_format(struct buf *out, struct wall invoked, struct wall finished, const char *host,
+                     const char *candidate)
+{
+    char invoked_at[WALL_TEXT_BYTES];
+    char finished_at[WALL_TEXT_BYTES];
+    wall_format(invoked, invoked_at);
+    wall_format(finished, finished_at);
+    buf_format(out, "{\"invoked_at\":\"%s\",\"finished_at\":\"%s\",\"host\":", invoked_at, finished_at);
+    buf_add_json(out, str_of(host));
+    buf_format(out, ",\"candidate\":");
+    buf_add_json(out, str_of(candidate));
+    buf_add(out, "}", 2);
+}
+
+json_t *once_per_parse(struct str text, time_t *invoked)
+{
+    struct tm parts = {0};
+    json_t *record = json_loadb(text.n > 0 ? text.p : "", text.n, 0, NULL);
+    const char *at = json_string_value(json_object_get(record, "invoked_at"));
+    if (at == NULL || strptime(at, "%Y-%m-%dT%H:%M:%S", &parts) == NULL) {
+        json_decref(record);
+        return NULL;
+    }
+    *invoked = timegm(&parts);
+    return record;
+}
