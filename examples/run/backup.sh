@@ -1,13 +1,13 @@
 #!/bin/sh
-# backup.sh SOURCE TARGET: packs a folder into TARGET/backup.tar.gz, where TARGET is shared by several machines (NFS).
+# backup.sh SOURCE TARGET: archives SOURCE to TARGET/backup.tar.gz. TARGET is shared storage, such as NFS.
 #
-#     electctl run --once nightly-backup -- backup.sh /srv/data /mnt/backups
+#     electctl run --once-per 1d nightly-backup -- backup.sh /srv/data /mnt/backups
 #
-# The upload is fenced: TARGET remembers the highest token that has written, and refuses lower ones. So a machine that was
-# suspended in the middle, and wakes up when another has done the work, overwrites nothing. In an object store the same is a
-# conditional write (If-Match), in a database a column: see examples/c/fenced_postgres.c.
+# The upload is fenced: TARGET keeps the highest fencing token seen, and lower ones are rejected. A host that
+# resumes from a suspend therefore cannot overwrite a newer backup. With an object store, use a conditional
+# write (If-Match). For a database, see examples/c/fenced_postgres.c.
 set -eu
-source=$1 target=$2 token=${ELECTION_TOKEN:?start it by electctl run}
+source=$1 target=$2 token=${ELECTION_TOKEN:?run this script under electctl run}
 new=$target/.backup.$token
 trap 'rm -f "$new"' EXIT
 tar -czf "$new" -C "$source" .
@@ -16,7 +16,7 @@ exec 9>>"$target/.token"
 flock 9
 last=$(cat "$target/.token")
 if [ "$token" -lt "${last:-0}" ]; then
-    echo "a later leader has written, with token $last: this backup is thrown away" >&2
+    echo "discarding this backup: a newer leader has written with token $last" >&2
     exit 1
 fi
 echo "$token" >"$target/.token"

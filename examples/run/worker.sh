@@ -1,6 +1,6 @@
 #!/bin/sh
-# What only one may do, again and again. SIGTERM ends it between two steps.
-trap 'echo "worker ends"; exit 0' TERM
+# Work that must run on one host at a time. SIGTERM stops it between two steps.
+trap 'echo "worker stopped"; exit 0' TERM
 while :; do
     echo "working with token $ELECTION_TOKEN"
     sleep 1

@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import tarfile
+import time
 
 import pytest
 
@@ -27,7 +28,7 @@ def machine(tmp_path, redis):
     (tmp_path / "backups").mkdir()
     shutil.copy(EXAMPLES / "backup.sh", tmp_path / "bin")
     shutil.copy(EXAMPLES / "worker.sh", tmp_path / "bin/worker")
-    return {"PATH": f"{tmp_path}/bin:{ELECTCTL.parent}:{os.environ['PATH']}", "ELECTCTL_REDIS": redis.url}
+    return {"PATH": f"{tmp_path}/bin:{ELECTCTL.parent}:{os.environ['PATH']}", "ELECTCTL_STORE": redis.url}
 
 
 def test_a_cron_job_makes_one_backup_on_three_machines_and_no_mail(machine, tmp_path):
@@ -35,6 +36,7 @@ def test_a_cron_job_makes_one_backup_on_three_machines_and_no_mail(machine, tmp_
     assert set(re.findall(r"^(\w+)=", text, re.M)) == set(machine)
     command = re.search(r"^0 2 \* \* \* root (.*)$", text, re.M)[1]
     command = command.replace("/srv/data", f"{tmp_path}/data").replace("/mnt/backups", f"{tmp_path}/backups")
+    machine["TZ"] = f"TEST{time.gmtime().tm_hour - 12:+}"  # noon, so the day does not end during the test
     script = (tmp_path / "bin/backup.sh").read_text()
     (tmp_path / "bin/backup.sh").write_text(script.replace("set -eu\n", f"set -eu\necho run >>{tmp_path}/runs\n"))
     machines = [subprocess.Popen(["/bin/sh", "-c", command], env=machine, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -55,7 +57,7 @@ def test_an_upload_of_a_former_leader_is_refused(machine, tmp_path):
     kept = (tmp_path / "backups/backup.tar.gz").read_bytes()
     (tmp_path / "data/file").write_text("of a machine that was suspended")
     late = back_up("1797569205294676")
-    assert late.returncode == 1 and "a later leader has written" in late.stderr
+    assert late.returncode == 1 and "a newer leader has written" in late.stderr
     assert (tmp_path / "backups/backup.tar.gz").read_bytes() == kept
     assert sorted(os.listdir(tmp_path / "backups")) == [".token", "backup.tar.gz"]
     assert back_up("1797569205294678").returncode == 0
@@ -69,7 +71,7 @@ def test_a_container_works_until_it_is_stopped(machine):
     container = Program().run("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", *command, env=machine)
     wait_for(lambda: "working with token" in container.output, "the worker")
     os.kill(children(container.pid)[0], signal.SIGTERM)
-    assert container.ended() == 0 and container.output.endswith("worker ends\n")
+    assert container.ended() == 0 and container.output.endswith("worker stopped\n")
 
 
 def test_a_service_is_up_and_says_who_leads(machine, tmp_path):
