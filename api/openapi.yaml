@@ -1314,6 +1314,8 @@ components:
         - `vacant`: part of a snapshot; the election has no leader.
         - `complete`: the end of a snapshot of several elections.
         - `lagged`: changes were skipped. Discard all state; a new snapshot follows.
+
+        An agent that missed a resignation while it was disconnected from the store reports `expired`.
       required: [at, action, kind, election, leader, previous, token, id]
       properties:
         at: {type: string, description: Timestamp of the event.}
@@ -1327,7 +1329,8 @@ components:
         token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the lease of `leader`.}
         id: {type: string, description: Value for `last_event_id`; empty if Observe cannot resume from
             this event.}
-        metadata: {type: string, description: The leader's metadata.}
+        metadata: {type: string, description: The leader's metadata. A change during a lease causes no
+            event and may be missing from snapshots; GetLeader returns the current value.}
     ElectionInfo:
       type: object
       required: [kind, election, leader, token, expires_in, term, elected_at, renewed_at, candidates,

@@ -7,7 +7,7 @@ import tempfile
 import textwrap
 from typing import Any
 
-from google.protobuf import descriptor_pb2  # type: ignore
+from google.protobuf import descriptor_pb2  # type: ignore[import]
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FIRST_SPARSE_FIELD = 200  # as in src/api/codec/json_encode.c

@@ -8,7 +8,7 @@ import sys
 import textwrap
 from typing import Any
 
-import yaml  # type: ignore
+import yaml  # type: ignore[import]
 
 from api_model import ROOT, Api, Field, Method, Page, load
 

@@ -150,7 +150,7 @@ def example_fields(method):
     return re.fullmatch(re.sub(r"{(\w+)}", r"(?P<\1>[^/]+)", method.paths[0]), path).groupdict() | json.loads(method.example.body or "{}")
 
 
-@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("protocol", ["http1.1", "grpc", pytest.param("http2-prior-knowledge", marks=pytest.mark.thorough)])
 def test_every_method_with_every_role(call, callers, protocol):
     assert ALLOWED.keys() == METHODS.keys()
     callers.tokens["unknown"] = "not-in-the-file"

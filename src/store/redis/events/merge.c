@@ -45,7 +45,8 @@ struct merge_item {
     bool led;
     bool asked;
     uint64_t token;
-    char *leader; /* of that tenure */
+    uint64_t resigned; /* token of a resignation that was dropped before it was confirmed */
+    char *leader;      /* of that tenure */
     uint8_t leader_bytes;
     struct mono expires;
     struct wall expires_at;
@@ -248,7 +249,8 @@ static struct wall earlier(struct wall a, struct wall b)
 static void end(struct merge *news, struct merge_item *item, enum election_action action, struct wall at)
 {
     item->led = false;
-    tell(news, item, action, leader_of(item), (struct str){NULL, 0}, item->token, at);
+    tell(news, item, item->resigned == item->token ? ACTION_RESIGNED : action, leader_of(item),
+         (struct str){NULL, 0}, item->token, at);
 }
 
 /* A tenure begins that was told of; nothing is known to have ended the one before. */
@@ -339,6 +341,17 @@ static void schedule(struct merge *news, struct merge_item *item, struct mono no
     wheel_start(&news->wheel, &item->timer, item->asked ? MONO_NEVER : at);
 }
 
+/* After a stall, one node's whole backlog is read before another node can confirm any of it. */
+static void overflow(const struct merge *news, struct merge_item *item, const struct hint *dropped)
+{
+    if (is_end(dropped->action) && dropped->token == item->token) {
+        item->resigned = dropped->token;
+    }
+    if (news->hooks.lagged != NULL) {
+        news->hooks.lagged(news->hooks.arg, item->kind, item->election);
+    }
+}
+
 /* Tells what is certain by now. */
 static void settle(struct merge *news, struct merge_item *item, struct mono now)
 {
@@ -347,8 +360,11 @@ static void settle(struct merge *news, struct merge_item *item, struct mono now)
         bool stale = is_stale(item, hint->token, is_end(hint->action));
         if (!stale && (hint->sure || popcount(hint->nodes) >= news->quorum)) {
             apply(news, item, hint, now);
-        } else if (!stale && can_be_confirmed(news, hint) && item->n_hints <= HINTS_MAX) {
-            break;
+        } else if (!stale && can_be_confirmed(news, hint)) {
+            if (item->n_hints <= HINTS_MAX) {
+                break;
+            }
+            overflow(news, item, hint);
         }
         drop_first(item);
     }

@@ -61,6 +61,8 @@ struct merge_hooks {
     /* Until when this tenure runs for certain, without asking anybody; 0: that is not known. */
     struct mono (*runs)(void *arg, struct str kind, struct str election, uint64_t token);
     void *arg;
+    /* Changes of this election were dropped. NULL: not wanted. */
+    void (*lagged)(void *arg, struct str kind, struct str election);
 };
 
 struct merge {

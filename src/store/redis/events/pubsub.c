@@ -85,6 +85,15 @@ static void on_event(void *arg, const struct election_event *event)
     }
 }
 
+static void on_lagged(void *arg, struct str kind, struct str election)
+{
+    const struct redis_pubsub *listen = arg;
+    const struct store_options *options = &listen->store->options;
+    if (!listen->store->closing && options->on_lagged != NULL) {
+        options->on_lagged(options->user, kind, election);
+    }
+}
+
 static void answered(struct election_request *request)
 {
     struct question *question = request->user;
@@ -278,7 +287,8 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
     listen->timer.fire = fire;
     listen->settle.run = settle;
     slab_init(&listen->questions, sizeof(struct question), QUESTIONS_MAX);
-    const struct merge_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = listen};
+    const struct merge_hooks hooks = {
+        .event = on_event, .ask = on_ask, .runs = on_runs, .lagged = on_lagged, .arg = listen};
     merge_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(lane->loop)), &hooks,
                loop_now(lane->loop));
     for (unsigned i = 0; i < n; i++) {
