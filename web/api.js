@@ -74,7 +74,7 @@ export async function* events(path, alive, gone) {
         const data = block.split('\n').filter((line) => line.startsWith('data: ')).map((line) => line.slice(6)).join('\n');
         if (!data) continue;
         const event = JSON.parse(data);
-        if (!event.action) throw new Refused(answer.status, event, token); // the error that ends the stream
+        if (event.action === 'error') throw new Refused(answer.status, event, token);
         yield event;
       }
     }

@@ -252,6 +252,7 @@ def test_store_outage_shows_no_leader_as_current(agents, chromium, redis):
     page.until(lambda: page.text("#touch").startswith("Store unavailable"), "the outage")
     assert "Current leaders are unknown" in page.text("#banner") and page.text("#leader-heading") == "Last known leader"
     assert "With leader\nUnknown" in page.text("#figures") and "Leader unknown" in page.text("#one .now")
+    assert page.leaders() == {"job": "ann"}
     chromium.refresh()
     page.until(lambda: page.text("#touch") == "Store unavailable" and "down" in page.text("#nodes"), "the outage after a reload")
     assert page.leaders() == {}
