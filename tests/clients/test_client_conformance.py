@@ -222,6 +222,16 @@ def test_work_that_returns_or_fails_ends_the_run(rig):
     assert not rig.lease() and not leader.all("canceled")
 
 
+def test_processes_with_the_same_exact_name_take_turns(rig):
+    first, second = rig.cluster(2)
+    leader = rig.leader(first, name="worker-1", exact_name=1)
+    follower = rig.candidate(second, name="worker-1", exact_name=1)
+    follower.logs("waiting for leadership")
+    assert not follower.all("started") and int(rig.lease()["token"]) == leader.token
+    leader.close()
+    assert follower.expect("started")["token"] > leader.token
+
+
 def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
     leader = rig.leader(term=SHORT_TERM, name="worker-1", exact_name=1)
     assert rig.lease()["leader"] == "worker-1"

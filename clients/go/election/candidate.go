@@ -95,10 +95,12 @@ func (c *candidate) campaign(ctx context.Context) (int64, error) {
 }
 
 func (c *candidate) poll(ctx context.Context, waited time.Duration) (reply, error) {
-	// The first request does not wait, so that the configuration is accepted immediately.
+	// The first request is short, to confirm the configuration. "exclusive" requires a wait.
 	var wait time.Duration
 	if c.accepted {
 		wait = min(c.opts.Term, maxWait)
+	} else if c.opts.ExactName {
+		wait = time.Second
 	}
 	sent, index := time.Now(), c.client.current.Load()
 	r, err := c.client.call(ctx, http.MethodPost, fields{
@@ -109,6 +111,7 @@ func (c *candidate) poll(ctx context.Context, waited time.Duration) (reply, erro
 		"fail_back_delay": c.opts.FailBackDelay.Milliseconds(),
 		"min_tenure":      c.opts.MinTenure.Milliseconds(),
 		"lock_delay":      c.opts.LockDelay.Milliseconds(),
+		"exclusive":       c.opts.ExactName,
 		"past":            c.past,
 		"wait":            wait.Milliseconds(),
 		"waited":          min(waited, time.Hour).Milliseconds(),

@@ -21,7 +21,7 @@ type Options struct {
 	Kind string
 	// Name is the candidate name, which gets a random suffix. Default: the host name.
 	Name string
-	// ExactName omits the suffix. Two processes with the same exact name both lead.
+	// ExactName omits the suffix, for agents that bind names to credentials.
 	ExactName bool
 	// Term is the lease duration. Default: 15 seconds.
 	Term time.Duration

@@ -80,9 +80,10 @@ export class Candidate {
   }
 
   async #poll(waitedMs: number): Promise<Reply> {
-    const { campaignFields, termMs, priority } = this.config
-    // The first request does not wait, so that the configuration is accepted immediately.
-    const wait = this.#accepted ? Math.min(termMs, MAX_WAIT_MS) : 0
+    const { campaignFields, exactName, termMs, priority } = this.config
+    // The first request is short, to confirm the configuration. "exclusive" requires a wait.
+    const firstWait = exactName ? 1000 : 0
+    const wait = this.#accepted ? Math.min(termMs, MAX_WAIT_MS) : firstWait
     const { index } = this.client
     const elapsed = startStopwatch()
     const reply = await this.client.call({
@@ -92,6 +93,7 @@ export class Candidate {
         candidate: this.#name,
         term: termMs,
         priority,
+        exclusive: Boolean(exactName),
         past: this.#past,
         wait,
         waited: Math.round(Math.min(waitedMs, MAX_WAITED_MS)),

@@ -18,7 +18,7 @@ export interface ElectionOptions {
   kind?: string
   /** The candidate name, which gets a random suffix. Default: the host name. */
   name?: string
-  /** Omits the suffix. Two processes with the same exact name both lead. */
+  /** Omits the suffix, for agents that bind names to credentials. */
   exactName?: boolean
   /** The lease duration. Default: 15000. */
   termMs?: number

@@ -93,11 +93,13 @@ class Candidate:
         return None
 
     def _poll(self, waited: float) -> Reply:
-        # The first request does not wait, so that the configuration is accepted immediately.
-        wait = min(self._config.term, _MAX_WAIT) if self._accepted else 0
+        # The first request is short, to confirm the configuration. "exclusive" requires a wait.
+        first_wait = 1 if self._config.exact_name else 0
+        wait = min(self._config.term, _MAX_WAIT) if self._accepted else first_wait
         body = {
             **self._config.campaign_fields,
             "candidate": self._name,
+            "exclusive": bool(self._config.exact_name),
             "past": self._past,
             "wait": round(wait * 1000),
             "waited": round(min(waited, _MAX_WAITED) * 1000),

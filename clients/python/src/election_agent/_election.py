@@ -62,7 +62,7 @@ class BaseElection:
             endpoints: Agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080.
             kind: The namespace of the election.
             name: The candidate name, which gets a random suffix. Default: the host name.
-            exact_name: Omit the suffix. Two processes with the same exact name both lead.
+            exact_name: Omit the suffix, for agents that bind names to credentials.
             term: The lease duration.
             grace: How long before the lease expires the work is canceled. Default: term / 6.
             priority: A candidate with a lower number preempts the leader.

@@ -119,10 +119,12 @@ final class Candidate {
   }
 
   private Reply poll(long waitedMillis) throws InterruptedException {
-    // The first request does not wait, so that the configuration is accepted immediately.
-    long wait = accepted ? Math.min(config.termMillis, MAX_WAIT_MILLIS) : 0;
+    // The first request is short, to confirm the configuration. "exclusive" requires a wait.
+    long firstWait = config.exactName ? 1000 : 0;
+    long wait = accepted ? Math.min(config.termMillis, MAX_WAIT_MILLIS) : firstWait;
     var body = new HashMap<>(config.campaignFields);
     body.put("candidate", name);
+    body.put("exclusive", config.exactName);
     body.put("past", past);
     body.put("wait", wait);
     body.put("waited", Math.min(waitedMillis, MAX_WAITED_MILLIS));

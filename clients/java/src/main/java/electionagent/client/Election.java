@@ -192,7 +192,7 @@ public final class Election implements AutoCloseable {
       return this;
     }
 
-    /** Omits the suffix. Two processes with the same exact name both lead. */
+    /** Omits the suffix, for agents that bind names to credentials. */
     public Builder exactName(boolean exactName) {
       this.exactName = exactName;
       return this;

@@ -22,7 +22,7 @@ final class Json {
     this.text = text;
   }
 
-  /** Writes an object whose values are strings or numbers. */
+  /** Writes an object whose values are strings, numbers or booleans. */
   static String write(Map<String, ?> fields) {
     var out = new StringJoiner(",", "{", "}");
     fields.forEach((k, v) -> out.add(quote(k) + ":" + (v instanceof String s ? quote(s) : v)));
