@@ -50,7 +50,7 @@ void api_readiness_changed(struct api *api);
 void api_event(struct api *api, const struct election_event *event);
 
 /* The events reported for this election were incomplete or wrong: its observers get `lagged` and a new snapshot.
- * Bursts are coalesced. Any thread. */
+ * An empty kind means all elections. Bursts are coalesced. On lane 0. */
 void api_lagged(struct api *api, struct str kind, struct str election);
 
 /* What an agent on the same store said (store_options.on_say). On lane 0. */

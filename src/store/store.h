@@ -55,7 +55,7 @@ struct store_options {
      */
     void (*on_event)(void *user, unsigned lane, const struct election_event *event);
     /* The events of this election no longer describe its state: some were missed, or a lease that seemed over continues. Observers
-     * must read it again. Called on lane 0. NULL: not wanted. */
+     * must read it again. An empty kind means all elections. Called on lane 0. NULL: not wanted. */
     void (*on_lagged)(void *user, struct str kind, struct str election);
     /* A message from store_publish(), also this process's own, or any other text on the channel. Called on lane 0 after
      * store_subscribe(). NULL: not wanted. */

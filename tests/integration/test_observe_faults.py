@@ -1,5 +1,6 @@
 """Observers of an agent that stalls or loses its store."""
 import signal
+import subprocess
 
 import pytest
 
@@ -42,3 +43,15 @@ def test_a_stalled_agent_neither_invents_expiries_nor_drops_changes_silently(age
     wait_for(lambda: stream.told[-1]["leader"] == "last", "the observer to converge")
     assert "expired job a" not in stream.words()
     assert "lagged job" in stream.words() or stream.words().count("resigned job a") == 100
+
+
+def test_a_leader_elected_while_the_subscription_was_down_is_reported(agents, redis, events):  # noqa: F811
+    stalled, other = (agents(name, **on([redis])).start() for name in ("stalled", "other"))
+    stream = events(stalled, STREAM).wait("vacant job")
+    stalled.process.send_signal(signal.SIGSTOP)
+    try:
+        subprocess.run(["redis-cli", "-p", str(redis.port), "client", "kill", "type", "pubsub"], check=True, timeout=60)
+        campaign(other, "job", "a", 60000)
+    finally:
+        stalled.process.send_signal(signal.SIGCONT)
+    wait_for(lambda: stream.told[-1]["leader"] == "a", "the observer to converge")

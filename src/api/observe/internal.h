@@ -126,6 +126,7 @@ struct observe {
     struct ended_tenure ended[ENDED_TENURES];
     struct loop_timer outage; /* on lane 0; runs while `store_down` */
     bool store_down;
+    bool missed_events; /* all topics are to be read again once the store is available */
     struct observe_lane lanes[];
 };
 
@@ -136,6 +137,10 @@ struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struc
 
 /* Nobody is left in the group: it is freed, and its topic if it was the last. On its lane's thread. */
 void topic_leave(struct subscribers *group);
+
+/* Marks the topics of one election, or all topics, as stale. Any thread. */
+void topic_invalidate(struct observe *observe, struct str kind, struct str election);
+void topic_invalidate_all(struct observe *observe);
 
 /* Reads a stale topic again; its observers get `lagged` and a new snapshot. On the lane's thread. */
 void topic_refresh(struct observe_lane *lane, struct topic *topic);

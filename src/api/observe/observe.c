@@ -103,6 +103,20 @@ void observe_store_changed(struct observe *observe)
         loop_timer_start(loop, &observe->outage, mono_add_ms(loop_now(loop), OUTAGE_GRACE_MS));
     }
     observe->store_down = down;
+    if (!down && observe->missed_events) {
+        observe->missed_events = false;
+        topic_invalidate_all(observe);
+    }
+}
+
+void observe_lagged(struct observe *observe, struct str kind, struct str election)
+{
+    if (kind.n > 0) {
+        topic_invalidate(observe, kind, election);
+    } else {
+        observe->missed_events = true;
+        observe_store_changed(observe);
+    }
 }
 
 struct observe *observe_new(struct api *api)

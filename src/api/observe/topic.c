@@ -123,7 +123,24 @@ static void mark_election_stale(const struct observe *observe, struct str kind, 
     mark_stale(observe, STR(KIND_ANY), STR(""));
 }
 
-void observe_lagged(struct observe *observe, struct str kind, struct str election)
+static void mark_visited(struct map_node *node, void *arg)
+{
+    struct topic *topic = CONTAINER_OF(node, struct topic, node);
+    topic->stale = true;
+    wake_all(topic, NULL);
+}
+
+void topic_invalidate_all(struct observe *observe)
+{
+    uint64_t cursor = 0;
+    lock(observe);
+    do {
+        cursor = map_scan(&observe->map, cursor, mark_visited, NULL);
+    } while (cursor != 0);
+    unlock(observe);
+}
+
+void topic_invalidate(struct observe *observe, struct str kind, struct str election)
 {
     uint64_t hash = hash_of(observe, kind, election);
     struct ended_tenure *ended = &observe->ended[hash % ENDED_TENURES];

@@ -183,12 +183,26 @@ static void note_progress(struct redis_pubsub *listen)
     }
 }
 
+/* Called when a subscription comes up: whether a majority's notices could have been missed until now. */
+static bool ends_gap(const struct listener *listener)
+{
+    const struct redis_pubsub *listen = listener->listen;
+    size_t missing = 1;
+    for (size_t i = 0; i < listen->n_listeners; i++) {
+        missing += &listen->listeners[i] != listener && !conn_is_ready(&listen->listeners[i].conn);
+    }
+    return atomic_load(&listen->store->subscribed) && missing > listen->store->n_nodes / 2;
+}
+
 static void up(struct redis_conn *conn)
 {
     struct listener *listener = conn->options.user;
     if (listener->deaf) {
         listener->deaf = false;
         log_info("redis", "Redis subscription restored", LOG_TEXT("server", conn->options.address->text));
+    }
+    if (ends_gap(listener)) { /* the merge rechecks only the elections that it knows */
+        on_lagged(listener->listen, STR(""), STR(""));
     }
     note_progress(listener->listen);
     merge_listening(&listener->listen->news, merge_now_of(listener->listen));
