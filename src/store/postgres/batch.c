@@ -2,7 +2,7 @@
 #include "store/postgres/internal.h"
 
 #define URGENT_SHARE 90 /* of a batch, while other operations are waiting */
-#define SWEEP_MS     30000
+#define SWEEP_MS     5000
 
 /* clang-format off */
 #define OPS       "json_to_recordset($1) b(op int, key text, old text, value text)"
@@ -58,6 +58,7 @@ static void finish(struct postgres *pg, struct pg_op *op)
     }
     buf_fini(&op->key);
     buf_fini(&op->value);
+    cas_record_fini(&op->record);
     mem_free(op);
 }
 

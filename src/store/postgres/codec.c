@@ -40,6 +40,13 @@ void pg_key_write(struct str kind, struct str election, struct buf *out)
     pg_escape(out, election);
 }
 
+void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out)
+{
+    buf_format(out, "%s/%.*s/", space, STR_ARG(kind));
+    pg_escape(out, election);
+    buf_add_str(out, STR("/"));
+}
+
 bool pg_key_read(struct str key, struct election_id *out)
 {
     struct error ignored;
@@ -111,7 +118,7 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
         buf_format(out, "%s[\"%s\",%" PRId64, i > 0 ? "," : "", election_action_word(r->recent[i].action),
                    r->recent[i].token);
         add_string(out, ",", r->recent[i].holder);
-        buf_add_str(out, STR("]"));
+        buf_format(out, ",%" PRId64 "]", r->recent[i].at.us);
     }
     buf_add_str(out, STR("]}"));
 }
@@ -162,6 +169,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
         change->action = cas_action_parse(str_of(json_string_value(json_array_get(event, 0))));
         change->token = get_number(json_array_get(event, 1), pg_format.token_max, &ok);
         change->holder = get_holder(json_array_get(event, 2), &ok);
+        change->at.us = get_number(json_array_get(event, 3), INT64_MAX, &ok);
         r->last = change->action;
         ok = ok && change->action != ACTION_COUNT;
     }

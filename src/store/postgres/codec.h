@@ -16,6 +16,9 @@ struct str pg_unescape(struct str text, struct buf *out);
 void pg_key_write(struct str kind, struct str election, struct buf *out);
 bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
 
+/* "SPACE/KIND/NAME/", with which the keys of an election's other rows begin. */
+void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out);
+
 void pg_value_write(const struct cas_record *record, struct buf *out);
 /* Sets out->invalid if the value cannot be used. Release `out` with cas_record_fini(). */
 void pg_value_read(struct str value, struct cas_record *out);

@@ -36,6 +36,7 @@ struct pg_op {
     struct buf value;
     char version[CAS_VERSION_BYTES]; /* the expected version, then the written one */
     bool notify;
+    struct cas_record record; /* that `value` encodes, if it is an election */
     size_t read_bytes; /* 0: no read; key.n: the key; less: the keys with this prefix, after the write */
     void (*done)(struct postgres *pg, struct pg_op *op); /* NULL: nobody waits */
     void *user;
@@ -54,8 +55,9 @@ struct postgres {
     struct cas_store cas;
     char *url;
     int64_t holdoff_ms;
-    struct buf scope; /* the only key that is polled; empty: all */
-    char process[20]; /* random, decimal */
+    struct buf scope;          /* the only key that is polled; empty: all */
+    struct buf scope_messages; /* the key prefix of that election's messages */
+    char process[20];          /* random, decimal */
     unsigned published;
 
     struct pg_connection connection;

@@ -1,7 +1,7 @@
 /*
  * Rows other than elections. They are overwritten without a version check, and safety does not depend on them.
  *
- *   message/PROCESS/SLOT        store_publish(); a row, because notifications do not pass through a pooler
+ *   message/KIND/NAME/ID        store_publish(); a row, because notifications do not pass through a pooler
  *   alive/KIND/NAME/CANDIDATE   store_beat(): the priority, or empty after the candidate has left
  *   memo/NAME                   store_memo()
  */
@@ -21,7 +21,8 @@ struct live_candidate {
 struct transit {
     struct loop_message message;
     struct postgres *pg;
-    struct buf text; /* the message, or the heartbeat's key */
+    struct buf key;
+    struct buf text; /* of a message */
     size_t prefix_bytes;
     unsigned lane;
     struct election_beat beat; /* its strings are no longer valid */
@@ -41,6 +42,7 @@ static struct transit *transit_new(struct store *store, void (*deliver)(struct l
 static void transit_free(struct transit *transit)
 {
     transit->pg->cas.open--;
+    buf_fini(&transit->key);
     buf_fini(&transit->text);
     mem_free(transit->live);
     mem_free(transit);
@@ -59,7 +61,8 @@ static void queue_message(struct loop *loop, struct loop_message *message)
     struct postgres *pg = transit->pg;
     if (pg->n_queued < QUEUED_MAX) {
         struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
-        buf_format(&op->key, "message/%s/%04u", pg->process, pg->published++ % MESSAGE_SLOTS);
+        buf_format(&op->key, "%.*s%s-%04u", STR_ARG(transit->key), pg->process,
+                   pg->published++ % MESSAGE_SLOTS);
         pg_escape(&op->value, buf_str(&transit->text));
         op->notify = true;
         op->done = on_published;
@@ -70,6 +73,7 @@ static void queue_message(struct loop *loop, struct loop_message *message)
 void pg_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
 {
     struct transit *transit = transit_new(store, queue_message);
+    pg_key_prefix("message", kind, election, &transit->key);
     buf_add_str(&transit->text, text);
     loop_post(transit->pg->cas.loop, &transit->message);
 }
@@ -123,7 +127,7 @@ static void queue_beat(struct loop *loop, struct loop_message *message)
         return;
     }
     struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
-    buf_add_str(&op->key, buf_str(&transit->text));
+    buf_add_str(&op->key, buf_str(&transit->key));
     if (transit->beat.stands) {
         buf_format(&op->value, "%d", transit->beat.priority);
     }
@@ -137,11 +141,9 @@ void pg_beat(struct store *store, unsigned lane, const struct election_beat *bea
     struct transit *transit = transit_new(store, queue_beat);
     transit->lane = lane;
     transit->beat = *beat;
-    buf_format(&transit->text, "alive/%.*s/", STR_ARG(beat->kind));
-    pg_escape(&transit->text, beat->election);
-    buf_add_str(&transit->text, STR("/"));
-    transit->prefix_bytes = transit->text.n;
-    pg_escape(&transit->text, beat->candidate);
+    pg_key_prefix("alive", beat->kind, beat->election, &transit->key);
+    transit->prefix_bytes = transit->key.n;
+    pg_escape(&transit->key, beat->candidate);
     if (lane == 0) {
         queue_beat(transit->pg->cas.loop, &transit->message); /* joins a final resignation's batch */
     } else {

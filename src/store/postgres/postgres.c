@@ -20,7 +20,7 @@ static void on_done(struct postgres *pg, struct pg_op *op)
     if (op->n_rows > 0) {
         pg_row_read(pg, op->rows, op->first_row, &record);
     } else if (op->outcome == CAS_DONE && op->value.n > 0) {
-        pg_value_read(buf_str(&op->value), &record);
+        cas_record_copy(&record, &op->record);
         memcpy(record.version, op->version, sizeof record.version);
     }
     cas_call_done(op->user, &(struct cas_result){.outcome = op->outcome,
@@ -50,7 +50,9 @@ static void read_record(struct cas_store *cas, struct cas_call *call)
 static void write_record(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
 {
     enum pg_write write = record->version[0] != '\0' ? PG_UPDATE : PG_INSERT;
-    pg_value_write(record, &queue_call(cas, call, write, record->version)->value);
+    struct pg_op *op = queue_call(cas, call, write, record->version);
+    pg_value_write(record, &op->value);
+    cas_record_copy(&op->record, record);
 }
 
 static void remove_record(struct cas_store *cas, struct cas_call *call, const char *version)
@@ -118,6 +120,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     (void)snprintf(pg->process, sizeof pg->process, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
     if (own->election.n > 0) {
         pg_key_write(own->kind, own->election, &pg->scope);
+        pg_key_prefix("message", own->kind, own->election, &pg->scope_messages);
     }
     pg_session_open(pg);
     *out = &pg->cas.store;
@@ -132,6 +135,7 @@ static void close_store(struct store *store)
     cas_close(&pg->cas);
     buf_fini(&pg->sql.text);
     buf_fini(&pg->scope);
+    buf_fini(&pg->scope_messages);
     mem_free(pg->url);
     mem_free(pg);
 }

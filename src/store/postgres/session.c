@@ -78,16 +78,17 @@ static void send_poll(struct postgres *pg)
 {
     pg->poll_due = false;
     pg_add(pg, poll_sql, STR(""));
-    if (pg->scope.n > 0) {
-        pg_add(pg, "key = $1;", buf_str(&pg->scope));
-    } else if (pg->snapshot == NULL) {
-        pg_add(pg, "key LIKE 'election/%' ORDER BY written;", STR(""));
+    if (pg->snapshot == NULL) {
+        pg_add(pg, "key LIKE 'election/%'", STR(""));
     } else {
-        pg_add(pg,
-               "NOT pg_visible_in_snapshot(version, $1) AND epoch = $I AND key NOT LIKE 'alive/%' ORDER BY "
-               "written;",
+        pg_add(pg, "NOT pg_visible_in_snapshot(version, $1) AND epoch = $I AND key NOT LIKE 'alive/%'",
                str_of(pg->snapshot));
     }
+    if (pg->scope.n > 0) {
+        pg_add(pg, " AND (key = $1", buf_str(&pg->scope));
+        pg_add(pg, " OR key BETWEEN $1 AND $1 || '~')", buf_str(&pg->scope_messages));
+    }
+    pg_add(pg, " ORDER BY written;", STR(""));
     send_message(pg, PG_POLL);
 }
 
@@ -247,7 +248,8 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
 static void on_notify(struct pg_connection *connection, const char *key)
 {
     struct postgres *pg = CONTAINER_OF(connection, struct postgres, connection);
-    if (pg->scope.n == 0 || str_eq(buf_str(&pg->scope), str_of(key))) {
+    if (pg->scope.n == 0 || str_eq(buf_str(&pg->scope), str_of(key)) ||
+        str_starts(str_of(key), buf_str(&pg->scope_messages))) {
         pg->poll_due = true;
         pg_session_wake(pg);
     }

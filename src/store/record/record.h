@@ -30,6 +30,7 @@ struct cas_change {
     enum election_action action;
     int64_t token;
     struct str holder; /* empty if the lease ended */
+    struct wall at;
 };
 
 /* Slices are borrowed, except in a record filled by cas_record_copy(). A field that a format lacks is zero. */

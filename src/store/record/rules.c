@@ -317,6 +317,8 @@ void plan_write(const struct plan *plan, const struct view *view, struct cas_rec
     next.renewed = plan->renewed;
     next.options = plan->options;
     next.settled = plan->kind == PLAN_GRANT || (old->settled && !old->inherited);
+    next.inherited = false;
+    next.age_us = 0;
     if (plan->kind != PLAN_RENEW) {
         next.last = plan->action;
     } else if (changed || !view_exists(view)) {
@@ -329,7 +331,7 @@ void plan_write(const struct plan *plan, const struct view *view, struct cas_rec
         next.checkpoint = plan->checkpoint;
     }
     if (changed && next.last != ACTION_COUNT) {
-        add_change(&next, (struct cas_change){next.last, plan->token, str_of(plan->holder)});
+        add_change(&next, (struct cas_change){next.last, plan->token, str_of(plan->holder), plan->renewed});
     }
     *record = (struct cas_record){.owned = NULL};
     cas_record_copy(record, &next);

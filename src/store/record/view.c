@@ -244,6 +244,25 @@ static void replay(struct view *view, const struct cas_record *record, int64_t u
     }
 }
 
+/* Starts the history of a new process with the changes that the record contains. */
+static void load_history(struct view *view, const struct cas_record *record)
+{
+    struct str leader = STR("");
+    for (size_t i = 0; i < record->n_recent; i++) {
+        const struct cas_change *change = &record->recent[i];
+        struct election_event event = {
+            .at = change->at, .action = change->action, .token = (uint64_t)change->token};
+        if (change->holder.n > 0) {
+            event.previous = leader;
+            leader = change->holder;
+        }
+        event.leader = leader;
+        if (leader.n > 0) {
+            cas_history_event(&view->history, &event);
+        }
+    }
+}
+
 /* The record is from before a loss of writes, and the view has already seen this state or a later one. */
 static bool is_rolled_back(const struct view *view, const struct cas_record *record)
 {
@@ -280,6 +299,9 @@ static void take_record(struct view *view, const struct cas_record *record, bool
     view->token_max = record->token > view->token_max ? record->token : view->token_max;
     if (only_noted) {
         return; /* neither extends nor revives the lease */
+    }
+    if (first) {
+        load_history(view, record);
     }
     replay(view, record, unseen, now, wall);
     apply(view, record, first, now, wall);
