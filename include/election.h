@@ -157,7 +157,7 @@ struct election_config {
     const char *redis_urls;
     enum election_redis_mode redis_mode;
     enum election_redis_layout redis_layout;
-    const char *redis_prefix;          /* key prefix; default: project */
+    const char *redis_prefix;          /* key prefix; default: project, or "ela" on PostgreSQL */
     bool redis_allow_eviction;         /* accept any eviction policy; unsafe */
     const char *redis_tls_ca;          /* CA certificates (PEM file); default: the system's */
     const char *redis_tls_cert;        /* client certificate (PEM file); requires redis_tls_key */

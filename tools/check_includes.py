@@ -24,9 +24,9 @@ MAY_USE: dict[str, list[str]] = {
     "scheduler": ["store", "net", "core", "base"],
     "api": ["scheduler", "auth", "store", "kube", "http", "net", "metrics", "core", "base"],
     "remote": ["http", "net", "core", "base"],
-    "client": ["remote", "http", "store/redis", "store", "net", "core", "base"],
+    "client": ["remote", "http", "store/postgres", "store/redis", "store", "net", "core", "base"],
     "elector": ["remote", "kube", "http", "net", "config", "core", "base"],
-    "electctl": ["client", "store/redis", "store", "remote", "http", "net", "config", "core", "base"],
+    "electctl": ["client", "store/postgres", "store/redis", "store", "remote", "http", "net", "config", "core", "base"],
     "agent": ["api", "auth", "store", "kube", "http", "net", "config", "metrics", "core", "base"],
 }
 

@@ -96,6 +96,30 @@ static enum err configure_redis(struct election_settings *out, const struct elec
     return check_keys(out, config, error);
 }
 
+/* --- PostgreSQL --- */
+
+static enum err configure_postgres(struct election_settings *out, const struct election_config *config,
+                                   struct error *error)
+{
+    if (config->redis_tls_ca != NULL || config->redis_tls_cert != NULL) {
+        /* Ignoring them would connect without the verification that the user expects. */
+        if (strstr(out->url_text, "sslmode=") == NULL) {
+            return error_set(
+                error, EA_CONFIG,
+                "store: TLS options do not apply to PostgreSQL; set sslmode and sslrootcert in the URL");
+        }
+    }
+    out->postgres = (struct postgres_options){
+        .url = out->url_text,
+        .prefix = config->redis_prefix != NULL ? out->prefix : POSTGRES_PREFIX_DEFAULT,
+        .holdoff_ms = config->store_holdoff_ms,
+        .kind = str_of(out->kind),
+        .election = str_of(out->project),
+    };
+    out->driver_options = &out->postgres;
+    return EA_OK;
+}
+
 /* --- agents --- */
 
 static enum err configure_agent(struct election_settings *out, const struct election_config *config,
@@ -136,6 +160,8 @@ static const struct driver {
     {"redis://", &store_redis_ops, configure_redis},
     {"rediss://", &store_redis_ops, configure_redis},
     {"unix://", &store_redis_ops, configure_redis},
+    {"postgres://", &store_postgres_ops, configure_postgres},
+    {"postgresql://", &store_postgres_ops, configure_postgres},
 };
 
 static const struct driver *find_driver(const char *url, struct error *error)

@@ -6,6 +6,7 @@
 #include "client/failover.h"
 #include "core/names.h"
 #include "election.h"
+#include "store/postgres/options.h"
 #include "store/redis/options.h"
 
 struct election_settings {
@@ -20,6 +21,7 @@ struct election_settings {
     bool by_agent;
     struct at_agent_options agent; /* the program's texts, during election_run() */
     struct redis_options redis;    /* without agent */
+    struct postgres_options postgres;
     const char *urls[15];
     char *url_text;    /* owned */
     char *server_name; /* owned */

@@ -33,6 +33,7 @@ electctl_lib = static_library(
     'run/spawn.c',
     'run/supervisor.c',
     'run/wait.c',
+    'schema.c',
     'target.c',
     'watch.c',
   ),

@@ -100,6 +100,15 @@ static enum err examine_redis(struct doctor *doctor, const struct election_setti
     return err;
 }
 
+/* --- PostgreSQL --- */
+
+static void on_postgres_finding(void *user, enum postgres_grade grade, const char *text)
+{
+    static const enum grade same[] = {
+        [POSTGRES_OK] = GRADE_GOOD, [POSTGRES_NOTE] = GRADE_NOTE, [POSTGRES_WRONG] = GRADE_WRONG};
+    doctor_tell(user, same[grade], "postgres", text);
+}
+
 /* --- the command --- */
 
 static enum err examine_store(struct doctor *doctor, const struct election_config *config,
@@ -107,7 +116,9 @@ static enum err examine_store(struct doctor *doctor, const struct election_confi
 {
     struct election_settings settings;
     enum err err = settings_load(&settings, config, error);
-    if (err == EA_OK) {
+    if (err == EA_OK && settings.driver == &store_postgres_ops) {
+        err = postgres_examine(&settings.postgres, on_postgres_finding, doctor, error);
+    } else if (err == EA_OK) {
         err = examine_redis(doctor, &settings, error);
     }
     settings_fini(&settings);
