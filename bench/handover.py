@@ -84,7 +84,8 @@ def bench(runs: int = 300, warmup: int = 50) -> None:
         for server in servers:
             stack.callback(server.start().stop)
         redis = {"DRIVER": "redis", "REDIS_URLS": ",".join(server.url for server in servers)}
-        for store, settings in {"embedded store": {}, "three Redis servers": redis}.items():
+        stores: dict[str, dict[str, str]] = {"embedded store": {}, "three Redis servers": redis}
+        for store, settings in stores.items():
             agent = common.Agent(pathlib.Path(tmp, store), **settings)
             stack.callback(agent.start().stop)
             print(f"{f'handover, {store} (ms)':36} {'p50':>7} {'p99':>7} {'p50 / baseline':>14}")
