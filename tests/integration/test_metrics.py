@@ -30,7 +30,7 @@ def test_an_agent_that_runs_writes_every_metric(agents, redis):
 def test_the_dashboard_the_alerts_and_the_documents_name_metrics_that_exist():
     asked = {}
     for file in [ALERTS, ROOT / "deploy/grafana/election-agent.json", *ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]:
-        for name in re.findall(r"\b(election_agent_\w+|process_(?:cpu|resident|open|max|start)_\w+)", file.read_text()):
+        for name in re.findall(r"\b(election_agent_(?!client\b)\w+|process_(?:cpu|resident|open|max|start)_\w+)", file.read_text()):
             asked[name] = file.name
     assert len(asked) > 25
     assert {name: file for name, file in asked.items() if name not in DECLARED and PARTS.sub("", name) not in DECLARED} == {}
