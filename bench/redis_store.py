@@ -297,7 +297,7 @@ def bench_crowd(agent, clients):
 
 
 def bench(make_agent, options, tmp):
-    # hz: else they end leases in bursts of 25 ms (docs/redis.md, Sizing).
+    # hz: else they end leases in bursts of 25 ms (docs/stores/redis.md, Sizing).
     servers = [Server(pathlib.Path(tmp) / f"redis-{i}", "--hz", "100") for i in range(NODES)]
     nginx = None
     try:

@@ -1,5 +1,5 @@
 /*
- * Writes docs/configuration.md, docs/metrics.md, docs/errors.md, docs/api.md, and the lists in two manual pages, from
+ * Writes the configuration, metrics and errors pages in docs/reference, and the lists in two manual pages, from
  * the tables the code is made of. gen_docs_electctl.c does so for electctl, gen_docs_file.c has what both do.
  */
 #include <stdio.h>

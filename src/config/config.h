@@ -1,6 +1,6 @@
 /*
  * The configuration: one row of config.def a setting, from which the parser, --help, --print-config,
- * docs/configuration.md and the tests follow. Leaf room: base and libyaml only.
+ * docs/reference/configuration.md and the tests follow. Leaf room: base and libyaml only.
  *
  * A `struct config` is read-only after config_load() and may be read on any thread. A reload makes a second
  * one; config_diff() says what of it can be taken over.

@@ -1,5 +1,5 @@
 /*
- * The rows of config.def as data, for the code of this room and for the generator of docs/configuration.md.
+ * The rows of config.def as data, for the code of this room and for the generator of docs/reference/configuration.md.
  */
 #ifndef EA_CONFIG_ROW_H
 #define EA_CONFIG_ROW_H

@@ -1,5 +1,5 @@
 /*
- * Settings in words, for --help and for docs/configuration.md.
+ * Settings in words, for --help and for docs/reference/configuration.md.
  */
 #ifndef EA_CONFIG_SHOW_H
 #define EA_CONFIG_SHOW_H

@@ -1,5 +1,5 @@
 /*
- * electctl elect: a question about an election, and its answer as words, or with -o json as the agent gave it (docs/api.md). What
+ * electctl elect: a question about an election, and its answer as words, or with -o json as the agent gave it (docs/reference/api.md). What
  * is known of an election as a whole is shown by elect_info.c.
  */
 #include "electctl/elect.h"

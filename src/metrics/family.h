@@ -1,5 +1,5 @@
 /*
- * The rows of metrics.def as data, for the page and for the generator of docs/metrics.md.
+ * The rows of metrics.def as data, for the page and for the generator of docs/reference/metrics.md.
  */
 #ifndef EA_METRICS_FAMILY_H
 #define EA_METRICS_FAMILY_H

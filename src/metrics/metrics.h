@@ -1,5 +1,5 @@
 /*
- * Metrics: one row of metrics.def a metric, from which code, docs/metrics.md and the tests follow.
+ * Metrics: one row of metrics.def a metric, from which code, docs/reference/metrics.md and the tests follow.
  *
  * Each lane (event loop) counts for itself with plain adds (relaxed atomics, no lock, no contended line); a
  * scrape adds the lanes up. Leaf room: base only; what other rooms know (connections, elections) comes in

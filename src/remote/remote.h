@@ -1,5 +1,5 @@
 /*
- * Elections at an agent, asked over HTTP (docs/use.md): the one client of our API, for libelection, elector and electctl.
+ * Elections at an agent, asked over HTTP (docs/clients/protocol.md): the one client of our API, for libelection, elector and electctl.
  * Loop thread.
  *
  * Questions are those that a store is asked (core/request.h). Several agents that share a store are as good as each other:

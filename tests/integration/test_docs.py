@@ -1,11 +1,14 @@
 """Runs the commands in the README and the quickstart, and checks the manual's references. test_operate.py runs the production guide."""
 import os
 import re
+import shlex
 import signal
 import subprocess
+import time
 
 import pytest
 
+from harness.postgres import Postgres
 from harness.program import BUILD, Program, wait_for
 from test_tour import ROOT
 
@@ -63,6 +66,16 @@ def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
     wait_for(lambda: "event: elected" in second.output, "the failover")
 
 
+@pytest.mark.thorough
+def test_readme_cron_job_runs_once(terminal):
+    with Postgres() as database:
+        line = "build/" + command("README.md", "electctl").replace("postgres://app@db/app", shlex.quote(database.start().url()))
+        zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # keeps midnight away from the test
+        hosts = [terminal(line, TZ=zone) for _ in range(2)]
+        assert [host.ended() for host in hosts] == [0, 0], [host.output for host in hosts]
+        assert sum(host.log.count("backing up") for host in hosts) == 1
+
+
 def test_quickstart_requests_return_the_documented_responses(agent):
     steps = re.findall(r"^\$ (.*)\n(.*)", "".join(blocks("docs/quickstart.md", "console")), re.M)
     tokens = []
@@ -107,6 +120,32 @@ def test_links_and_anchors_resolve():
     broken = [f"{document.relative_to(ROOT)}: {target}#{anchor}" for document, target, anchor in links
               if not resolves(document.parent / target if target else document, anchor)]
     assert not broken, "\n".join(broken)
+
+
+def source_text(path):
+    """The file's text, with adjacent C string literals joined."""
+    return re.sub(r'"[\s\\]+"', "", path.read_text(errors="replace"))
+
+
+def test_manual_paths_in_messages_alerts_and_comments_resolve():
+    references = [(path, target, anchor) for path in files("src", "include", "api", "deploy", "examples", "clients", "web", "docs")
+                  for target, anchor in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", source_text(path))]
+    assert len(references) > 30
+    broken = [f"{path.relative_to(ROOT)}: {target}#{anchor}" for path, target, anchor in references if not resolves(ROOT / target, anchor)]
+    assert not broken, "\n".join(broken)
+
+
+def test_readme_links_to_every_page():
+    readme = (ROOT / "README.md").read_text()
+    assert [page.name for page in ROOT.glob("docs/**/*.md") if f"({page.relative_to(ROOT)})" not in readme] == []
+
+
+def test_troubleshooting_quotes_existing_messages():
+    code = "\n".join(re.sub(r"(?<!\S)/\*.*?\*/", "", source_text(path), flags=re.S) for path in files("src") if path.suffix in (".c", ".h", ".def"))
+    first_column = re.findall(r"^\|([^|]*)", prose(ROOT / "docs/operations/troubleshooting.md"), re.M)
+    messages = re.findall(r"`(.*?)`", "".join(first_column))
+    assert len(messages) > 30
+    assert [message for message in messages if message not in code] == []
 
 
 def test_manual_uses_the_terms_that_readers_search_for():

@@ -1,4 +1,4 @@
-"""The gRPC API as a client of another language sees it (grpcio), with every status of docs/use.md."""
+"""The gRPC API as a client of another language sees it (grpcio), with every status of docs/clients/protocol.md."""
 import time
 
 import grpc

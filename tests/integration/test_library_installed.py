@@ -109,7 +109,7 @@ def test_a_program_is_linked_to_the_shared_library(tree, redis, leads, tmp_path)
 
 
 def test_a_program_takes_the_library_with_it(tree, redis, leads, tmp_path):
-    """The second way of docs/library.md: libelection.a, and the other libraries as they come."""
+    """The second way of docs/clients/c.md: libelection.a, and the other libraries as they come."""
     flags = [flag.replace("-lelection", "-l:libelection.a") for flag in tree.flags("--cflags", "--static", "--libs")]
     program = tree.build(["cc"], ROOT / "examples/c/minimal.c", tmp_path / "program", *flags)
     assert not [name for name in needs(program) if "election" in name]

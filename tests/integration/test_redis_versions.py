@@ -64,7 +64,7 @@ RIGHTS_OF_6 = ["--user", "ela", "on", ">pw", "~ela/*", "resetchannels", "&ela/ev
 
 @pytest.mark.parametrize("to, keeps", [(NEW, ("--appendonly", "yes")), (VALKEY, ("--save", "3600", "1"))], ids=["redis 8, AOF", "valkey 9, RDB"])
 def test_servers_are_upgraded_with_their_data_while_leaders_lead(agents, versions, to, keeps):
-    """One after the other, as docs/redis.md wants it, with the rights that they had. Nobody loses what it leads, and nobody gets it besides."""
+    """One after the other, as docs/stores/redis.md wants it, with the rights that they had. Nobody loses what it leads, and nobody gets it besides."""
     program = installed.program(*to)
     nodes = versions([OLD], 3, *keeps, *RIGHTS_OF_6)
     two = [agents(name, **on(urls(nodes))).start() for name in ("one", "two")]

@@ -1,4 +1,4 @@
-"""docs/elector.md tells the truth: its examples against real electors, its list of flags against --help."""
+"""docs/guides/sidecar.md tells the truth: its examples against real electors, its list of flags against --help."""
 import os
 import pathlib
 import re

@@ -1,6 +1,6 @@
 /*
  * A client as stupid as real ones: it asks again and again, gives up waiting, repeats old questions, crashes
- * and comes back under its name. It keeps the contract of clients (docs/safety.md) all the same: validity counts from its
+ * and comes back under its name. It keeps the contract of clients (docs/guarantees.md) all the same: validity counts from its
  * own sending time, a resignation counts as given once it is sent, and its next campaign says what it has
  * given up.
  */

@@ -71,7 +71,7 @@ struct tenure_facts {
     bool ended;
     bool told; /* to somebody, as a promise */
     bool end_told;
-    bool uncovered; /* ended in a way that the promises leave to tokens (docs/safety.md) */
+    bool uncovered; /* ended in a way that the promises leave to tokens (docs/guarantees.md) */
 };
 
 struct election_facts {

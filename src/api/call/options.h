@@ -12,7 +12,7 @@ struct auth;
 struct kube;
 struct kube_cache;
 
-/* redis.operation_timeout's default: every attempt is answered within it (docs/safety.md, promise 6). */
+/* redis.operation_timeout's default: every attempt is answered within it (docs/guarantees.md, promise 6). */
 #define API_OPERATION_TIMEOUT_MS 3000
 
 /* GetPods: a list of thousands of pods takes its time. Less than shutdown_timeout, within which calls end. */

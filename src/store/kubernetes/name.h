@@ -1,5 +1,5 @@
 /*
- * How an election is named as a Lease, and back (docs/kubernetes.md, "Names"). Deciding code.
+ * How an election is named as a Lease, and back (docs/stores/kubernetes.md, "Lease format"). Deciding code.
  *
  * A Lease's name is a DNS name: lower-case letters, digits, '-' and '.', 253 bytes at most. An election whose name
  * is one already, of the kind `default`, keeps it, so that it is the Lease an elector of that name takes part in.

@@ -1,4 +1,4 @@
-/* What the Kubernetes store is told by configuration (docs/configuration.md, EA_KUBE_*). */
+/* What the Kubernetes store is told by configuration (docs/reference/configuration.md, EA_KUBE_*). */
 #ifndef EA_STORE_KUBERNETES_OPTIONS_H
 #define EA_STORE_KUBERNETES_OPTIONS_H
 

@@ -1,4 +1,4 @@
-/* What the Redis store is told by configuration (docs/configuration.md, EA_REDIS_*). */
+/* What the Redis store is told by configuration (docs/reference/configuration.md, EA_REDIS_*). */
 #ifndef EA_STORE_REDIS_OPTIONS_H
 #define EA_STORE_REDIS_OPTIONS_H
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""So much of systemd as the commands of docs/operate.md need, for a machine that is a few namespaces (machines.py): services with their user,
+"""So much of systemd as the commands of docs/operations/high-availability.md need, for a machine that is a few namespaces (machines.py): services with their user,
 environment and words of readiness, and sockets that outlive them. It reads the units that systemd would.
 
     systemd.py SOCKET UNITS     listens at SOCKET for the words of `systemctl`, each answered with an exit code and what was wrong

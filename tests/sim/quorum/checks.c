@@ -1,4 +1,4 @@
-/* What must hold, each named by it. The promises are those of docs/safety.md, and so are the exceptions. */
+/* What must hold, each named by it. The promises are those of docs/guarantees.md, and so are the exceptions. */
 #include <inttypes.h>
 
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /*
  * A client as stupid as real ones: it asks again at another agent, gives up waiting, repeats old questions, crashes
- * and comes back under its name. It keeps the contract of clients (docs/safety.md): validity counts from its own sending, a
+ * and comes back under its name. It keeps the contract of clients (docs/guarantees.md): validity counts from its own sending, a
  * resignation counts as given once it is sent, and its next campaign names what it has given up.
  */
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* What all candidates have in common: what they believe, and what they ask besides. See docs/safety.md, "What a client has to do". */
+/* What all candidates have in common: what they believe, and what they ask besides. See docs/clients/protocol.md. */
 #include <inttypes.h>
 #include <stdio.h>
 

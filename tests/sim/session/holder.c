@@ -1,4 +1,4 @@
-/* Candidates that hold a stream, as docs/use.md tells them to. */
+/* Candidates that hold a stream, as docs/clients/protocol.md tells them to. */
 #include <inttypes.h>
 #include <string.h>
 
