@@ -39,7 +39,7 @@ LAYERS: dict[str, list[str]] = {
 
 # The only other files of its module that a layer may include.
 SHARED_HEADERS: dict[str, list[str]] = {
-    "api": ["api.h", "methods.def", "embedded.h", "services.h"],
+    "api": ["methods.def", "embedded.h"],
     "store/redis": ["options.h"],
     "electctl": ["*.h"],
 }

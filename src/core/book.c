@@ -309,7 +309,7 @@ static bool grant_vacant(struct decision *d, const int32_t *priority)
     if (token == 0) {
         return false;
     }
-    int32_t known = BOOK_PRIORITY_DEFAULT;
+    int32_t known = PRIORITY_DEFAULT;
     if (d->lease != NULL) {
         table_occupy(d->book, d->lease);
         known = candidates_take(d->book, d->lease, d->request->candidate, d->now.mono);
@@ -648,7 +648,7 @@ bool book_restore(struct book *book, struct mono now, const struct book_record *
     lease->expires = lease_expiry(now, record->term_ms, now); /* S3 */
     lease->term_ms = record->term_ms;
     lease->recorded_ms = record->term_ms;
-    lease->priority = BOOK_PRIORITY_DEFAULT;
+    lease->priority = PRIORITY_DEFAULT;
     lease->renewed = now;
     lease->renewed_at = record->elected_at;
     lease->elected_at = record->elected_at;

@@ -108,7 +108,7 @@ void candidates_see(struct book *book, struct book_lease *lease, struct str name
 
 int32_t candidates_take(struct book *book, struct book_lease *lease, struct str name, struct mono now)
 {
-    int32_t priority = BOOK_PRIORITY_DEFAULT;
+    int32_t priority = PRIORITY_DEFAULT;
     if (lease->trail == NULL || lease->trail->n_candidates == 0) {
         return priority;
     }

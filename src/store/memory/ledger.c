@@ -14,7 +14,6 @@
 
 #define CANDIDATES_KEPT   64
 #define CANDIDATE_KEPT_MS 60000
-#define PRIORITY_DEFAULT  1
 #define US_PER_MS         1000
 
 struct text {
