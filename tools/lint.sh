@@ -79,6 +79,7 @@ check "Python (pyflakes)" pyflakes3 "${pythons[@]}"
 # flake8 honors the noqa on imported fixtures. F811 is reported for every test that uses one.
 check "Python tests (flake8)" flake8 --select=E9,F --extend-ignore=F811 --extend-exclude=node_modules tests
 check "Python (mypy)" types "${pythons[@]}"
+check "client libraries" tools/lint_clients.sh
 check "manual pages" manuals
 check "generated documents" meson test -C build-lint --no-rebuild --suite lint --quiet
 finish

@@ -117,8 +117,10 @@ static void ask(struct contender *e, enum candidacy_want want)
                                             .term_ms = (int32_t)(c->term_us / 1000),
                                             .priority = PRIORITY_DEFAULT,
                                             .deadline = mono_add_us(now_of(e), patience(c, want))};
-    e->call = (struct remote_call){
-        .request = &e->question, .wait_ms = candidacy_patience_us(c) / 1000, .done = answered, .user = e};
+    e->call = (struct remote_call){.request = &e->question,
+                                   .fields.wait_ms = candidacy_patience_us(c) / 1000,
+                                   .done = answered,
+                                   .user = e};
     remote_ask(e->remote, &e->call);
 }
 
