@@ -219,7 +219,7 @@ def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(age
         wait_for(lambda node=node: all(ready_at_last(agent, node) for agent in crowd), "the empty server to count again")
         late = agents(f"late-{i}", **on(nodes)).start()
         wait_for(lambda node=node: ready_at_last(late, node), "the new agent to count it, too")
-        assert campaign(late, f"job-{i}", "new", 1000)[1]["elected"]
+        assert campaign(late, f"job-{i}", "new", 30000)[1]["elected"]
         wait_for(lambda node=node, i=i: node.call("EXISTS", f"ela/fence/default/job-{i}"), "the last server")
         assert [node.call("EXISTS", f"ela/job-{i}") for node in nodes] == [0, 0, 0]
     assert [node.call("HGET", "ela/info/node", "layout") for node in nodes] == ["kind"] * 3

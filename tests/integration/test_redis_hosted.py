@@ -1,6 +1,7 @@
 """One managed or replicated Redis: failovers that lose writes, eviction, restricted users, Sentinel and Unix sockets."""
 import re
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -222,3 +223,21 @@ def test_the_previous_version_works_beside_this_one(agents, servers, count):  # 
     renews(old, "bob", bob)
     elect(old, "carol", election="other")
     assert not campaign(new, "other", "dave")[1].get("elected")
+
+
+@pytest.mark.thorough
+def test_a_command_keeps_running_when_the_only_server_restarts_empty(servers, tmp_path):  # noqa: F811
+    [node] = servers()
+    finish = tmp_path / "finish"
+    with ThreadPoolExecutor() as pool:
+        job = pool.submit(Electctl().run, "run", "--redis", node.url, "--term", "30s", "job", "--", "sh", "-c",
+                          'touch "$0.started"; until [ -e "$0" ]; do sleep 0.1; done; echo $ELECTION_TOKEN', finish)
+        try:
+            wait_for(finish.with_suffix(".started").exists, "the command to start")
+            node.kill()
+            node.start()
+            restored = wait_for(lambda: node.call("GET", "ela/tenure/default/job"), "the lease to be restored")
+            wait_for(lambda: node.call("GET", "ela/tenure/default/job") != restored, "a renewal", 20)
+        finally:
+            finish.touch()
+    assert job.result()[:2] == (0, restored.split()[0] + "\n")

@@ -1017,3 +1017,11 @@ def test_a_single_node_remembers_a_term_until_it_has_expired(node):
     assert recent_after(0) == 70000
     node.looks(("a", owner(2), 900000))
     assert [recent_after(ms) for ms in (60000, 600000, 300000)] == [900000, 900000, 0]
+
+
+def test_a_recovering_single_node_renews_a_lease_but_does_not_let_a_campaign_adopt_it(node):
+    node.call("SET", "p/e", "a", "PX", 60000)
+    node.claim("a", 10, owner(1), px=60000)
+    node.marker(RECOVERING)
+    renewal, adoption = node.script("look", node.KEYS + node.KEYS[1:], MARKER, *["a", owner(2), 60000] * 2, "01")
+    assert (renewal[0], adoption) == ("10", "amnesiac")

@@ -168,7 +168,8 @@ const char *quorum_verb_word(enum quorum_verb verb); /* "claim" */
  *                -> OK; NO; CHANGED; LOW fence; AMNESIAC.
  * LOOK           (candidate, owner) no lease: MISSING, or AMNESIAC on an amnesiac node. Another's: OTHER.
  *                Own, T none: BARE. Else write(candidate, T's token, max(T's owner, owner)), refresh: OK.
- *                An amnesiac node answers OTHER, BARE and OK as any other.
+ *                An amnesiac node answers OTHER, BARE and OK as any other, but with `exact`, a node without
+ *                its final marker always answers AMNESIAC.
  *                -> OK token, owner (as it is now), fence, expires_ms (of the lease *before* this look);
  *                MISSING fence; OTHER name, committed, token (T's, 0 if bare), left_ms, fence; BARE
  *                fence; AMNESIAC.
@@ -254,7 +255,7 @@ struct quorum_command {
             struct quorum_owner owner;  /* the same, and LOOK */
             struct quorum_claim expect; /* CLAIM: T; HANDOVER: conditions on T, each only if not zero */
             bool force;                 /* REPAIR, RESIGN */
-            bool exact;                 /* READ */
+            bool exact;                 /* READ, LOOK */
             uint64_t nonce;             /* REPAIR, UNDO: of the recovering marker that we saw; 0: none */
             int64_t expires_ms;         /* RESTORE_EXPIRY: as LOOK gave it */
             unsigned n_tried;           /* UNDO */

@@ -105,7 +105,7 @@ static void refill(struct quorum *q, struct attempt *a)
 
 static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
-    if (token < a->request->token && holdoff_is_active(q)) {
+    if (token < a->request->token && holdoff_covers(q, a->term_ms)) {
         attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum); /* the later lease may yet be restored */
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_held(q, a, a->request->candidate, token);
@@ -173,6 +173,9 @@ static bool was_never_won(const struct quorum *q, const struct attempt *a)
  * given it back by an agent that knew no better. The greater one follows, from the agent that granted it. */
 static bool is_over(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
+    if ((a->request->token == 0 || token < a->request->token) && holdoff_covers(q, a->term_ms)) {
+        return true; /* the caller may have a later lease that is yet to be restored */
+    }
     return token != 0 && token < a->known && quorum_believes(q, a->known) && !was_never_won(q, a);
 }
 
@@ -247,13 +250,6 @@ static bool held_without_tenure(struct quorum *q, struct attempt *a, const struc
     return false;
 }
 
-/* The only node has lost a lease that this agent is about to restore (mend.c). */
-static bool is_being_restored(const struct quorum *q, const struct attempt *a)
-{
-    const struct running *r = q->n == 1 ? running_find(q, &a->names) : NULL;
-    return r != NULL && r->claim.token == a->known && r->lacking != 0;
-}
-
 /* No q nodes hold one token under our owner, nor will by the answers that can still come to the looks. */
 static void judge_thin(struct quorum *q, struct attempt *a, const struct slot *just,
                        const struct quorum_reply *reply)
@@ -273,7 +269,7 @@ static void judge_thin(struct quorum *q, struct attempt *a, const struct slot *j
     if (possible && t.pending + t.refilling > 0) {
         return;
     }
-    if (t.missing >= q->majority && !is_being_restored(q, a)) {
+    if (t.missing >= q->majority && !holdoff_covers(q, a->term_ms)) {
         running_drop(q, &a->names, a->names.candidate);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (t.pending + t.refilling == 0 && !held_without_tenure(q, a, just, reply)) {
@@ -302,6 +298,15 @@ static void extend_judge(struct quorum *q, struct attempt *a, struct slot *just,
         return;
     }
     if (attempt_phase(a) != PHASE_LOOK) {
+        return;
+    }
+    if (just != NULL && just->cmd.exact &&
+        reply->answer == QUORUM_AMNESIAC) { /* retry as a renewal in a hold-off */
+        if (node_usable(&q->nodes[0])) {
+            attempt_round(q, a, PHASE_LOOK);
+        } else {
+            attempt_block(q, a, PHASE_QUEUED);
+        }
         return;
     }
     unsigned best = 0;

@@ -58,8 +58,6 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
         /* A former primary may renew leases for up to one more term. */
         .factor = node->hello.original || q->faults.holdoff_one_term ? 1 : 2,
     };
-    /* Agents need time to notice the loss, and replies from before it may still be counted. */
-    next.term_ms = longer(next.term_ms, q->options.operation_timeout_ms / next.factor);
     if (quorum_holdoff_left_ms(previous, node->max_term_ms, now_ms) > 0 && !q->faults.holdoff_not_carried) {
         next.synced_ms = previous->synced_ms;
         next.factor = longer(next.factor, previous->factor);
@@ -67,6 +65,9 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
             next.term_ms = longer(next.term_ms, previous->term_ms);
         }
     }
+    /* Replies from before the loss may still be counted, and lost tokens may be ahead of the clock (I23). */
+    int64_t shortest_ms = longer(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
+    next.term_ms = longer(next.term_ms, shortest_ms / next.factor);
     return next;
 }
 
@@ -94,6 +95,11 @@ static int64_t left_ms(const struct quorum *q, int64_t term_ms)
 int64_t holdoff_left_ms(const struct quorum *q)
 {
     return left_ms(q, 0);
+}
+
+bool holdoff_covers(const struct quorum *q, int64_t term_ms)
+{
+    return holdoff_is_active(q) || (q->n == 1 && left_ms(q, term_ms) > 0);
 }
 
 const struct quorum_holdoff *holdoff_update(struct quorum *q)

@@ -577,6 +577,8 @@ void node_poll(struct quorum *q);
 bool holdoff_is_active(const struct quorum *q);
 /* The time left of the wait that applies to all elections. */
 int64_t holdoff_left_ms(const struct quorum *q);
+/* A lost lease with this term could still be valid. */
+bool holdoff_covers(const struct quorum *q, int64_t term_ms);
 /* The record that the recovering node must store; NULL if it is up to date. */
 const struct quorum_holdoff *holdoff_update(struct quorum *q);
 /* Call before a campaign or handover sends anything. If false, the attempt is now blocked or answered. */

@@ -7,7 +7,10 @@
 
 void look_ask(struct quorum *q, struct attempt *a, struct slot *s)
 {
-    attempt_command(a, s, QUORUM_LOOK, a->deadline)->token = 0;
+    struct quorum_command *cmd = attempt_command(a, s, QUORUM_LOOK, a->deadline);
+    cmd->token = 0;
+    /* I27: another agent may have started a hold-off and restored an outdated lease. */
+    cmd->exact = q->n == 1 && (a->ops == &campaign_ops || node_state(&q->nodes[0]) == QUORUM_NODE_READY);
     attempt_send(q, a, s);
 }
 

@@ -70,7 +70,9 @@ static void check_token_grows(struct qsim *sim, const struct facts *facts, const
 /* A tenure that was ended by its leader, and told so, is over. */
 static void check_token_not_revived(struct qsim *sim, const struct grant *grant, const struct ask *ask)
 {
-    if (grant->ended_at < ask->submitted) {
+    /* A former primary has not seen a resignation on the new one, where nobody can be elected yet. */
+    const struct conn *conn = sim->agents[ask->agent].conns[0];
+    if (grant->ended_at < ask->submitted && (conn == NULL || !conn->stale)) {
         trace_fail(sim->trace, "check_token_not_revived", "%" PRIu64 " of %c was ended and leads again",
                    grant->token, name_letter(grant->name));
     }
@@ -175,7 +177,9 @@ void check_belief(struct qsim *sim, uint8_t election, uint8_t name, uint64_t tok
     if (!checks_uncovered(sim, election) && covered && !sim->weather.twins) {
         check_one_leader(sim, election, name);
     }
-    if (token != 0 && token < facts->believed && !tokens_uncovered(sim) && !sim->weather.twins &&
+    /* A renewal without a token can continue the same candidate's earlier lease on a replica. */
+    bool ordered = !sim->replicated || !sim->clients[name].plain;
+    if (token != 0 && token < facts->believed && ordered && !tokens_uncovered(sim) && !sim->weather.twins &&
         !checks_uncovered(sim, election) && covered) {
         trace_fail(sim->trace, "check_token_grows", "%c believes in %" PRIu64 " after %" PRIu64,
                    name_letter(name), token, facts->believed);

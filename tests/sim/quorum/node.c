@@ -303,7 +303,9 @@ static void run_look(struct call *call)
     const struct quorum_command *c = call->c;
     struct quorum_reply *r = call->r;
     r->fence = call->f;
-    if (call->keys->lease == NOBODY) {
+    bool final = quorum_marker_is_of(&call->self->memory.marker, call->flight->conn->hello.run_id, 0);
+    if (call->keys->lease == NOBODY ||
+        (c->exact && !final && call->sim->mutation != MUTATION_LOOK_IN_RECOVERY)) {
         r->answer = call->amnesiac ? QUORUM_AMNESIAC : QUORUM_MISSING;
     } else if (call->keys->lease != call->flight->candidate) {
         r->answer = QUORUM_OTHER;

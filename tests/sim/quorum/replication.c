@@ -42,6 +42,10 @@ static int64_t longest_linger_us(struct qsim *sim)
             ms = left_ms < ms ? left_ms : ms;
         }
     }
+    for (unsigned i = 0; i < sim->n_clients; i++) { /* an earlier fault may have lost its lease */
+        int64_t left_us = sim->clients[i].until - sim->now;
+        ms = left_us > 0 && left_us / US_PER_MS < ms ? left_us / US_PER_MS : ms;
+    }
     return ms * US_PER_MS * 99 / 100;
 }
 

@@ -105,7 +105,7 @@ void s24_expired_terms_do_not_count(struct stage *stage)
     (void)stage_crown(stage, 0, L, MINUTE_MS);
     stage_run(stage, 3 * MINUTE_MS);
     stage_restart(stage, 0, MEMORY_KEPT);
-    stage_run(stage, TIMEOUT_MS + 400);
+    stage_run(stage, 3000);
     EXPECT(stage, wins(stage, 0, B, SHORT_MS));
 }
 
@@ -152,6 +152,18 @@ void s24_eviction(struct stage *stage)
         EXPECT(stage, !wins(stage, 1, B, SHORT_MS));
         stage_run(stage, 300);
     }
-    stage_run(stage, LONG_MS + 1200);
+    stage_run(stage, 4000);
     EXPECT(stage, wins(stage, 1, B, SHORT_MS));
+}
+
+void s24_unnoticed_holdoff(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    (void)stage_handover(stage, 2, L, B, token);
+    stage_run(stage, 20);
+    node_evict(stage->sim, 0, 0, 7);
+    (void)stage_campaign(stage, 0, A, LONG_MS, 0); /* agent 0 notices, and restores the outdated lease */
+    stage_run(stage, 30);
+    EXPECT(stage, stage_stands(stage, L, token) == 1 && stage_state(stage, 1, 0) == QUORUM_NODE_READY);
+    EXPECT(stage, !wins(stage, 0, L, LONG_MS));
 }

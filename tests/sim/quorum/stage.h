@@ -67,6 +67,7 @@ enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned
     SCENARIO(s24_configured_holdoff)            \
     SCENARIO(s24_agents_restart)                \
     SCENARIO(s24_second_loss)                   \
+    SCENARIO(s24_unnoticed_holdoff)             \
     SCENARIO(s24_eviction)
 #define DECLARE(name) void name(struct stage *stage);
 HOLDOFF_SCENARIOS(DECLARE)

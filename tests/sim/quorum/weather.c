@@ -39,6 +39,9 @@ void weather_pick(struct qsim *sim)
     if (sim->replicated) { /* no lost lease may be longer than the hold-off assumes */
         sim->n_nodes = 1;
         sim->majority = 1;
+        sim->term_least_ms *= 2; /* beyond the shortest hold-off */
+        sim->term_most_ms *= 2;
+        sim->max_term_ms *= 2;
         sim->holdoff_ms = qsim_chance(sim, 50) ? sim->term_most_ms : 0;
         sim->term_least_ms = sim->holdoff_ms > 0 ? sim->term_least_ms : sim->term_most_ms;
     }

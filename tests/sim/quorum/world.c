@@ -278,7 +278,8 @@ static void run_course(struct qsim *sim)
     qsim_until(sim, sim->now + rough_ms * US_PER_MS);
     weather_heal(sim);
     /* The longest a node takes to be admitted again, and an agent to see it. */
-    int64_t slack_ms = sim->operation_timeout_ms + 3000 + (sim->replicated ? 2 * sim->max_term_ms : 0);
+    int64_t slack_ms =
+        sim->operation_timeout_ms + 3000 + (sim->n_nodes == 1 ? 2500 + 2 * sim->max_term_ms : 0);
     int64_t wait_ms = sim->max_term_ms + sim->max_term_ms / 20 + slack_ms + sim->weather.slow_us / US_PER_MS;
     qsim_until(sim, sim->now + wait_ms * US_PER_MS);
     sim->calm_since = sim->now;

@@ -170,7 +170,8 @@ static unsigned write_reads(const struct wire *wire, const struct quorum_command
 static void write_looks(const struct wire *wire, const struct wire_node *node,
                         const struct quorum_command *const *commands, size_t n, struct buf *out)
 {
-    begin_script(node, REDIS_SCRIPT_LOOK, 1 + 3 * n, 1 + 3 * n, out);
+    char exact[WIRE_LOOKS_MAX];
+    begin_script(node, REDIS_SCRIPT_LOOK, 1 + 3 * n, 1 + 3 * n + (wire->single ? 1 : 0), out);
     add_node_key(wire, node, out);
     for (size_t i = 0; i < n; i++) {
         add_lease_keys(wire, commands[i]->names, out);
@@ -180,6 +181,10 @@ static void write_looks(const struct wire *wire, const struct wire_node *node,
         resp_add(out, commands[i]->names->candidate);
         add_owner(commands[i]->owner, out);
         resp_add_i64(out, commands[i]->term_ms);
+        exact[i] = commands[i]->exact ? '1' : '0';
+    }
+    if (wire->single) {
+        resp_add(out, str_from(exact, n));
     }
 }
 

@@ -1,8 +1,10 @@
 -- Many leases. KEYS: node, then lease, tenure, fence of each. ARGV: marker, then candidate, owner, px of each.
+-- On a single node, a last argument has one digit per lease: 1 if the look must fail during recovery.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
 -- gets a new expiry only. Of one that was extended: its token, previous expiry and owner; fence and owner only where
 -- they are not the token's and the asked.
 local node = load_node()
+local exact = node.amnesiac and ARGV[#KEYS + 1]
 local now = now_ms()
 local values = call('MGET', unpack(KEYS, 2))
 local changed = {}
@@ -23,6 +25,9 @@ local function ends_of(px, expires)
 end
 
 local function look(at, known)
+  if exact and string.sub(exact, #answers + 1, #answers + 1) == '1' then
+    return 'amnesiac'
+  end
   local candidate, owner = ARGV[at], ARGV[at + 1]
   local fence, lease, expires, token, digits, held_by = facts(node, at, known, at - 1)
   if not lease then
