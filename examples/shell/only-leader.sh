@@ -60,13 +60,14 @@ seconds() { printf '%d.%03d' $(($1 / 1000)) $(($1 % 1000)); }
 # Runs the command in its own session and kills it at the deadline. Descriptor 3 delivers a new deadline after each renewal.
 # This is a separate process, so the deadline holds even if the rest of the script hangs or is killed.
 keep() { # GRACE UNTIL COMMAND...: prints the exit code
-    local grace=$1 until=$2 later command code=0 signaled=
+    local grace=$1 until=$2 command code=0 signaled=
     shift 2
     setsid "$@" </dev/null >&4 3<&- 4>&- &
     command=$!
     trap 'kill -TERM -- "-$command"' TERM
     while kill -0 "$command" || kill -0 -- "-$command"; do
-        ! read -r -t 0.1 -u 3 later || until=$later
+        # A read with a timeout could stop in the middle of a number, and the rest would look like a past deadline.
+        if read -t 0 -u 3; then read -r -u 3 until; else sleep 0.1; fi
         now
         if [ "$now" -ge "$until" ]; then
             kill -KILL -- "-$command"
