@@ -18,7 +18,7 @@ http {{
     access_log off;
     client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
     ssl_certificate current/tls.crt; ssl_certificate_key current/tls.key; ssl_protocols TLSv1.2 TLSv1.3;
-    proxy_http_version 1.1;
+    proxy_http_version 1.1; proxy_set_header Connection "";
     proxy_ssl_verify on; proxy_ssl_name localhost; proxy_ssl_trusted_certificate ca.crt;
     grpc_ssl_verify on; grpc_ssl_name localhost; grpc_ssl_trusted_certificate ca.crt;
     {frontends}
@@ -26,11 +26,12 @@ http {{
 """
 # nginx has no active health checks. Each port prefers one agent, so that a client that fails over reaches a different one.
 FRONTEND = """
-    upstream agents-{port} {{ {servers} }}
+    upstream agents-{port} {{ {servers} keepalive 16; }}
+    upstream grpc-{port} {{ {servers} }}
     server {{
         listen 127.0.0.1:{port} ssl http2;
         location / {{ proxy_pass https://agents-{port}; }}
-        location ~ \\.Election/ {{ grpc_pass grpcs://agents-{port}; }}
+        location ~ \\.Election/ {{ grpc_pass grpcs://grpc-{port}; }}
     }}
 """
 
