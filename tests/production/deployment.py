@@ -15,7 +15,7 @@ NGINX = """
 daemon off; master_process off; pid nginx.pid; error_log stderr;
 events {{ worker_connections 1000; }}
 http {{
-    access_log off;
+    access_log access.log;
     client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
     ssl_certificate current/tls.crt; ssl_certificate_key current/tls.key; ssl_protocols TLSv1.2 TLSv1.3;
     proxy_http_version 1.1; proxy_set_header Connection "";
@@ -64,7 +64,8 @@ class Deployment:
 
         config = self.directory / "nginx.conf"
         config.write_text(NGINX.format(frontends="".join(FRONTEND.format(port=port, servers=servers(agent)) for port, agent in zip(self.ports, self.agents))))
-        self.proxy.run(system_program("nginx"), "-e", "stderr", "-p", self.directory, "-c", config)
+        # Linux shares CPU time between sessions first. All clients depend on nginx, so they must not starve it.
+        self.proxy.run(system_program("nginx"), "-e", "stderr", "-p", self.directory, "-c", config, start_new_session=True)
 
     def issue_certificate(self, name):
         """Installs a new key and certificate by switching a symbolic link, as Kubernetes does. Returns the certificate."""

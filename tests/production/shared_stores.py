@@ -9,6 +9,7 @@ from harness.agent import free_port
 from harness.postgres import Postgres
 from harness.program import Program
 from harness.redis import Server
+from harness.replicated import FAST_SYNC, Sentinel, sentinel_url, synchronize
 
 AGENTS = 3
 
@@ -37,11 +38,38 @@ class Relay(Program):
     heal = Program.go_on
 
 
+class Account:
+    """Sentinels announce the primary's own address, which bypasses a relay. This route cuts an agent off by disabling its Redis user."""
+
+    def __init__(self, user, servers, url):
+        self.user, self.servers, self.url = user, servers, f"{url}&username={user}&password=secret"
+        self.heal()
+
+    def partition(self):
+        for server in self.servers:
+            server.call("ACL", "SETUSER", self.user, "off")
+            server.call("CLIENT", "KILL", "USER", self.user)
+
+    def heal(self):
+        for server in self.servers:
+            server.call("ACL", "SETUSER", self.user, "on", ">secret", "allkeys", "allchannels", "+@all")
+
+
+def started(stack, server):
+    stack.callback(server.stop)
+    return server.start()
+
+
+def redis_sentinel(directory, stack):
+    primary = started(stack, Server(directory / "primary", *FAST_SYNC))
+    replica = started(stack, Server(directory / "replica", "--replicaof", "127.0.0.1", str(primary.port)))
+    synchronize(primary, replica)
+    sentinels = [started(stack, Sentinel(directory / f"sentinel-{i}", primary, "sentinel down-after-milliseconds main 30000")) for i in range(3)]
+    return [Account(f"agent-{i}", [primary, replica], sentinel_url(*sentinels)) for i in range(AGENTS)]
+
+
 def redis_quorum(directory, stack):
-    servers = [Server(directory / f"redis-{i}") for i in range(3)]
-    for server in servers:
-        stack.callback(server.stop)
-        server.start()
+    servers = [started(stack, Server(directory / f"redis-{i}")) for i in range(3)]
     return [Relay(directory, stack, [server.port for server in servers], ",".join(3 * ["redis://127.0.0.1:{}"])) for _ in range(AGENTS)]
 
 
@@ -52,5 +80,6 @@ def postgresql(directory, stack):
 
 STORES = {
     "redis": redis_quorum,
+    "sentinel": redis_sentinel,
     "postgresql": postgresql,
 }

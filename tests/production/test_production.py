@@ -131,11 +131,14 @@ class Scenario:
         for client in [revoked, *(workload.candidates[0] for workload in self.workloads)]:
             self.site.revoke(client.bearer)
         wait_for(lambda: revoked.status == grpc.StatusCode.UNAUTHENTICATED, "the revoked observer's stream to end")
+        revoked.close()
         self.expect_leaders(1)
+        self.expect_renewals()  # time for a former leader to show that it is still working
+        for workload in self.workloads:
+            workload.candidates[0].stop()
 
     def stop_leaders(self):
         self.start_candidates(2)
-        self.expect_renewals()
         for workload in self.workloads:
             workload.candidates[1].stop()
         self.expect_leaders(2)
