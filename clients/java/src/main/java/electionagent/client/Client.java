@@ -42,7 +42,7 @@ final class Client {
             .version(HttpClient.Version.HTTP_1_1)
             .proxy(HttpClient.Builder.NO_PROXY)
             .connectTimeout(Duration.ofSeconds(5))
-            .executor(executor);
+            .executor(Runnable::run); // saves thread switches; the body handler never blocks
     http = (config.tls == null ? builder : builder.sslContext(config.tls)).build();
   }
 
