@@ -59,6 +59,16 @@ def test_priority_preempts_a_leader_that_renews_by_request(pair):  # noqa: F811
     wait_for(lambda: [row.get("metadata") for row in call(here, "GET", "/elections/default")["leaders"]] == ["primary:2"], "the list")
 
 
+@pytest.mark.parametrize("condition", [{"from": "someone else"}, {"token": "1"}])
+def test_a_rejected_handover_leaves_the_leader_alone(pair, condition):  # noqa: F811
+    here, _ = pair
+    leader = Holder(here, "a", TERM)
+    token = leader.wait("elected").token
+    assert here.json("PUT", JOB, {"leader": "b", "term": TERM, "drain": 1, **condition})[0] == 409
+    assert call(here, "PATCH", leader="a", term=TERM, token=token)["expires_in"] > TERM / 2
+    leader.close()
+
+
 @pytest.mark.thorough
 def test_a_running_hold_follows_changed_options(pair):  # noqa: F811
     here, there = pair

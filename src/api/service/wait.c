@@ -157,6 +157,12 @@ static void gone(struct call *call)
     leave(state->waiting, CLIENT_GONE);
 }
 
+static bool meets_conditions(const struct election_request *request, uint64_t token)
+{
+    return (request->from.n == 0 || str_eq(request->from, request->tenure.leader)) &&
+           (token == 0 || token == request->tenure.token);
+}
+
 /* A handover looks who leads: whom it is asked to replace, at first. */
 static void look(struct waiter *waiter)
 {
@@ -165,10 +171,8 @@ static void look(struct waiter *waiter)
     const struct election_tenure *tenure = &request->tenure;
     bool is_bound = request->from.n > 0 || waiting->named != 0;
     bool is_first = waiting->token == 0;
-    bool fits = (request->from.n == 0 || str_eq(request->from, tenure->leader)) &&
-                (waiting->named == 0 || waiting->named == tenure->token);
     bool goes_on = tenure->token == waiting->token || tenure->token == 0;
-    if (is_bound && !(is_first ? fits : goes_on)) {
+    if (is_bound && !(is_first ? meets_conditions(request, waiting->named) : goes_on)) {
         waiting->leaving = HELD;
         waiter->leaving = true;
         return;
@@ -195,7 +199,7 @@ static const struct waiter_callbacks campaign_callbacks = {
 static const struct waiter_callbacks handover_callbacks = {
     .elected = decided, .lost = look, .failed = decided, .left = left};
 
-void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request))
+static void enqueue(struct election_call *state)
 {
     struct call *call = state->call;
     struct api_lane *lane = call->lane;
@@ -203,9 +207,7 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
         call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         return;
     }
-    struct waiting *waiting = arena_zalloc(call->arena, sizeof *waiting);
-    waiting->state = state;
-    waiting->decided = on_decided;
+    struct waiting *waiting = state->waiting;
     const struct waiter_bid bid = waiter_bid_of(&state->request);
     bool hands_over = state->request.op == OP_HANDOVER;
     waiter_init(&waiting->waiter, scheduler_lane(lane->api->scheduler, lane->index),
@@ -213,7 +215,6 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
     waiting->waiter.exclusive = hands_over || state->exclusive;
-    state->waiting = waiting;
     call->ex->lasts = true;
     list_insert(&lane->waiting, &waiting->of_lane);
     waiting->until.fire = until_fire;
@@ -228,6 +229,33 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
         loop_timer_start(lane->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
     }
     waiter_begin(&waiting->waiter, state->waited_ms);
+}
+
+static void on_conditions_read(struct election_request *request)
+{
+    struct election_call *state = request->user;
+    if (request->err == EA_OK && meets_conditions(request, request->token)) {
+        request->op = OP_HANDOVER;
+        election_request_clear(request, EA_OK, STR(""));
+        enqueue(state);
+    } else {
+        told_leader(request);
+    }
+}
+
+void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request))
+{
+    struct election_request *request = &state->request;
+    state->waiting = arena_zalloc(state->call->arena, sizeof *state->waiting);
+    state->waiting->state = state;
+    state->waiting->decided = on_decided;
+    /* A queued handover immediately drains the leader and blocks its renewals, so its conditions are checked first. */
+    if (request->op == OP_HANDOVER && (request->from.n > 0 || request->token != 0)) {
+        request->user = state;
+        ask_last(state, OP_GET, on_conditions_read);
+    } else {
+        enqueue(state);
+    }
 }
 
 void wait_drain(struct api_lane *lane)
