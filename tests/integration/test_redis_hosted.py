@@ -138,6 +138,17 @@ def test_an_evicted_lease_does_not_produce_a_second_leader(agents, servers):  # 
     wait_for(lambda: says(hers, "evicted keys") or says(his, "evicted keys"), "the cause in the log")
 
 
+def test_the_holdoff_covers_a_long_term_that_was_evicted_with_its_lease(agents, servers):  # noqa: F811
+    [node] = servers(1, *VOLATILE)
+    hers, his = (agents(name, **on([node], LEASE_MAX_TERM="1h")).start() for name in ("hers", "his"))
+    wait_for(lambda: campaign(hers, "job", "alice", 600000)[1].get("elected"), "a leader")
+    hers.kill()
+    node.call("SETRANGE", "large", 30000000, "x")
+    assert not node.call("EXISTS", "ela/job", "ela/meta/default/job")
+    node.call("DEL", "large")
+    assert holdoff(his, "bob") > 500
+
+
 @pytest.mark.thorough
 def test_one_of_three_servers_rejoins_after_an_eviction(agents, servers):  # noqa: F811
     nodes = servers(3, *VOLATILE)

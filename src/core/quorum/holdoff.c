@@ -41,7 +41,9 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
 {
     term_ms = q->faults.holdoff_stale_terms ? q->nodes[0].max_term_ms : term_ms;
     term_ms = q->faults.holdoff_no_recent ? 0 : term_ms;
-    term_ms = term_ms > SHARED_TERM_MAX_MS && !q->faults.holdoff_uncapped ? SHARED_TERM_MAX_MS : term_ms;
+    /* The cap relies on each election's stored term, which can be evicted together with its lease. */
+    bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
+    term_ms = term_ms > SHARED_TERM_MAX_MS && capped ? SHARED_TERM_MAX_MS : term_ms;
     return longer(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
 }
 
@@ -181,5 +183,7 @@ void holdoff_note_term(struct quorum *q, struct attempt *a, const struct quorum_
     bool expired =
         reply->expires_ms >= 0 && reply->expires_ms < holdoff.synced_ms && !q->faults.holdoff_stale_terms;
     a->holdoff_nonce = holdoff.nonce;
-    a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : reply->max_term_ms;
+    /* A renewal can have a longer term than the grant. */
+    int64_t term_ms = longer(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
+    a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : term_ms;
 }
