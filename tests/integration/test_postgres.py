@@ -215,7 +215,12 @@ def test_locked_or_damaged_row_affects_only_its_election(postgres, on, prefix):
         assert campaign(agent, name, "a", LONG)[1]["elected"]
     postgres.sql(f"UPDATE {prefix}_records SET value = '{{', version = pg_current_xact_id() WHERE key LIKE '%/damaged'")
     assert "row is damaged" in campaign(agent, "damaged", "b")[1]["message"]
-    with open_transaction(postgres, f"SELECT 1 FROM {prefix}_records WHERE key LIKE '%/locked' FOR UPDATE"):
+    def beat(election):
+        return agent.json("POST", f"/elections/default/{election}/candidates", {"candidate": "b", "live": 60000})[1]["candidates"]
+
+    wait_for(lambda: beat("locked"), "a heartbeat row")
+    with open_transaction(postgres, f"SELECT 1 FROM {prefix}_records WHERE key LIKE '%/locked%' FOR UPDATE"):
+        wait_for(lambda: beat("locked"), "a heartbeat that does not wait for the lock")
         assert "row is locked" in extend(agent, "locked", "a")[1]["message"]
         assert extend(agent, "other", "a")[0] == 200
     postgres.sql(f"DELETE FROM {prefix}_records WHERE key LIKE '%/damaged'")

@@ -14,12 +14,15 @@
 #define MATCHING  "WITH m AS MATERIALIZED (SELECT b.key, b.value FROM " OPS ", LATERAL (SELECT FROM $R r" \
                   " WHERE r.key = b.key AND " PG_VERSION " = b.old FOR UPDATE SKIP LOCKED) l" IN_EPOCH ") "
 #define MATCHED   "r.key = ANY (ARRAY(SELECT key FROM m))"
+#define UPDATE    "UPDATE $R r SET value = m.value, " STAMP " FROM m WHERE r.key = m.key AND " MATCHED RETURNING
 
 static const char *const write_sql[PG_NO_WRITE] = {
     [PG_INSERT] = "INSERT INTO $R AS r SELECT " NEW_ROWS " ORDER BY key ON CONFLICT DO NOTHING" RETURNING,
-    [PG_PUT] = "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " ORDER BY key, op DESC"
-               " ON CONFLICT (key) DO UPDATE SET value = excluded.value, " STAMP RETURNING,
-    [PG_UPDATE] = MATCHING "UPDATE $R r SET value = m.value, " STAMP " FROM m WHERE r.key = m.key AND " MATCHED RETURNING,
+    [PG_PUT] = "WITH m AS MATERIALIZED (SELECT DISTINCT ON (b.key) b.key, b.value FROM " OPS ", LATERAL (SELECT FROM $R r"
+               " WHERE r.key = b.key FOR UPDATE SKIP LOCKED) l" IN_EPOCH " ORDER BY b.key, op DESC) " UPDATE
+               "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " AND NOT EXISTS (SELECT FROM $R x WHERE x.key = b.key)"
+               " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING,
+    [PG_UPDATE] = MATCHING UPDATE,
     [PG_DELETE] = MATCHING "DELETE FROM $R r WHERE " MATCHED RETURNING,
 };
 

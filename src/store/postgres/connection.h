@@ -5,7 +5,7 @@
 #include "net/loop.h"
 #include "store/postgres/libpq.h"
 
-#define PG_RESULTS_MAX 10
+#define PG_RESULTS_MAX 12
 
 struct pg_connection {
     /* Set by the owner. The callbacks may send or close. */

@@ -48,6 +48,14 @@ static bool is_misplaced(const PQconninfoOption *option)
            strchr(option->val, '@') != NULL;
 }
 
+/* In a URL without a path, libpq takes an @ in the password parameter for the end of the credentials. */
+static bool has_at_in_query(const char *url)
+{
+    const char *authority = strstr(url, "//") + 2;
+    size_t n = strcspn(authority, "@/");
+    return authority[n] == '@' && memmem(authority, n, "password=", strlen("password=")) != NULL;
+}
+
 enum err libpq_prepare(const char *url, struct error *error)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -57,7 +65,7 @@ enum err libpq_prepare(const char *url, struct error *error)
     }
     char *message = NULL;
     PQconninfoOption *options = postgres_is_url(url) ? libpq.conninfoParse(url, &message) : NULL;
-    bool valid = options != NULL;
+    bool valid = options != NULL && !has_at_in_query(url);
     bool bad_parameter = message != NULL && strstr(message, "query parameter") != NULL;
     for (const PQconninfoOption *option = options; valid && option->keyword != NULL; option++) {
         valid = !is_misplaced(option);

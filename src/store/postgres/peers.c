@@ -158,7 +158,8 @@ static void on_memo(struct postgres *pg, struct pg_op *op)
     struct store_memo *memo = op->user;
     memo->again_ms = MEMO_AGAIN_MS;
     memo->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
-    (void)snprintf(memo->why, sizeof memo->why, "%s", op->why != NULL ? op->why : "");
+    (void)snprintf(memo->why, sizeof memo->why, "%s",
+                   op->why != NULL ? op->why : "the status row is locked; retry");
     if (memo->err == EA_OK) {
         struct buf buffer = BUF_EMPTY;
         struct str text =

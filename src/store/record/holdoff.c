@@ -30,5 +30,12 @@ static bool is_allowed(const struct view *view, const struct election_request *r
 struct mono holdoff_until(const struct view *view, const struct election_request *request, struct mono now)
 {
     bool has_term = request->op == OP_CAMPAIGN || request->op == OP_HANDOVER || request->op == OP_EXTEND;
-    return is_allowed(view, request, now) ? now : view_holdoff_end(view, has_term ? request->term_ms : 0);
+    if (is_allowed(view, request, now)) {
+        return now;
+    }
+    /* A lost lease expires unseen, so its lock delay follows the hold-off. */
+    bool locked = request->op == OP_CAMPAIGN && !request->named && view->record.inherited && !view->led &&
+                  view->lapsed.us == 0;
+    return mono_add_ms(view_holdoff_end(view, has_term ? request->term_ms : 0),
+                       locked ? view->options.lock_delay_ms : 0);
 }
