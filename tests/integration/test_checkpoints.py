@@ -31,6 +31,7 @@ def test_a_checkpoint_that_cannot_be_written_is_not_acknowledged(agent):
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     status, error = write(agent, "done")
     assert status == 412 and "leases.options" in error["message"]
+    wait_for(lambda: campaign(agent, "other", "b")[0] == 200, "other elections to continue")
     journal.rmdir()
     wait_for(lambda: write(agent, "done")[0] == 200, "the store to recover")
 
@@ -44,6 +45,6 @@ def test_a_read_restores_the_checkpoint_on_a_redis_node_that_lost_it(agents, ser
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     assert write(agent, "done")[0] == resign(agent, "job", "a")[0] == 200
     for node in nodes:
-        wait_for(lambda: all(other.call("TTL", key) > 34 * 24 * 3600 for other in nodes), "a copy on every node")
+        wait_for(lambda: all(other.call("TTL", key) == -1 for other in nodes), "a copy that cannot be evicted on every node")
         node.call("DEL", key)
         assert read(agent) == "done"

@@ -255,6 +255,7 @@ static void batch_failed(struct lane *lane, struct batch *batch)
     lane->filling = batch;
     batch_each_begun(later, withdraw, lane);
     batch_prepend(batch, later);
+    batch_waive_checkpoints(batch);
     refuse_all(lane, waiting, str_of(lane->why));
     refuse_all(lane, waiting_later, str_of(lane->why));
     loop_timer_start(lane->loop, &lane->retry, mono_add_ms(loop_now(lane->loop), EMBEDDED_RETRY_MS));

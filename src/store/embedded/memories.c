@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -239,6 +240,7 @@ static void compact(struct memories *memories, struct str text)
             (void)close(memories->fd);
         }
         memories->fd = fd;
+        memories->linked = false;
         memories->bytes = lines.n;
         memories->bytes_compact = lines.n;
     } else {
@@ -268,6 +270,20 @@ void memories_open(struct memories *memories, const char *directory, bool sync,
     buf_fini(&text);
 }
 
+/* A file that was created or renamed survives a power failure only once its directory is synced. */
+static bool sync_file(struct memories *memories)
+{
+    if (!memories->linked) {
+        char path[sizeof memories->path];
+        int fd = open(dirname(memcpy(path, memories->path, sizeof path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        if (fd >= 0) {
+            memories->linked = fsync(fd) == 0;
+            (void)close(fd);
+        }
+    }
+    return memories->linked && fdatasync(memories->fd) == 0;
+}
+
 static bool open_file(struct memories *memories)
 {
     struct stat stat_of;
@@ -284,7 +300,7 @@ int memories_add(struct memories *memories, struct str lines)
     if (!open_file(memories)) {
         return fail(memories, "open");
     }
-    if (!write_all(memories->fd, lines) || (memories->sync && fdatasync(memories->fd) != 0)) {
+    if (!write_all(memories->fd, lines) || (memories->sync && !sync_file(memories))) {
         int errnum = fail(memories, "write");
         (void)!ftruncate(memories->fd, (off_t)memories->bytes); /* what is half a line would spoil the next */
         return errnum;

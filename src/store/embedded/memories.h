@@ -54,6 +54,7 @@ struct memories {
     size_t bytes;
     size_t bytes_compact; /* after it was written anew */
     bool sync;            /* each write to the disk */
+    bool linked;          /* the directory entry is on the disk */
     bool failed;          /* and that was said */
 };
 

@@ -123,6 +123,16 @@ static struct change change_at(const struct batch *batch, size_t *at)
         (enum change_kind)head.kind, {p, head.key_bytes}, {p + head.key_bytes, head.value_bytes}};
 }
 
+void batch_waive_checkpoints(struct batch *batch)
+{
+    for (size_t at = 0; at < batch->changes.n;) {
+        char *kind = batch->changes.p + at + offsetof(struct change_head, kind);
+        if (change_at(batch, &at).kind == CHANGE_CHECKPOINT) {
+            *kind = CHANGE_MEMORY;
+        }
+    }
+}
+
 void batch_each_begun(const struct batch *batch, void (*visit)(void *arg, const struct book_record *record),
                       void *arg)
 {

@@ -49,6 +49,9 @@ void batch_drop(struct batch *batch, struct str kind, struct str election);
 /* What goes to the file of memories. */
 void batch_remember(struct batch *batch, const struct memory_line *line);
 
+/* Its requests have failed, so a retry may succeed without writing its checkpoints. */
+void batch_waive_checkpoints(struct batch *batch);
+
 /* Puts the changes of `earlier` before those of `batch`, and clears it. */
 void batch_prepend(struct batch *batch, struct batch *earlier);
 

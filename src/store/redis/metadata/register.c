@@ -13,8 +13,8 @@
 /* The first majority to reply can include a node that restarted without its data. */
 #define READ_LINGER_MS 250
 
-/* A random step up to this size keeps concurrent changes of options from getting the same version. */
-#define OPTIONS_STEP_MAX 100000
+/* A random step up to this size keeps concurrent writes from getting the same version. */
+#define STEP_MAX 100000
 
 struct checkpoint {
     uint64_t token; /* of the writer's lease; 0: none is stored */
@@ -68,12 +68,34 @@ static void finish(void *user, const char *failure)
     request->done(request);
 }
 
-static void write_register(struct operation *op, enum redis_script_name script, struct str value,
-                           struct str argument)
+static void write_register(struct operation *op, const struct str *command, size_t n)
 {
-    const struct str command[] = {STR("EVAL"), broadcast_script(script), STR("1"), op->key, value, argument};
-    const struct broadcast broadcast = {op->group, op->request->deadline, 0, on_reply, finish, op};
-    broadcast_send(&broadcast, command, ARRAY_LENGTH(command));
+    broadcast_send(&(struct broadcast){op->group, op->request->deadline, 0, on_reply, finish, op}, command,
+                   n);
+}
+
+static uint64_t random_step(const struct operation *op)
+{
+    return 1 + rng_below(loop_rng(op->group->lane->loop), STEP_MAX);
+}
+
+static void write_checkpoint(struct operation *op)
+{
+    const struct election_request *request = op->request;
+    struct checkpoint *checkpoint = &op->checkpoint;
+    char tenure[REDIS_KEY_BYTES_MAX];
+    struct str command[6] = {STR("EVAL"), broadcast_script(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
+    size_t n = 4;
+    if (request->op == OP_SET_CHECKPOINT) {
+        *checkpoint = (struct checkpoint){op->lease.tenure.token, checkpoint->sequence + random_step(op),
+                                          request->checkpoint};
+        command[2] = STR("2");
+        command[n++] = str_from(tenure, redis_key_write(&op->group->lane->store->keys, REDIS_KEY_TENURE,
+                                                        request->kind, request->election, tenure));
+    }
+    command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
+                                checkpoint->sequence, STR_ARG(checkpoint->text));
+    write_register(op, command, n);
 }
 
 static void write_options(struct operation *op)
@@ -86,9 +108,11 @@ static void write_options(struct operation *op)
                    "\"options\" of the election's meta key");
         return;
     }
-    since -= since > UINT32_MAX ? 1 + rng_below(loop_rng(loop), OPTIONS_STEP_MAX) : 1;
+    since -= since > UINT32_MAX ? random_step(op) : 1;
     size_t n = kept_strategy_write(&(struct kept_strategy){since, op->request->options}, text);
-    write_register(op, REDIS_SCRIPT_OPTIONS, str_from(text, n), STR("1"));
+    const struct str command[] = {
+        STR("EVAL"), broadcast_script(REDIS_SCRIPT_OPTIONS), STR("1"), op->key, {text, n}, STR("1")};
+    write_register(op, command, ARRAY_LENGTH(command));
 }
 
 static void on_register_read(void *user, const char *failure)
@@ -101,14 +125,7 @@ static void on_register_read(void *user, const char *failure)
     } else if (request->op == OP_SET_OPTIONS) {
         write_options(op);
     } else {
-        if (request->op == OP_SET_CHECKPOINT) {
-            *checkpoint =
-                (struct checkpoint){op->lease.tenure.token, checkpoint->sequence + 1, request->checkpoint};
-        }
-        write_register(op, REDIS_SCRIPT_CHECKPOINT,
-                       arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
-                                    checkpoint->sequence, STR_ARG(checkpoint->text)),
-                       arena_format(request->arena, "%" PRId64, CHECKPOINT_KEPT_MS));
+        write_checkpoint(op);
     }
 }
 

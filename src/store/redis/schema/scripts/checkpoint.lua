@@ -1,12 +1,18 @@
--- Stores a checkpoint, "token sequence text", unless a later one is stored. KEYS: checkpoint. ARGV: the value, its TTL in ms.
+-- Stores a checkpoint, "token sequence text", unless a later one is stored. The key has no TTL, so that volatile-* policies do
+-- not evict it. KEYS: checkpoint, and for a new write the tenure; a read repair has none. ARGV: the value.
 local function version(value)
-  local token, sequence = string.match(value or '', '^(%d+) (%d+) ')
+  local token, sequence = string.match(value or '', '^(%d+) (%d+)')
   return tonumber(token) or 0, tonumber(sequence) or 0
 end
 
 local stored_token, stored_sequence = version(call('GET', KEYS[1]))
 local token, sequence = version(ARGV[1])
-if token > stored_token or (token == stored_token and sequence > stored_sequence) then
-  call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+local newer = token > stored_token or (token == stored_token and sequence > stored_sequence)
+local same = token == stored_token and sequence == stored_sequence -- a read repair got here first
+if KEYS[2] and not same and (not newer or version(call('GET', KEYS[2])) > token) then
+  return redis.error_reply('ERR a newer lease or checkpoint exists')
+end
+if newer then
+  call('SET', KEYS[1], ARGV[1])
 end
 return 1
