@@ -259,7 +259,7 @@ static void ask(struct election *e, const struct failover_question *question)
         at_agent_set_fields(e->store,
                             (struct remote_fields){.wait_ms = question->wait_ms,
                                                    .waited_ms = question->waited_ms,
-                                                   .exclusive = true,
+                                                   .exclusive = question->exclusive,
                                                    .preemptible = settings->strategy == ELECTION_PRIORITY});
     }
     store_submit(e->store, 0, request);

@@ -187,6 +187,7 @@ void failover_hand_over(struct failover *f, const char *heir, struct mono now)
     if (sm_now(&f->state) == ELECTION_LEADING) {
         set_name(f->heir, heir);
         f->handing_over = true;
+        f->heir_until = MONO_NEVER;
         failover_step_down(f, now);
     }
 }
@@ -316,6 +317,14 @@ static struct failover_node *place_for(struct failover *f, int32_t priority)
     return least != NULL && priority < least->priority ? least : NULL;
 }
 
+/* Stopping can take long, and a lease that is handed to a candidate who has left meanwhile blocks the election for a term. */
+static void confirm_heir(struct failover *f, const char *name, struct mono now)
+{
+    if (f->handing_over && strcmp(name, f->heir) == 0) {
+        f->heir_until = mono_max(f->heir_until, mono_add_ms(now, f->settings.tick_ms * 3 / 2));
+    }
+}
+
 void failover_see(struct failover *f, const char *name, int32_t priority, int64_t age_us, struct mono now,
                   struct wall wall)
 {
@@ -325,6 +334,7 @@ void failover_see(struct failover *f, const char *name, int32_t priority, int64_
         (strcmp(name, f->doubted) == 0 && !mono_before(f->doubted_at, seen))) {
         return;
     }
+    confirm_heir(f, name, now);
     if (node == NULL) {
         node = place_for(f, priority);
         if (node == NULL) {
@@ -376,8 +386,10 @@ static void preempt(struct failover *f, const char *heir, struct mono now)
         has_elapsed(f->elected_at, now, f->settings.min_tenure_ms, f->options.min_tenure_ms)) {
         set_name(f->heir, heir);
         f->handing_over = true;
+        f->heir_until = now;
         step_down(f, now, true, "a preferred node is available");
     }
+    confirm_heir(f, heir, now);
 }
 
 static void look_for_better(struct failover *f, struct mono now)
@@ -526,7 +538,7 @@ static enum failover_ask choose(struct failover *f, struct mono now)
     case ELECTION_STANDING:
         return FAILOVER_CONFIRM;
     case ELECTION_GIVING:
-        return f->handing_over ? FAILOVER_HAND_OVER : FAILOVER_RESIGN;
+        return f->handing_over && mono_before(now, f->heir_until) ? FAILOVER_HAND_OVER : FAILOVER_RESIGN;
     case ELECTION_LEADING:
         f->urgent = false;
         return urgent ? FAILOVER_EXTEND : FAILOVER_NOTHING;
@@ -570,15 +582,15 @@ struct failover_question failover_next(struct failover *f, struct mono now)
     question.token = f->token;
     question.past = f->past;
     question.heir = f->heir;
+    question.exclusive = !(f->unique_name && f->unanswered);
     question.priority = failover_priority(f, now);
     if (question.ask == FAILOVER_CLAIM) {
         question.token = f->offer;
         question.version = f->offer_version;
         f->offer = 0;
     } else if (question.ask == FAILOVER_CAMPAIGN && f->settings.long_poll) {
-        f->wait_ms = !f->queued                         ? POLL_FIRST_MS
-                     : f->settings.ttl_ms < POLL_MAX_MS ? f->settings.ttl_ms
-                                                        : POLL_MAX_MS;
+        int64_t poll_ms = f->settings.ttl_ms / 3; /* a dead agent is noticed well within a term */
+        f->wait_ms = !f->queued ? POLL_FIRST_MS : poll_ms < POLL_MAX_MS ? poll_ms : POLL_MAX_MS;
         question.wait_ms = f->wait_ms;
         question.waited_ms = failover_waited_ms(f, now);
         question.deadline = mono_add_ms(question.deadline, question.wait_ms);
@@ -625,13 +637,14 @@ static void accept_grant(struct failover *f, const struct failover_answer *answe
 static void answer_campaign(struct failover *f, const struct failover_answer *answer, struct mono now,
                             struct wall wall)
 {
+    f->unanswered = answer->outcome == FAILOVER_UNKNOWN;
     f->queued = answer->outcome == FAILOVER_LOST;
     if (answer->outcome == FAILOVER_UNKNOWN) {
         move(f, ELECTION_FOLLOWING);
         return;
     }
     f->campaigned = true;
-    if (answer->outcome == FAILOVER_LOST || answer->adopted) { /* F4 */
+    if (answer->outcome == FAILOVER_LOST || (answer->adopted && !f->unique_name)) { /* F4 */
         move(f, ELECTION_FOLLOWING);
         f->deferred = 0;
         learn_leader(f, answer, now);

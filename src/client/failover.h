@@ -60,6 +60,7 @@ struct failover_question {
     const char *heir;              /* hand over: to whom */
     struct tenure_version version; /* claim */
     int32_t priority;
+    bool exclusive;    /* campaign: never adopt an existing lease */
     int64_t wait_ms;   /* campaign: long poll */
     int64_t waited_ms; /* campaign: duration of the candidacy so far */
 };
@@ -136,6 +137,8 @@ struct failover {
     uint64_t past;      /* the highest that was given up */
     bool stranger_gone; /* no tenure of a former life has this node's name any more: it may stand */
     bool namesake;      /* a lease with this node's name belongs to another process */
+    bool unique_name;   /* no other process has this node's name, so F4 does not apply */
+    bool unanswered;    /* the outcome of the last campaign is unknown */
     bool campaigned;    /* the store has decided at least one campaign */
     int64_t wait_ms;    /* of the last campaign */
     bool queued;        /* that campaign was lost, so the next one can wait long */
@@ -159,7 +162,8 @@ struct failover {
     struct mono stop_late_at;
     struct mono give_up_at; /* closing: on_start is not waited for any longer */
     bool handing_over;
-    bool abandoned; /* closed while a callback runs */
+    struct mono heir_until; /* the heir counts as a candidate until then */
+    bool abandoned;         /* closed while a callback runs */
     bool closing;
     char heir[ELECTION_NAME_BYTES];
 

@@ -111,6 +111,13 @@ void job_demote(struct election *e, int64_t ms)
     (void)pthread_mutex_unlock(&e->lock);
 }
 
+void job_declare_unique_name(struct election *e)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    e->failover.unique_name = true;
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
 static void on_retire(struct loop *loop, struct loop_message *message)
 {
     struct election *e = CONTAINER_OF(message, struct election, retire);

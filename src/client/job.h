@@ -25,6 +25,9 @@ enum err job_write_checkpoint(struct election *e, uint64_t token, const char *te
 /* For this long, the node does not preempt a leader. It can still win a vacant election. */
 void job_demote(struct election *e, int64_t ms);
 
+/* No other process has this node's name, so it may adopt a lease whose grant it did not receive. */
+void job_declare_unique_name(struct election *e);
+
 /* Resigns and stops campaigning, but keeps the store open until election_close(). Call it at most once. */
 void job_retire(struct election *e);
 

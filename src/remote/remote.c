@@ -245,7 +245,8 @@ static bool failed(struct remote_call *call, enum err err, const char *message)
     if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
         listen_after(watch, LISTEN_AGAIN_US); /* where questions go now */
     }
-    if (!is_permanent(err) && is_repeatable(call->request) &&
+    /* Another agent may already have loaded a rotated token. */
+    if (err != EA_INVALID && is_repeatable(call->request) &&
         call->tries < http_client_servers(remote->client) &&
         mono_before(loop_refresh(remote->options.http.loop), call->request->deadline)) {
         send_question(call);

@@ -59,7 +59,7 @@ WORKER = "trap 'sleep 0.3; printf - >>work; exit 0' TERM; printf + >>work; echo 
 def test_job_in_another_session_is_dead_before_its_successor_starts(job, wrapper):
     if "nobody" in wrapper and os.getuid() != 0:
         pytest.skip("changing the user requires root")
-    first = job(command=f"exec {wrapper} -c 'sleep 1000 & echo pid $! started; wait'")
+    first = job("-v", command=f"exec {wrapper} -c 'sleep 1000 & echo pid $! started; wait'")
     first.says("started")
     pid = int(first.output.split("pid ")[1].split()[0])
     second = job("-v", command=f"! grep -qs 'State:.[RSD]' /proc/{pid}/status")
@@ -70,10 +70,25 @@ def test_job_in_another_session_is_dead_before_its_successor_starts(job, wrapper
     assert second.ended(30) == 0 and first.ended() != 0
 
 
-def test_allow_daemons_leaves_a_daemon_running(redis):
-    code, output = run_once(redis, "job", "--allow-daemons", "--", "sh", "-c", "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-')")
+def test_daemon_of_a_successful_command_keeps_running(redis):
+    code, output = run_once(redis, "job", "--", "sh", "-c", "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-')")
     assert code == 0 and is_alive(int(output))
     os.kill(int(output), signal.SIGKILL)
+
+
+@pytest.mark.parametrize("seconds", [0, 1.2])
+def test_job_that_fails_under_setsid_runs_again(redis, seconds):
+    for status in (3, 0):
+        assert run_once(redis, "job", "--once-per=1d", "--", "setsid", "sh", "-c", f"sleep {seconds}; printf + >>work; exit {status}")[0] == status
+    assert read("work") == "++"
+
+
+@both_ways
+def test_invocation_that_will_not_wait_does_not_preempt(job):
+    leader = job("--priority=2", command=WORKER)
+    leader.says("started")
+    assert job("--priority=1", "--wait=2s", command="true").ended(30) == HELD
+    assert leader.running() and read("work") == "+"
 
 
 @both_ways

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "client/job.h"
+#include "core/names.h"
 #include "electctl/command.h"
 #include "electctl/output.h"
 #include "electctl/target.h"
@@ -101,12 +102,15 @@ int leadership_begin(struct leadership *l, const struct run *run)
     config.project = run->election;
     config.node_id = run->candidate;
     config.metadata = options->metadata;
+    /* It could give up before the command that it preempts has stopped. */
+    bool impatient =
+        mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->times.kill_after_ms));
     /* Preempting a job that is meant to run once would only repeat its work. */
-    bool yields = options->priority > 0 && !options->once && options->once_per_us == 0;
+    bool yields = options->priority > 0 && !impatient && !options->once && options->once_per_us == 0;
     config.strategy = yields ? ELECTION_PRIORITY : ELECTION_RACE;
     config.fail_back_delay_ms = options->fail_back_delay_us / 1000;
     config.min_tenure_ms = options->min_tenure_us / 1000;
-    config.node_priority = (int32_t)options->priority;
+    config.node_priority = impatient ? PRIORITY_MAX : (int32_t)options->priority;
     config.lease_ttl_ms = run->times.term_ms;
     config.max_drift_ms = run->times.proof_ms;
     config.tick_interval_ms = run->times.tick_ms;
@@ -117,6 +121,9 @@ int leadership_begin(struct leadership *l, const struct run *run)
     config.user = l;
     enum election_error err = election_run(&l->election, &config, words, sizeof words);
     if (err == ELECTION_OK) {
+        if (options->candidate == NULL) {
+            job_declare_unique_name(l->election);
+        }
         return 0;
     }
     target_translate(run->call, text, sizeof text, words);

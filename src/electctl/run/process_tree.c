@@ -164,3 +164,16 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
     bool blind = processes.n == 0; /* without /proc only the group is known */
     return blind && group > 0 && kill(-group, 0) == 0 ? 1 : living;
 }
+
+bool process_has_name(pid_t pid, const char *name)
+{
+    char text[32];
+    (void)snprintf(text, sizeof text, "/proc/%d/comm", (int)pid);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t n = read(fd, text, sizeof text);
+    (void)close(fd);
+    return n == (ssize_t)strlen(name) + 1 && memcmp(text, name, strlen(name)) == 0;
+}

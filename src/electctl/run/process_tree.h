@@ -27,4 +27,7 @@ bool process_tree_boost(pid_t process);
  * LeakSanitizer's does, would keep the processor from that helper, and from everybody else. */
 void process_tree_end_boost(void);
 
+/* Whether the process is running the program `name`, or was when it exited and has not been reaped. */
+bool process_has_name(pid_t pid, const char *name);
+
 #endif

@@ -71,8 +71,6 @@ const struct option options_run[] = {
     OPTION(DURATION, struct run_options, kill_after_us, 0, "kill-after", "TIME", NULL,
            "Time from the stop signal to SIGKILL (default: a third of the term, at most 5s)",
            .low = CONFIG_MS_US, .high = TERM_MAX_US),
-    OPTION(BOOL, struct run_options, allow_daemons, 0, "allow-daemons", NULL, NULL,
-           "When the command exits on its own, leave processes in other sessions running without the lease"),
     OPTION(TEXT, struct run_options, candidate, 0, "candidate", "NAME", NULL,
            "Candidate name (default: the host name and a random suffix)", .high = RUN_CANDIDATE_BYTES),
     OPTION(TEXT, struct run_options, metadata, 0, "metadata", "TEXT", NULL,

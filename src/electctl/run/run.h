@@ -53,7 +53,6 @@ struct run_options {
     int64_t wait_us;
     int64_t timeout_us; /* 0: none */
     int stop_signal;
-    bool allow_daemons;
     bool once;
     bool restart;
     char *health_cmd;

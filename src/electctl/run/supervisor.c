@@ -57,6 +57,7 @@ struct supervisor {
     int leaving;          /* the signal that asked for the end of everything; 0: none did */
     int abort_code;       /* exit status that goes with `why` */
     bool failed;          /* the command, not the lease, caused the last run to end badly */
+    bool forked;          /* the command was setsid(1), which exits at once and leaves the job to its child */
     bool detached;        /* RUNNING: the command has exited, but its processes in other sessions have not */
     int64_t backoff_ms;
     pid_t probe; /* see spawn_interrupt_probe(); 0: none */
@@ -90,17 +91,15 @@ static void tell(struct supervisor *k, const char *format, const char *what)
 
 static unsigned signal_command(const struct supervisor *k, int signal)
 {
-    bool spares_daemons =
-        k->run->options->allow_daemons && k->command == 0 && k->why == NULL && k->leaving == 0;
+    bool spares_daemons = !k->forked && k->command == 0 && k->code == 0 && k->why == NULL && k->leaving == 0;
     struct process_tree tree = {.group = atomic_load(&k->run->bond->group),
                                 .scope = spares_daemons ? PROCESS_SAME_SESSION : PROCESS_ALL};
     return process_tree_signal(tree, signal);
 }
 
-/* A successful command can have moved its work to another session, as `setsid job` does. That work still needs the lease. */
 static bool has_detached_work(const struct supervisor *k)
 {
-    return k->code == 0 && k->leaving == 0 && !k->run->options->allow_daemons &&
+    return k->code == 0 && k->leaving == 0 && k->forked &&
            process_tree_signal((struct process_tree){.scope = PROCESS_OTHER_SESSIONS}, 0) > 0;
 }
 
@@ -158,6 +157,7 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
     k->why = NULL;
     k->abort_code = RUN_EXIT_ABORTED;
     k->failed = false;
+    k->forked = false;
     k->detached = false;
     k->wait.deadline = k->run->period_end; /* --wait limits only the first start */
     k->wait.contended = true;
@@ -252,7 +252,15 @@ static void on_command_exit(struct supervisor *k, bool exited, int status)
 static void on_children(struct supervisor *k)
 {
     siginfo_t info = {.si_pid = 0};
-    while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
+    while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
+        /* A child's name and session can be read only until it is reaped. */
+        pid_t pid = info.si_pid;
+        bool is_job = k->forked && k->code == 0 && getsid(pid) == pid && pid != k->health.pid;
+        k->forked = pid == k->command ? process_has_name(pid, "setsid") : k->forked;
+        info.si_pid = 0;
+        if (waitid(P_PID, (id_t)pid, &info, WEXITED | WSTOPPED | WNOHANG) != 0 || info.si_pid == 0) {
+            continue; /* it was stopped, and has been continued since */
+        }
         bool exited = info.si_code == CLD_EXITED;
         if (info.si_code == CLD_STOPPED) {
             if (info.si_pid == k->command) {
@@ -262,6 +270,9 @@ static void on_children(struct supervisor *k)
             on_command_exit(k, exited, info.si_status);
         } else if (info.si_pid == k->probe) {
             on_probe_exit(k, info.si_status);
+        } else if (is_job) {
+            k->code = exited ? info.si_status : 128 + info.si_status;
+            k->failed = k->failed || (k->code != 0 && k->why == NULL);
         } else {
             health_ended(&k->health, info.si_pid, exited && info.si_status == 0);
         }
@@ -388,9 +399,7 @@ static void end_all(struct supervisor *k, struct mono now)
     } else if (k->kill_at.us == MONO_NEVER.us &&
                (!leads || mono_sub(now, k->ended_at) >= LEFT_MS * INT64_C(1000))) {
         if (has_detached_work(k)) {
-            run_say(k->run, RUN_ALWAYS,
-                    "the command left processes in another session; holding the lease until they exit (see "
-                    "--allow-daemons)");
+            run_say(k->run, RUN_VERBOSE, "holding the lease until the job under setsid exits");
             k->detached = true;
             k->stage = RUNNING;
             health_start(&k->health, k->env, now);

@@ -50,7 +50,9 @@ static int check_as_leader(struct wait *wait, struct mono now)
         }
         wait->unreadable = true;
         leadership_release(wait->leadership, false);
-        return err == EA_DENIED ? RUN_EXIT_CONFIG : expired ? RUN_EXIT_UNAVAILABLE : WAIT_CONTINUE;
+        return err == EA_DENIED && !run->options->restart ? RUN_EXIT_CONFIG
+               : expired                                  ? RUN_EXIT_UNAVAILABLE
+                                                          : WAIT_CONTINUE;
     }
     if (!mono_before(now, run->period_end) && !is_connecting(wait, now)) {
         run_say(run, RUN_ON_TERMINAL, "skipped: the period ended before the lease was acquired");

@@ -603,6 +603,35 @@ static void lease_of_a_namesake_is_neither_used_nor_renewed(void **state)
     elect(&s, 6);
 }
 
+static void unique_name_adopts_a_grant_whose_response_was_lost(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    s.f.unique_name = true;
+    assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+    answer(&s, FAILOVER_UNKNOWN, "", 0);
+    assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+    assert_false(s.question.exclusive);
+    reply(&s, (struct failover_answer){.leader = "me", .token = 5, .adopted = true});
+    assert_int_equal(s.starts, 1);
+}
+
+static void preempted_leader_resigns_if_its_heir_has_left(void **state)
+{
+    for (unsigned stays = 0; stays < 2; stays++) {
+        struct scene s;
+        init(&s, ELECTION_PRIORITY, 5);
+        elect(&s, 11);
+        failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+        failover_tick(&s.f, s.now);
+        s.now = mono_add_ms(s.now, 2 * s.f.settings.tick_ms);
+        failover_see(&s.f, stays ? "best" : "other", 1, 0, s.now, (struct wall){0});
+        failover_started(&s.f, 0, s.now);
+        failover_stopped(&s.f, s.now);
+        assert_int_equal(until_question(&s), stays ? FAILOVER_HAND_OVER : FAILOVER_RESIGN);
+    }
+}
+
 static void offered_lease_is_used_only_after_a_successful_claim(void **state)
 {
     for (unsigned wins = 0; wins < 2; wins++) {
@@ -658,6 +687,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_is_sound),
         cmocka_unit_test(lease_of_a_namesake_is_neither_used_nor_renewed),
+        cmocka_unit_test(unique_name_adopts_a_grant_whose_response_was_lost),
+        cmocka_unit_test(preempted_leader_resigns_if_its_heir_has_left),
         cmocka_unit_test(offered_lease_is_used_only_after_a_successful_claim),
         cmocka_unit_test(grant_after_a_long_poll_is_confirmed_before_work_starts),
         cmocka_unit_test(successor_or_rejected_renewal_releases_the_lease_after_the_work),
