@@ -18,7 +18,7 @@ client_version_h = configure_file(
 client_inc = [src_inc, include_directories('../../include')]
 client_lib = static_library(
   'client',
-  files('at_agent.c', 'callbacks.c', 'config.c', 'drivers.c', 'engine.c', 'engine_uv.c', 'failover.c', 'job.c', 'library.c', 'peers.c', 'show.c', 'term.c', 'words.c'),
+  files('at_agent.c', 'callbacks.c', 'config.c', 'drivers.c', 'engine.c', 'engine_uv.c', 'failover.c', 'failover_requests.c', 'job.c', 'library.c', 'peers.c', 'show.c', 'term.c', 'words.c'),
   client_version_h,
   include_directories: client_inc,
   dependencies: [remote_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],
