@@ -27,8 +27,8 @@
 #include "core/checkpoints.h"
 #include "core/names.h"
 
-#define BOOK_CANDIDATES_MAX   64
-#define BOOK_CANDIDATE_US     INT64_C(60000000)
+#define BOOK_CANDIDATES_MAX 64
+#define BOOK_CANDIDATE_US   INT64_C(60000000)
 
 /* The path from the root of a kind's tree to a lease. The tree is balanced by seeded random numbers: with a
  * thousand million leases the chance of a path of this length is below 1e-30. */

@@ -48,7 +48,7 @@ def test_a_leader_hands_over_no_sooner_than_it_was_told(servers, node, setting):
     started = high.wait("start")[1]
     since = {"back": joined, "tenure": led}[setting]
     assert started >= since + wait_ms * 1000 - LINE_US
-    assert low.find("log 1 election: handed_over")
+    assert low.wait("log 1 election: handed_over")
 
 
 @on_redis

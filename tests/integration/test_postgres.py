@@ -151,7 +151,7 @@ def test_wrong_password(url, on):
 
 
 @pytest.mark.parametrize("text", ["app:a@{}@127.0.0.1:1/app", "app:{}/a@127.0.0.1:1/app", "app:{}%zz@127.0.0.1:1/app", "app:{}@[::1/app",
-                                  "127.0.0.1:1/app?password=a&{}=b"])
+                                  "127.0.0.1:1/app?password=a&{}=b", "127.0.0.1:1?password={}@127.0.0.1:1"])
 def test_invalid_url_does_not_reveal_the_password(on, text):
     agent = on("postgres://" + text.format(PASSWORD)).spawn()
     assert agent.ended() == 78 and "invalid PostgreSQL URL" in agent.output

@@ -35,7 +35,7 @@ def test_a_cron_job_makes_one_backup_on_three_machines_and_no_mail(machine, tmp_
     text = (EXAMPLES / "nightly-backup.cron").read_text()
     assert set(re.findall(r"^(\w+)=", text, re.M)) == set(machine)
     command = re.search(r"^0 2 \* \* \* root (.*)$", text, re.M)[1]
-    command = command.replace("/srv/data", f"{tmp_path}/data").replace("/mnt/backups", f"{tmp_path}/backups")
+    command = command.replace(" /data", f" {tmp_path}/data").replace(" /backups", f" {tmp_path}/backups")
     machine["TZ"] = f"TEST{time.gmtime().tm_hour - 12:+}"  # noon, so the day does not end during the test
     script = (tmp_path / "bin/backup.sh").read_text()
     (tmp_path / "bin/backup.sh").write_text(script.replace("set -eu\n", f"set -eu\necho run >>{tmp_path}/runs\n"))

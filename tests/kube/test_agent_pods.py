@@ -125,7 +125,7 @@ def test_electctl_lists_them(kube, agents):
         ["web-2-a", "web", "10.0.0.2", "Running", "ready", "2"], ["web-2-b", "web", "Pending", "not ready", "2"]]
     assert ctl.run("elect", "pods", "default", "-", "web-2-b")[:2] == (YES, out)
     assert ctl.run("elect", "pods", "default", "nothing")[0] == NO
-    assert "Name a deployment" in ctl.run("elect", "pods", "default")[2]
+    assert "specify a deployment" in ctl.run("elect", "pods", "default")[2]
 
 
 @pytest.mark.parametrize("cache", ["false", "true"])

@@ -206,7 +206,7 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
     entry = entry != NULL ? entry : add(store, id, key);
     entry->generation = store->generation;
     (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
-    entry->working = true; /* event callbacks may submit requests for this election */
+    entry->working = true;           /* event callbacks may submit requests for this election */
     if (!store->synced || store->loading.us == MONO_NEVER.us) {
         view_see(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
     } else if (view_see_answer(&entry->view, record, store->loading, loop_now(store->loop),

@@ -13,12 +13,24 @@
 #define COMMITS_MAX 8 /* that a failover can lose */
 
 /* Each disables one rule of store/record/DESIGN.md. */
-#define MUTATIONS(M)                                                                                        \
-    M(NONE)                                                                                                 \
-    M(R1_NO_LAGGED) M(R3_AGE_ALWAYS) M(R3_AGE_NEVER) M(R4_READ_CONFIRMS) M(WRITE_IGNORES_EPOCH)             \
-        M(HOLDOFF_IGNORES_TERM) M(HOLDOFF_IGNORES_LONGEST) M(HOLDOFF_IGNORES_SETTING) M(H1_VACANT)          \
-            M(H1_ABSENT) M(H1_SAME_CANDIDATE) M(H2_NO_TOKEN) M(H2_NOT_CONFIRMED_HERE) M(H2_DEADLINE_PASSED) \
-                M(H2_NEVER_RESTORES) M(H3_READS)
+#define MUTATIONS(M)           \
+    M(NONE)                    \
+    M(R1_NO_LAGGED)            \
+    M(R3_AGE_ALWAYS)           \
+    M(R3_AGE_NEVER)            \
+    M(R4_READ_CONFIRMS)        \
+    M(WRITE_IGNORES_EPOCH)     \
+    M(HOLDOFF_IGNORES_TERM)    \
+    M(HOLDOFF_IGNORES_LONGEST) \
+    M(HOLDOFF_IGNORES_SETTING) \
+    M(H1_VACANT)               \
+    M(H1_ABSENT)               \
+    M(H1_SAME_CANDIDATE)       \
+    M(H2_NO_TOKEN)             \
+    M(H2_NOT_CONFIRMED_HERE)   \
+    M(H2_DEADLINE_PASSED)      \
+    M(H2_NEVER_RESTORES)       \
+    M(H3_READS)
 
 enum mutation {
 #define M(name) MUTATION_##name,
