@@ -206,6 +206,8 @@ def test_revocation_ends_long_lived_calls(call, root, callers, rule, code):
 
 
 @pytest.mark.timed
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_standby_stops_long_lived_calls_from_leading(call, root):
     opened = {protocol: open_long_calls(call, root, protocol, int(3000 * SLOW)) for protocol in PROTOCOLS}
     assert root("PUT", "/status", {"state": "standby"}) == {}

@@ -76,6 +76,8 @@ def test_resigning(stubs):
     assert campaign(stubs, candidate="b").elected is False
 
 
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_handing_over(stubs):
     def handover(leader, term=10000, **more):
         return stubs.election.Handover(pb.HandoverRequest(election="job", leader=leader, term=term, **more))
@@ -207,6 +209,8 @@ def test_a_message_over_64_kib_is_refused(stubs):
     refused(lambda: campaign(stubs, metadata="m" * 70000), grpc.StatusCode.RESOURCE_EXHAUSTED)
 
 
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_an_expired_deadline_is_told(stubs):
     with pytest.raises(grpc.RpcError) as error:
         stubs.election.Campaign(pb.CampaignRequest(election="job", candidate="a", term=5000), timeout=0.000001)

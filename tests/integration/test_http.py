@@ -67,6 +67,7 @@ def test_who_leads(curl):
     assert 0 < somebody.json["expires_in"] <= 10000
 
 
+@pytest.mark.thorough
 def test_handover(curl):
     curl("POST", "/election/job", {"candidate": "a", "term": 10000})
     assert curl("PUT", "/election/job", {"leader": "b", "term": 10000, "from": "c"}).status == 409

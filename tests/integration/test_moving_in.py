@@ -130,6 +130,8 @@ def urls_of(groups):
 
 
 @pytest.mark.parametrize("mode", ["single", "sharding"])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_old_and_new_agents_never_make_two_leaders(agents, servers, mode):  # noqa: F811
     each = 1 if mode == "single" else 2
     groups = [servers(each) for _ in range(3)]

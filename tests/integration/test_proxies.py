@@ -61,6 +61,8 @@ def test_grpcio(proxy):
 
 
 @js.needs_packages
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_grpc_js(proxy):
     result = subprocess.run(["node", str(ROOT / "tests/integration/js/client.mjs"), str(ROOT / "api"), proxy.grpc_target],
                             capture_output=True, text=True, timeout=60 * SLOW)
@@ -69,6 +71,8 @@ def test_grpc_js(proxy):
     assert seen["won"]["elected"] and seen["many"] == 200 and seen["watch"]["first"] == 1 and seen["services"]
 
 
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_fetch(way):
     result = subprocess.run(["node", str(ROOT / "tests/integration/js/fetch.mjs"), way.url], capture_output=True, text=True, timeout=60 * SLOW)
     assert result.returncode == 0, result.stderr
@@ -196,6 +200,8 @@ def test_who_gives_up_waiting_over_grpc_is_forgotten(way, agent):
         wait_for(lambda: waiting() == 0, "the candidate to be forgotten")
 
 
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_clients_go_on_when_the_agent_behind_the_proxy_is_started_again(proxy, agent):
     def ask():
         return requests.post(proxy.url + "/election/other", json={"candidate": "a", "term": 60000})

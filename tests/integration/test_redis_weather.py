@@ -42,6 +42,8 @@ def named(agent, fake, *words):
     ("ERR max number of clients reached", "docs/stores/redis.md"),
     ("ERR \x1b[31m evil \n", "docs/stores/redis.md"),
 ])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_a_refused_greeting_is_told_with_its_cure(agents, servers, fakes, error, cure):  # noqa: F811
     fake = fakes(lambda words: b"-" + error.replace("\n", " ").encode() + b"\r\n")
     agent = agents(**on([*servers(2), fake])).start()
@@ -226,6 +228,8 @@ def test_an_emptied_script_cache_costs_nothing(agents, servers):  # noqa: F811
     b"$-1\r\n",
     b"%1\r\n+id\r\n:7\r\n",
 ], ids=["http", "ssh", "bytes", "negative", "huge-array", "huge-string", "deep", "long-line", "number", "empty", "ok", "nil", "resp3"])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, servers, fakes, reply):  # noqa: F811
     fake = fakes(lambda words: reply)
     agent = agents(**on([*servers(2), fake])).start()
@@ -335,6 +339,8 @@ def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_re
     ({"role": "slave"}, ["down", "replica"]),
     ({"maxmemory": "1000", "maxmemory_policy": "allkeys-lru"}, ["unfit", "evict"]),
 ], ids=str)
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_a_server_that_is_of_no_use_is_told_why(agents, servers, fakes, facts, words):  # noqa: F811
     fake = fakes(lambda command: FakeRedis.greet(command, info_reply=info(**facts)))
     agent = agents(**on([*servers(2), fake])).start()

@@ -21,6 +21,8 @@ def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kep
 
 
 @pytest.mark.parametrize("kept", [True, False])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_two_servers_elect_again_that_come_back_one_by_one_without_the_third(agents, servers, kept):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()

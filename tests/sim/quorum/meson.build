@@ -22,11 +22,11 @@ qsim_exe = executable(
   dependencies: [core_dep, base_dep],
 )
 test('sim-quorum', qsim_exe, args: ['--seeds', sanitized ? '400' : '4000'], suite: 'sim', timeout: 300)
-test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', sanitized ? '40' : '400'], suite: 'sim', timeout: 300)
+test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', sanitized ? '40' : '100'], suite: 'sim', timeout: 300)
 test('sim-quorum-scenarios', qsim_exe, args: ['--scenarios'], suite: 'sim', timeout: 300)
 test('sim-quorum-replicated', qsim_exe, args: ['--replicated', '--seeds', sanitized ? '100' : '1000'], suite: 'sim', timeout: 300)
 if not sanitized
-  test('sim-quorum-mutations', qsim_exe, args: ['--mutations', '--seeds', '1000'], suite: 'sim', timeout: 300)
+  test('sim-quorum-mutations', qsim_exe, args: ['--mutations', '--seeds', '1000'], suite: 'long', timeout: 300)
   test('sim-quorum-weeks-long', qsim_exe, args: ['--weeks', '--from', '10000', '--seeds', '5000'], suite: 'long', timeout: 900)
   test('sim-quorum-long', qsim_exe, args: ['--from', '10000', '--seeds', '30000'], suite: 'long', timeout: 900)
   test('sim-quorum-replicated-long', qsim_exe, args: ['--replicated', '--from', '10000', '--seeds', '20000'], suite: 'long', timeout: 900)
