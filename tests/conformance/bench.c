@@ -186,6 +186,8 @@ void bench_init(struct bench *bench, const struct row *row)
     bench->servers = row->plan != NULL ? chosen_servers : NULL;
     if (bench->servers != NULL) {
         servers_empty(bench->servers);
+        /* Timers fire on whole milliseconds, and the clock stands still while the store opens. */
+        servers_advance_us(bench->servers, US_PER_MS - servers_mono(bench->servers).us % US_PER_MS);
         bench->clock.mono = servers_mono(bench->servers); /* theirs never goes back */
         bench->clock.wall = servers_wall(bench->servers);
     }
