@@ -69,6 +69,7 @@ docs: build
 bench: build
 	@tools/deps.sh test all
 	@$(PYTHON) bench/run.py $(BENCH_ARGS)
+	@$(if $(BENCH_ARGS),,$(PYTHON) bench/postgres_store.py)
 
 fuzz: deps-all
 	@tools/fuzz.sh $(FUZZ_SECONDS)
@@ -76,6 +77,8 @@ fuzz: deps-all
 sim: build
 	@./$(BUILD)/tests/sim/sim --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/quorum/qsim --seeds $(SIM_SEEDS)
+	@./$(BUILD)/tests/sim/quorum/qsim --replicated --seeds $(SIM_SEEDS)
+	@./$(BUILD)/tests/sim/record/rsim --seeds $$(($(SIM_SEEDS) / 10 + 1))
 	@./$(BUILD)/tests/sim/session/ssim --seeds $$(($(SIM_SEEDS) / 10 + 1))
 
 chaos: build

@@ -34,7 +34,7 @@ enum err gen_docs_man_elector(struct buf *out)
             buf_add(out, (char[]){*p == '-' ? '_' : (char)toupper((unsigned char)*p)}, 1);
         }
         struct buf words = BUF_EMPTY;
-        buf_format(&words, "%s.", flags[i].help);
+        add(&words, flags[i].help);
         if (flags[i].fallback != NULL) {
             buf_format(&words, " The default is %s.", flags[i].fallback);
         }

@@ -33,20 +33,20 @@
 #define HEALTH_FAILURES_MAX 1000
 
 static const struct config_word signal_words[] = {{"TERM", SIGTERM, false},
-                                                  {"SIGTERM", SIGTERM, true},
                                                   {"INT", SIGINT, false},
-                                                  {"SIGINT", SIGINT, true},
                                                   {"QUIT", SIGQUIT, false},
-                                                  {"SIGQUIT", SIGQUIT, true},
                                                   {"HUP", SIGHUP, false},
-                                                  {"SIGHUP", SIGHUP, true},
                                                   {"USR1", SIGUSR1, false},
-                                                  {"SIGUSR1", SIGUSR1, true},
                                                   {"USR2", SIGUSR2, false},
-                                                  {"SIGUSR2", SIGUSR2, true},
                                                   {"WINCH", SIGWINCH, false},
-                                                  {"SIGWINCH", SIGWINCH, true},
                                                   {"KILL", SIGKILL, false},
+                                                  {"SIGTERM", SIGTERM, true},
+                                                  {"SIGINT", SIGINT, true},
+                                                  {"SIGQUIT", SIGQUIT, true},
+                                                  {"SIGHUP", SIGHUP, true},
+                                                  {"SIGUSR1", SIGUSR1, true},
+                                                  {"SIGUSR2", SIGUSR2, true},
+                                                  {"SIGWINCH", SIGWINCH, true},
                                                   {"SIGKILL", SIGKILL, true},
                                                   {NULL, 0, false}};
 
