@@ -285,7 +285,10 @@ static bool returns(const struct view *view, const struct cas_record *record, st
     if (is_same_tenure(view, record)) {
         return !view_is_led(view, now);
     }
-    return record->holder[0] != '\0' && view->leader_bytes > 0 && record->token <= view->token_max;
+    /* A view is dropped when a failover loses its record, so a new one cannot know whether a restored lease was seen to end. */
+    bool restored = view->epoch.follows_loss && !record->settled;
+    return record->holder[0] != '\0' &&
+           (view->leader_bytes > 0 ? record->token <= view->token_max : restored);
 }
 
 static void take_record(struct view *view, const struct cas_record *record, bool first, struct mono now,
@@ -293,7 +296,7 @@ static void take_record(struct view *view, const struct cas_record *record, bool
 {
     bool only_noted = is_only_noted(view, record);
     int64_t unseen = first ? 0 : record->changes - view->record.changes;
-    bool lagged = unseen > CAS_CHANGES_KEPT || returns(view, record, now);
+    bool lagged = unseen > CAS_CHANGES_KEPT || (!first && returns(view, record, now));
     cas_record_copy(&view->record, record);
     view->options = record->options;
     view->token_max = record->token > view->token_max ? record->token : view->token_max;
