@@ -17,7 +17,8 @@ class Config(c.Structure):  # struct election_config of election.h
                     "lease_ttl", "max_drift", "tick_interval", "fail_back_delay", "min_tenure", "close_timeout")],
                 ("loop", c.c_int), ("on_start", START), ("on_stop", c.c_void_p), ("on_change", c.c_void_p), ("logger", c.c_void_p),
                 ("log_level", c.c_int), ("user", c.c_void_p), ("kind", c.c_char_p),
-                *[("agent_" + name, c.c_char_p) for name in ("token", "tls_ca", "tls_cert", "tls_key", "tls_server_name")]]
+                *[("agent_" + name, c.c_char_p) for name in ("token", "tls_ca", "tls_cert", "tls_key", "tls_server_name")],
+                ("store", c.c_char_p), ("store_holdoff_ms", c.c_int64), ("metadata", c.c_char_p)]
 
 
 @START

@@ -54,7 +54,11 @@ def renews(agent, token):
 def assert_holdoff(agents, token):
     """No rival is elected, and the leader restores its lease through the agent that granted it."""
     one, two = agents
-    wait_for(lambda: all(agent.metric(EPOCHS) == 1 and agent.ready() for agent in agents), "the new epoch")
+
+    def epoch(agent):  # each agent that finds the tables missing starts one
+        return [event["epoch"] for event in agent.events() if "epoch" in event][-1:]
+
+    wait_for(lambda: all(agent.metric(EPOCHS) and agent.ready() for agent in agents) and epoch(one) == epoch(two) != [], "the new epoch")
     assert says(one, "database may have lost commits")
     for status, answer in (campaign(two, "job", "b", LONG), extend(two, "job", "a", LONG, token=token), extend(one, "job", "a", LONG)):
         assert status == 412 and "hold-off" in answer["message"], answer

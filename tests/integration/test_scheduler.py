@@ -66,7 +66,8 @@ def test_a_rejected_handover_leaves_the_leader_alone(pair, condition):  # noqa: 
     token = leader.wait("elected").token
     assert here.json("PUT", JOB, {"leader": "b", "term": TERM, "drain": 1, **condition})[0] == 409
     assert call(here, "PATCH", leader="a", term=TERM, token=token)["expires_in"] > TERM / 2
-    leader.close()
+    leader.end()
+    assert "drain" not in leader.actions()
 
 
 @pytest.mark.thorough
