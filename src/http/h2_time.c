@@ -207,6 +207,8 @@ static void look_at_peer(struct look *look)
         conn->pinged = look->now;
         conn->moved = conn->pending_bytes == 0 ? look->now : conn->moved;
         (void)due(look, after(look->now, look->limits->ping_timeout_us));
+        /* The acknowledgment does not move the timer, and the next PING can be due before that timeout. */
+        (void)due(look, after(look->now, look->limits->ping_idle_us));
         h2_conn_flush_later(conn);
     }
 }
