@@ -93,7 +93,7 @@ void call_forget_request(struct call *call, const struct waiter_bid *bid);
 size_t call_tell(struct call *call, struct str packed, struct str event);
 static inline size_t call_waiting(struct call *call)
 {
-    return exchange_write(call->ex, STR(""));
+    return call->ex->started ? exchange_write(call->ex, STR("")) : 0;
 }
 
 /* A client of a stream over HTTP/1.1 that confirms nothing for so long is gone, without a word. (HTTP/2 has PINGs.) */

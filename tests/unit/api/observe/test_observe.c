@@ -345,6 +345,22 @@ static void a_burst_of_lag_reports_causes_one_read(void **state)
     assert_string_equal(told_from(one, 2), "lagged e  0; leads e b 5; handed_over e c 6");
 }
 
+static void an_observer_can_lag_before_its_first_event(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *first = observe(fx, (struct wish){.election = "e"});
+    answer(fx, "a", 9);
+    tell(fx, ACTION_RESIGNED, "e", "a", 9);
+    struct fake_exchange *resumed =
+        observe(fx, (struct wish){.election = "e", .last = event_at(first, 1)->id});
+    fixture_advance_ms(fx, 1);
+    api_lagged(fx->api, STR("default"), STR("e"));
+    fixture_advance_ms(fx, 1);
+    answer(fx, "b", 10);
+    fixture_advance_ms(fx, 100);
+    assert_string_equal(told(resumed), "lagged e  0; leads e b 10");
+}
+
 static void set_store(struct fixture *fx, enum store_state store, int64_t for_ms)
 {
     fx->store.status = (struct store_status){store, "no quorum"};
@@ -397,6 +413,7 @@ int main(void)
         TEST(a_draining_agent_ends_the_streams),
         TEST(a_lease_that_returns_after_expiry_is_read_again),
         TEST(a_burst_of_lag_reports_causes_one_read),
+        TEST(an_observer_can_lag_before_its_first_event),
         TEST(a_long_store_outage_ends_streams_and_drops_the_cache),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
