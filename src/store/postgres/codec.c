@@ -103,6 +103,9 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
                ",\"elected\":%" PRId64 ",\"renewed\":%" PRId64 ",\"settled\":%s,\"changes\":%" PRId64,
                r->token, r->term_ms, r->duration_ms, r->longest_ms, r->acquired.us, r->renewed.us,
                r->settled ? "true" : "false", r->changes);
+    if (r->nonce != 0) {
+        buf_format(out, ",\"nonce\":%" PRIu32, r->nonce);
+    }
     if (strategy_is_set(&r->options)) {
         char text[STRATEGY_TEXT_BYTES];
         add_string(out, ",\"options\":", str_from(text, strategy_write(&r->options, text)));
@@ -160,6 +163,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->acquired.us = get_number(json_object_get(doc, "elected"), INT64_MAX, &ok);
     r->renewed.us = get_number(json_object_get(doc, "renewed"), INT64_MAX, &ok);
     r->changes = get_number(json_object_get(doc, "changes"), INT64_MAX / 2, &ok);
+    r->nonce = (uint32_t)json_integer_value(json_object_get(doc, "nonce"));
     r->settled = json_is_true(json_object_get(doc, "settled"));
     r->metadata = get_optional_text(json_object_get(doc, "metadata"), METADATA_BYTES_MAX, &ok);
     r->checkpoint = get_optional_text(json_object_get(doc, "checkpoint"), CHECKPOINT_BYTES_MAX, &ok);

@@ -48,7 +48,8 @@ struct cas_record {
     struct strategy options;
     struct str metadata;
     struct str checkpoint;
-    bool settled; /* a lease was granted in the record's epoch, so that epoch's hold-off is over */
+    uint32_t nonce; /* of the plan that wrote it; 0: the back end does not store one */
+    bool settled;   /* a lease was granted in the record's epoch, so that epoch's hold-off is over */
 
     int64_t changes;                            /* number of leader changes so far */
     struct cas_change recent[CAS_CHANGES_KEPT]; /* the last ones, oldest first */

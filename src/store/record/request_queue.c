@@ -132,6 +132,9 @@ static void write_plan(struct entry *entry, struct job *writer, struct mono dead
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
     entry->writer = writer;
     entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
+    if (entry->plan.nonce == 0) { /* a repeated write (R4) keeps it */
+        entry->plan.nonce = (uint32_t)rng_next(loop_rng(entry->store->loop)) | 1;
+    }
     plan_write(&entry->plan, &entry->view, &record);
     entry->store->backend->write(entry->store, &entry->io, &record);
     cas_record_fini(&record);

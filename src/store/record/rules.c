@@ -317,6 +317,7 @@ void plan_write(const struct plan *plan, const struct view *view, struct cas_rec
     next.renewed = plan->renewed;
     next.options = plan->options;
     next.settled = plan->kind == PLAN_GRANT || (old->settled && !old->inherited);
+    next.nonce = plan->nonce;
     next.inherited = false;
     next.age_us = 0;
     if (plan->kind != PLAN_RENEW) {
@@ -340,7 +341,8 @@ void plan_write(const struct plan *plan, const struct view *view, struct cas_rec
 bool plan_is_there(const struct plan *plan, const struct cas_record *record)
 {
     return strcmp(plan->holder, record->holder) == 0 && plan->token == record->token &&
-           plan->acquired.us == record->acquired.us && plan->renewed.us == record->renewed.us;
+           plan->acquired.us == record->acquired.us && plan->renewed.us == record->renewed.us &&
+           (record->nonce == 0 || record->nonce == plan->nonce);
 }
 
 void plan_done(const struct plan *plan, struct view *view)

@@ -21,6 +21,7 @@ struct plan {
     enum election_action action; /* not for PLAN_RENEW */
     char holder[NAME_BYTES_MAX + 1];
     int64_t token;
+    uint32_t nonce; /* random: two processes can plan the same grant in the same microsecond */
     int64_t duration_ms;
     struct wall acquired;
     struct wall renewed;
