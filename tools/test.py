@@ -133,6 +133,8 @@ def run_units(name, pattern, part):
     arguments = ["--num-processes", str(CORES)]
     if part != "all":
         arguments += ["--no-suite" if part == "quick" else "--suite", "long"]
+    if part == "rest":
+        arguments += ["--wrapper", "nice -n 19"]  # long simulations use virtual time, so they yield to tests that use real time
     names = []
     if pattern or "tests" in BUILDS[name]:
         names = [test for test in tests_of(name) if (pattern or "") in test]

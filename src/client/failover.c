@@ -10,6 +10,7 @@
 
 #define TICK_SPREAD_PERCENT 20
 #define HURRY_MS            INT64_C(20)   /* after a hint the nodes don't all come in the same moment */
+#define HEIR_MIN_MS         INT64_C(1000) /* agents announce a waiting candidate this often */
 #define RESERVED_MS         INT64_C(2500) /* a pending handover is announced every second */
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
@@ -321,7 +322,8 @@ static struct failover_node *place_for(struct failover *f, int32_t priority)
 static void confirm_heir(struct failover *f, const char *name, struct mono now)
 {
     if (f->handing_over && strcmp(name, f->heir) == 0) {
-        f->heir_until = mono_max(f->heir_until, mono_add_ms(now, f->settings.tick_ms * 3 / 2));
+        int64_t ms = f->settings.tick_ms * 3 / 2;
+        f->heir_until = mono_max(f->heir_until, mono_add_ms(now, ms > HEIR_MIN_MS ? ms : HEIR_MIN_MS));
     }
 }
 

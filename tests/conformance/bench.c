@@ -184,10 +184,12 @@ void bench_init(struct bench *bench, const struct row *row)
     clock_fake_init(&bench->clock);
     bench->apiserver = apiserver;
     bench->servers = row->plan != NULL ? chosen_servers : NULL;
+    int64_t fraction_us = 0;
     if (bench->servers != NULL) {
         servers_empty(bench->servers);
         /* Timers fire on whole milliseconds, and the clock stands still while the store opens. */
-        servers_advance_us(bench->servers, US_PER_MS - servers_mono(bench->servers).us % US_PER_MS);
+        fraction_us = servers_mono(bench->servers).us % US_PER_MS;
+        servers_advance_us(bench->servers, US_PER_MS - fraction_us);
         bench->clock.mono = servers_mono(bench->servers); /* theirs never goes back */
         bench->clock.wall = servers_wall(bench->servers);
     }
@@ -196,6 +198,7 @@ void bench_init(struct bench *bench, const struct row *row)
     assert_non_null(mkdtemp(bench->directory));
     bench->own = row->own != NULL ? row->own(bench) : NULL;
     open_store(bench);
+    move_time(bench, fraction_us);
     bench->ahead_us = 0;
 }
 

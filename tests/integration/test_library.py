@@ -197,7 +197,7 @@ def test_a_failing_on_start_steps_down_and_stands_again(servers, node):
     for _ in range(2):
         after = a.wait("start", after)[0] + 1
         after = a.wait("stopped", after)[0] + 1
-    assert a.find("log 2 election: start_failed")
+    assert a.wait("log 2 election: start_failed")
 
 
 def test_an_on_start_that_returned_leads_on(servers, node):
@@ -217,7 +217,7 @@ def test_on_stop_is_abandoned_after_a_second(servers, node):
     started = b.wait("start")[1]
     assert stop + 900_000 <= started  # on_stop told of itself a moment after the library had begun to wait
     assert started < a.wait("stopped")[1]
-    assert a.find("log 2 election: stop_late")
+    assert a.wait("log 2 election: stop_late")
 
 
 def test_close_abandons_what_does_not_return(servers, node):

@@ -74,7 +74,7 @@ def test_priority_holds_between_nodes_of_either_way(pair_of_agents, redis, node)
     assert not overlap(low, middle)
     high = node(pair_of_agents[1].url, "high", priority=1)
     assert not overlap(middle, high)
-    assert low.find("log 1 election: handed_over") and middle.find("log 1 election: handed_over")
+    assert low.wait("log 1 election: handed_over") and middle.wait("log 1 election: handed_over")
 
 
 @pytest.mark.thorough

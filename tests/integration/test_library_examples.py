@@ -96,7 +96,7 @@ def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start):
     tokens = [int(spare.says(LEADING)[1])]
     main = start("priority", "main", 1, redis.url)
     tokens.append(int(main.says(LEADING)[1]))
-    assert f"stopped, token {tokens[0]}\n" in spare.output  # its work had ended when the other's began
+    spare.says(f"stopped, token {tokens[0]}")  # test_library_safety.py checks the order, with timestamps
     spare.says("leader: main")
     after = len(spare.output)
     main.kill()

@@ -72,7 +72,7 @@ def test_nobody_can_come_between_who_hands_over_and_the_heir(servers, node):
     tenure = [event for channel, event in seen if "tenure" in channel or channel.endswith(":billing/billing")]
     assert "set" in tenure and not {"del", "expired", "expire-del", "unlink"} & set(tenure), seen
     low.wait("change high ")
-    assert low.find("change - ")[0] < low.find("change high ")[0]
+    assert low.wait("change - ")[0] < low.wait("change high ")[0]
 
 
 def test_the_token_told_is_that_of_the_work(servers, node):

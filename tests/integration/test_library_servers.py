@@ -72,7 +72,7 @@ def test_groups_and_clusters_are_led_on_and_handed_over_by_priority(servers, nod
     high = node(urls, "high", mode=number, priority=1)
     assert token_of(high) > token
     assert not overlap(low, high)
-    assert low.find("log 1 election: handed_over")
+    assert low.wait("log 1 election: handed_over")
     after = low.find("stopped")[0]
     high.ask("close", "closed 0")
     assert token_of(low, after) > token

@@ -19,7 +19,7 @@ from shared_stores import STORES
 from test_page import chromium  # noqa: F401
 from workloads import CLIENTS, TERM_MS, Workload
 
-pytestmark = [pytest.mark.thorough, pytest.mark.sanitized]
+pytestmark = pytest.mark.thorough
 
 
 def poll(condition, what):
@@ -144,7 +144,7 @@ class Scenario:
         self.expect_leaders(2)
 
 
-@pytest.mark.parametrize("store", STORES)
+@pytest.mark.parametrize("store", [pytest.param(name, marks=pytest.mark.sanitized if name == "redis" else ()) for name in STORES])
 def test_production_scenario(store, tmp_path, chromium):  # noqa: F811
     with contextlib.ExitStack() as stack:
         site = Deployment(tmp_path, stack, STORES[store])

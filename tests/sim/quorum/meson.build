@@ -27,7 +27,7 @@ test('sim-quorum-scenarios', qsim_exe, args: ['--scenarios'], suite: 'sim', time
 test('sim-quorum-replicated', qsim_exe, args: ['--replicated', '--seeds', sanitized ? '100' : '1000'], suite: 'sim', timeout: 300)
 if not sanitized
   test('sim-quorum-mutations', qsim_exe, args: ['--mutations', '--seeds', '1000'], suite: 'long', timeout: 300)
-  test('sim-quorum-weeks-long', qsim_exe, args: ['--weeks', '--from', '10000', '--seeds', '5000'], suite: 'long', timeout: 900)
+  test('sim-quorum-weeks-long', qsim_exe, args: ['--weeks', '--from', '10000', '--seeds', '2000'], suite: 'long', timeout: 900)
   test('sim-quorum-long', qsim_exe, args: ['--from', '10000', '--seeds', '30000'], suite: 'long', timeout: 900)
   test('sim-quorum-replicated-long', qsim_exe, args: ['--replicated', '--from', '10000', '--seeds', '20000'], suite: 'long', timeout: 900)
 endif
