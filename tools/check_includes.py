@@ -19,7 +19,6 @@ MAY_USE: dict[str, list[str]] = {
     "http": ["net", "base"],
     "kube": ["net", "base"],
     "store": ["core", "base"],
-    "store/record": ["store", "net", "core", "base"],
     "store/record": ["store", "net", "metrics", "core", "base"],
     "scheduler": ["store", "net", "core", "base"],
     "api": ["scheduler", "auth", "store", "kube", "http", "net", "metrics", "core", "base"],

@@ -119,6 +119,7 @@ struct failover_node {
     struct wall seen_wall;
 };
 
+// NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): one per instance, and grouped by topic
 struct failover {
     struct failover_settings settings;
     struct sm state;

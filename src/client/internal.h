@@ -83,6 +83,7 @@ struct change {
     uint64_t token;
 };
 
+// NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): one per instance, and grouped by topic
 struct election {
     struct election_settings settings;
     struct election_term *term;
