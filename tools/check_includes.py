@@ -19,7 +19,7 @@ MAY_USE: dict[str, list[str]] = {
     "http": ["net", "base"],
     "kube": ["net", "base"],
     "store": ["core", "base"],
-    "store/record": ["store", "net", "metrics", "core", "base"],
+    "store/record": ["store", "net", "core", "base"],
     "scheduler": ["store", "net", "core", "base"],
     "api": ["scheduler", "auth", "store", "kube", "http", "net", "metrics", "core", "base"],
     "remote": ["http", "net", "core", "base"],

@@ -65,13 +65,14 @@ static void on_event(struct remote_watch *watch, const struct election_event *ev
 }
 
 /* What was missed, if anything was. */
-static void on_state(struct remote_watch *watch, struct str leader, uint64_t token)
+static void on_state(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
     on_event(watch, &(struct election_event){.action = leader.n > 0 ? ACTION_ELECTED : ACTION_EXPIRED,
                                              .kind = watch->kind,
                                              .election = watch->election,
                                              .leader = leader,
-                                             .token = token});
+                                             .token = token,
+                                             .metadata = metadata});
 }
 
 static void subscribe(struct store *store, unsigned mask)

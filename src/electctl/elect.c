@@ -360,7 +360,7 @@ static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *pa
         http_escape(&next, str_of(token));
     }
     buf_add(&next, "", 1);
-    bool again = token[0] != '\0' && str_eq(buf_str(&next), buf_str(path));
+    bool again = token[0] != '\0' && path->p != NULL && str_eq(buf_str(&next), buf_str(path));
     if (!again) {
         (void)json_array_extend(all, json_object_get(inquiry->answer.json, "leaders"));
     }

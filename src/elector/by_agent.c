@@ -34,7 +34,7 @@ static struct mono now_of(const struct contender *e)
 
 /* --- who leads --- */
 
-static void on_state(struct remote_watch *watch, struct str leader, uint64_t token)
+static void on_state(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
     struct contender *e = watch->user;
     candidacy_see(&e->candidacy, leader, token, now_of(e));

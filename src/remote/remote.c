@@ -104,7 +104,7 @@ static void on_event(struct http_request *http, const struct sse_event *event)
         return;
     }
     if (strcmp(answer.action, "leads") == 0 || strcmp(answer.action, "vacant") == 0) {
-        watch->state(watch, str_of(answer.leader), answer.token);
+        watch->state(watch, str_of(answer.leader), answer.token, str_of(answer.metadata));
     } else {
         tell_event(watch, &answer);
     }

@@ -90,7 +90,7 @@ struct remote_watch {
     struct str kind; /* both outlive it */
     struct str election;
     /* The present state, at the beginning and after a break; empty, 0: nobody leads. */
-    void (*state)(struct remote_watch *watch, struct str leader, uint64_t token);
+    void (*state)(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata);
     void (*event)(struct remote_watch *watch, const struct election_event *event);
     /* Nothing is heard until there is a state again. NULL: not wanted. */
     void (*deaf)(struct remote_watch *watch);

@@ -39,6 +39,6 @@ conformance_exe = executable(
 foreach part : import('fs').read('rows.c').split('{.name = "')
   row = part.split('"')[0]
   if not row.contains('/*') # before the first row
-    test('conformance-' + row, conformance_exe, args: [row], suite: 'conformance', timeout: 300)
+    test('conformance-' + row, conformance_exe, args: [row], suite: 'conformance', timeout: 300, priority: 1)
   endif
 endforeach
