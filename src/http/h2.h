@@ -46,7 +46,7 @@
 /* Header bytes over this many times the limit: not a mistake any more. */
 #define H2_HEADER_EXCESS 4
 /* Of a request's arena: enough for an election's request and answer. */
-#define H2_ARENA_BYTES ((size_t)1456)
+#define H2_ARENA_BYTES ((size_t)1712)
 
 struct http2_shared {
     struct loop *loop;
