@@ -27,7 +27,7 @@ RENEW_S = 5
 @contextlib.contextmanager
 def agent_on(url: str, prefix: str) -> Iterator[Agent]:
     with tempfile.TemporaryDirectory() as directory:
-        agent = Agent(directory, DRIVER=None, EMBEDDED_PATH=None, STORE=url, KEY_PREFIX=prefix).start()
+        agent = Agent(directory, DRIVER=None, EMBEDDED_PATH=None, STORE=url, KEY_PREFIX=prefix, GRPC_MAX_CONNECTION_AGE="24h").start()
         try:
             yield agent
         finally:
