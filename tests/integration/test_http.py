@@ -153,6 +153,8 @@ def test_names_are_percent_decoded_path_segments(curl):
     (b'{"candidate":"\xff\xfe","term":10000}', ["body"]),
     ("[" * 5000 + "]" * 5000, ["body"]),
 ])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_a_bad_body_is_refused_with_what_is_wrong_and_where(curl, body, words):
     answer = curl("POST", "/election/job", body)
     assert answer.status == 400, answer.body

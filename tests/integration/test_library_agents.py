@@ -147,6 +147,8 @@ def test_it_leads_over_tls_with_a_token(guarded, node):
     ({"host": "elsewhere.test"}, "hostname mismatch"),
     ({"ca": "other-ca.crt"}, "TLS"),
 ])
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_who_is_not_let_in_is_told_why_and_does_not_lead(guarded, node, change, words):
     url, pki = guarded
     settings = {"ca": "ca.crt", "host": "agent.test", "token": "s3cret", **change}

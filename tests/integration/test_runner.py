@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.thorough
+
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 FAILS_ONCE = """
 import pathlib
