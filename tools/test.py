@@ -114,12 +114,12 @@ def count(output, good):
     return passed, failed, skipped
 
 
-def meson_test(name, arguments):
+def meson_test(name, arguments, niceness):
     """Runs C tests of a build; of each: its name, whether it was good, its output."""
     directory = ROOT / BUILDS[name]["dir"]
     log = directory / "meson-logs" / "testlog.json"
     log.unlink(missing_ok=True)
-    run(["meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--no-suite", "lint",
+    run(["nice", "-n", str(niceness), "meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--no-suite", "lint",
          "--timeout-multiplier", "4", *arguments], env={**os.environ, **SANITIZERS})  # a time-out is for what hangs, not for a busy machine
     if not log.exists():
         return [("meson test", False, "it wrote no log")]
@@ -133,15 +133,14 @@ def run_units(name, pattern, part):
     arguments = ["--num-processes", str(CORES)]
     if part != "all":
         arguments += ["--no-suite" if part == "quick" else "--suite", "long"]
-    if part == "rest":
-        arguments += ["--wrapper", "nice -n 19"]  # long simulations use virtual time, so they yield to tests that use real time
     names = []
     if pattern or "tests" in BUILDS[name]:
         names = [test for test in tests_of(name) if (pattern or "") in test]
         if not names:
             return Tally()
     tally = Tally()
-    for test, good, output in meson_test(name, [*arguments, *names]):
+    # The long simulations use virtual time, so they yield to the tests that use real time.
+    for test, good, output in meson_test(name, [*arguments, *names], niceness=19 if part == "rest" else 0):
         passed, failed, skipped = count(output, good)
         tally.add(passed, failed, skipped)
         if failed:
