@@ -250,10 +250,15 @@ static void check_progress(void)
         call(&admin, OP_RESIGN);
     }
     database_fail_over(2);
+    /* Without a token, a renewal could come from a client whose resignation was lost. */
+    static struct client tokenless;
+    tokenless = (struct client){.name = leader->name, .term_ms = leader->term_ms};
+    send_request(&tokenless, OP_EXTEND, 0);
     for (int i = 0; i < 20; i++) {
         call(leader, OP_EXTEND);
         check(leading_token() == token, "a renewing leader did not survive the loss of its grant");
     }
+    check(tokenless.token == 0, "a renewal without a token restored a lease");
     for (size_t i = 0; i < PROCESSES; i++) {
         check(world.processes[i].observed == token, "an observer does not show the leader");
     }
