@@ -23,11 +23,12 @@ def test_those_who_wait_are_elected_in_their_order(pair):  # noqa: F811
     token = campaign(there, "job", "first", 60000)
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         asked = []
-        for candidate, priority in ("a", 5), ("b", 5), ("c", 1):
+        # The head of the queue may have a campaign in flight, which a later arrival cannot overtake.
+        for candidate, priority in ("head", 0), ("a", 5), ("b", 5), ("c", 1):
             asked.append(pool.submit(waits, here, candidate, priority=priority))
             wait_for(lambda: waiting(here) == len(asked), "the candidate to wait")
         leader = "first"
-        for heir, answer in ("c", asked[2]), ("a", asked[0]), ("b", asked[1]):
+        for heir, answer in ("head", asked[0]), ("c", asked[3]), ("a", asked[1]), ("b", asked[2]):
             assert there.json("DELETE", "/election/job", {"leader": leader, "token": token})[0] == 200
             won = answer.result(10 * SLOW)
             assert (won["elected"], won["leader"]) == (True, heir) and int(won["token"]) > int(token)
