@@ -13,7 +13,9 @@ They stop when standard input ends.
 """
 import argparse
 import asyncio
+import faulthandler
 import json
+import os
 import pathlib
 import random
 import sys
@@ -349,6 +351,7 @@ class Crowd:
         end = asyncio.ensure_future(orders.read())
         await asyncio.wait([end, *lives], return_when=asyncio.FIRST_COMPLETED)  # a life ends early only by an error
         self.over.set_result(None)
+        faulthandler.dump_traceback_later(25)  # shortly before the test gives up on this process
         await asyncio.gather(*lives)
 
 
@@ -362,6 +365,7 @@ async def main():
     options = parser.parse_args()
     with open(options.out, "w", buffering=1 << 16) as out:
         await Crowd(options, out).run()
+    os._exit(0)  # the history is complete, so do not wait for grpc.aio to shut down its canceled calls
 
 
 if __name__ == "__main__":
