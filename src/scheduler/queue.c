@@ -130,6 +130,15 @@ static void decline(struct scheduler *scheduler, struct waiter *waiter)
     waiter->offer = 0;
 }
 
+/* A handover sleeps while its target takes the lease. When the target leaves, the handover is either complete or must act itself. */
+static void wake_handover(const struct scheduler *scheduler, const struct waiter *target)
+{
+    struct waiter *at = queue_first(&scheduler->lines, target->bid.kind, target->bid.election);
+    if (at != NULL && at->hands_over && str_eq(at->bid.candidate, target->bid.candidate)) {
+        queue_wake(at);
+    }
+}
+
 void queue_leave(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
@@ -141,6 +150,8 @@ void queue_leave(struct waiter *waiter)
         atomic_fetch_sub_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
         if (next != NULL) {
             queue_wake(CONTAINER_OF(next, struct waiter, place));
+        } else {
+            wake_handover(scheduler, waiter);
         }
         if (waiter->offer != 0) {
             decline(scheduler, waiter);

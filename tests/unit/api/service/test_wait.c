@@ -373,6 +373,44 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     assert_int_equal(moves->status, 200);
 }
 
+/* Starts a handover to the waiting "b", and stops after the lease is offered to "b" but before "b" wakes up. */
+static struct fake_exchange *offer_lease_to_b(struct fixture *fx)
+{
+    decide(fx, asked(fx, OP_CAMPAIGN, "b"), "x", 1, 9000);
+    struct fake_exchange *handover =
+        rest_call(fx, HTTP_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":10000}");
+    struct election_request *read = asked(fx, OP_GET, "b");
+    read->tenure = (struct election_tenure){
+        .leader = STR("x"), .token = 1, .expires = mono_add_ms(loop_now(fx->loop), 9000)};
+    fixture_decide(read, EA_OK);
+    return handover;
+}
+
+static void a_handover_continues_immediately_when_its_target_stops_waiting(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *b = wait_for(fx, "b", 1, 60000);
+    struct fake_exchange *handover = offer_lease_to_b(fx);
+    exchange_leave(b);
+    fixture_advance_ms(fx, 0);
+    decide(fx, asked(fx, OP_GET, "b"), "x", 1, 9000);
+    decide(fx, asked(fx, OP_HANDOVER, "b"), "b", 2, 10000);
+    assert_int_equal(handover->status, 200);
+}
+
+static void a_handover_completes_without_a_store_event_when_its_target_is_elected(void **state)
+{
+    struct fixture *fx = *state;
+    struct fake_exchange *b = wait_for(fx, "b", 1, 60000);
+    struct fake_exchange *handover = offer_lease_to_b(fx);
+    fixture_advance_ms(fx, 0);
+    decide(fx, asked(fx, OP_HANDOVER, "b"), "b", 2, 10000);
+    assert_elected(b, "b", 2);
+    fixture_advance_ms(fx, 0);
+    decide(fx, asked(fx, OP_GET, "b"), "b", 2, 10000);
+    assert_int_equal(handover->status, 200);
+}
+
 static void who_names_options_campaigns_not_while_the_election_moves(void **state)
 {
     struct fixture *fx = *state;
@@ -423,6 +461,8 @@ int main(void)
         TEST(a_handover_is_answered_though_the_store_cannot_decide),
         TEST(a_handover_that_elects_nobody_is_answered),
         TEST(who_is_named_by_a_handover_waits_for_no_lock_delay),
+        TEST(a_handover_continues_immediately_when_its_target_stops_waiting),
+        TEST(a_handover_completes_without_a_store_event_when_its_target_is_elected),
         TEST(who_names_options_campaigns_not_while_the_election_moves),
         TEST(a_draining_agent_sends_those_who_wait_away),
     };
