@@ -66,6 +66,13 @@ static int on_new_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
     return CURL_SOCKOPT_OK;
 }
 
+static int on_send(void *arg, char *peer_ip, char *local_ip, int peer_port, int local_port)
+{
+    struct kube_transfer *t = arg;
+    t->sends++;
+    return CURL_PREREQFUNC_OK;
+}
+
 struct setter {
     CURL *easy;
     bool failed;
@@ -178,6 +185,8 @@ bool kube_easy_set_up(struct kube_transfer *t)
     SET(&s, CURLOPT_WRITEDATA, (void *)t);
     SET(&s, CURLOPT_HEADERFUNCTION, on_head);
     SET(&s, CURLOPT_HEADERDATA, (void *)t);
+    SET(&s, CURLOPT_PREREQFUNCTION, on_send);
+    SET(&s, CURLOPT_PREREQDATA, (void *)t);
     SET(&s, CURLOPT_USERAGENT, t->kube->user_agent);
     set_way(&s, t->kube);
     set_tls(&s, t->kube);

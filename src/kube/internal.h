@@ -66,6 +66,7 @@ struct kube_transfer {
     struct loop_timer deadline;
     struct loop_task begin; /* so that nothing is answered inside kube_send() */
     unsigned attempts;
+    unsigned sends; /* by libcurl, during the current attempt */
     bool refreshed; /* 401 was answered with a new credential once */
     char curl_error[CURL_ERROR_SIZE];
 };

@@ -123,6 +123,7 @@ static void run(struct kube_transfer *t)
     t->easy = kube->spare != NULL ? kube->spare : curl_easy_init();
     kube->spare = NULL;
     t->attempts++;
+    t->sends = 0;
     t->curl_error[0] = '\0';
     buf_clear(&t->answer);
     sm_move(&t->sm, KUBE_RUNNING);
@@ -203,9 +204,7 @@ static void answered(struct kube_transfer *t, long status)
     struct kube_request *request = t->request;
     struct kube_verdict verdict = kube_judge(status);
     curl_off_t retry_after = 0;
-    long connects = 0;
     (void)curl_easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &retry_after);
-    (void)curl_easy_getinfo(t->easy, CURLINFO_NUM_CONNECTS, &connects);
     request->status = (int)status;
     request->retry_after_us = verdict.again ? kube_retry_after_us((int64_t)retry_after) : 0;
     if (verdict.err == EA_OK) {
@@ -213,6 +212,8 @@ static void answered(struct kube_transfer *t, long status)
         return;
     }
     kube_explain(request, verdict.err, status, buf_str(&t->answer));
+    /* libcurl silently resends a request if a reused connection closes, so the first copy may have been applied. */
+    request->maybe_done = request->maybe_done || (is_write(request) && (t->sends > 1 || status >= 500));
     if (status == 401 && !t->refreshed) {
         t->refreshed = true;
         kube_credential_refused(t->kube);
@@ -221,9 +222,6 @@ static void answered(struct kube_transfer *t, long status)
         try(t);
         return;
     }
-    /* curl sends a request anew, unasked, when a kept connection turns out to be dead; and who answers 5xx may have
-     * done it. */
-    request->maybe_done = request->maybe_done || (is_write(request) && (connects > 0 || status >= 500));
     again_or_finish(t, verdict.err, verdict.again);
 }
 
@@ -241,7 +239,7 @@ static void broke(struct kube_transfer *t, CURLcode code)
     if (sent == 0) {
         kube_resolver_stale(t->kube);
     }
-    request->maybe_done = request->maybe_done || (is_write(request) && sent > 0);
+    request->maybe_done = request->maybe_done || (is_write(request) && t->sends > 0);
     /* What `take` has seen of a body cannot be unseen. */
     again_or_finish(t, EA_IO, sent == 0 || (!is_write(request) && request->take == NULL));
 }

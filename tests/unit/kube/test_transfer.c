@@ -186,6 +186,29 @@ static void an_answer_that_is_too_large_is_refused(void **state)
     assert_string_equal(c.request.error.text, "get things: the response has more than 10 bytes");
 }
 
+static void a_write_resent_on_another_idle_connection_may_have_been_applied(void **state)
+{
+    struct rig *rig = *state;
+    struct cancelled reads[2] = {{.done = false}, {.done = false}};
+    rig_order(rig,
+              "{'what': 'fault', 'resource': 'leases', 'verb': 'create', 'lose_answer': true, 'times': 1}");
+    for (size_t i = 0; i < 2; i++) { /* concurrent reads leave two idle connections */
+        reads[i].request = (struct kube_request){.method = KUBE_GET,
+                                                 .what = "get things",
+                                                 .path = STR(LEASES),
+                                                 .deadline = MONO_NEVER,
+                                                 .done = on_cancelled,
+                                                 .user = &reads[i]};
+        kube_send(rig->kube, &reads[i].request);
+    }
+    rig_until(rig, &reads[0].done);
+    rig_until(rig, &reads[1].done);
+    struct rig_answer answer = rig_ask(rig, KUBE_POST, LEASES, LEASE);
+    assert_int_equal(answer.err, EA_HELD);
+    assert_true(answer.maybe_done);
+    assert_false(rig_ask(rig, KUBE_POST, LEASES, LEASE).maybe_done);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -198,6 +221,7 @@ int main(void)
         RIG_TEST(no_time_for_another_try_ends_with_the_servers_words),
         RIG_TEST(a_lost_connection_is_tried_again_for_a_read),
         RIG_TEST(a_write_whose_answer_is_lost_may_have_been_done),
+        RIG_TEST(a_write_resent_on_another_idle_connection_may_have_been_applied),
         RIG_TEST(a_server_that_hangs_is_given_up_at_the_deadline),
         RIG_TEST(a_server_that_is_not_there_is_no_connection),
         RIG_TEST(a_name_is_resolved_without_curl),
