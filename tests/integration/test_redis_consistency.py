@@ -48,6 +48,17 @@ def test_an_older_version_with_another_layout_cannot_win_in_a_cluster(agents, se
     assert campaign(old, "job", "bob")[0] == 412
 
 
+def test_metadata_of_a_failed_claim_with_the_leaders_token_is_ignored(agents, servers):  # noqa: F811
+    [node] = servers(1)
+    agent = agents(**on([node])).start()
+    for author, shown in ("alice", "address"), ("bob", None):
+        token = agent.json("POST", f"/election/{author}", {"candidate": "alice", "term": 60000})[1]["token"]
+        [key] = node.call("KEYS", f"*/meta/*/{author}")
+        node.call("HSET", key, "metadata", f"{token} {author}\taddress")
+        reader = agents(f"reader-{author}", **on([node])).start()
+        assert reader.json("GET", f"/election/{author}")[1].get("metadata") == shown
+
+
 def test_an_outage_is_reported_with_its_cause(agents, servers):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes)).start()

@@ -181,13 +181,22 @@ static bool is_end(enum election_action action)
     return action == ACTION_RESIGNED;
 }
 
-/* The order of what happens to an election. */
-static int order(uint64_t token, bool end, const struct hint *hint)
+/* The order of an election's changes. A failed claim can share its token with another candidate's; those keep their arrival order. */
+static int order(const struct merge_notice *notice, const struct hint *hint)
 {
-    if (token != hint->token) {
-        return token < hint->token ? -1 : 1;
+    if (notice->token != hint->token) {
+        return notice->token < hint->token ? -1 : 1;
     }
-    return (int)end - (int)is_end(hint->action);
+    if (is_end(notice->action) != is_end(hint->action)) {
+        return is_end(notice->action) ? 1 : -1;
+    }
+    return str_eq(notice->leader, hint->leader) ? 0 : 1;
+}
+
+/* Whether this token was reported with another leader. A majority can accept a claim that then times out and is undone. */
+static bool contradicts(const struct merge_item *item, uint64_t token, struct str leader)
+{
+    return item->known && token == item->token && !str_eq(leader, leader_of(item));
 }
 
 /* It was told, or something later was. */
@@ -203,10 +212,10 @@ static void add_hint(struct merge_item *item, struct mono now, unsigned node,
                      const struct merge_notice *notice)
 {
     struct hint **at = &item->hints;
-    while (*at != NULL && order(notice->token, is_end(notice->action), *at) > 0) {
+    while (*at != NULL && order(notice, *at) > 0) {
         at = &(*at)->next;
     }
-    if (*at != NULL && order(notice->token, is_end(notice->action), *at) == 0) {
+    if (*at != NULL && order(notice, *at) == 0) {
         (*at)->nodes |= (uint16_t)(1U << node);
         return;
     }
@@ -341,15 +350,20 @@ static void schedule(struct merge *news, struct merge_item *item, struct mono no
     wheel_start(&news->wheel, &item->timer, item->asked ? MONO_NEVER : at);
 }
 
+static void report_lag(const struct merge *news, const struct merge_item *item)
+{
+    if (news->hooks.lagged != NULL) {
+        news->hooks.lagged(news->hooks.arg, item->kind, item->election);
+    }
+}
+
 /* After a stall, one node's whole backlog is read before another node can confirm any of it. */
 static void overflow(const struct merge *news, struct merge_item *item, const struct hint *dropped)
 {
     if (is_end(dropped->action) && dropped->token == item->token) {
         item->resigned = dropped->token;
     }
-    if (news->hooks.lagged != NULL) {
-        news->hooks.lagged(news->hooks.arg, item->kind, item->election);
-    }
+    report_lag(news, item);
 }
 
 /* Tells what is certain by now. */
@@ -375,7 +389,10 @@ void merge_heard(struct merge *news, struct merge_now now, unsigned node, const 
 {
     assert(node < news->nodes);
     struct merge_item *item = find_or_add(news, notice->kind, notice->election);
-    if (item != NULL && !is_stale(item, notice->token, is_end(notice->action))) {
+    if (item != NULL && contradicts(item, notice->token, notice->leader)) {
+        item->ask_at = mono_min(item->ask_at, mono_add_ms(now.mono, PATIENCE_MS));
+        schedule(news, item, now.mono);
+    } else if (item != NULL && !is_stale(item, notice->token, is_end(notice->action))) {
         add_hint(item, now.mono, node, notice);
         settle(news, item, now.mono);
     }
@@ -384,15 +401,16 @@ void merge_heard(struct merge *news, struct merge_now now, unsigned node, const 
 /* --- what the quorum says --- */
 
 /* The hints in the light of who leads now (0: nobody). */
-static void judge_hints(struct merge_item *item, struct merge_now now, uint64_t token)
+static void judge_hints(struct merge_item *item, struct merge_now now, uint64_t token, struct str leader)
 {
     struct hint **at = &item->hints;
     while (*at != NULL) {
         struct hint *hint = *at;
         bool end_of_ours = is_end(hint->action) && item->known && hint->token == item->token;
         bool old = mono_sub(now.mono, hint->seen) >= UNPROVEN_MS * INT64_C(1000);
-        bool gone = (token != 0 && hint->token < token && !end_of_ours) || old;
-        hint->sure = hint->sure || (!is_end(hint->action) && hint->token == token && token != 0) ||
+        bool failed = hint->token == token && !str_eq(hint->leader, leader);
+        bool gone = (token != 0 && hint->token < token && !end_of_ours) || old || failed;
+        hint->sure = hint->sure || (!is_end(hint->action) && hint->token == token && !failed) ||
                      (end_of_ours && hint->token != token);
         if (gone && !hint->sure) {
             *at = hint->next;
@@ -421,13 +439,17 @@ static bool take_led(struct merge *news, struct merge_item *item, struct merge_n
         }
         return false;
     }
-    judge_hints(item, now, present->token);
+    judge_hints(item, now, present->token, present->leader);
     settle(news, item, now.mono);
     if (present->token < item->token) { /* older than what was told since */
         return false;
     }
     bool is_news = item->known && (present->token > item->token || !item->led);
-    if (is_news) {
+    if (contradicts(item, present->token, present->leader)) {
+        set_leader(item, present->leader);
+        item->led = true;
+        report_lag(news, item); /* observers would discard a second start of this token */
+    } else if (is_news) {
         begin(news, item, ACTION_ELECTED, present->leader, (struct str){NULL, 0}, present->token, now.wall);
     } else if (!item->known) {
         set_leader(item, present->leader);
@@ -441,7 +463,7 @@ static bool take_led(struct merge *news, struct merge_item *item, struct merge_n
 
 static void take_nobody(struct merge *news, struct merge_item *item, struct merge_now now)
 {
-    judge_hints(item, now, 0);
+    judge_hints(item, now, 0, STR(""));
     settle(news, item, now.mono);
     if (item->led) {
         end(news, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));

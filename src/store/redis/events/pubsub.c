@@ -79,7 +79,7 @@ static void on_event(void *arg, const struct election_event *event)
     if (!listen->store->closing) {
         struct election_event full = *event;
         if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
-            full.metadata = leader_metadata_cached(listen->lane, event->kind, event->election, event->token);
+            full.metadata = leader_metadata_cached(listen->lane, event);
         }
         options->on_event(options->user, listen->lane->index, &full);
     }

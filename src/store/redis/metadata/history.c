@@ -87,6 +87,12 @@ static bool tells_more(const struct election_event *a, const struct election_eve
     return knowledge(a) != knowledge(b) ? knowledge(a) > knowledge(b) : a->at.us > b->at.us;
 }
 
+/* A failed claim can have the same fencing token as another candidate's lease. */
+static bool is_same_lease(const struct election_event *a, const struct election_event *b)
+{
+    return a->token == b->token && str_eq(a->leader, b->leader);
+}
+
 static void add_event(struct redis_history *recall, unsigned node, struct election_event *event)
 {
     uint16_t bit = (uint16_t)(1U << node);
@@ -95,7 +101,7 @@ static void add_event(struct redis_history *recall, unsigned node, struct electi
     event->previous = arena_str(recall->arena, event->previous);
     for (size_t i = 0; i < recall->n_events; i++) {
         struct redis_history_event *kept = &recall->events[i];
-        if (kept->event.token == event->token && begins(kept->event.action) == begins(event->action)) {
+        if (is_same_lease(&kept->event, event) && begins(kept->event.action) == begins(event->action)) {
             kept->nodes |= bit;
             if (tells_more(event, &kept->event)) {
                 kept->event = *event;
@@ -227,15 +233,15 @@ static int in_order(const void *a, const void *b)
 }
 
 /* Whether a quorum can have held it: those that remember it, and those whose memory does not reach back so far. */
-static bool can_be(const struct redis_history *recall, uint64_t token)
+static bool can_be(const struct redis_history *recall, const struct election_event *event)
 {
     uint16_t nodes = 0;
     unsigned n = 0;
     for (size_t i = 0; i < recall->n_events; i++) {
-        nodes |= recall->events[i].event.token == token ? recall->events[i].nodes : 0;
+        nodes |= is_same_lease(&recall->events[i].event, event) ? recall->events[i].nodes : 0;
     }
     for (unsigned i = 0; i < recall->nodes; i++) {
-        n += (nodes >> i & 1) != 0 || recall->oldest[i] > token;
+        n += (nodes >> i & 1) != 0 || recall->oldest[i] > event->token;
     }
     return n >= recall->quorum;
 }
@@ -248,15 +254,15 @@ static bool was_handed_over(const struct redis_history *recall, size_t i)
            str_eq(next->previous, recall->events[i].event.leader);
 }
 
-/* Leaves what a quorum can have held; `running` is the token of who leads. */
-static void sort_out(struct redis_history *recall, uint64_t running)
+/* Leaves what a quorum can have held; `running` is the current lease. */
+static void sort_out(struct redis_history *recall, const struct election_tenure *running)
 {
     struct redis_history_event *kept = arena_alloc(recall->arena, (recall->n_events + 1) * sizeof *kept);
     size_t n = 0;
     for (size_t i = 0; i < recall->n_events; i++) {
         const struct election_event *event = &recall->events[i].event;
-        bool runs = event->token == running;
-        if (runs ? begins(event->action) : can_be(recall, event->token)) {
+        bool runs = event->token == running->token;
+        if (runs ? begins(event->action) && str_eq(event->leader, running->leader) : can_be(recall, event)) {
             kept[n++] = recall->events[i];
         }
     }
@@ -311,7 +317,7 @@ static void answer_events(struct redis_history *recall, struct wall now, struct 
 {
     struct election_info *info = &request->info;
     struct election_event end;
-    sort_out(recall, request->tenure.token);
+    sort_out(recall, &request->tenure);
     bool expired = request->tenure.leader.n == 0 && end_last(recall, now, &end);
     size_t most = ELECTION_EVENTS_KEPT - expired;
     size_t first = recall->n_events > most ? recall->n_events - most : 0;

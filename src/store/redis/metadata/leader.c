@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/map.h"
 #include "base/mem.h"
 #include "store/redis/metadata/broadcast.h"
 
@@ -11,16 +12,22 @@
 #define SLOTS_LIBRARY 16 /* an instance of libelection has one election */
 #define WAYS          4  /* slots that an election can occupy */
 #define FETCH_MS      500
-#define ANNOUNCEMENT  "metadata\t" /* followed by "HASH TOKEN TEXT" */
+#define ANNOUNCEMENT  "metadata\t" /* followed by "HASH LEASE TEXT" */
 
 struct leader_entry {
-    uint64_t hash; /* of the election */
-    uint64_t token;
+    uint64_t hash;  /* of the election */
+    uint64_t lease; /* lease_id() */
     struct mono at;
     bool fetched; /* false: only announced, so the options are unknown */
     struct kept_strategy options;
     char *text;
 };
+
+/* A failed claim can have the same fencing token as another candidate's lease. */
+static uint64_t lease_id(struct str leader, uint64_t token)
+{
+    return str_hash(leader, token);
+}
 
 static size_t slot_count(const struct redis_lane *lane)
 {
@@ -28,7 +35,7 @@ static size_t slot_count(const struct redis_lane *lane)
 }
 
 /* Returns the lease's entry, or else the oldest one, which it would replace. */
-static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint64_t token)
+static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint64_t lease)
 {
     if (lane->leaders == NULL) {
         lane->leaders = mem_zalloc(slot_count(lane) * sizeof *lane->leaders);
@@ -36,7 +43,7 @@ static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint
     struct leader_entry *set = &lane->leaders[hash % (slot_count(lane) / WAYS) * WAYS];
     struct leader_entry *oldest = set;
     for (struct leader_entry *entry = set; entry < set + WAYS; entry++) {
-        if (entry->hash == hash && entry->token == token) {
+        if (entry->hash == hash && entry->lease == lease) {
             return entry;
         }
         oldest = mono_before(entry->at, oldest->at) ? entry : oldest;
@@ -44,16 +51,16 @@ static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint
     return oldest;
 }
 
-static const struct leader_entry *find(struct redis_lane *lane, uint64_t hash, uint64_t token)
+static const struct leader_entry *find(struct redis_lane *lane, uint64_t hash, uint64_t lease)
 {
-    const struct leader_entry *entry = slot_of(lane, hash, token);
-    return entry->hash == hash && entry->token == token ? entry : NULL;
+    const struct leader_entry *entry = slot_of(lane, hash, lease);
+    return entry->hash == hash && entry->lease == lease ? entry : NULL;
 }
 
 /* Takes ownership of entry->text. */
 static void put(struct redis_lane *lane, const struct leader_entry *entry)
 {
-    struct leader_entry *slot = slot_of(lane, entry->hash, entry->token);
+    struct leader_entry *slot = slot_of(lane, entry->hash, entry->lease);
     mem_free(slot->text);
     *slot = *entry;
 }
@@ -78,10 +85,10 @@ static bool take_number(struct str *rest, uint64_t *out)
     return str_split(rest, ' ', &digits) && str_to_u64(digits, out);
 }
 
-struct str leader_metadata_cached(struct redis_lane *lane, struct str kind, struct str election,
-                                  uint64_t token)
+struct str leader_metadata_cached(struct redis_lane *lane, const struct election_event *event)
 {
-    return text_of(find(lane, redis_hash(kind, election), token));
+    return text_of(
+        find(lane, redis_hash(event->kind, event->election), lease_id(event->leader, event->token)));
 }
 
 void leader_metadata_fini(struct redis_lane *lane)
@@ -106,7 +113,8 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
     char message[METADATA_BYTES_MAX + 64];
     if (begins_lease(command)) {
         (void)snprintf(message, sizeof message, ANNOUNCEMENT "%" PRIu64 " %" PRIu64 " %.*s",
-                       redis_hash(names->kind, names->election), command->token, STR_ARG(names->metadata));
+                       redis_hash(names->kind, names->election), lease_id(names->candidate, command->token),
+                       STR_ARG(names->metadata));
         const struct str publish[] = {STR("PUBLISH"), str_of(server->lane->store->channel), str_of(message)};
         broadcast_post(server, publish, ARRAY_LENGTH(publish));
     }
@@ -119,7 +127,7 @@ bool leader_metadata_receive(struct redis_lane *lane, struct str message)
     }
     struct str rest = str_from(message.p + strlen(ANNOUNCEMENT), message.n - strlen(ANNOUNCEMENT));
     struct leader_entry entry = {.at = loop_now(lane->loop)};
-    if (take_number(&rest, &entry.hash) && take_number(&rest, &entry.token)) {
+    if (take_number(&rest, &entry.hash) && take_number(&rest, &entry.lease)) {
         entry.text = copy_text(rest);
         put(lane, &entry);
     }
@@ -170,6 +178,7 @@ static void on_reply(void *user, const struct resp_value *value)
     struct leader_entry *entry = &((struct fetch *)user)->entry;
     struct kept_strategy options;
     uint64_t token;
+    struct str leader;
     if (value->type != RESP_ARRAY || value->n != 2) {
         return;
     }
@@ -177,7 +186,8 @@ static void on_reply(void *user, const struct resp_value *value)
         kept_strategy_merge(&entry->options, &options);
     }
     struct str text = value->items[1].type == RESP_STRING ? value->items[1].str : STR("");
-    if (entry->text == NULL && take_number(&text, &token) && token == entry->token) {
+    if (entry->text == NULL && take_number(&text, &token) && str_split(&text, '\t', &leader) &&
+        lease_id(leader, token) == entry->lease) {
         entry->text = copy_text(text);
     }
 }
@@ -202,7 +212,8 @@ void leader_metadata_fill(struct redis_lane *lane, struct election_request *requ
     }
     struct mono now = loop_now(lane->loop);
     uint64_t hash = redis_hash(request->kind, request->election);
-    const struct leader_entry *entry = find(lane, hash, tenure->token);
+    uint64_t lease = lease_id(tenure->leader, tenure->token);
+    const struct leader_entry *entry = find(lane, hash, lease);
     if (entry != NULL && entry->fetched && mono_sub(now, entry->at) / 1000 < max_age_ms) {
         apply(lane, request, entry);
         done(request);
@@ -212,7 +223,7 @@ void leader_metadata_fill(struct redis_lane *lane, struct election_request *requ
     fetch->lane = lane;
     fetch->request = request;
     fetch->done = done;
-    fetch->entry = (struct leader_entry){.hash = hash, .token = tenure->token, .at = now, .fetched = true};
+    fetch->entry = (struct leader_entry){.hash = hash, .lease = lease, .at = now, .fetched = true};
     tenure->leader.p = memcpy(fetch->leader, tenure->leader.p, tenure->leader.n);
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write(&lane->store->keys, REDIS_KEY_META, request->kind, request->election, key);

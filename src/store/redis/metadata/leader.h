@@ -1,6 +1,6 @@
 /*
- * The leader's metadata. It is stored in the election's meta hash as "TOKEN TEXT", because older agents rewrite the lease keys
- * when they renew. Readers fetch it after the lease, together with the election's options, and cache both by fencing token.
+ * The leader's metadata. It is stored in the election's meta hash as "TOKEN LEADER\tTEXT", because older agents rewrite the lease keys
+ * when they renew. Readers fetch it after the lease, together with the election's options, and cache both by lease.
  */
 #ifndef EA_STORE_REDIS_METADATA_LEADER_H
 #define EA_STORE_REDIS_METADATA_LEADER_H
@@ -18,8 +18,7 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
 bool leader_metadata_receive(struct redis_lane *lane, struct str message);
 
 /* Returns the cached metadata of a lease, or an empty string. Valid until the lane handles its next reply. */
-struct str leader_metadata_cached(struct redis_lane *lane, struct str kind, struct str election,
-                                  uint64_t token);
+struct str leader_metadata_cached(struct redis_lane *lane, const struct election_event *event);
 
 /* Adds metadata and options to a completed request that names a leader, then calls `done`. The request does not fail if they
  * cannot be read. */

@@ -1,8 +1,8 @@
--- Stores the leader's metadata as "token text", if the candidate holds the lease. KEYS: tenure, meta. ARGV: candidate, token
+-- Stores the leader's metadata as "token leader\ttext", if the candidate holds the lease. KEYS: tenure, meta. ARGV: candidate, token
 -- or 0 for any, text.
 local token, holder = string.match(call('GET', KEYS[1]) or '', '^(%d+) %S+ ([^\n]*)')
 if holder == ARGV[1] and (ARGV[2] == '0' or ARGV[2] == token) then
-  local value = token .. ' ' .. ARGV[3]
+  local value = token .. ' ' .. holder .. '\t' .. ARGV[3]
   if call('HGET', KEYS[2], 'metadata') ~= value then
     call('HSET', KEYS[2], 'metadata', value)
     if call('PTTL', KEYS[2]) < 0 then

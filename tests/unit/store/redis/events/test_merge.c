@@ -20,6 +20,7 @@ struct table {
     struct wall last_at;
     struct merge_item *asked;
     unsigned questions;
+    unsigned lags;
     bool busy;
     uint64_t runs; /* the token of a tenure that was extended here, and until when it is valid */
     struct mono runs_until;
@@ -55,10 +56,17 @@ static struct mono on_runs(void *arg, struct str kind, struct str election, uint
     return token == t->runs ? t->runs_until : (struct mono){0};
 }
 
+static void on_lagged(void *arg, struct str kind, struct str election)
+{
+    struct table *t = arg;
+    t->lags++;
+}
+
 static int set_up(void **state)
 {
     struct table *t = mem_zalloc(sizeof *t);
-    const struct merge_hooks hooks = {.event = on_event, .ask = on_ask, .runs = on_runs, .arg = t};
+    const struct merge_hooks hooks = {
+        .event = on_event, .ask = on_ask, .runs = on_runs, .lagged = on_lagged, .arg = t};
     t->now = (struct merge_now){{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
     merge_init(&t->news, 3, 7, &hooks, t->now.mono);
     *state = t;
@@ -141,6 +149,39 @@ static void one_nodes_whole_story_waits_for_another_node_and_keeps_its_order(voi
         heard(t, node, ACTION_ELECTED, "C", 8);
     }
     expect(t, "elected A 5 after P; handed_over B 6 after A; resigned B 6; elected C 8 after B; ");
+}
+
+static void claims_of_one_token_by_different_candidates_are_counted_separately(void **state)
+{
+    struct table *t = *state;
+    heard(t, 0, ACTION_ELECTED, "X", 5);
+    heard(t, 1, ACTION_ELECTED, "A", 5);
+    expect(t, "");
+    heard(t, 2, ACTION_ELECTED, "A", 5);
+    expect(t, "elected A 5 after P; ");
+}
+
+static void a_read_confirms_only_the_claim_of_the_leader(void **state)
+{
+    struct table *t = *state;
+    heard(t, 0, ACTION_ELECTED, "X", 5);
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    advance_ms(t, 100);
+    answer(t, MERGE_LED, "A", 5, TERM_MS);
+    expect(t, "elected A 5 after P; ");
+}
+
+static void observers_resynchronize_when_a_reported_claim_was_undone_and_its_token_reused(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "X", 5);
+    expect(t, "elected X 5 after P; ");
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    advance_ms(t, 100);
+    answer(t, MERGE_LED, "A", 5, TERM_MS);
+    assert_int_equal(t->lags, 1);
+    heard_by_two(t, ACTION_RESIGNED, "A", 5);
+    expect(t, "resigned A 5; ");
 }
 
 static void a_grant_that_others_passed_by_is_forgotten(void **state)
@@ -393,6 +434,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(one_node_is_nobody_two_are_a_majority_and_the_third_tells_nothing_new),
         TEST(one_nodes_whole_story_waits_for_another_node_and_keeps_its_order),
+        TEST(claims_of_one_token_by_different_candidates_are_counted_separately),
+        TEST(a_read_confirms_only_the_claim_of_the_leader),
+        TEST(observers_resynchronize_when_a_reported_claim_was_undone_and_its_token_reused),
         TEST(a_grant_that_others_passed_by_is_forgotten),
         TEST(what_one_node_says_is_asked_for_after_a_moment),
         TEST(a_grant_that_the_quorum_never_confirms_is_told_to_nobody),

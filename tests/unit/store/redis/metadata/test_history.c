@@ -181,6 +181,19 @@ static void what_a_quorum_can_not_have_held_is_left_out(void **state)
     assert_string_equal(desk->shown, "elected A 10; resigned A 10; elected B 20 after A; ");
 }
 
+static void failed_claims_with_the_token_of_a_lease_are_left_out(void **state)
+{
+    struct desk *desk = *state;
+    for (unsigned node = 0; node < 3; node++) {
+        say_event(desk, "elected", node == 0 ? "X" : "A", 10, 90, "");
+        say_event(desk, "elected", node == 0 ? "Y" : "B", 20, 70, "");
+        meta_of(desk, node);
+    }
+    leads(desk, "B", 20, 5);
+    answer(desk);
+    assert_string_equal(desk->shown, "elected A 10; elected B 20 after A; ");
+}
+
 static void a_node_without_memory_may_have_held_anything(void **state)
 {
     struct desk *desk = *state;
@@ -451,6 +464,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         HOLDS(what_nodes_missed_is_filled_by_the_others_in_the_order_of_tokens),
         HOLDS(what_a_quorum_can_not_have_held_is_left_out),
+        HOLDS(failed_claims_with_the_token_of_a_lease_are_left_out),
         HOLDS(a_node_without_memory_may_have_held_anything),
         HOLDS(of_two_ends_the_one_that_somebody_caused_is_shown),
         HOLDS(what_was_handed_over_did_not_expire),
