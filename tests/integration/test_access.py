@@ -189,6 +189,8 @@ def open_long_calls(call, root, protocol, term):
 @pytest.mark.parametrize("rule, code", [(None, "UNAUTHENTICATED"), ("observer default", "DENIED")])
 def test_revocation_ends_long_lived_calls(call, root, callers, rule, code):
     opened = {protocol: open_long_calls(call, root, protocol, 60000) for protocol in PROTOCOLS}
+    for protocol, calls in opened.items():
+        calls["fast"] = call(protocol, "candidate", "Hold", election=protocol + "-fast", candidate="a", term=60000, fast_release=True).wait("elected")
     others = [call(p, "admin", "Hold", election=p + "-other", candidate="a", term=60000).wait("elected") for p in PROTOCOLS]
     callers.lines["candidate"] = callers.lines["candidate"].replace(RULES["candidate"], rule) if rule else ""
     callers.write()
@@ -197,6 +199,7 @@ def test_revocation_ends_long_lived_calls(call, root, callers, rule, code):
         assert {name: one.end() for name, one in calls.items()} == dict.fromkeys(calls, code), protocol
         path = f"/election/{protocol}"
         assert root("GET", path)["leader"] == "leader", "the lease deadline is honored"
+        assert root("GET", path + "-fast")["leader"] == "a"
         assert root("GET", path + "-drain")["leader"] == "old"
         assert root("DELETE", path, {"leader": "leader"}) == {}
         assert root("POST", path, {"candidate": "next", "term": 60000, "wait": 5000})["elected"], "revoked waiters left the queue"

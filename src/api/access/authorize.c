@@ -296,6 +296,7 @@ static void recheck(struct call *call)
     bool long_lived = call->lasts || call->on_gone != NULL || is_handover;
     enum err err = long_lived && !call->gone ? check(call, &role, &why) : EA_OK;
     if (err != EA_OK) {
+        call->aborted = true;
         call->protocol->abort(call, err, why);
         call_lost(call);
     }

@@ -50,11 +50,12 @@ struct call {
     struct mono deadline;            /* the client's; MONO_NEVER if it named none */
     uint64_t who;                    /* the caller, for its limits */
     bool gone;                       /* the client is */
-    bool lasts;                      /* it is counted as such: see quota.h */
-    bool by_path;                    /* kind and election came by the path of a URL */
-    bool streams;                    /* something was told */
-    bool dialog;                     /* over gRPC: on_message is called */
-    bool begun;                      /* a dialog: its first message has come */
+    bool aborted; /* gone because the agent ended the call; the client may still be running */
+    bool lasts;   /* it is counted as such: see quota.h */
+    bool by_path; /* kind and election came by the path of a URL */
+    bool streams; /* something was told */
+    bool dialog;  /* over gRPC: on_message is called */
+    bool begun;   /* a dialog: its first message has come */
 
     /* --- set by access/ --- */
     const char *audit_as; /* the admin's identity if the call is audited, else NULL */

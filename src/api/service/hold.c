@@ -12,7 +12,8 @@ static void on_gone(struct call *call)
     struct hold_session *session = call->state;
     /* A canceled gRPC stream may only mean that a proxy has lost the client. */
     bool closed = !call->dialog && call->ex->left;
-    hold_session_stop(session, closed || session->fast_release ? ENDING_RELEASE : ENDING_DETACH);
+    bool releases = !call->aborted && (closed || session->fast_release);
+    hold_session_stop(session, releases ? ENDING_RELEASE : ENDING_DETACH);
 }
 
 static void on_message(struct call *call, const ProtobufCMessage *message)
