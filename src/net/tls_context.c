@@ -216,7 +216,8 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
             return load_failed(error, TLS_FILE_CA, options->ca_file);
         }
         SSL_CTX_set_client_CA_list(ctx, names); /* owns the names */
-        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_CRL_CHECK);
+        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx),
+                                          X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
         (void)SSL_CTX_set_session_ticket_cb(ctx, NULL, check_ticket, NULL);
         mode = SSL_VERIFY_PEER | (options->ca_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT);
     }

@@ -101,10 +101,26 @@ def test_an_expired_certificate_is_reported_and_never_replaces_a_valid_one(secur
     wait_for(lambda: logged(agent, "cannot reload TLS files"), "the warning")
 
 
-def test_an_intermediate_ca_admits_only_its_own_clients(secure, pki):  # noqa: F811
+def issue_intermediate(pki):
     (pki / "team.ext").write_text("basicConstraints=critical,CA:true\n")
     openssl(pki, "x509 -req -in stranger.csr -CA ca.crt -CAkey ca.key -extfile team.ext -out team.crt")
     openssl(pki, "x509 -req -in client.csr -CA team.crt -CAkey stranger.key -extfile client.ext -out member.crt")
+
+
+def test_revoking_an_intermediate_ca_rejects_its_clients(secure, pki):  # noqa: F811
+    issue_intermediate(pki)
+    concatenate(pki, "chain.crt", "member.crt", "team.crt")
+    agent = secure(TLS_CLIENT_CA=concatenate(pki, "bundle", "ca.crt")).start()
+    assert status_as(agent, "chain", "client") == 200
+    (pki / "index.txt").write_text("")
+    openssl(pki, "ca -config ca.cnf -revoke team.crt")
+    openssl(pki, "ca -config ca.cnf -gencrl -crldays 1 -out ca.crl")
+    concatenate(pki, "bundle", "ca.crt", "ca.crl")
+    assert [status_as(agent, name, "client") for name in ("chain", "client")] == [0, 200]
+
+
+def test_an_intermediate_ca_admits_only_its_own_clients(secure, pki):  # noqa: F811
+    issue_intermediate(pki)
     agent = listening(secure(TLS_CLIENT_CA=pki / "team.crt"))
     wait_for(lambda: status_as(agent, "member", "client") == 200, "the intermediate's client to be admitted")
     assert status_as(agent, "client", "client") == 0
