@@ -253,6 +253,13 @@ static bool may_renew(const struct waiter *waiter)
                MONO_NEVER.us;
 }
 
+static bool has_outage(const struct waiter *waiter)
+{
+    const struct scheduler_lane *lane = waiter->lane;
+    return lane->down_checks >= OUTAGE_CHECKS &&
+           !store_shard_is_up(lane->store, lane->index, waiter->bid.kind, waiter->bid.election);
+}
+
 static void asked(struct election_request *request)
 {
     struct waiter *waiter = request->user;
@@ -280,7 +287,7 @@ static void asked(struct election_request *request)
         ask(waiter); /* somebody was quicker */
     } else if (request->err == EA_NOT_FOUND && !campaigned) {
         found_nobody(waiter);
-    } else if (request->err == EA_UNAVAILABLE && waiter->lane->down_checks < OUTAGE_CHECKS) {
+    } else if (request->err == EA_UNAVAILABLE && !has_outage(waiter)) {
         wait(waiter, soon(waiter, AGAIN_MS));
     } else {
         over(waiter, waiter->callbacks->failed);
@@ -324,7 +331,7 @@ static void check_health(struct loop *loop, struct loop_timer *timer)
     for (struct list *at = lane->waiters.next; at != &lane->waiters && lane->down_checks >= OUTAGE_CHECKS;) {
         struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_lane)->waiter;
         at = at->next;
-        if (waiter_is(waiter, WAITER_QUEUED)) {
+        if (waiter_is(waiter, WAITER_QUEUED) && has_outage(waiter)) {
             election_request_clear(waiter->request, EA_UNAVAILABLE, str_of(status.why));
             over(waiter, waiter->callbacks->failed);
         }

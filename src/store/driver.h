@@ -40,6 +40,8 @@ struct store_ops {
     void *(*settings)(const struct config *config, struct arena *arena);
     /* Validates the options for one lane, without connecting or writing. */
     enum err (*check)(const struct store_options *options, struct error *error);
+    /* NULL: the store has no shards. */
+    bool (*shard_is_up)(struct store *store, unsigned lane, struct str kind, struct str election);
     /* NULL: the store is reported as one node. */
     void (*metrics)(struct store *store, const struct store_metrics *out);
     /* NULL: the memo completes unchanged and is not stored. */

@@ -110,6 +110,12 @@ void store_status(struct store *store, struct store_status *out)
     store->ops->status(store, out);
 }
 
+bool store_shard_is_up(struct store *store, unsigned lane, struct str kind, struct str election)
+{
+    return store->ops->shard_is_up != NULL && election.n > 0 &&
+           store->ops->shard_is_up(store, lane, kind, election);
+}
+
 void store_metrics(struct store *store, const struct store_metrics *out)
 {
     if (store->ops->metrics != NULL) {

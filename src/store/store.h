@@ -118,6 +118,10 @@ void store_submit(struct store *store, unsigned lane, struct election_request *r
 /* Any thread. */
 void store_status(struct store *store, struct store_status *out);
 
+/* A sharded store is down if any shard is. True if this election's shard still works; false without shards, or if `election` is
+ * empty. On the lane's thread. */
+bool store_shard_is_up(struct store *store, unsigned lane, struct str kind, struct str election);
+
 /* Reports, in byte order of the kinds, how many elections have a leader as far as this process knows. Any thread. */
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 

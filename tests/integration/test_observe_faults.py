@@ -5,8 +5,9 @@ import subprocess
 import pytest
 
 from harness.agent import wait_for
+from harness.replicated import Endpoint
 from test_observe import campaign, events, servers  # noqa: F401
-from test_redis import on
+from test_redis import make_cluster, on
 
 pytestmark = pytest.mark.thorough
 STREAM = "/election/default/job/events"
@@ -25,6 +26,47 @@ def test_streams_end_when_the_store_stops_responding(agents, redis, events):  # 
         redis.process.send_signal(signal.SIGCONT)
     wait_for(agent.ready, "the store to recover")
     events(agent, STREAM).wait("leads job a")
+
+
+def test_a_stream_resumed_after_an_outage_reports_the_new_leader(agents, redis, events, request):  # noqa: F811
+    link = Endpoint(redis)
+    request.addfinalizer(link.stop)
+    partitioned, other = agents("partitioned", **on([link])).start(), agents("other", **on([redis])).start()
+    campaign(other, "job", "a", 60000)
+    before = events(partitioned, STREAM).wait("leads job a")
+    link.target = None
+    link.disconnect(*link.sockets)
+    wait_for(lambda: before.process.poll() == 0, "the stream to end")
+    assert other.json("PUT", "/election/job", {"leader": "b", "term": 60000})[0] == 200
+    link.target = redis
+    wait_for(partitioned.ready, "the store to recover")
+    events(partitioned, STREAM, "-H", f"Last-Event-ID: {before.ids[-1]}").wait("leads job b")
+
+
+@pytest.mark.sanitized
+@pytest.mark.parametrize("mode", ["sharding", "cluster"])
+def test_the_outage_of_one_shard_ends_only_its_own_streams(agents, servers, events, mode):  # noqa: F811
+    healthy, failing = servers(2) if mode == "sharding" else make_cluster(servers, 2)
+    healthy.call("CONFIG", "SET", "cluster-node-timeout", 600000)
+    agent = agents(**on([f"{healthy.url}?addr=127.0.0.1:{failing.port}"], REDIS_MODE=mode)).start()
+    names = [f"job{i}" for i in range(10)]
+    for name in names:
+        campaign(agent, name, "a", 60000)
+
+    def open_streams(server):
+        name = next(name for name in names if server.call("KEYS", f"*tenure*{name}*"))
+        path = f"/election/default/{name}"
+        return path, [events(agent, path + "/events").wait(f"leads {name} a"),
+                      events(agent, path + "/hold", "-d", '{"candidate": "b", "term": 60000}').wait("standing a")]
+
+    (path, kept), (_, ended) = open_streams(healthy), open_streams(failing)
+    failing.kill()
+    wait_for(lambda: all(stream.process.poll() == 0 for stream in ended), "the failed shard's streams to end")
+    kept.append(events(agent, path + "/events"))
+    assert agent.json("DELETE", path, {"leader": "a"})[0] == 200
+    wait_for(lambda: all(stream.told and stream.told[-1].get("leader") == "b" for stream in kept), "the next leader")
+    healthy.kill()
+    wait_for(lambda: kept[0].process.poll() == 0, "the stream to end when its own shard fails")
 
 
 def test_a_stalled_agent_neither_invents_expiries_nor_drops_changes_silently(agents, servers, events):  # noqa: F811

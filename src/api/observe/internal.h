@@ -120,9 +120,8 @@ struct observe {
     atomic_uint topics; /* how many; read without the lock, too */
     struct map map;     /* of topics */
     uint64_t seed;
-    struct change_id first;                /* before any change */
     struct change_id last;                 /* the newest change */
-    struct change *recent[RECENT_CHANGES]; /* by number */
+    struct change *recent[RECENT_CHANGES]; /* by number; NULL where a topic started its history */
     struct ended_tenure ended[ENDED_TENURES];
     struct loop_timer outage; /* on lane 0; runs while `store_down` */
     bool store_down;
@@ -145,8 +144,8 @@ void topic_invalidate_all(struct observe *observe);
 /* Reads a stale topic again; its observers get `lagged` and a new snapshot. On the lane's thread. */
 void topic_refresh(struct observe_lane *lane, struct topic *topic);
 
-/* Ends all streams with this error and discards all cached state. Any thread. */
-void topic_fail_all(struct observe *observe, const struct error *error);
+/* Ends streams with this error and discards their cached state, except on shards that are up. On lane 0. */
+void topic_fail_unavailable(struct observe *observe, const struct error *error);
 
 /* --- snapshot.c --- */
 

@@ -51,7 +51,9 @@ void observe_elections(struct call *call)
     if (err == EA_OK && atomic_load(&api->draining)) {
         err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     }
-    if (err == EA_OK) {
+    struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    if (err == EA_OK &&
+        !store_shard_is_up(call->lane->store, call->lane->index, kind, str_of(in->election))) {
         err = check_store(api, &error); /* a cached leader may be out of date */
     }
     if (err != EA_OK) {
@@ -68,7 +70,6 @@ void observe_elections(struct call *call)
     call->state = observer;
     call->on_gone = gone;
     exchange_patience(call->ex, CALL_PATIENCE_MS);
-    struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
     subscribers_add(topic_join(&api->observe->lanes[call->lane->index], kind, str_of(in->election)),
                     observer);
 }
@@ -83,13 +84,23 @@ void observe_reauthorize(struct observe *observe, const struct api_lane *lane)
     subscribers_reauthorize(&observe->lanes[lane->index]);
 }
 
+static void catch_up(struct observe *observe)
+{
+    if (observe->missed_events) {
+        observe->missed_events = false;
+        topic_invalidate_all(observe);
+    }
+}
+
 static void on_outage(struct loop *loop, struct loop_timer *timer)
 {
     struct observe *observe = CONTAINER_OF(timer, struct observe, outage);
     struct error error = ERROR_NONE;
     observe->store_down = false;
     if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
-        topic_fail_all(observe, &error);
+        topic_fail_unavailable(observe, &error);
+        catch_up(observe);
+        observe_store_changed(observe); /* restarts the timer, because more shards may fail */
     }
 }
 
@@ -99,14 +110,11 @@ void observe_store_changed(struct observe *observe)
     bool down = check_store(observe->api, NULL) != EA_OK;
     if (!down) {
         loop_timer_stop(loop, &observe->outage);
+        catch_up(observe);
     } else if (!observe->store_down) {
         loop_timer_start(loop, &observe->outage, mono_add_ms(loop_now(loop), OUTAGE_GRACE_MS));
     }
     observe->store_down = down;
-    if (!down && observe->missed_events) {
-        observe->missed_events = false;
-        topic_invalidate_all(observe);
-    }
 }
 
 void observe_lagged(struct observe *observe, struct str kind, struct str election)
@@ -131,8 +139,7 @@ struct observe *observe_new(struct api *api)
     observe->outage.fire = on_outage;
     observe->seed = rng_next(rng);
     /* Numbers of two agents, or of two lives of one, do not meet. */
-    observe->first.number = 1 + (rng_next(rng) >> 16);
-    observe->last = observe->first;
+    observe->last.number = 1 + (rng_next(rng) >> 16);
     map_init(&observe->map);
     for (unsigned i = 0; i < n; i++) {
         subscribers_lane_init(&observe->lanes[i], observe, &api->lanes[i]);

@@ -87,13 +87,12 @@ static bool resume(struct observe_lane *lane, const struct topic *topic, const s
         return false;
     }
     const struct change *at = observe->recent[seen.number % RECENT_CHANGES];
-    struct change_id there = at != NULL && at->id.number == seen.number ? at->id : observe->first;
-    if (there.number != seen.number || there.token != seen.token) {
+    if (seen.token != (at != NULL ? at->id.token : 0)) {
         return false; /* another agent's, or from before the start */
     }
     for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
         struct change *change = observe->recent[i % RECENT_CHANGES];
-        if (topic_has(topic, change->kind, change->election) &&
+        if (change != NULL && topic_has(topic, change->kind, change->election) &&
             subscribers_wants(observer, change->kind, change->election)) {
             change_use(change);
             add_part(lane, change);

@@ -36,6 +36,25 @@ static struct topic *find(const struct observe *observe, struct str kind, struct
     return NULL;
 }
 
+/* Takes the next change number, and returns its empty slot among the recent changes. */
+static struct change **advance(struct observe *observe, uint64_t token)
+{
+    observe->last = (struct change_id){token, observe->last.number + 1};
+    struct change **slot = &observe->recent[observe->last.number % RECENT_CHANGES];
+    if (*slot != NULL) {
+        change_drop(*slot);
+        *slot = NULL;
+    }
+    return slot;
+}
+
+/* The topic may have changed unnoticed until now, so no stream may resume from an earlier ID. */
+static void start_history(struct observe *observe, struct topic *topic)
+{
+    (void)advance(observe, 0);
+    topic->since = observe->last.number;
+}
+
 static struct topic *add(struct observe *observe, struct str kind, struct str election)
 {
     struct topic *topic = mem_zalloc(sizeof *topic + kind.n + election.n);
@@ -45,7 +64,7 @@ static struct topic *add(struct observe *observe, struct str kind, struct str el
     }
     topic->kind = str_from(topic->bytes, kind.n);
     topic->election = str_from(topic->bytes + kind.n, election.n);
-    topic->since = observe->last.number;
+    start_history(observe, topic);
     list_init(&topic->groups);
     standings_init(&topic->standings, observe->seed);
     map_add(&observe->map, &topic->node, hash_of(observe, kind, election));
@@ -95,15 +114,19 @@ struct failure {
 static void fail_visited(struct map_node *node, void *arg)
 {
     const struct failure *failure = arg;
-    fail(failure->observe, CONTAINER_OF(node, struct topic, node), failure->error);
+    struct topic *topic = CONTAINER_OF(node, struct topic, node);
+    if (!store_shard_is_up(failure->observe->api->options.store, 0, topic->kind, topic->election)) {
+        fail(failure->observe, topic, failure->error);
+    }
 }
 
-void topic_fail_all(struct observe *observe, const struct error *error)
+void topic_fail_unavailable(struct observe *observe, const struct error *error)
 {
+    uint64_t cursor = 0;
     lock(observe);
-    for (uint64_t cursor = 0; observe->map.nodes > 0;) {
+    do {
         cursor = map_scan(&observe->map, cursor, fail_visited, &(struct failure){observe, error});
-    }
+    } while (cursor != 0);
     unlock(observe);
 }
 
@@ -156,8 +179,8 @@ void topic_invalidate(struct observe *observe, struct str kind, struct str elect
 
 static struct change *remember(struct observe *observe, const struct election_event *event)
 {
-    observe->last = (struct change_id){event->token, observe->last.number + 1};
-    struct change *change = change_new(&(struct change_words){
+    struct change **slot = advance(observe, event->token);
+    *slot = change_new(&(struct change_words){
         .action = election_action_word(event->action),
         .at = event->at,
         .kind = event->kind,
@@ -168,12 +191,7 @@ static struct change *remember(struct observe *observe, const struct election_ev
         .token = event->token,
         .id = observe->last,
     });
-    struct change **place = &observe->recent[change->id.number % RECENT_CHANGES];
-    if (*place != NULL) {
-        change_drop(*place);
-    }
-    *place = change;
-    return change;
+    return *slot;
 }
 
 /* *change is written for the first topic to which it is news. */
@@ -397,7 +415,7 @@ void topic_refresh(struct observe_lane *lane, struct topic *topic)
     }
     topic->stale = false;
     topic->state = TOPIC_READING;
-    topic->since = observe->last.number + 1; /* no stream may resume across the gap */
+    start_history(observe, topic);
     topic->reads++;
     standings_fini(&topic->standings);
     standings_init(&topic->standings, observe->seed);

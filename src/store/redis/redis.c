@@ -120,6 +120,13 @@ static void say(struct store *store, unsigned lane, struct str kind, struct str 
     }
 }
 
+static bool shard_is_up(struct store *store, unsigned index, struct str kind, struct str election)
+{
+    struct redis_store *self = redis_of(store);
+    struct redis_lane *lane = &self->lanes[index];
+    return self->groups > 1 && lane->open && !self->closing && group_of(lane, kind, election)->is_up;
+}
+
 static void status(struct store *store, struct store_status *out)
 {
     health_status(redis_of(store), out);
@@ -580,6 +587,7 @@ const struct store_ops store_redis_ops = {
     .check = check_options,
     .submit = submit,
     .status = status,
+    .shard_is_up = shard_is_up,
     .count = count,
     .close = close_store,
     .memo = redis_memo,

@@ -30,7 +30,7 @@ class Events:
                 self.told.append(event)
 
     def words(self):
-        return [" ".join(x for x in (e["action"], e["election"], e["leader"]) if x) for e in list(self.told)]
+        return [" ".join(x for x in (e["action"], e.get("election"), e["leader"]) if x) for e in list(self.told)]
 
     def wait(self, *words):
         wait_for(lambda: len(self.told) >= len(words), f"{words}, got {self.words()}")
