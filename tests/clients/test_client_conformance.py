@@ -58,6 +58,30 @@ def test_keeps_leading_through_responses_that_are_not_rejections(rig):
     assert {request.path for request in rig.proxy.requests} == {rig.PATH}
 
 
+def test_renews_after_a_suspend_that_is_shorter_than_the_lease(rig, language):
+    leader = rig.leader(**fake_clock(language))
+    wait_for(lambda: rig.journal.read_text().count("\n") > 3, "the work to run while the renewal timer is set")
+    leader.query("jump_clock 0 360000")
+    wait_for(lambda: leader.query()["remaining"] > 360000, "a renewal")
+    assert not leader.all("canceled")
+
+
+def test_lookups_do_not_share_connections_with_the_lease(rig):
+    """Concurrent lookups fill a pool. If its connections died silently, each would cost the leader a renewal timeout."""
+    peers = []
+
+    def record(exchange):
+        peers.append(exchange.connection)
+        forward(exchange)
+
+    leader = rig.leader()
+    rig.proxy.default = record
+    leader.send("leader")
+    leader.expect("leader")
+    leader.close()
+    assert peers[0] is not peers[-1]
+
+
 def test_skips_endpoints_that_are_down_or_in_standby(rig):
     standby = rig.new_agent(DEFAULT_STATE="standby").start()
     leader = rig.leader(f"127.0.0.1:{free_port()}", standby, rig.agent)
@@ -193,6 +217,14 @@ def test_close_releases_a_grant_that_is_in_flight(rig):
     wait_for(rig.lease, "the grant")
     candidate.close()
     rig.rival_wins()
+
+
+def test_close_during_backoff_releases_a_grant_whose_response_was_lost(rig):
+    rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))] + [replace(502, "")] * 100
+    candidate = rig.candidate()
+    candidate.logs("request to agent failed")
+    candidate.close()
+    wait_for(lambda: not rig.lease(), "the release")
 
 
 @with_asyncio

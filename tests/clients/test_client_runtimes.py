@@ -7,8 +7,8 @@ from harness import sdk
 from harness.program import SEED
 
 PRELUDE = """
-import asyncio, contextvars, os, sys, threading, time
-from election_agent import AsyncElection, Election
+import asyncio, contextvars, logging, os, sys, threading, time
+from election_agent import AsyncElection, ConfigError, Election
 election = Election("job", term=600)
 """
 PYTHON = {
@@ -49,6 +49,18 @@ PYTHON = {
                 raise OSError("cleanup failed")
         election.run(work)
         assert tokens[0] < tokens[1]
+    """,
+    "a failing log handler does not affect the election": """
+        logger = logging.Logger("failing")
+        logger.addHandler(logging.Handler())  # emit() raises NotImplementedError
+        assert Election("job", term=600, logger=logger).run(lambda lease: "result") == "result"
+    """,
+    "metadata that is not text is rejected": """
+        try:
+            Election("job", metadata=b"10.0.0.1:80")
+            sys.exit("no error")
+        except ConfigError as error:
+            assert "metadata" in str(error)
     """,
     "asyncio.run lets background work clean up before it resigns": """
         variable, seen = contextvars.ContextVar("variable"), []

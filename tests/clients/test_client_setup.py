@@ -1,4 +1,5 @@
 """Options, names, TLS and bearer tokens in the client libraries."""
+import codecs
 import re
 import signal
 import urllib.parse
@@ -85,6 +86,12 @@ def test_the_agent_certificate_is_verified(rig, pki):
     url = rig.secure_agent(pki)
     fails(rig.candidate(url), "auth", "certif")
     fails(rig.candidate(url.replace("localhost", "127.0.0.1"), ca_file=pki / "ca.crt"), "auth", "127.0.0.1")
+
+
+def test_a_ca_file_from_a_windows_editor_is_accepted(rig, pki, tmp_path):
+    file = tmp_path / "ca.pem"
+    file.write_bytes(codecs.BOM_UTF8 + (pki / "ca.crt").read_bytes().replace(b"\n", b"\r\n") + b"\r\n")
+    rig.leader(rig.secure_agent(pki), ca_file=file)
 
 
 def test_mutual_tls_with_a_bound_candidate_name(rig, pki, tmp_path):

@@ -86,7 +86,9 @@ func (c *candidate) campaign(ctx context.Context) (int64, error) {
 			return 0, err
 		default:
 			if delay := c.failed(err); delay > 0 {
-				sleep(ctx.Done(), delay)
+				if !sleep(ctx.Done(), delay) {
+					c.withdraw()
+				}
 				since = time.Now()
 			}
 		}
@@ -123,7 +125,7 @@ func (c *candidate) poll(ctx context.Context, waited time.Duration) (reply, erro
 	return r, err
 }
 
-// withdraw releases a lease that may have been granted just as the campaign was canceled.
+// withdraw releases a lease that may have been granted to a canceled or failed campaign.
 func (c *candidate) withdraw() {
 	if !c.opts.ExactName { // a late request could end the next process's lease
 		_ = c.release(fields{"leader": c.name})
@@ -189,15 +191,18 @@ func (c *candidate) maintain(lease *Lease) (stop func()) {
 }
 
 func (c *candidate) keepRenewing(ctx context.Context, lease *Lease) {
-	var backoff time.Duration
-	for sleep(ctx.Done(), max(backoff, c.opts.Term/3-lease.age())) && lease.Remaining() > 0 {
+	for ctx.Err() == nil && lease.Remaining() > 0 {
+		if due := c.opts.Term/3 - lease.age(); due > 0 {
+			sleep(ctx.Done(), min(due, tick))
+			continue
+		}
 		switch err := c.renew(ctx, lease); {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, ErrLost):
 			lease.revoke(ErrLost)
 		case err != nil:
-			backoff = c.failed(err)
+			sleep(ctx.Done(), c.failed(err))
 		}
 	}
 }

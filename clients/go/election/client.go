@@ -80,6 +80,13 @@ func newClient(election string, opts *Options) (*client, error) {
 	return c, nil
 }
 
+// clone returns a client with the same settings and its own connections.
+func (c *client) clone() *client {
+	other := &client{urls: c.urls, transport: c.transport.Clone(), loadBearer: c.loadBearer}
+	other.bearer.Store(c.bearer.Load())
+	return other
+}
+
 // skip moves on from the given endpoint, unless a concurrent request has already done so.
 func (c *client) skip(index int64) {
 	c.current.CompareAndSwap(index, (index+1)%int64(len(c.urls)))

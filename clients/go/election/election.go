@@ -52,8 +52,9 @@ type Leader struct {
 
 // An Election is a candidate in one election. It is safe for concurrent use.
 type Election struct {
-	opts   Options
-	client *client
+	opts    Options
+	client  *client
+	lookups *client // separate, so that renewals never wait on a pool of dead connections
 
 	mu      sync.Mutex
 	closed  bool
@@ -70,7 +71,7 @@ func New(name string, opts Options) (*Election, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	return &Election{opts: opts, client: client}, nil
+	return &Election{opts: opts, client: client, lookups: client.clone()}, nil
 }
 
 // Run calls work on this goroutine each time this process becomes the leader. When leadership
@@ -150,14 +151,16 @@ func (e *Election) IsLeader() bool {
 // Leader requests the current leader from an agent. It returns [ErrNoLeader] if there is none.
 func (e *Election) Leader(ctx context.Context) (Leader, error) {
 	var failures []error
-	for range e.client.urls {
-		r, err := e.client.call(ctx, http.MethodGet, nil, lookupTimeout)
+	for range e.lookups.urls {
+		index := e.lookups.current.Load()
+		r, err := e.lookups.call(ctx, http.MethodGet, nil, lookupTimeout)
 		switch {
 		case err == nil:
 			return Leader{Name: r.Leader, FencingToken: r.Token, Metadata: r.Metadata}, nil
 		case errors.Is(err, ErrLost):
 			return Leader{}, ErrNoLeader
 		case !errors.Is(err, ErrUnavailable):
+			e.lookups.skip(index) // ctx may always end before a frozen agent times out
 			return Leader{}, err
 		}
 		failures = append(failures, err)
@@ -169,6 +172,7 @@ func (e *Election) Leader(ctx context.Context) (Leader, error) {
 // It may be called more than once, but not from the work itself, which should return instead.
 func (e *Election) Close() error {
 	defer e.client.transport.CloseIdleConnections()
+	defer e.lookups.transport.CloseIdleConnections()
 	e.mu.Lock()
 	e.closed = true
 	c := e.running

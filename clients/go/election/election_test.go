@@ -3,6 +3,7 @@ package election
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"runtime"
 	"testing"
@@ -63,6 +64,28 @@ func TestStartIsExclusiveAndCloseIsFinal(t *testing.T) {
 	if err := errors.Join(e.Close(), <-result, <-e.Start(nil)); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestLeaderFailsOverDespiteShortDeadlines(t *testing.T) {
+	agent := connect(t).opts.Endpoints[0]
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	e, err := New(t.Name(), Options{Endpoints: []string{frozen.Addr().String(), agent}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for timeout := 10 * time.Millisecond; timeout < lookupTimeout; timeout += timeout / 2 {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		_, err = e.Leader(ctx)
+		cancel()
+		if errors.Is(err, ErrNoLeader) {
+			return
+		}
+	}
+	t.Errorf("Leader() = %v, want ErrNoLeader", err)
 }
 
 func TestLateRenewalDoesNotReviveTheLease(t *testing.T) {

@@ -1,6 +1,7 @@
 package election
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"time"
 )
+
+const byteOrderMark = "\ufeff"
 
 // Options configures an [Election]. Every field is optional.
 type Options struct {
@@ -118,7 +121,7 @@ func (o *Options) loadTLS() (*tls.Config, error) {
 		return nil, fmt.Errorf("cannot read CAFile: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
+	if !roots.AppendCertsFromPEM(bytes.TrimPrefix(pem, []byte(byteOrderMark))) {
 		return nil, fmt.Errorf("no PEM certificate in CAFile %q", o.CAFile)
 	}
 	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, nil
@@ -135,7 +138,7 @@ func (o *Options) loadBearer() (string, error) {
 	} else if token == "" {
 		return "", nil
 	}
-	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
+	token = strings.TrimSpace(strings.TrimPrefix(token, byteOrderMark))
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r < '!' || r > '~' }) {
 		return "", fmt.Errorf("%s must contain one token of printable ASCII characters", source)
 	}

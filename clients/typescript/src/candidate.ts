@@ -4,7 +4,7 @@ import type { Client, Reply } from './client'
 import { AuthError, ConfigError, messageOf, NotLeaderError, UnavailableError } from './errors'
 import { Lease, type Work } from './lease'
 import type { Config } from './options'
-import { onAbort, sleep, startStopwatch } from './timing'
+import { onAbort, sleep, startStopwatch, TICK_MS } from './timing'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const WAIT_MARGIN_MS = 5000
@@ -71,7 +71,7 @@ export class Candidate {
         if (rejected && !this.#accepted) throw error
         const delayMs = this.#failed(error)
         if (delayMs > 0) {
-          await sleep(delayMs, this.stop)
+          if (!(await sleep(delayMs, this.stop))) return this.#withdraw()
           waited = startStopwatch()
         }
       }
@@ -106,7 +106,7 @@ export class Candidate {
     throw new UnavailableError('campaign returned early; the agent may be in standby')
   }
 
-  /** Releases a lease that may have been granted just as the campaign was canceled. */
+  /** Releases a lease that may have been granted to a canceled or failed campaign. */
   async #withdraw(): Promise<undefined> {
     // With an exact name, a late request could end the next process's lease.
     if (!this.config.exactName) await this.#release().catch(() => undefined)
@@ -156,14 +156,14 @@ export class Candidate {
   }
 
   async #keepRenewing(lease: Lease, done: AbortSignal): Promise<void> {
-    let backoffMs = 0
-    while (await sleep(Math.max(backoffMs, this.config.termMs / 3 - lease.age()), done)) {
-      if (lease.remaining() === 0) return
+    while (!done.aborted && lease.remaining() > 0) {
+      const dueMs = this.config.termMs / 3 - lease.age()
       try {
-        await this.#renew(lease, done)
+        if (dueMs > 0) await sleep(Math.min(dueMs, TICK_MS), done)
+        else await this.#renew(lease, done)
       } catch (error) {
         if (error instanceof NotLeaderError) lease.revoke('lost')
-        else if (!done.aborted) backoffMs = this.#failed(error)
+        else if (!done.aborted) await sleep(this.#failed(error), done)
       }
     }
   }

@@ -18,6 +18,7 @@ export interface Leader {
 export class Election {
   readonly #config: Config
   readonly #client: Client
+  readonly #lookups: Client // separate, so that renewals never wait on a pool of dead connections
   #closed = false
   #running?: { candidate: Candidate; stop: AbortController; finished: AbortSignal }
 
@@ -30,6 +31,7 @@ export class Election {
   constructor(election: string, options: ElectionOptions = {}) {
     this.#config = resolveOptions(election, options)
     this.#client = new Client(this.#config)
+    this.#lookups = new Client(this.#config)
   }
 
   /**
@@ -78,7 +80,7 @@ export class Election {
     const failures: string[] = []
     while (failures.length < this.#config.endpoints.length) {
       try {
-        const reply = await this.#client.call({ method: 'GET', timeoutMs: LOOKUP_TIMEOUT_MS })
+        const reply = await this.#lookups.call({ method: 'GET', timeoutMs: LOOKUP_TIMEOUT_MS })
         return { name: reply.leader, fencingToken: reply.token, metadata: reply.metadata }
       } catch (error) {
         if (error instanceof NotLeaderError) return undefined
@@ -101,5 +103,6 @@ export class Election {
       await sleep(termMs + (endpoints.length + 1) * resignTimeoutMs, this.#running.finished)
     }
     this.#client.close()
+    this.#lookups.close()
   }
 }

@@ -1,8 +1,5 @@
 import { ElectionError } from './errors'
-import { sleep, startStopwatch, type Stopwatch } from './timing'
-
-// Timers stop during suspend, so the clocks are read at least this often.
-const TICK_MS = 250
+import { sleep, startStopwatch, type Stopwatch, TICK_MS } from './timing'
 
 /** The function that only the leader runs. It must settle once `lease.signal` is aborted. */
 export type Work<T> = (lease: Lease) => T | PromiseLike<T>

@@ -1,6 +1,9 @@
 import os from 'node:os'
 import { setTimeout } from 'node:timers/promises'
 
+// Timers stop during suspend, so the clocks are read at least this often.
+export const TICK_MS = 250
+
 /** Returns the milliseconds that have elapsed since it was started. */
 export type Stopwatch = () => number
 

@@ -1,5 +1,8 @@
 import electionagent.client.Election;
 import java.time.Duration;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.logging.Logger;
 
 /** Interrupts, background failures and close() from the work. Usage: java -ea Lifecycle URL */
 final class Lifecycle {
@@ -30,6 +33,40 @@ final class Lifecycle {
         Thread.sleep(10);
       }
     }
+    assert election.leader().isEmpty();
+
+    closeWaitsForCleanup(builder.build(), true);
+
+    Logger failing = Logger.getLogger("electionagent.client");
+    failing.setFilter(entry -> {
+      if (entry.getMessage().startsWith("stepping down")) {
+        throw new IllegalStateException("logging failed");
+      }
+      return false;
+    });
+    closeWaitsForCleanup(builder.build(), false);
+    failing.setFilter(null);
+  }
+
+  static void closeWaitsForCleanup(Election election, boolean interrupted) throws Exception {
+    var started = new CountDownLatch(1);
+    var heldDuringCleanup = new AtomicBoolean();
+    election.start(lease -> {
+      try {
+        started.countDown();
+        Thread.sleep(Long.MAX_VALUE);
+      } finally {
+        Thread.sleep(100);
+        heldDuringCleanup.set(election.leader().isPresent());
+      }
+    });
+    started.await();
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
+    election.close();
+    assert Thread.interrupted() == interrupted;
+    assert heldDuringCleanup.get() : "close() did not wait for the work; interrupted=" + interrupted;
     assert election.leader().isEmpty();
   }
 }

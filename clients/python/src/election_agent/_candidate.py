@@ -59,7 +59,9 @@ class Candidate:
 
     def log(self, level: int, message: str, **fields: object) -> None:
         details = "".join(f" {key}={value!r}" for key, value in fields.items())
-        self._config.logger.log(level, "%s: election=%r%s", message, self._config.label, details)
+        logger, label = self._config.logger, self._config.label
+        with suppress(Exception):  # a failing handler must not stop renewals or the watchdog
+            logger.log(level, "%s: election=%r%s", message, label, details)
 
     def _new_name(self) -> str:
         # The agent treats requests with the same name as one candidate.
@@ -75,11 +77,11 @@ class Candidate:
             except ElectionError as error:
                 if not self._accepted and isinstance(error, (AuthError, ConfigError)):
                     raise
-                if self.stop.is_set:
-                    self._withdraw()
-                elif delay := self._failed(error):
+                if not self.stop.is_set and (delay := self._failed(error)):
                     self.stop.wait(delay)
                     since = Stopwatch()
+                if self.stop.is_set:
+                    self._withdraw()
                 continue
             except (KeyboardInterrupt, SystemExit):
                 self._withdraw()
@@ -112,7 +114,7 @@ class Candidate:
         return reply
 
     def _withdraw(self) -> None:
-        """Release a lease that may have been granted just as the campaign was canceled."""
+        """Release a lease that may have been granted to a canceled or failed campaign."""
         if not self._config.exact_name:  # a late request could end the next process's lease
             with suppress(ElectionError):
                 self._client.call("DELETE", {"leader": self._name}, self._config.resign_timeout)

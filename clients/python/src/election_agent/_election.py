@@ -89,6 +89,8 @@ class BaseElection:
         }
         if grace is not None:
             milliseconds("grace", grace, low=0.001, high=term / 3)
+        if not isinstance(metadata, str):
+            raise ConfigError(f"metadata: must be a string, got {type(metadata).__name__}")
         if exact_name and not name:
             raise ConfigError("exact_name requires a name")
         tls = load_tls(ssl_context, ca_file)

@@ -89,6 +89,15 @@ final class Candidate {
 
   /** Returns the fencing token once elected. */
   private long campaign() throws InterruptedException {
+    try {
+      return pollUntilElected();
+    } catch (InterruptedException e) {
+      withdraw();
+      throw e;
+    }
+  }
+
+  private long pollUntilElected() throws InterruptedException {
     Stopwatch since = config.clocks.start();
     String leader = "";
     while (true) {
@@ -102,9 +111,6 @@ final class Candidate {
           leader = reply.string("leader");
           config.log(INFO, "waiting for leadership", "leader", leader);
         }
-      } catch (InterruptedException e) {
-        withdraw();
-        throw e;
       } catch (ElectionException e) {
         if (!accepted && (e instanceof ConfigException || e instanceof AuthException)) {
           throw e;
@@ -138,7 +144,7 @@ final class Candidate {
     return reply;
   }
 
-  /** Releases a lease that may have been granted just as the campaign was canceled. */
+  /** Releases a lease that may have been granted to a canceled or failed campaign. */
   private void withdraw() throws InterruptedException {
     if (config.exactName) {
       return; // a late request could end the next process's lease
@@ -229,8 +235,14 @@ final class Candidate {
     long backoff = 0;
     while (!lease.remaining().isZero()) {
       try {
-        Thread.sleep(Math.max(backoff, config.termMillis / 3 - lease.ageMillis()));
-        renew(lease);
+        long due = config.termMillis / 3 - lease.ageMillis();
+        if (due > 0) {
+          backoff = 0;
+          Thread.sleep(Math.min(due, Lease.TICK_MILLIS));
+        } else {
+          Thread.sleep(backoff);
+          renew(lease);
+        }
       } catch (NotLeaderException e) {
         lease.revoke(CancelReason.LOST);
       } catch (ElectionException e) {

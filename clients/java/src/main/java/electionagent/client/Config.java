@@ -2,6 +2,7 @@ package electionagent.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.lang.System.Logger;
 import java.net.InetAddress;
@@ -21,6 +22,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
@@ -73,11 +75,19 @@ final class Config {
   }
 
   void log(Logger.Level level, String message) {
-    logger.log(level, () -> message + ": election=" + label);
+    write(level, () -> message + ": election=" + label);
   }
 
   void log(Logger.Level level, String message, String key, Object value) {
-    logger.log(level, () -> message + ": election=" + label + " " + key + "=" + value);
+    write(level, () -> message + ": election=" + label + " " + key + "=" + value);
+  }
+
+  private void write(Logger.Level level, Supplier<String> line) {
+    try {
+      logger.log(level, line);
+    } catch (RuntimeException ignored) {
+      // A failing logger must not stop renewals, or cause a resignation while the work runs.
+    }
   }
 
   /** Returns the bearer token, which is empty if there is none. */
@@ -86,15 +96,18 @@ final class Config {
       return bearer.isEmpty() ? "" : checkedToken("bearer", bearer);
     }
     try {
-      String text = new String(Files.readAllBytes(bearerFile), UTF_8);
-      return checkedToken("bearerFile \"" + bearerFile + "\"", text);
+      return checkedToken("bearerFile \"" + bearerFile + "\"", readText(bearerFile));
     } catch (IOException e) {
       throw new ConfigException("cannot read bearerFile: " + e, e);
     }
   }
 
+  private static String readText(Path file) throws IOException {
+    return new String(Files.readAllBytes(file), UTF_8).replace("\ufeff", ""); // byte order mark
+  }
+
   private static String checkedToken(String option, String text) {
-    String token = text.replace("\ufeff", "").strip(); // byte order mark
+    String token = text.strip();
     require(
         token.matches("[!-~]+"), option + ": must contain one token of printable ASCII characters");
     return token;
@@ -112,7 +125,8 @@ final class Config {
   }
 
   private static SSLContext trusting(Path caFile) {
-    try (var in = Files.newInputStream(caFile)) {
+    try {
+      var in = new ByteArrayInputStream(readText(caFile).getBytes(UTF_8));
       var roots = KeyStore.getInstance(KeyStore.getDefaultType());
       roots.load(null, null);
       for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(in)) {

@@ -34,12 +34,14 @@ public final class Election implements AutoCloseable {
 
   private final Config config;
   private final Client client;
+  private final Client lookups; // separate, so renewals never wait on a pool of dead connections
   private volatile Candidate candidate;
   private boolean closed;
 
   private Election(Config config) {
     this.config = config;
     this.client = new Client(config);
+    this.lookups = new Client(config);
   }
 
   /** Returns a builder for the election with the name that all candidates share. */
@@ -103,7 +105,7 @@ public final class Election implements AutoCloseable {
     var failures = new ArrayList<String>();
     while (failures.size() < config.urls.size()) {
       try {
-        Reply reply = client.call("GET", Map.of(), LOOKUP_TIMEOUT_MILLIS);
+        Reply reply = lookups.call("GET", Map.of(), LOOKUP_TIMEOUT_MILLIS);
         return Optional.of(
             new Leader(reply.string("leader"), reply.number("token"), reply.string("metadata")));
       } catch (NotLeaderException e) {
@@ -123,9 +125,14 @@ public final class Election implements AutoCloseable {
     }
     if (candidate != null) {
       candidate.stop();
+      // Callers often restore the interrupt status just before try-with-resources calls close().
+      boolean interrupted = Thread.interrupted();
       try {
         candidate.awaitStop();
       } catch (InterruptedException e) {
+        interrupted = true;
+      }
+      if (interrupted) {
         Thread.currentThread().interrupt();
       }
     }

@@ -8,7 +8,7 @@ import java.util.concurrent.CompletableFuture;
 /** One period of leadership. This class is thread-safe. */
 public final class Lease {
   // Timers stop during suspend, so the clocks are read at least this often.
-  private static final long TICK_MILLIS = 250;
+  static final long TICK_MILLIS = 250;
 
   private final long fencingToken;
   private final long graceMillis;
