@@ -104,6 +104,12 @@ class SidecarWorkload(Workload):
                 pass  # starting, stopping, or no leader is known
             time.sleep(0.1)
 
+    def has_worked(self, lease, since):
+        """The sidecar's example script must agree."""
+        leader = self.candidates[self.key_of(lease) - 1]
+        env = sdk.environment(POD_NAME=leader.name, ELECTOR_GET_URL=f"http://127.0.0.1:{leader.port}/")
+        return super().has_worked(lease, since) and subprocess.run(["sh", ROOT / "examples/elector/i-lead.sh"], env=env).returncode == 0
+
     def key_of(self, lease):
         return 1 + [lease["leader"].startswith(candidate.name) for candidate in self.candidates].index(True)
 
@@ -120,6 +126,7 @@ CLIENTS = {
     "hold": (Workload, lambda c: [
         "env", f"PYTHONPATH={ROOT}/examples/python", sys.executable, "-Bc", f"import hold; hold.TERM_MS = {TERM_MS}; hold.main()", c.name, c.election,
         *c.endpoints.replace("https://", "").split(",")]),
+    "http-hold": (Workload, lambda c: [sys.executable, ROOT / "tests/production/http_hold_worker.py", c.name, c.election, TERM_MS]),
     # It takes a single URL, so it avoids the agent that will be partitioned.
     "shell": (Workload, lambda c: [
         "env", f"AGENT={c.endpoints.split(',')[1]}", f"CANDIDATE={c.name}", *REPEAT, ROOT / "examples/shell/only-leader.sh", c.election, TERM_MS, "--",
