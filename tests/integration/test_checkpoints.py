@@ -36,6 +36,14 @@ def test_a_checkpoint_that_cannot_be_written_is_not_acknowledged(agent):
     wait_for(lambda: write(agent, "done")[0] == 200, "the store to recover")
 
 
+def test_a_write_that_a_newer_leader_overtook_on_redis_is_not_acknowledged(agents, redis):
+    agent = agents(**on([redis])).start()
+    token = int(campaign(agent, "job", "a", 60000)[1]["token"])
+    redis.call("SET", "ela/info/checkpoint/default/job", f"{token + 1} 1 newer")
+    assert write(agent, "stale")[0] in (409, 412)
+    assert read(agent) == "newer"
+
+
 @pytest.mark.parametrize("layout", ["flat", "kind"])
 def test_a_read_restores_the_checkpoint_on_a_redis_node_that_lost_it(agents, servers, layout):
     key = "ela/info/checkpoint/default/job"

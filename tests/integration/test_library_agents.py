@@ -1,4 +1,5 @@
 """libelection at agents: what it does when they go, and that an election is the same one however its nodes get there."""
+import hashlib
 import random
 import subprocess
 
@@ -49,6 +50,17 @@ def test_a_leader_goes_on_at_another_agent_with_its_token(pair_of_agents, node, 
              "extensions at the other agent")
     assert a.ask("leader?", "leader ") == f"leader 1 {token}"
     assert a.find("over") is None and b.find("start") is None
+
+
+def test_a_rejected_bearer_token_is_tried_at_the_next_agent(agents, redis, node, tmp_path):
+    urls = []
+    for token in "old", "rotated":
+        rules = tmp_path / f"{token}.rules"
+        rules.write_text(f"{hashlib.sha256(token.encode()).hexdigest()} candidate *\n")
+        urls.append(agents(token, DRIVER="redis", REDIS_URLS=redis.url, AUTH_TOKENS_FILE=rules).start().url)
+    a = node(",".join(urls), "a", token="rotated", ttl=60000)
+    a.wait("start")
+    assert not any("HTTP 401" in text for _, text in a.lines)
 
 
 def test_nodes_that_go_directly_and_by_an_agent_stand_for_one_election(pair_of_agents, redis, node):
