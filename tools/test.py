@@ -31,6 +31,8 @@ CORES = max(2, os.cpu_count() or 2)
 JOBS_MAX = 18
 # Ordinary Python tests spend most of their time waiting, so several share a core.
 JOBS_PER_CORE = {"release": 4, "asan": 3, "tsan": 2}
+# Thorough tests run compilers, JVMs and browsers, which would starve each other for seconds.
+THOROUGH_JOBS_PER_CORE = 2
 
 BUILDS: dict[str, dict[str, Any]] = {
     "release": {"dir": "build", "cc": "cc", "options": ["-Dbuildtype=release", "-Ddebug=true"]},
@@ -177,7 +179,7 @@ def passes(name: str, pattern: str | None, part: str, chaos: bool) -> dict[str, 
         return lambda: run_pytest(name, pattern, what, *arguments, part=part)
 
     suites = ["tests", "--ignore=tests/chaos"]
-    jobs = min(JOBS_MAX, CORES * JOBS_PER_CORE[name])
+    jobs = min(JOBS_MAX, CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE))
     result: dict[str, list[Callable[[], Tally]]] = {
         "parallel": [lambda: run_units(name, pattern, part), python("parallel", *suites, "-m", "not timed", "-n", str(jobs))],
         "timed": [python("timed", *suites, "-m", "timed", "-n", str(min(JOBS_MAX, CORES)))],

@@ -98,7 +98,8 @@ def test_mutual_tls_with_a_bound_candidate_name(rig, pki, tmp_path):
     (tmp_path / "rules").write_text("cert:worker-1 candidate *\n")
     url = rig.secure_agent(pki, TLS_CLIENT_CA=pki / "ca.crt", AUTH_TOKENS_FILE=tmp_path / "rules", AUTH_BIND_CANDIDATE="true")
     fails(rig.candidate(url, ca_file=pki / "ca.crt"), "auth", "certificate")
-    leader = rig.leader(url, ca_file=pki / "ca.crt", identity=pki / "worker", name="worker-1", exact_name=1)
+    # A cold JVM's first handshake can time out. With an exact name, the client then waits for that grant to expire.
+    leader = rig.leader(url, ca_file=pki / "ca.crt", identity=pki / "worker", name="worker-1", exact_name=1, term=20000)
     leader.close()
     leader.send("leader")
     assert "name" not in leader.expect("leader")
