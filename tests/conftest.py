@@ -18,7 +18,7 @@ ONCE = {"test_checkout", "test_container", "test_hangs", "test_history", "test_k
 # Only these start programs with several threads.
 THREADS = {"test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions",
-           "test_access", "test_checkpoints", "test_scheduler"}
+           "test_access", "test_checkpoints", "test_scheduler", "test_postgres", "test_postgres_clients"}
 
 QUARANTINE_MAX = 5
 HANGS_S = 300

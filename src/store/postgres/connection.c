@@ -15,17 +15,18 @@
 #include "base/mem.h"
 
 #define RESPONSE_MS    3000
-#define CLOSE_WAIT_MS  200
+#define CLOSE_WAIT_MS  2500 /* longer than the default connect_timeout */
 #define OLDEST_VERSION 130000
 
 #define CONNECT_FAILED "cannot connect to PostgreSQL"
 #define QUERY_FAILED   "PostgreSQL query failed"
 
-/* PQconnectStart() blocks on DNS and never moves past a silent host, so a detached thread makes a blocking attempt. */
+/* PQconnectStart() blocks on DNS and never moves past a silent host, so a thread makes a blocking attempt. */
 struct pg_attempt {
     atomic_uint references; /* the connection and the thread */
     int fd;                 /* readable once `conn` is set */
-    PGconn *_Atomic conn;
+    pthread_t thread;
+    PGconn *conn;
     char url[];
 };
 
@@ -54,14 +55,30 @@ static void *connect_blocking(void *arg)
 /* Returns 0 or an errno. The thread takes no signals. */
 static int start_thread(struct pg_attempt *attempt)
 {
-    pthread_t thread;
     sigset_t all;
     sigset_t before;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int failed = pthread_create(&thread, NULL, connect_blocking, attempt);
+    int failed = pthread_create(&attempt->thread, NULL, connect_blocking, attempt);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return failed != 0 ? failed : pthread_detach(thread);
+    return failed;
+}
+
+/* Takes the result of the attempt, or abandons it after `wait_ms`. The thread is joined because it releases its OpenSSL state as it
+ * exits, which must not race with the exit handlers of the process. */
+static void end_attempt(struct pg_connection *c, int wait_ms)
+{
+    struct pg_attempt *attempt = c->attempt;
+    struct pollfd done = {.fd = attempt->fd, .events = POLLIN};
+    if (TEMP_FAILURE_RETRY(poll(&done, 1, wait_ms)) == 1) {
+        (void)pthread_join(attempt->thread, NULL);
+        c->conn = attempt->conn;
+        attempt->conn = NULL;
+    } else {
+        (void)pthread_detach(attempt->thread);
+    }
+    release(attempt);
+    c->attempt = NULL;
 }
 
 /* --- descriptors --- */
@@ -105,11 +122,7 @@ void pg_close(struct pg_connection *c)
     unwatch(c);
     loop_timer_stop(c->loop, &c->timeout);
     if (c->attempt != NULL) {
-        /* Only at shutdown. Let a running handshake finish before exit handlers tear down OpenSSL under it. */
-        (void)poll(&(struct pollfd){.fd = c->attempt->fd, .events = POLLIN}, 1, CLOSE_WAIT_MS);
-        libpq.finish(atomic_exchange(&c->attempt->conn, NULL));
-        release(c->attempt);
-        c->attempt = NULL;
+        end_attempt(c, CLOSE_WAIT_MS); /* only at shutdown */
     }
     while (c->n_results > 0) {
         libpq.clear(c->results[--c->n_results]);
@@ -255,9 +268,7 @@ static void on_connected(uv_poll_t *handle, int status, int events)
     struct pg_connection *c = handle->data;
     loop_enter(c->loop);
     unwatch(c);
-    c->conn = atomic_exchange(&c->attempt->conn, NULL);
-    release(c->attempt);
-    c->attempt = NULL;
+    end_attempt(c, 0);
     if (libpq.status(c->conn) != CONNECTION_OK || libpq.setnonblocking(c->conn, 1) != 0) {
         fail(c, CONNECT_FAILED, libpq.errorMessage(c->conn));
         return;
