@@ -54,3 +54,10 @@ def interrupt(number: int, _frame: object) -> None:
         tell(group, signal.SIGINT)  # pytest tells where it was, and ends its servers
         tell(group, signal.SIGCONT)
     raise SystemExit(128 + number)
+
+
+def handle_signals() -> None:
+    """Background jobs and nohup ignore signals that the tests send. Steps would inherit that, but they do not inherit a handler."""
+    signal.signal(signal.SIGINT, interrupt)
+    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
+        signal.signal(number, (lambda *_: None) if signal.getsignal(number) == signal.SIG_IGN else interrupt)

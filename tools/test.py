@@ -18,13 +18,12 @@ import json
 import os
 import random
 import re
-import signal
 import sys
 import time
 from collections.abc import Callable
 from typing import Any
 
-from steps import ROOT, interrupt, run
+from steps import ROOT, handle_signals, run
 
 PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
@@ -221,11 +220,7 @@ def main():
     options = parser.parse_args()
     wanted = options.only or (["lint", *BUILDS] if options.all or options.rest else ["lint", "release"])
     quick = not options.all and not options.rest and not options.only
-    # A shell's background job inherits an ignored SIGINT, and would hand it on to the programs that tests interrupt.
-    signal.signal(signal.SIGINT, interrupt)
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, interrupt)
+    handle_signals()
 
     total = Tally()
     began = time.monotonic()

@@ -2,6 +2,7 @@
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import sys
 
@@ -46,3 +47,11 @@ def test_a_quarantined_test_counts_as_skipped(tmp_path):
 @pytest.mark.parametrize("ci, summary", [("", "0 passed, 0 failed, 1 skipped"), ("true", "0 passed, 1 failed, 0 skipped")])
 def test_a_missing_server_fails_only_in_ci(tmp_path, ci, summary):
     assert run_suite(tmp_path, "import pytest\ndef test_it(): pytest.skip('redis is not installed')\n", CI=ci) == summary
+
+
+@pytest.mark.parametrize("name", ["HUP", "QUIT"])
+def test_a_signal_that_the_runner_ignores_still_reaches_its_steps(name):
+    step = f"kill -{name} $PPID; ulimit -c 0; kill -{name} $$"
+    script = f"import steps; steps.handle_signals(); print(steps.run(['sh', '-c', {step!r}]).returncode)"
+    output = subprocess.check_output(["env", f"--ignore-signal={name}", sys.executable, "-B", "-c", script], cwd=TESTS.parent / "tools")
+    assert int(output) == -signal.Signals[f"SIG{name}"]
