@@ -11,6 +11,7 @@
 #include "base/flight.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 
 extern char **environ;
 
@@ -156,5 +157,5 @@ int agent_program(int argc, char **argv, const struct agent_seams *seams)
         }
         return puts("the configuration is valid") < 0 ? err_exit(EA_IO) : 0;
     }
-    return serve(config, &start);
+    return thread_safe_exit(serve(config, &start));
 }

@@ -19,6 +19,7 @@ base_lib = static_library(
     'stamp.c',
     'sm.c',
     'str.c',
+    'thread.c',
     'wheel.c',
   ),
   include_directories: src_inc,

@@ -4,10 +4,11 @@
 #include <unistd.h>
 
 #include "base/fd.h"
+#include "base/thread.h"
 #include "electctl/command.h"
 
 int main(int argc, char **argv)
 {
     (void)fd_hold_standard();
-    return command_main(argc, argv, environ);
+    return thread_safe_exit(command_main(argc, argv, environ));
 }

@@ -2,6 +2,7 @@
 import concurrent.futures
 import json
 import os
+import socket
 import subprocess
 
 import pytest
@@ -28,6 +29,13 @@ def job_runs(store, *options, **env):
 def findings(store, *options):
     done = electctl("doctor", "--store", store, "-o", "json", *options)
     return "\n".join(f"{f['grade']}: {f['text']}" for f in json.loads(done.stdout)["findings"] if f["about"] == "postgres")
+
+
+def test_electctl_exits_while_connecting():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        store = f"postgres://app@127.0.0.1:{silent.getsockname()[1]}/app?connect_timeout=600"
+        done = electctl("run", "--store", store, "--wait", "0", "backup", "--", "echo", "ran")
+    assert (done.returncode, done.stdout) == (69, ""), done.stderr
 
 
 def test_once_per_from_short_lived_processes(url, prefix):  # noqa: F811

@@ -13,6 +13,7 @@
 
 #include "base/fd.h"
 #include "base/mem.h"
+#include "base/thread.h"
 
 #define RESPONSE_MS    3000
 #define CLOSE_WAIT_MS  2500 /* longer than the default connect_timeout */
@@ -75,7 +76,7 @@ static void end_attempt(struct pg_connection *c, int wait_ms)
         c->conn = attempt->conn;
         attempt->conn = NULL;
     } else {
-        (void)pthread_detach(attempt->thread);
+        thread_abandon(attempt->thread);
     }
     release(attempt);
     c->attempt = NULL;

@@ -18,6 +18,7 @@ foreach name : [
   'slab',
   'sm',
   'str',
+  'thread',
   'wheel',
 ]
   test(
