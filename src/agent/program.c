@@ -101,6 +101,9 @@ static int serve(struct config *config, struct start *start)
     }
     agent_run(agent);
     agent_free(agent);
+    if (thread_any_abandoned()) {
+        _exit(0);
+    }
     return 0;
 }
 
@@ -157,5 +160,5 @@ int agent_program(int argc, char **argv, const struct agent_seams *seams)
         }
         return puts("the configuration is valid") < 0 ? err_exit(EA_IO) : 0;
     }
-    return thread_safe_exit(serve(config, &start));
+    return serve(config, &start);
 }

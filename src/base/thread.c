@@ -1,9 +1,6 @@
 #include "base/thread.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdio.h>
-#include <unistd.h>
 
 static atomic_bool abandoned;
 
@@ -13,11 +10,7 @@ void thread_abandon(pthread_t thread)
     (void)pthread_detach(thread);
 }
 
-int thread_safe_exit(int status)
+bool thread_any_abandoned(void)
 {
-    if (atomic_load(&abandoned)) {
-        (void)fflush(stdout);
-        _exit(status);
-    }
-    return status;
+    return atomic_load(&abandoned);
 }

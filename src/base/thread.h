@@ -7,11 +7,12 @@
 #define EA_BASE_THREAD_H
 
 #include <pthread.h>
+#include <stdbool.h>
 
 /* Detaches a thread that cannot be interrupted and may outlive main(). */
 void thread_abandon(pthread_t thread);
 
-/* For the end of main(). Returns `status`, or exits with it and skips all exit handlers if a thread was abandoned. */
-int thread_safe_exit(int status);
+/* If true, a program should end with _exit(). */
+bool thread_any_abandoned(void);
 
 #endif

@@ -1,6 +1,7 @@
 /*
  * electctl: elections from the command line.
  */
+#include <stdio.h>
 #include <unistd.h>
 
 #include "base/fd.h"
@@ -10,5 +11,10 @@
 int main(int argc, char **argv)
 {
     (void)fd_hold_standard();
-    return thread_safe_exit(command_main(argc, argv, environ));
+    int status = command_main(argc, argv, environ);
+    if (thread_any_abandoned()) {
+        (void)fflush(stdout);
+        _exit(status);
+    }
+    return status;
 }

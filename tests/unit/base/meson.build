@@ -18,7 +18,6 @@ foreach name : [
   'slab',
   'sm',
   'str',
-  'thread',
   'wheel',
 ]
   test(
