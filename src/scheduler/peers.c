@@ -155,8 +155,10 @@ static bool record(struct scheduler *scheduler, const struct plea *plea, struct 
     struct remotes *table = plea->named ? &scheduler->remote_handovers : &scheduler->remote_waiters;
     const struct waiter *local = queue_find(first, plea->candidate);
     (void)remote_remove(table, plea->kind, plea->election, STR(""), plea->named ? UINT64_MAX : plea->token);
-    if (plea->named ? first != NULL && first->hands_over
-                    : local != NULL && local->work->announced >= plea->token) {
+    /* A namesake that outranks every waiter here is at another agent. */
+    bool is_echo =
+        local != NULL && local->work->announced >= plea->token && first->place.priority <= plea->priority;
+    if (plea->named ? first != NULL && first->hands_over : is_echo) {
         return false;
     }
     remote_put(table, plea, now);
