@@ -238,6 +238,7 @@ struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
     turn.named = waiter->chosen || waiter->hands_over;
     waiter->offer = 0;
     waiter->named = turn.offer != 0 ? waiter->named : waiter->chosen;
+    waiter->work->takes_handover = turn.offer != 0 && waiter->named;
     waiter->free = false;
     waiter->chosen = false;
     uv_mutex_unlock(&scheduler->lock);
@@ -359,7 +360,6 @@ bool queue_return_grant(struct waiter *waiter, uint64_t token)
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
     bool is_free = waiter->work->counted != token;
-    waiter->work->returned = is_free ? token : 0;
     uv_mutex_unlock(&scheduler->lock);
     return is_free;
 }

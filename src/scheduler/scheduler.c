@@ -93,23 +93,20 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 }
 
 /*
- * A lease won for a client that has left is resigned. If the client has called again meanwhile, exactly one of two things must
- * happen: the new call reports the lease and it stays, or it is resigned and the new call campaigns for another. Calls at other
- * agents change the lease's version, which makes the store reject the resignation.
+ * A lease won for a client that has left is resigned, unless another call has reported it. If the resignation is already in flight,
+ * or the other call is at another agent, that call has changed the lease's version and the store rejects the resignation.
  */
-bool scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
+void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
     uint64_t token = request->tenure.token;
-    bool stays = true;
     if (atomic_load_explicit(&scheduler->waiting, memory_order_relaxed) == 0) {
-        return true;
+        return;
     }
     uv_mutex_lock(&scheduler->lock);
     struct line_place *gone = line_first(&scheduler->gone, request->kind, request->election);
     for (; gone != NULL; gone = line_next(gone)) {
         struct waiter_work *work = CONTAINER_OF(gone, struct waiter_work, gone);
         if (str_eq(work->waiter->bid.candidate, request->candidate)) {
-            stays = stays && work->returned != token;
             work->counted = token;
         }
     }
@@ -119,7 +116,6 @@ bool scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
         at->work->counted = str_eq(at->bid.candidate, request->candidate) ? token : at->work->counted;
     }
     uv_mutex_unlock(&scheduler->lock);
-    return stays;
 }
 
 /* --- Queries --- */

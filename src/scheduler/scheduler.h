@@ -37,9 +37,8 @@ void scheduler_message(struct scheduler *scheduler, struct str text);
  * MONO_NEVER, unless it is being drained or a handover to another candidate is in progress. */
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now);
-/* Call before reporting an existing lease (request->tenure) to its holder. False: an abandoned call of the same candidate is
- * already resigning that lease. */
-bool scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
+/* Call before reporting an existing lease (request->tenure) to its holder. Abandoned calls of that candidate then keep it. */
+void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
 
 /* Whether request->candidate waits at this agent or, if that is empty, whether anyone does. */
 bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request);

@@ -146,12 +146,13 @@ static void given_back(struct election_request *request)
     over(waiter, waiter->callbacks->left);
 }
 
-/* Nobody is there to hear of it. What the candidate had before stays: somebody else may rely on it. And what was handed
- * over is its candidate's, whoever asked for it. */
+/* Resigns a lease whose client has left. A lease that the candidate already had, or that was handed over to it, stays: the candidate
+ * may be working under it, or under the token that it replaced, through another call. */
 static void give_back(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
-    if (request->renewed || waiter->hands_over || !queue_return_grant(waiter, request->tenure.token)) {
+    if (request->renewed || waiter->hands_over || waiter->work->takes_handover ||
+        !queue_return_grant(waiter, request->tenure.token)) {
         over(waiter, waiter->callbacks->left);
         return;
     }
@@ -170,13 +171,6 @@ static void settle(struct loop *loop, struct loop_task *task)
     } else {
         over(waiter, waiter->callbacks->elected);
     }
-}
-
-/* Its candidate leads already, by what an old call of it is giving back. */
-static bool is_returned(const struct waiter *waiter)
-{
-    const struct election_request *request = waiter->request;
-    return request->renewed && !waiter->leaving && !scheduler_keep_grant(scheduler_of(waiter), request);
 }
 
 static void won(struct waiter *waiter)
@@ -268,12 +262,10 @@ static void asked(struct election_request *request)
     bool is_ours = request->err == EA_OK && str_eq(request->tenure.leader, request->candidate);
     answered(waiter);
     if (request->err == EA_OK && campaigned && request->elected && !(waiter->exclusive && request->renewed)) {
-        if (is_returned(waiter)) {
-            request->past = request->tenure.token;
-            submit(waiter, OP_CAMPAIGN, asked);
-        } else {
-            won(waiter);
+        if (request->renewed && !waiter->leaving) {
+            scheduler_keep_grant(scheduler_of(waiter), request);
         }
+        won(waiter);
     } else if (is_ours && (took || waiter->hands_over)) {
         won(waiter);
     } else if (waiter->leaving) {

@@ -71,12 +71,12 @@ struct waiter_work {
     struct loop_task task;
     unsigned turns;
     bool proposed_options;
+    bool takes_handover; /* its last operation claims a lease that was handed over to it by name */
 
     /* Protected by the scheduler's lock: */
     struct list of_lane;           /* in scheduler_lane.waiters */
     struct line_place gone;        /* in scheduler.gone */
     uint64_t counted;              /* a lease that was reported to another call of this candidate */
-    uint64_t returned;             /* a lease that is being resigned */
     uint64_t announced;            /* the lease during which other agents last heard of this waiter */
     bool repeats;                  /* announce it again */
     struct tenure_version offered; /* the condition of waiter.offer */

@@ -252,14 +252,11 @@ static bool is_grant(const struct election_request *request)
     return (request->op == OP_CAMPAIGN && request->elected) || request->op == OP_HANDOVER;
 }
 
-/* Its candidate leads already, by what an old call of it, whose client has gone, is giving back: see scheduler_keep_grant(). */
-static bool is_returned(const struct election_call *state)
+/* Whether the response may be the first to tell the candidate of a lease that another call won. */
+static bool reveals_lease(const struct election_request *request)
 {
-    const struct election_request *request = &state->request;
-    bool counts = (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
-                  (request->op == OP_EXTEND && request->token == 0); /* else it knew of the tenure before */
-    return request->err == EA_OK && counts &&
-           !scheduler_keep_grant(state->call->lane->api->scheduler, request);
+    return (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
+           (request->op == OP_EXTEND && request->token == 0);
 }
 
 static struct scheduler_lane *scheduler_lane_of(const struct election_call *state)
@@ -307,15 +304,10 @@ static bool find_successor(struct election_call *state)
 static void decided(struct election_request *request)
 {
     struct election_call *state = request->user;
-    if (is_returned(state)) {
-        if (request->op == OP_CAMPAIGN) {
-            request->past = request->tenure.token;
-            submit(state, loop_now(state->call->ex->loop));
-            return;
-        }
-        request->err = EA_NOT_FOUND;
-    }
     if (request->err == EA_OK) {
+        if (reveals_lease(request)) {
+            scheduler_keep_grant(state->call->lane->api->scheduler, request);
+        }
         bool is_seen = state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
         if (request->op == OP_HANDOVER && !is_seen) {
             succession_handed_over(scheduler_lane_of(state), request);

@@ -221,35 +221,18 @@ static struct election_request *giving_back(struct fixture *fx, uint64_t token)
     return request;
 }
 
-static void nobody_is_told_of_what_is_being_given_back(void **state)
+/* Another agent may have reported that lease, so it must not be replaced. The renewal makes the store reject the resignation. */
+static void a_lease_that_is_being_given_back_is_renewed_and_not_replaced(void **state)
 {
     struct fixture *fx = *state;
     struct election_request *resigns = giving_back(fx, 7);
-    struct fake_exchange *waits = wait_for(fx, "a", 1, 60000);
-    adopt(fx, asked(fx, OP_CAMPAIGN, "a"), 7);
-    assert_false(waits->finished);
-    struct election_request *request = asked(fx, OP_CAMPAIGN, "a");
-    assert_int_equal(request->past, 7);
-    decide(fx, request, "a", 8, 10000);
-    assert_elected(waits, "a", 8);
+    for (int wait_ms = 0; wait_ms <= 60000; wait_ms += 60000) {
+        struct fake_exchange *again = wait_for(fx, "a", 1, wait_ms);
+        adopt(fx, asked(fx, OP_CAMPAIGN, "a"), 7);
+        assert_elected(again, "a", 7);
+        assert_int_equal(fx->store.n, 0);
+    }
     fixture_decide(resigns, EA_NOT_FOUND);
-    /* The same for who does not wait, and for who extends whatever it has. */
-    resigns = giving_back(fx, 9);
-    struct fake_exchange *asks = wait_for(fx, "a", 1, 0);
-    struct fake_exchange *extends =
-        rest_call(fx, HTTP_PATCH, "/election/default/e", "{\"leader\":\"a\",\"term\":10000}");
-    adopt(fx, asked(fx, OP_CAMPAIGN, "a"), 9);
-    adopt(fx, asked(fx, OP_EXTEND, "a"), 9);
-    assert_int_equal(extends->status, 404);
-    request = asked(fx, OP_CAMPAIGN, "a");
-    assert_int_equal(request->past, 9);
-    decide(fx, request, "a", 10, 10000);
-    assert_elected(asks, "a", 10);
-    fixture_decide(resigns, EA_NOT_FOUND);
-    /* When all that is over the name keeps what it has. */
-    asks = wait_for(fx, "a", 1, 0);
-    adopt(fx, asked(fx, OP_CAMPAIGN, "a"), 10);
-    assert_elected(asks, "a", 10);
 }
 
 static void what_the_next_call_was_told_of_is_not_given_back(void **state)
@@ -454,7 +437,7 @@ int main(void)
         TEST(who_leaves_is_forgotten_and_the_next_is_called),
         TEST(what_nobody_is_there_to_hear_of_is_given_back),
         TEST(what_the_candidate_had_before_is_not_given_back),
-        TEST(nobody_is_told_of_what_is_being_given_back),
+        TEST(a_lease_that_is_being_given_back_is_renewed_and_not_replaced),
         TEST(what_the_next_call_was_told_of_is_not_given_back),
         TEST(who_has_waited_long_enough_passes_nobody),
         TEST(a_store_that_cannot_decide_is_asked_again),
