@@ -164,8 +164,13 @@ def make_cluster(servers, count=3, *options, spares=0):
         node.call("CLUSTER", "SET-CONFIG-EPOCH", i + 1)
     for node in nodes[1:]:
         nodes[0].call("CLUSTER", "MEET", "127.0.0.1", node.port)
-    wait_for(lambda: all("cluster_state:ok" in node.call("CLUSTER", "INFO") and
-                         f"cluster_known_nodes:{len(nodes)}" in node.call("CLUSTER", "INFO") for node in nodes), "the cluster", 30)
+
+    def has_joined(node):
+        """Without full coverage, the state is `ok` before a server has learned the slots of the others."""
+        expected = {"cluster_state:ok", f"cluster_known_nodes:{len(nodes)}", "cluster_slots_assigned:16384"}
+        return expected <= set(node.call("CLUSTER", "INFO").split()) and "handshake" not in node.call("CLUSTER", "NODES")
+
+    wait_for(lambda: all(map(has_joined, nodes)), "the cluster", 30)
     for master, spare in zip(nodes, nodes[count:]):
         spare.call("CLUSTER", "REPLICATE", master.call("CLUSTER", "MYID"))
     wait_for(lambda: all("master_link_status:up" in spare.call("INFO", "replication") for spare in nodes[count:]), "the replicas", 30)

@@ -192,9 +192,10 @@ def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers):  # n
     nodes = make_cluster(servers, 3)
     agents("first", **on([nodes[0]], REDIS_MODE="cluster")).start().stop()  # of a fresh deployment every server would be searched for keys
     nodes[2].pause()  # owns a third of the slots, but not the first, and accepts connections all the same
-    agent = agents(**on([nodes[0]], REDIS_MODE="cluster", REDIS_OPERATION_TIMEOUT="10s")).spawn()
+    agent = agents(**on([nodes[0]], REDIS_MODE="cluster", REDIS_OPERATION_TIMEOUT="60s")).spawn()
     wait_for(lambda: says(agent, "node is ready"), "the first slot's server")
-    status, answer = agent.json("GET", "/elections")
+    # The operation timeout ends both a list request and the wait for the paused server, so an agent with a short one is asked.
+    status, answer = agents("impatient", **on([nodes[0]], REDIS_MODE="cluster")).start().json("GET", "/elections")
     assert status == 412 and "still scanning Redis" in answer["message"]
     assert not agent.ready()
     nodes[2].go_on()

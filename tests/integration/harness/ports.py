@@ -7,8 +7,9 @@ import itertools
 import os
 import socket
 
-BLOCK = 400
-BLOCKS = range(10000, 32400, BLOCK)  # below the kernel's ephemeral ports
+BLOCK = 250
+# A Redis Cluster server also listens 10000 ports higher. That port must be outside all blocks and below the kernel's ephemeral ports.
+BLOCKS = range(10000, 20000, BLOCK)
 
 
 @functools.cache

@@ -89,12 +89,11 @@ class Server:
             port = free_port()
             if "--cluster-enabled" not in self.options:
                 return port
-            if port < 55000:
-                try:
-                    with socket.create_server(("127.0.0.1", port + 10000)):
-                        return port
-                except OSError:
-                    continue
+            try:
+                with socket.create_server(("127.0.0.1", port + 10000)):
+                    return port
+            except OSError:
+                continue
 
     @property
     def url(self):
