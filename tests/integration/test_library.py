@@ -224,8 +224,8 @@ def test_close_abandons_what_does_not_return(servers, node):
     a = node(servers(1), "a", ignore=700 * SLOW, close=100)
     a.wait("start")
     assert a.ask("close", "closed") == "closed 9 9 leader 0"
-    assert a.find("returns") is None
     a.wait("stopped")  # all the same
+    assert a.find("closed")[0] < a.find("returns")[0]
 
 
 @pytest.mark.parametrize("loop", [0, 1])

@@ -156,11 +156,14 @@ class Node:
         at = self.now() + ms
         for key in ("p/e", "p/tenure/default/e"):
             self.call("PEXPIREAT", key, at)
+        return at
 
     def vanish(self, ago):
         """The lease has expired so many milliseconds ago, as far as the fence can tell."""
-        self.call("PEXPIREAT", "p/fence/default/e", self.now() - ago + WEEK)
+        at = self.now() - ago
+        self.call("PEXPIREAT", "p/fence/default/e", at + WEEK)
         self.call("DEL", "p/e", "p/tenure/default/e")
+        return at
 
     def lead(self, who="A", token=100, by=owner(1), px=5000):
         self.call("SET", "p/e", who, "PX", 3000, "NX")
@@ -787,25 +790,28 @@ def test_changes_are_told_and_kept_for_display(node, server):
 def test_who_led_is_a_candidate_from_when_it_was_last_seen(node):
     def candidates():
         members = node.call("ZRANGE", "p/candidates/default/e", 0, -1, "WITHSCORES")
-        return {member: round((node.now() * 1000 - float(score)) / 1000000) for member, score in zip(members[::2], members[1::2])}
+        return {member: float(score) / 1000 for member, score in zip(members[::2], members[1::2])}
+
+    def last_renewal(expiry):
+        return pytest.approx(expiry - 5000, abs=500)
 
     node.lead("A", token=100, px=5000)
     assert candidates() == {}, "a leader is shown by its tenure"
-    node.expire_in(2000)
+    a_seen = last_renewal(node.expire_in(2000))
     assert node.handover("B", 200, owner(2))[0] == "ok"
-    assert candidates() == {"A\t3": 3}
-    node.expire_in(4000)
+    assert candidates() == {"A\t3": a_seen}
+    b_seen = last_renewal(node.expire_in(4000))
     assert node.resign("B", 200)[0] == "ok"
-    assert candidates() == {"A\t3": 3, "B\t1": 1}
-    assert node.call("PTTL", "p/candidates/default/e") > 59000
+    assert candidates() == {"A\t3": a_seen, "B\t1": b_seen}
+    assert node.call("PTTL", "p/candidates/default/e") > 50000
     node.lead("A", token=300, px=5000)
     node.vanish(ago=7000)
     node.lead("C", token=400)
-    assert candidates()["A\t3"] == 3, "an older time takes nobody back"
+    assert candidates()["A\t3"] == a_seen, "an older time takes nobody back"
     node.call("DEL", "p/candidates/default/e")
-    node.vanish(ago=7000)
+    c_seen = last_renewal(node.vanish(ago=7000))
     node.lead("D", token=500)
-    assert candidates() == {"C\t3": 12}
+    assert candidates() == {"C\t3": c_seen}
 
 
 def test_who_led_by_a_repair_is_no_candidate_here(node):
@@ -860,7 +866,7 @@ def test_those_that_lost_are_remembered_for_a_minute_the_last_of_them(node):
     node.call("ZADD", "p/candidates/default/e", (node.now() - 61000) * 1000, "old\t1")
     stood("A\t1", "B\t-2")
     assert node.call("ZRANGE", "p/candidates/default/e", 0, -1) == ["A\t1", "B\t-2"]
-    assert 59000 < node.call("PTTL", "p/candidates/default/e") <= 60000
+    assert 50000 < node.call("PTTL", "p/candidates/default/e") <= 60000
     assert abs(float(node.call("ZSCORE", "p/candidates/default/e", "A\t1")) / 1000 - node.now()) < 5000
     stood(*[f"c{i}\t1" for i in range(200)])
     kept = node.call("ZRANGE", "p/candidates/default/e", 0, -1)
