@@ -92,6 +92,18 @@ static void what_was_promised_since_is_not_given_back(void **state)
     expect_nobody(&get, EA_NOT_FOUND);
 }
 
+static void a_renewal_without_a_token_invalidates_an_earlier_version(void **state)
+{
+    struct bench *b = *state;
+    struct answer won = bench_campaign(b, "e", "A", 60000);
+    struct answer renewed = bench_extend(b, "e", "A", 60000, 0);
+    expect_leader(&renewed, EA_OK, "A", won.tenure.token);
+    struct answer answer = give_back(b, &won);
+    expect_nobody(&answer, EA_NOT_FOUND);
+    struct answer get = bench_get(b, "e");
+    expect_leader(&get, EA_OK, "A", won.tenure.token);
+}
+
 static void what_nobody_else_was_told_of_is_given_back(void **state)
 {
     struct bench *b = *state;
@@ -117,6 +129,7 @@ struct suite suite_resign(void)
         BENCH_TEST(another_candidate_cannot_resign_for_the_leader),
         BENCH_TEST(a_late_or_repeated_resignation_never_ends_a_newer_tenure),
         BENCH_TEST(what_was_promised_since_is_not_given_back),
+        BENCH_TEST(a_renewal_without_a_token_invalidates_an_earlier_version),
         BENCH_TEST(what_nobody_else_was_told_of_is_given_back),
     };
     return (struct suite){tests, ARRAY_LENGTH(tests)};
