@@ -7,6 +7,7 @@
  *                                                         by=agent (URLS are agents), token (for them),
  *                                                         start (what on_start returns at once), ignore (on_start
  *                                                         goes on for so long after the end), stop (on_stop's time),
+ *                                                         poll (how often on_start checks that it leads),
  *                                                         inside=1 (calls close and free in callbacks), loop=1,
  *                                                         stall (the logger stands still once at a line with this word)
  *     leader?  stats  html  events  down  close  quit  fork
@@ -30,6 +31,7 @@ static struct election *election;
 static long start_returns = -1;
 static long ignore_ms;
 static long stop_ms;
+static int poll_ms = 1000;
 static bool inside;
 static bool idle;
 static char stall_at[64];
@@ -73,10 +75,15 @@ static int on_start(void *user, struct election_context *context)
         return (int)start_returns;
     }
     struct pollfd fd = {.fd = election_context_fd(context), .events = POLLIN};
-    while (!election_context_is_over(context)) {
-        (void)poll(&fd, 1, 1000);
+    /* The clock is read before each check, so that a scheduling delay cannot make the leadership look longer. */
+    long long led_at = 0;
+    long long checked_at = now_us();
+    while (poll(&fd, 1, poll_ms) <= 0 || !election_context_is_over(context)) {
+        led_at = checked_at;
+        checked_at = now_us();
     }
     say("over %llu %d", token, election_context_wait(context, 0));
+    say("led_at %lld", led_at);
     wait_ms(ignore_ms);
     say("returns %llu", token);
     return 0;
@@ -168,6 +175,8 @@ static void set(struct election_config *config, const char *name, const char *va
         ignore_ms = number;
     } else if (strcmp(name, "stop") == 0) {
         stop_ms = number;
+    } else if (strcmp(name, "poll") == 0) {
+        poll_ms = (int)number;
     } else if (strcmp(name, "inside") == 0) {
         inside = number != 0;
     } else if (strcmp(name, "stall") == 0) {

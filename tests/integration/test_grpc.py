@@ -134,8 +134,8 @@ def test_listing_leaders_in_pages(stubs):
 
 
 def test_a_lease_ends_with_its_term(stubs):
-    campaign(stubs, term=1000)
     began = time.monotonic()
+    campaign(stubs, term=1000)
     wait_for(lambda: campaign(stubs, candidate="b", term=1000).elected, "the lease to end", 3)
     assert time.monotonic() - began > 0.9
 

@@ -136,11 +136,11 @@ def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node):
 
 
 def test_a_leader_without_servers_steps_down_before_its_lease_is_over(servers, node):
-    nodes, a, b = pair(servers, node)
+    nodes, a, b = pair(servers, node, poll=5)
     for server in nodes:
         server.pause()
     renewed_by = boot_us()
-    assert a.wait("over")[1] < renewed_by + TTL * 1000
+    assert a.last_led() < renewed_by + TTL * 1000
     assert not a.leads()
     after = a.wait("stopped")[0]
     token = a.find("start")[2].split()[1]
@@ -212,10 +212,10 @@ def test_an_on_start_that_returned_leads_on(servers, node):
 @pytest.mark.thorough
 def test_on_stop_is_abandoned_after_a_second(servers, node):
     _, a, b = pair(servers, node, stop=2500)
+    asked = boot_us()
     a.tell("down")
-    stop = a.wait("stop ")[1]
     started = b.wait("start")[1]
-    assert stop + 900_000 <= started  # on_stop told of itself a moment after the library had begun to wait
+    assert asked + 990_000 <= started
     assert started < a.wait("stopped")[1]
     assert a.wait("log 2 election: stop_late")
 

@@ -5,16 +5,15 @@ import subprocess
 import pytest
 
 from harness.agent import BUILD, SLOW
+from harness.election import boot_us
 from test_library import TTL, node, on_redis, overlap, pair, servers, way  # noqa: F401: fixtures
-
-LINE_US = 50_000 * SLOW  # so much later a line may be written than what it tells has happened
 
 
 @pytest.mark.parametrize("how", ["the library's thread stands still", "the program does not dispatch"])
 def test_a_leader_whose_loop_alone_stands_still_leads_no_more_at_its_deadline(servers, node, how):
     nodes = servers(1)
     stalls = "library" in how
-    a = node(nodes, "a", ttl=TTL / 2, **({"stall": "joined node=b"} if stalls else {"loop": 1}))
+    a = node(nodes, "a", ttl=TTL / 2, poll=5, **({"stall": "joined node=b"} if stalls else {"loop": 1}))
     a.wait("start")
     assert a.leads()
     b = node(nodes, "b", ttl=TTL / 2)
@@ -25,11 +24,10 @@ def test_a_leader_whose_loop_alone_stands_still_leads_no_more_at_its_deadline(se
         a.ask("idle", "idles")
         still = a.find("idles")[1]
     assert a.ask("lost", "lost ") == "lost 0"  # by the clock alone: nobody was there to tell
-    over = a.wait("over")[1]
-    assert over < still + TTL / 2 * 1000 + LINE_US
+    assert a.last_led() < still + TTL / 2 * 1000
     assert a.ask("leader?", "leader ") == "leader 0 0"
     assert a.ask("down", "down ") == "down 7"
-    assert b.wait("start")[1] > over - LINE_US
+    assert b.wait("start")[1] > a.last_led()
     assert a.find("stop ") is None
     a.tell("go")
     a.wait("stopped")
@@ -41,13 +39,13 @@ def test_a_leader_whose_loop_alone_stands_still_leads_no_more_at_its_deadline(se
 def test_a_leader_hands_over_no_sooner_than_it_was_told(servers, node, setting):
     nodes = servers(1)
     wait_ms = 600 * SLOW
+    before_low = boot_us()
     low = node(nodes, "low", priority=5, **{setting: wait_ms})
-    led = low.wait("start")[1]
+    low.wait("start")
+    before_high = boot_us()
     high = node(nodes, "high", priority=1)
-    joined = low.wait("log 1 election: joined node=high")[1]
-    started = high.wait("start")[1]
-    since = {"back": joined, "tenure": led}[setting]
-    assert started >= since + wait_ms * 1000 - LINE_US
+    since = {"back": before_high, "tenure": before_low}[setting]
+    assert high.wait("start")[1] >= since + wait_ms * 1000
     assert low.wait("log 1 election: handed_over")
 
 

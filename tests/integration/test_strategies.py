@@ -120,9 +120,9 @@ def test_a_shell_that_cannot_answer_leads_until_the_deadline(pair):  # noqa: F81
     here, there = pair
     shell = Shell(here, "shell", 2000, "/election/default/job/hold")
     wait_for(shell.leads, "the shell to lead")
+    asked = time.monotonic()
     first = Beating(there, "first", priority=0)
     wait_for(lambda: "drain" in shell.actions(), "the shell to be asked")
-    asked = time.monotonic()
     first.wait("elected")
     assert time.monotonic() - asked > 1.9, "it had its time"
     wait_for(lambda: shell.actions()[-2:] == ["lost", "standing"], "the shell to hear of it")
@@ -229,11 +229,11 @@ def test_a_leader_without_options_keeps_its_min_tenure(pair):  # noqa: F811
     here, there = pair
     assert here.json("POST", "/election/job", {"candidate": "a", "term": 5000, "min_tenure": 2000})[1]["elected"]
     assert here.json("DELETE", "/election/job", {"leader": "a"})[0] == 200
+    start = time.monotonic()
     second = Beating(there, "second", priority=5)
     second.wait("elected")
-    start = time.monotonic()
     first = Beating(here, "first", priority=0)
     first.wait("elected")
-    assert time.monotonic() - start > 1.5
+    assert time.monotonic() - start > 1.9
     for one in (first, second):
         one.end()

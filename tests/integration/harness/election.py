@@ -51,6 +51,12 @@ class Node(Program):
     def leads(self):
         return self.ask("leader?", "leader ").split()[1] == "1"
 
+    def last_led(self):
+        """The last time at which the first leadership was seen to be valid. Its resolution is the `poll` setting."""
+        at = int(self.wait("led_at ")[2].split()[1])
+        assert at > 0, "the leadership ended before the first check"
+        return at
+
     def callbacks(self):
         return [text for _, text in self.lines if text.split()[0] in ("start", "over", "returns", "stop", "stopped")]
 
