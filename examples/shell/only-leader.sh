@@ -5,7 +5,7 @@
 # Exits with the status of COMMAND, or with 0 if another host is the leader.
 #
 # The lease is renewed while COMMAND or any of its children runs, and released afterward. If the lease is lost or cannot be renewed,
-# these processes receive SIGTERM up to a second before it expires, and then SIGKILL.
+# these processes receive SIGTERM, and SIGKILL up to a second later. SIGKILL is sent a tenth of the term before the lease expires.
 #
 #     AGENT                  agent URL (default: http://localhost:8080)
 #     CANDIDATE              candidate name (default: the host name)
@@ -26,6 +26,7 @@ read -r uuid </proc/sys/kernel/random/uuid
 # A unique name, because a request from an earlier run may still be in flight.
 candidate=${CANDIDATE:-$(hostname)}.${uuid%%-*}
 grace=$((term < 5000 ? term / 5 : 1000))
+margin=$((term / 10)) # for the clock's resolution, and for a SIGKILL that a busy host delays
 
 # Sets `now` to the monotonic time in milliseconds, including suspend. The resolution is 10 ms.
 now() {
@@ -48,7 +49,7 @@ request() {
     response=$(curl -sS --max-time "$(seconds "$3")" -X "$1" -H 'Content-Type: application/json' -d "$2" -w '\n%{http_code}' \
         -H @<(authorization) ${ELECTION_TLS_CA:+--cacert "$ELECTION_TLS_CA"} "$agent/election/$election") || true
     status=${response##*$'\n'} response=${response%$'\n'*}
-    until=$((sent + $(field expires_in) - 10))
+    until=$((sent + $(field expires_in) - margin))
 }
 field() {
     local value
@@ -60,14 +61,16 @@ seconds() { printf '%d.%03d' $(($1 / 1000)) $(($1 % 1000)); }
 # Runs the command in its own session and kills it at the deadline. Descriptor 3 delivers a new deadline after each renewal.
 # This is a separate process, so the deadline holds even if the rest of the script hangs or is killed.
 keep() { # GRACE UNTIL COMMAND...: prints the exit code
-    local grace=$1 until=$2 command code=0 signaled=
+    local grace=$1 until=$2 command code=0 signaled= pause
     shift 2
     setsid "$@" </dev/null >&4 3<&- 4>&- &
     command=$!
     trap 'kill -TERM -- "-$command"' TERM
     while kill -0 "$command" || kill -0 -- "-$command"; do
+        now
+        printf -v pause '0.%03d' $((until - now > 100 ? 100 : until - now > 10 ? until - now : 10))
         # A read with a timeout could stop in the middle of a number, and the rest would look like a past deadline.
-        if read -t 0 -u 3; then read -r -u 3 until; else sleep 0.1; fi
+        if read -t 0 -u 3; then read -r -u 3 until; else sleep "$pause"; fi
         now
         if [ "$now" -ge "$until" ]; then
             kill -KILL -- "-$command"
@@ -97,6 +100,11 @@ if [ "$(field elected)" != true ]; then
 fi
 ELECTION_TOKEN=$(field token)
 export ELECTION_TOKEN
+now
+if [ "$now" -ge $((until - grace)) ]; then
+    echo "the campaign for $election took $((now - sent)) ms, which leaves too little of the lease; increase TERM_MS" >&2
+    exit 1
+fi
 
 exec 3<> <(:) 4>&1 # a pipe to keep(), and the command's stdout
 exec 5< <(exec setsid bash -c "$(declare -f now keep); keep \"\$@\"" keep $grace $until "$@")

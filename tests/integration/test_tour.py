@@ -1,4 +1,5 @@
 """Runs the example programs and the commands of the protocol guide."""
+import contextlib
 import json
 import os
 import pathlib
@@ -144,18 +145,31 @@ def test_the_shell_example_ends_all_of_its_command_when_somebody_else_leads(agen
 def test_under_the_shell_example_no_command_works_beside_the_next_leaders(agents, redis, only_leader, tmp_path, what):
     first, second = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("first", "second"))
     # Who doesn't listen to SIGTERM is ended all the same.
-    job = only_leader(first, "job", 1500, "sh", "-c", f"trap '' TERM; while sleep 0.05; do date +%s.%N >>{tmp_path}/one; done")
+    job = only_leader(first, "job", 5000, "sh", "-c", f"trap '' TERM; while sleep 0.05; do date +%s.%N >>{tmp_path}/one; done")
     wait_for(lambda: times(tmp_path / "one"), "the command to run")
     if what == "it is killed":
         job.kill()
     else:
         os.kill(first.pid, signal.SIGSTOP)
+    with contextlib.closing(redis.client()) as client:
+        expiry = client.expiry("ela/job") / 1000
 
     def next_one():
-        process = only_leader(second, "job", 1500, "sh", "-c", f"date +%s.%N >{tmp_path}/two")
+        process = only_leader(second, "job", 5000, "sh", "-c", f"date +%s.%N >{tmp_path}/two")
         process.communicate(timeout=20 * SLOW)
         return times(tmp_path / "two")
 
     began = wait_for(next_one, "the next leader", 20)[0]
     first.kill()
     assert times(tmp_path / "one")[-1] < began
+    assert times(tmp_path / "one")[-1] < expiry - 0.1, "SIGKILL leaves no time for scheduling delays"
+
+
+def test_the_shell_example_does_not_start_its_command_after_the_deadline(agent, only_leader, tmp_path):
+    slow_curl = tmp_path / "curl"
+    slow_curl.write_text(f'#!/bin/sh\n{shutil.which("curl")} "$@"\ncase $* in *POST*) sleep 1.1; esac\n')
+    slow_curl.chmod(0o755)
+    job = only_leader(agent, "job", 1000, "echo", "must not run", PATH=f"{tmp_path}:{os.environ['PATH']}")
+    out, errors = job.communicate(timeout=20 * SLOW)
+    assert (job.returncode, out) == (1, "")
+    assert "increase TERM_MS" in errors
