@@ -479,6 +479,9 @@ void agent_worker_drained(struct agent *agent)
 void agent_shutdown(struct agent *agent)
 {
     struct mono now = loop_now(agent->workers[0].loop);
+    if (agent->draining && atomic_load(&agent->undrained) == 0) {
+        return; /* no connection is left to skip, and the workers may already be waiting to be joined */
+    }
     if (agent->draining) {
         /* The second signal: ends without waiting for connections. Leases that were granted are durable already. */
         log_warning("agent", "second stop signal received; exiting without draining connections");

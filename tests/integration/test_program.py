@@ -374,6 +374,17 @@ def test_signals_that_keep_coming_do_not_change_how_it_ends(agents):
     assert agent.process.returncode == 0, agent.log
 
 
+def test_a_second_signal_interrupts_the_drain(agents):
+    agent = agents(THREADS=2, SHUTDOWN_TIMEOUT="60s").start()
+    with socket.create_connection(("127.0.0.1", agent.http_port)) as client:
+        client.sendall(b"POST /election/job HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 100\r\n\r\n")
+        assert b"100 Continue" in client.recv(1000)
+        agent.signal(signal.SIGTERM)
+        wait_for(lambda: "shutting down" in agent.output, "the drain to begin")
+        agent.interrupt(signal.SIGTERM)
+    assert "exiting without draining connections" in agent.output
+
+
 def test_an_agent_that_is_only_starting_ends_as_cleanly(agents):
     for _ in range(10):
         agent = agents(THREADS=2)
