@@ -39,7 +39,7 @@ def test_leaders_lead_on_over_one_server_after_the_other():
 
 
 @pytest.mark.thorough
-@pytest.mark.skipif(VARIANT != "release", reason="it is about time, which sanitizers take")
+@pytest.mark.skipif(VARIANT != "release", reason="sanitizers are too slow for these lease terms; runs in the release build")
 def test_leaders_lead_on_over_a_long_row_of_faults():
     check_week(150, 20)
 
@@ -54,7 +54,7 @@ def test_who_loses_though_it_extends_in_time_is_noticed():
     assert not week.lost([operation("campaign", 1.0, elected=False), operation("campaign", 2.0)], Weather())
 
 
-@pytest.mark.skipif(VARIANT != "release", reason="the judge is the same for every build")
+@pytest.mark.skipif(VARIANT != "release", reason="tests the Python history checker; runs in the release build")
 def test_a_foreign_program_that_deletes_leases_on_a_majority_is_noticed():
     outcome = run.run_round(1, 5, break_it=True)
     assert any("two leaders" in words for words in outcome.found), outcome.report()

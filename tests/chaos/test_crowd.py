@@ -30,7 +30,7 @@ def names(found, *words):
     return all(any(word in line for line in found) for word in words)
 
 
-@pytest.mark.skipif(VARIANT != "release", reason="the judges are the same for every build")
+@pytest.mark.skipif(VARIANT != "release", reason="tests the Python history checkers; runs in the release build")
 class TestJudges:
     @pytest.mark.parametrize("seed", [2, 3])
     def test_a_foreign_program_that_deletes_leases_is_noticed(self, seed):

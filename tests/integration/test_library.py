@@ -225,7 +225,7 @@ def test_close_abandons_what_does_not_return(servers, node):
     a.wait("start")
     assert a.ask("close", "closed") == "closed 9 9 leader 0"
     a.wait("stopped")  # all the same
-    assert a.find("closed")[0] < a.find("returns")[0]
+    assert a.find("closed")[0] < a.wait("returns")[0]
 
 
 @pytest.mark.parametrize("loop", [0, 1])

@@ -72,7 +72,7 @@ class Engine(Program):
         if missing:
             pytest.skip(f"no engine: {', '.join(missing)} not installed")
         if subprocess.run([*NAMESPACES, "true"], capture_output=True).returncode:
-            pytest.skip("no engine: this machine lets us make no namespaces")
+            pytest.skip("no engine: creating namespaces is not permitted")
         if subprocess.run(["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", "test", "-x", found["podman"]]).returncode:
             pytest.skip(f"no engine: only this user may enter the folder of {found['podman']}")
         self.home = pathlib.Path(tempfile.mkdtemp(prefix="engine-"))  # not below pytest's folder, which is for its user alone
