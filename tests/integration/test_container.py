@@ -241,7 +241,9 @@ def test_elections_outlive_what_compose_started(engine):
     compose("kill", "redis-2")
     assert ask(8081, "job", candidate="b", term=5000)["leader"] == "a"
     assert ask(8081, "other", candidate="b", term=600000)["elected"]
-    wait_for(lambda: engine.call("curl", "-s", "http://localhost:8080/election/other", check=False).startswith('{"leader":"b"'), "the agent that crashed")
+    # During a restart, Podman reserves the published port with a listener that never accepts. A request that reaches it is never answered.
+    poll = ("curl", "-s", "--max-time", "2", "http://localhost:8080/election/other")
+    wait_for(lambda: engine.call(*poll, check=False).startswith('{"leader":"b"'), "the agent that crashed")
     # What was decided is in the volumes, and nothing else stays.
     compose("down")
     assert engine.call("podman", "ps", "--all", "--quiet") == ""

@@ -15,6 +15,7 @@ from harness.servers import INSTALLED
 PROGRAMS = ("podman", "conmon", "runc", "aardvark-dns", "docker-compose", "nft", "ip", "nsenter", "curl")
 PATH = os.pathsep.join([os.environ["PATH"], "/usr/sbin", "/usr/lib/podman", *map(str, INSTALLED.glob("*/bin"))])
 USER, USERS = 100000, 65536
+COMMAND_TIMEOUT_S = 300  # less than the limit for the whole test, so that the failure names the command that hung
 NAMESPACES = ("unshare", "--user", "--net", "--mount", "--pid", "--fork", "--kill-child")
 
 # Containers stay in the control group of the test. runc does so where it may make none, but does not know the words by which podman asks.
@@ -117,7 +118,7 @@ class Engine(Program):
 
     def call(self, *words, check=True):
         """Runs a command beside the engine, in its folder; what it prints."""
-        done = subprocess.run(self.inside(*words), env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        done = subprocess.run(self.inside(*words), env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S)
         assert not check or done.returncode == 0, f"{words}:\n{done.stdout}\n{done.stderr}\n{self.output[-2000:]}"
         return done.stdout
 
