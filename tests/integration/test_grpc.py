@@ -6,6 +6,7 @@ import pytest
 
 from harness import proto
 from harness.agent import wait_for
+from harness.program import stopwatch
 
 pb, pb_grpc = proto.load()
 
@@ -23,10 +24,11 @@ def campaign(stubs, election="job", candidate="a", term=10000, **more):
 
 
 def test_the_first_to_campaign_is_elected_and_the_second_learns_who_leads(stubs):
+    elapsed = stopwatch()
     won = campaign(stubs)
     assert (won.elected, won.leader, won.kind) == (True, "a", "default")
     assert 0 < won.token < 2**53
-    assert 9000 < won.expires_in <= 10000 - 100 - 2
+    assert 9000 - elapsed() < won.expires_in <= 10000 - 100 - 2
     lost = campaign(stubs, candidate="b")
     assert (lost.elected, lost.leader, lost.token) == (False, "a", won.token)
     assert 0 < lost.expires_in <= 10000
@@ -55,8 +57,9 @@ def test_extending(stubs):
         return stubs.election.ExtendElectedTerm(pb.ExtendElectedTermRequest(election="job", leader=leader, term=10000, **more))
     refused(lambda: extend("a"), grpc.StatusCode.NOT_FOUND)
     won = campaign(stubs)
+    elapsed = stopwatch()
     answer = extend("a", retries=3, retry_interval=10)
-    assert answer.value and answer.token == won.token and answer.expires_in > 9000
+    assert answer.value and answer.token == won.token and answer.expires_in > 9000 - elapsed()
     assert extend("a", token=won.token).value
     refused(lambda: extend("b"), grpc.StatusCode.ALREADY_EXISTS)
     refused(lambda: extend("a", token=won.token + 1), grpc.StatusCode.ALREADY_EXISTS)

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from harness.agent import SLOW
+from harness.program import stopwatch
 
 
 class Answer:
@@ -40,13 +41,14 @@ def curl(agent, request):
 
 
 def test_campaign_extend_resign(curl):
+    elapsed = stopwatch()
     won = curl("POST", "/election/job", {"candidate": "a", "term": 10000})
     assert won.status == 200
     assert won.headers["content-type"] == "application/json; charset=utf-8"
     assert won.version == ("HTTP/1.1" if curl.version == "--http1.1" else "HTTP/2")
     assert won.json["elected"] is True and won.json["leader"] == "a" and won.json["kind"] == "default"
     assert re.fullmatch(r"\d{10,16}", won.json["token"])
-    assert 9000 < won.json["expires_in"] <= 9898
+    assert 9000 - elapsed() < won.json["expires_in"] <= 9898
     lost = curl("POST", "/election/job", {"candidate": "b", "term": 10000})
     assert (lost.status, lost.json["elected"], lost.json["leader"], lost.json["token"]) == (200, False, "a", won.json["token"])
     extended = curl("PATCH", "/election/job", {"leader": "a", "term": 10000, "retries": 2, "retry_interval": 5})

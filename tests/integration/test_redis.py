@@ -9,6 +9,7 @@ import pytest
 
 from harness import history
 from harness.agent import SLOW, wait_for
+from harness.program import stopwatch
 from harness.redis import Server
 from test_crash import Crowd
 
@@ -78,6 +79,7 @@ def lead_everywhere(agent, nodes, election, candidate, term):
 def walk_through(agent, election="job"):
     """A life of an election, from the first grant to the last resignation."""
     assert leader_of(agent, election) is None
+    elapsed = stopwatch()
     status, won = campaign(agent, election, "a")
     assert (status, won["elected"], won["leader"]) == (200, True, "a"), won
     token = int(won["token"])
@@ -85,8 +87,9 @@ def walk_through(agent, election="job"):
     status, lost = campaign(agent, election, "b")
     assert status == 200, lost
     assert (lost["elected"], lost["leader"]) == (False, "a")
-    assert 4000 < lost["expires_in"] <= 5000
-    assert 4000 < agent.json("GET", f"/election/{election}")[1]["expires_in"] <= 5000
+    assert 4000 - elapsed() < lost["expires_in"] <= 5000
+    remaining = agent.json("GET", f"/election/{election}")[1]["expires_in"]
+    assert 4000 - elapsed() < remaining <= 5000
     assert lost["token"] in (won["token"], "0")  # 0 while the last claim is under way: shown only if a majority has it
     status, again = campaign(agent, election, "a")
     assert (status, again["elected"], again["token"]) == (200, True, won["token"])

@@ -7,6 +7,7 @@ import pathlib
 
 import pytest
 
+from harness.program import stopwatch
 from harness.redis import Server
 
 REDIS = pathlib.Path(__file__).resolve().parents[2] / "src/store/redis/schema"
@@ -200,11 +201,12 @@ def node(server, request):
 # --- claim ---
 
 def test_a_claim_makes_a_bare_lease_a_tenure(node):
+    elapsed = stopwatch()
     node.bare()
     assert node.claim("A", 100, owner(1)) == ["ok"]
     assert (node.lease(), node.tenure(), node.fence()) == ("A", f"100 {owner(1)} A", "100")
     assert isinstance(node.expires(), int), "lease and tenure expire together"
-    assert 4000 < node.left() <= 5000
+    assert 5000 >= node.left() > 4000 - elapsed()
     assert node.client.expiry("p/fence/default/e") == node.expires() + WEEK, "a week after the lease's end"
 
 
@@ -270,13 +272,14 @@ def test_many_elections_are_claimed_in_one_call(node, server):
         node.call("SET", key, "A", "PX", 3000)
     node.call("SET", "p/fence/default/f", 300)
     nothing = (0, "", 5000)
+    elapsed = stopwatch()
     answers = node.claims(("e", "A", 100, owner(1), *nothing), ("f", "A", 200, owner(2), *nothing), ("g", "A", 300, owner(3), *nothing),
                           ("h", "A", 400, owner(4), 0, "", 9000), ("h", "A", 400, owner(4), *nothing), ("h", "A", 500, owner(5), 400, owner(4), 5000))
     assert answers == [["ok"], ["low", "300"], ["no"], ["ok"], ["changed"], ["ok"]]
     assert node.tenure() == f"100 {owner(1)} A"
     assert (node.call("GET", "p/tenure/default/f"), node.call("GET", "p/g")) == (None, None)
     assert (node.call("GET", "p/tenure/default/h"), node.call("GET", "p/fence/default/h")) == (f"500 {owner(5)} A\n^0", "500")
-    assert node.call("PTTL", "p/h") > 8000, "claims of one lease in one call see each other"
+    assert node.call("PTTL", "p/h") > 8000 - elapsed(), "claims of one lease in one call see each other"
     told = [listener.receive()[2].split("\t") for _ in range(3)]
     listener.close()
     assert [(line[0], line[1], line[4]) for line in told] == [("elected", "100", "e"), ("elected", "400", "h"), ("elected", "500", "h")]
@@ -294,13 +297,14 @@ def test_a_damaged_fence_lets_nothing_pass(node, fence):
 # --- look ---
 
 def test_a_look_extends_and_takes_ownership(node):
+    elapsed = stopwatch()
     node.lead(token=100, by=owner(1))
-    node.call("PEXPIRE", "p/fence/default/e", 1000)
+    node.call("PEXPIRE", "p/fence/default/e", 60000)
     before = node.expires()
     answer = node.look("A", owner(2), 9000)
     assert answer == ["ok", "100", owner(2), "100", str(before)]
     assert node.tenure() == f"100 {owner(2)} A"
-    assert 8000 < node.left() <= 9000 and isinstance(node.expires(), int)
+    assert 9000 >= node.left() > 8000 - elapsed() and isinstance(node.expires(), int)
     assert node.client.expiry("p/fence/default/e") == node.expires() + WEEK
 
 
@@ -408,11 +412,12 @@ def test_a_bare_lease_is_overwritten_only_by_force_and_only_the_candidates_own(n
 
 
 def test_a_repair_of_the_very_tenure_prolongs_it_and_keeps_the_greater_owner(node):
-    node.lead(token=100, by=owner(5), px=1000)
+    elapsed = stopwatch()
+    node.lead(token=100, by=owner(5), px=5000)
     assert node.repair("A", 100, owner(3), px=9000) == ["ok"]
-    assert node.left() > 8000 and node.tenure() == f"100 {owner(5)} A"
+    assert node.left() > 8000 - elapsed() and node.tenure() == f"100 {owner(5)} A"
     assert node.repair("A", 100, owner(7), px=10) == ["ok"]
-    assert node.left() > 8000 and node.tenure() == f"100 {owner(7)} A"
+    assert node.left() > 8000 - elapsed() and node.tenure() == f"100 {owner(7)} A"
 
 
 def test_the_floor_says_nothing_against_who_has_a_quorum(node):
@@ -426,11 +431,12 @@ def test_the_floor_says_nothing_against_who_has_a_quorum(node):
 
 
 def test_others_are_kept_out_only_of_a_node_that_recovers(node):
+    elapsed = stopwatch()
     assert node.repair("A", 0, "", force=1, nonce=77) == ["amnesiac"]
     assert node.lease() is None
     node.marker(RECOVERING)
     assert node.repair("A", 0, "", force=1, nonce=77, px=9000) == ["ok"]
-    assert (node.lease(), node.tenure()) == ("A", None) and node.left() > 8000
+    assert (node.lease(), node.tenure()) == ("A", None) and node.left() > 8000 - elapsed()
     assert node.repair("B", 0, "", force=1, nonce=77) == ["other"]
     assert node.lease() == "A"
 
@@ -678,21 +684,23 @@ def test_an_expiry_is_put_back_only_where_the_tenure_still_is(node):
 # --- set, read ---
 
 def test_the_script_for_old_servers_does_what_set_nx_get_does(node):
+    elapsed = stopwatch()
     keys = ["p/e", "p/tenure/default/e", "p/fence/default/e"]
     node.call("SET", "p/fence/default/e", 9)
     assert node.script("set", keys, "A", 3000)[:3] == [None, "9", None]
-    assert node.lease() == "A" and 2000 < node.left() <= 3000
+    assert node.lease() == "A" and 3000 >= node.left() > 2000 - elapsed()
     *found, left = node.script("set", keys, "B", 9000)
-    assert found == ["A", "9", None] and 2000 < int(left) <= 3000
+    assert found == ["A", "9", None] and 2000 - elapsed() < int(left) <= 3000
     assert node.lease() == "A" and node.left() <= 3000
 
 
 def test_an_exact_read_says_what_is_left(node):
+    elapsed = stopwatch()
     node.call("HSET", "p/info/node", "floor", 50)
     assert node.read() == ["none", "50", "0"]
     node.lead(px=5000)
     word, name, token, left, *rest = node.read()
-    assert (word, name, token, rest) == ("name", "A", "100", [owner(1), "100", "100"]) and 4000 < int(left) <= 5000
+    assert (word, name, token, rest) == ("name", "A", "100", [owner(1), "100", "100"]) and 4000 - elapsed() < int(left) <= 5000
     node.call("SET", "p/e", "B")
     assert node.read() == ["name", "B", "0", "-1", "", "100", "100"]
     node.call("DEL", "p/e")

@@ -29,6 +29,12 @@ def wait_for(condition, what, seconds=10):
         time.sleep(0.01)
 
 
+def stopwatch():
+    """Returns a function that gives the milliseconds since this call. Subtract them from a lower bound on a lease's remaining time."""
+    start = time.monotonic()
+    return lambda: (time.monotonic() - start) * 1000
+
+
 class Program:
     """log: its lines, as they come. A class of its own hears them by hear(), and names what it is called in messages."""
 
