@@ -1,7 +1,6 @@
 /*
- * A library to be preloaded into a server: the time is what stands in the shared struct server_clock. Only what is
- * asked for is replaced; how long the server sleeps in epoll_wait() is the kernel's affair, so it goes on to answer
- * while its clock stands still.
+ * A library to preload into a program, which then takes its time from the shared struct server_clock. A server keeps
+ * responding while that clock stands still, because the kernel times its sleep in epoll_wait().
  */
 #undef _FILE_OFFSET_BITS /* else fopen() would be another name of fopen64() */
 #include "server_clock.h"
@@ -9,22 +8,50 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
 #define US_PER_S  INT64_C(1000000)
 #define NS_PER_US 1000
 
+#define WAKE_EVENT     UINT64_C(0xc10cc10cc10cc10c) /* neither a descriptor nor a pointer */
+#define TIMERFD_MAX_US 20000
+
 #define EXPORT __attribute__((visibility("default")))
 
 static struct server_clock *shared; /* NULL: libc is asked before we are there, and gets the kernel's time */
+static int (*next_clock_gettime)(clockid_t, struct timespec *);
+static int (*next_epoll_pwait)(int, struct epoll_event *, int, int, const sigset_t *);
+static char pids_path[PATH_MAX];
+static int wake_fd = -1;
+
+/*
+ * A running CLOCK_MONOTONIC moves only in threads with an event loop, from their first wait on. Other threads pass
+ * its values to the kernel as deadlines, as in pthread_cond_timedwait().
+ */
+static _Thread_local bool has_loop __attribute__((tls_model("initial-exec")));
+static _Thread_local int64_t offset_before_loop_us __attribute__((tls_model("initial-exec")));
+
+static void register_process(void)
+{
+    int32_t pid = getpid();
+    int fd = open(pids_path, O_WRONLY | O_APPEND | O_CLOEXEC);
+    if (fd >= 0) { /* the test may have ended */
+        (void)!write(fd, &pid, sizeof pid);
+        (void)close(fd);
+    }
+}
 
 __attribute__((constructor)) static void map_clock(void)
 {
@@ -38,7 +65,29 @@ __attribute__((constructor)) static void map_clock(void)
     if (mapped == MAP_FAILED) {
         abort();
     }
+    *(void **)&next_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+    *(void **)&next_epoll_pwait = dlsym(RTLD_NEXT, "epoll_pwait");
     shared = mapped;
+    if (shared->running) {
+        char wake_path[PATH_MAX];
+        (void)snprintf(wake_path, sizeof wake_path, "%s.wake", path);
+        (void)snprintf(pids_path, sizeof pids_path, "%s.pids", path);
+        wake_fd = open(wake_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        if (wake_fd < 0 || pthread_atfork(NULL, NULL, register_process) != 0) {
+            abort();
+        }
+        register_process();
+    }
+}
+
+static int64_t to_us(struct timespec t)
+{
+    return t.tv_sec * US_PER_S + t.tv_nsec / NS_PER_US;
+}
+
+static struct timespec from_us(int64_t us)
+{
+    return (struct timespec){.tv_sec = us / US_PER_S, .tv_nsec = us % US_PER_S * NS_PER_US};
 }
 
 /* False: another clock (of CPU time). */
@@ -52,6 +101,11 @@ static bool read_us(clockid_t id, int64_t *us)
     case CLOCK_MONOTONIC:
     case CLOCK_MONOTONIC_COARSE:
     case CLOCK_MONOTONIC_RAW:
+        *us = atomic_load(&shared->mono_us);
+        if (shared->running) {
+            *us = has_loop ? *us - offset_before_loop_us : 0;
+        }
+        return true;
     case CLOCK_BOOTTIME:
         *us = atomic_load(&shared->mono_us);
         return true;
@@ -66,9 +120,61 @@ EXPORT int clock_gettime(clockid_t id, struct timespec *out)
     if (shared == NULL || !read_us(id, &us)) {
         return (int)syscall(SYS_clock_gettime, id, out);
     }
-    out->tv_sec = us / US_PER_S;
-    out->tv_nsec = us % US_PER_S * NS_PER_US;
+    if (shared->running) {
+        (void)next_clock_gettime(id, out);
+        us += to_us(*out);
+    }
+    *out = from_us(us);
     return 0;
+}
+
+/* A change of the time interrupts the wait like a signal, so the caller computes its timeout again. */
+EXPORT int epoll_pwait(int fd, struct epoll_event *events, int capacity, int timeout_ms, const sigset_t *mask)
+{
+    if (!has_loop) {
+        has_loop = true;
+        offset_before_loop_us = atomic_load(&shared->mono_us);
+    }
+    if (wake_fd >= 0) {
+        /* The FIFO is never empty, so each write is one edge. After the first call, this fails with EEXIST. */
+        struct epoll_event wake = {.events = EPOLLIN | EPOLLET, .data.u64 = WAKE_EVENT};
+        (void)epoll_ctl(fd, EPOLL_CTL_ADD, wake_fd, &wake);
+    }
+    int count = next_epoll_pwait(fd, events, capacity, timeout_ms, mask);
+    for (int i = 0; i < count; i++) {
+        if (events[i].data.u64 == WAKE_EVENT) {
+            events[i] = events[--count];
+            if (count == 0) {
+                errno = EINTR;
+                return -1;
+            }
+            break;
+        }
+    }
+    return count;
+}
+
+EXPORT int epoll_wait(int fd, struct epoll_event *events, int capacity, int timeout_ms)
+{
+    return epoll_pwait(fd, events, capacity, timeout_ms, NULL);
+}
+
+/*
+ * The kernel cannot move a timer when the test moves the clock, so an absolute timer expires early instead. Its users,
+ * electctl and libelection, use CLOCK_BOOTTIME, read the clock when they wake up, and set the timer again.
+ */
+EXPORT int timerfd_settime(int fd, int flags, const struct itimerspec *value, struct itimerspec *old)
+{
+    struct itimerspec early = *value;
+    if (shared->running && (flags & TFD_TIMER_ABSTIME) &&
+        (value->it_value.tv_sec || value->it_value.tv_nsec)) {
+        struct timespec now;
+        (void)clock_gettime(CLOCK_BOOTTIME, &now);
+        int64_t left_us = to_us(value->it_value) - to_us(now);
+        early.it_value = from_us(left_us < 1 ? 1 : left_us < TIMERFD_MAX_US ? left_us : TIMERFD_MAX_US);
+        flags &= ~TFD_TIMER_ABSTIME;
+    }
+    return (int)syscall(SYS_timerfd_settime, fd, flags, &early, old);
 }
 
 EXPORT int gettimeofday(struct timeval *restrict out, void *restrict zone)

@@ -1,7 +1,7 @@
 /*
- * The time of the servers beside a store under test: shared memory from which server_clock.c, loaded into a real
- * server before its libc, answers when that asks for the time. So one hand moves the clocks of the store and of its
- * servers together, an hour in a microsecond, and what the suite says about time holds to the millisecond.
+ * A clock that a test shares with real programs. server_clock.c, preloaded into a program, reads the time from this
+ * structure in a mapped file. The conformance suite sets the time, which stands still in between. End-to-end tests
+ * (tests/integration/harness/clock.py) let it run and add to it.
  */
 #ifndef EA_CONFORMANCE_SERVER_CLOCK_H
 #define EA_CONFORMANCE_SERVER_CLOCK_H
@@ -14,6 +14,11 @@
 struct server_clock {
     _Atomic int64_t mono_us;
     _Atomic int64_t wall_us;
+    /*
+     * If not 0, the times above are offsets from the kernel's clocks, and there are two more files. FILE.wake is a
+     * FIFO that the test writes to after each change. Each process appends its ID to FILE.pids.
+     */
+    int64_t running;
 };
 
 #endif

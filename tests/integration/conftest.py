@@ -6,6 +6,7 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 from harness.agent import Agent  # noqa: E402
+from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401
 from harness.redis import Server  # noqa: E402
 
 

@@ -111,12 +111,14 @@ def test_cold_copy_with_an_older_epoch_starts_a_holdoff(primary, on, prefix):  #
     assert "hold-off" in campaign(agent, "job", "b", LONG)[1]["message"]
 
 
-def test_the_lock_delay_follows_a_holdoff_because_a_grant_may_be_lost(primary, on):  # noqa: F811
-    agent = on(primary.url(), LEASE_MAX_TERM="3s").start()
+def test_the_lock_delay_follows_a_holdoff_because_a_grant_may_be_lost(primary, on, clock):  # noqa: F811
+    agent = on(primary.url()).start()
     assert agent.json("PUT", "/elections/default/job/options", {"lock_delay": 60000})[0] == 200
     primary.crash()
-    wait_for(lambda: agent.metric(EPOCHS) and campaign(agent, "plain", "b", 3000)[1].get("elected"), "the hold-off to end")
-    assert "hold-off" in campaign(agent, "job", "b", 1000)[1]["message"]
+    clock.wait_for(lambda: agent.metric(EPOCHS) and campaign(agent, "plain", "b", 15000)[1].get("elected"), "the hold-off to end")
+    assert "hold-off" in campaign(agent, "job", "b", 15000)[1]["message"]
+    clock.advance(60)
+    assert campaign(agent, "job", "b", 15000)[1]["elected"]
 
 
 def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, tmp_path):  # noqa: F811

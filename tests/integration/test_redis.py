@@ -391,23 +391,21 @@ def test_claims_made_again_and_undos_that_wait_are_counted(agents, servers):
     wait_for(lambda: agent.metric("election_agent_undo_pending") == 0, "the undos to be answered", 10)
 
 
-def test_an_empty_node_comes_back_after_the_longest_term(agents, servers):
+def test_an_empty_node_comes_back_after_the_longest_term(agents, servers, clock):
     nodes = servers(3)
-    agent = agents(**on(nodes, LEASE_MAX_TERM="2s")).start()
-    won = lead_everywhere(agent, nodes, "job", "a", 2000)
+    agent = agents(**on(nodes, LEASE_MAX_TERM="20s")).start()
+    won = lead_everywhere(agent, nodes, "job", "a", 20000)
     nodes[0].kill()
     nodes[0].start()
-    wait_for(lambda: says(agent, str(nodes[0].port), "recovering"), "the node to recover")
-    end = time.monotonic() + 30 * SLOW
-    while not ready_at_last(agent, nodes[0]):
-        assert extend(agent, "job", "a", 2000)[0] == 200
-        assert time.monotonic() < end
-        time.sleep(0.2)  # a leader's pace
-    # What was elected before stands on two nodes and goes on; what is elected from now on counts on the third again.
-    assert extend(agent, "job", "a", 2000)[1]["token"] == won["token"]
-    lead_everywhere(agent, nodes, "next", "b", 2000)
+    clock.wait_for(lambda: says(agent, str(nodes[0].port), "recovering"), "the node to recover")
+
+    def renew():
+        assert extend(agent, "job", "a", 20000)[1].get("token") == won["token"]
+
+    clock.wait_for(lambda: renew() or ready_at_last(agent, nodes[0]), "the node to rejoin the quorum")
+    lead_everywhere(agent, nodes, "next", "b", 20000)
     nodes[1].kill()
-    status, still = extend(agent, "next", "b", 2000)
+    status, still = extend(agent, "next", "b", 20000)
     assert status == 200, still
 
 

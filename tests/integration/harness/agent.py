@@ -6,6 +6,7 @@ import re
 import urllib.error
 import urllib.request
 
+from harness import clock
 from harness.ports import free_port
 from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, Program, wait_for
 
@@ -48,7 +49,7 @@ class Agent(Program):
     def environment(self):
         env = {k: v for k, v in os.environ.items() if not k.startswith("EA_")}
         env.update({f"EA_{k}": str(v) for k, v in self.settings.items() if v is not None})
-        return env
+        return {**env, **clock.environment()}
 
     def rig(self, seam):
         """From now on the program with this seam (tests/integration/agent_rig.c) runs instead."""
@@ -95,7 +96,7 @@ class Agent(Program):
         """The sum of a metric's samples whose labels include these."""
         total = None
         for line in self.http("GET", "/metrics")[2].splitlines():
-            match = re.match(r"^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (\S+)$", line)
+            match = line.startswith(name) and re.match(r"^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (\S+)$", line)
             if match and match[1] == name:
                 have = dict(re.findall(r'([a-z_]+)="((?:[^"\\]|\\.)*)"', match[2] or ""))
                 if all(have.get(k) == str(v) for k, v in labels.items()):

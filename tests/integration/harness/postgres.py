@@ -2,6 +2,7 @@
 
 As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serves until its standard input is closed.
 """
+import fcntl
 import os
 import pathlib
 import shutil
@@ -10,8 +11,9 @@ import subprocess
 import sys
 import tempfile
 
+from harness import clock
 from harness.ports import free_port
-from harness.program import Program, wait_for
+from harness.program import BUILD, Program, wait_for
 
 PASSWORD = "s3cret-of-app"
 NOBODY = 65534
@@ -61,6 +63,7 @@ class Server(Program):
 
     def serve(self, ready, *command, **env):
         self.log.clear()
+        env = env or clock.environment()
         self.run(*UNPRIVILEGED, "env", *(f"{k}={v}" for k, v in env.items()), *command, cwd=self.directory)
         wait_for(lambda: ready in self.output or not self.running(), f"{self.name} to start", 20)
         assert self.running(), self.output
@@ -91,12 +94,27 @@ class Postgres(Server):
         super().__init__()
         self.settings = {**SETTINGS, "port": self.port, **settings}
         self.port = self.settings["port"]
-        self.new = primary is None
         if primary:
             self.tool("pg_basebackup", "-d", primary.url(user="postgres"), "-D", "data", "-R", "-c", "fast", "--no-sync")
         else:
-            self.tool("initdb", "-D", "data", "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "--wal-segsize=1")
-            self.write("data/pg_hba.conf", "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 md5\n")
+            with open(self.template(), "rb") as archive:
+                subprocess.run([*UNPRIVILEGED, "tar", "-x"], stdin=archive, cwd=self.directory, check=True, timeout=120)
+
+    def template(self):
+        """An archive of a new data directory, kept in the build directory because initdb takes a second of CPU time."""
+        archive = BUILD / f"postgres-template-{os.stat(program('postgres')).st_mtime_ns}.tar"
+        with open(BUILD / "postgres-template.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not archive.exists() or archive.stat().st_mtime < os.stat(__file__).st_mtime:
+                self.tool("initdb", "-D", "data", "-U", "postgres", "-E", "UTF8", "--no-locale", "--no-sync", "--wal-segsize=1")
+                self.write("data/pg_hba.conf", "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 md5\n")
+                self.tool("postgres", "--single", "-F", "-D", "data", "-c", "exit_on_error=on", "postgres",
+                          stdin=f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'\nCREATE DATABASE app OWNER app\n")
+                partial = BUILD / "postgres-template.partial"
+                subprocess.run(["tar", "-cf", partial, "-C", self.directory, "data"], check=True, timeout=120)
+                shutil.rmtree(self.directory / "data")
+                partial.rename(archive)
+        return archive
 
     def use_tls(self, certificate, key):
         self.write("data/server.crt", pathlib.Path(certificate).read_text())
@@ -105,11 +123,7 @@ class Postgres(Server):
         return self
 
     def start(self, **env):
-        self.serve("is ready to accept", program("postgres"), "-D", "data", *(f"--{k}={v}" for k, v in self.settings.items()), **env)
-        if self.new:
-            self.new = False
-            self.sql(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app;", "postgres")
-        return self
+        return self.serve("is ready to accept", program("postgres"), "-D", "data", *(f"--{k}={v}" for k, v in self.settings.items()), **env)
 
     def configure(self, name, value):
         self.sql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf();")

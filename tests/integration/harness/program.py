@@ -1,7 +1,9 @@
 """A program that a test starts: its words are kept, it is ended by its pid, and must end well."""
+import contextlib
 import os
 import pathlib
 import re
+import select
 import signal
 import subprocess
 import threading
@@ -20,19 +22,40 @@ SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|Undefin
 def wait_for(condition, what, seconds=10):
     """Waits for a condition, not for a time. Returns its truthy value."""
     end = time.monotonic() + seconds * PATIENCE
+    pause = 0.002
     while True:
         value = condition()
         if value:
             return value
         if time.monotonic() > end:
             raise AssertionError(f"waited {seconds * PATIENCE} s for: {what}")
-        time.sleep(0.01)
+        time.sleep(pause)
+        pause = min(pause * 1.3, 0.03)  # most conditions hold soon, and polling the others costs CPU
 
 
 def stopwatch():
     """Returns a function that gives the milliseconds since this call. Subtract them from a lower bound on a lease's remaining time."""
     start = time.monotonic()
     return lambda: (time.monotonic() - start) * 1000
+
+
+def exits(process, seconds):
+    """Whether the process exits in time. Popen.wait() with a timeout would poll, and return up to 50 ms late."""
+    if process.poll() is not None:
+        return True
+    try:
+        handle = os.pidfd_open(process.pid)
+    except OSError:  # another thread has reaped it, or the kernel is older than 5.3
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(seconds)
+        return process.returncode is not None
+    poller = select.poll()
+    poller.register(handle, select.POLLIN)
+    exited = bool(poller.poll(seconds * 1000))
+    os.close(handle)
+    if exited:
+        process.wait()
+    return exited
 
 
 class Program:
@@ -93,15 +116,13 @@ class Program:
 
     def ended(self, seconds=20):
         """Waits for its end; the code."""
-        try:
-            code = self.process.wait(seconds * SLOW)
-        except subprocess.TimeoutExpired:
+        if not exits(self.process, seconds * SLOW):
             self.signal(signal.SIGABRT)
             self.process.wait()
-            raise AssertionError(f"{self.name} did not end:\n" + "\n".join(self.log[-50:])) from None
+            raise AssertionError(f"{self.name} did not end:\n" + "\n".join(self.log[-50:]))
         self.reader.join(10 * SLOW)
         assert not self.reader.is_alive(), f"{self.name} exited, but a child process still holds its output open"
-        return code
+        return self.process.wait()
 
     def stop(self, seconds=20):
         """SIGTERM; it must end by itself, cleanly."""

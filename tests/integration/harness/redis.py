@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 
+from harness import clock
 from harness.agent import free_port, wait_for
 
 PROGRAM = os.environ.get("EA_TEST_REDIS", "redis-server")
@@ -105,7 +106,7 @@ class Server:
         self.process = subprocess.Popen(
             [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
              "--daemonize", "no", "--dir", str(self.directory), *self.options],
-            stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
+            stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, env={**os.environ, **clock.environment()})
         log.close()
         wait_for(self.answers, f"redis-server on port {self.port}")
         return self

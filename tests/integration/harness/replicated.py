@@ -1,9 +1,11 @@
 """Imitates a managed Redis: a switchable endpoint, replication that can lag, and Sentinels."""
 import contextlib
+import os
 import socket
 import subprocess
 import threading
 
+from harness import clock
 from harness.agent import wait_for
 from harness.redis import Server
 
@@ -76,7 +78,7 @@ class Sentinel(Server):
     def start(self):
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen([self.program, "sentinel.conf", "--sentinel"], stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, cwd=self.directory)
+                                            stdout=log, stderr=log, cwd=self.directory, env={**os.environ, **clock.environment()})
         wait_for(self.answers, "the Sentinel")
         return self
 
