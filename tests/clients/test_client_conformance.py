@@ -327,7 +327,8 @@ BUGS = {
 @pytest.mark.parametrize("bug", BUGS)
 def test_the_driver_catches_a_deliberate_bug(bare_rig, tmp_path, bug):
     name, correct, broken, scenario, finding = BUGS[bug]
-    home = shutil.copytree(sdk.project("typescript"), tmp_path / "mutant")
+    home = shutil.copytree(sdk.library("typescript"), tmp_path / "mutant")
+    shutil.copy(sdk.SOURCES / "adapter.mjs", home)
     file = home / "node_modules/election-agent-client/dist" / name
     assert file.read_text().count(correct) == 1
     file.write_text(file.read_text().replace(correct, broken))

@@ -1,4 +1,4 @@
-"""The client libraries as installed packages, and the adapters that drive them.
+"""Builds of the client libraries, and the adapters that drive them.
 
 An adapter (tests/clients/adapters) takes options as KEY=VALUE arguments, with durations in milliseconds. While it leads, it appends its
 fencing token to the file `journal` every 20 ms. It reads commands on stdin and prints events as JSON lines.
@@ -31,9 +31,11 @@ import collections
 import fcntl
 import functools
 import hashlib
+import inspect
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import time
@@ -41,22 +43,26 @@ import time
 import pytest
 
 from harness import servers
-from harness.program import Program, wait_for
+from harness.program import BUILD, Program, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SOURCES = ROOT / "tests/clients/adapters"
 EXAMPLES = {"python": ROOT / "examples/python/leader.py", "typescript": ROOT / "examples/javascript/leader.mjs",
             "go": ROOT / "examples/go/leader.go", "java": ROOT / "examples/java/Leader.java"}
 LANGUAGES = list(EXAMPLES)
+ADAPTERS = {"python": "adapter.py", "typescript": "adapter.mjs", "go": "adapter.go", "java": "Adapter.java"}
 GO_MODULE = "election-agent.example/clients/go"
+TSC = ROOT / "clients/typescript/node_modules/.bin/tsc"
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # halves the CPU time of a short run
 JAVA = ["java", *JVM]
 JAVAC = ["javac", *(f"-J{flag}" for flag in JVM), "-Xlint:all,-path", "-Werror", "-encoding", "UTF-8"]
+NOT_INHERITED = ("ELECTION_", "PYTHON", "NODE_", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "CLASSPATH", "GODEBUG", "GOWORK", "SSL_CERT_")
 
 
 def environment(**variables):
-    inherited = {key: value for key, value in os.environ.items() if not key.startswith(("ELECTION_", "PYTHONPATH"))}
-    offline = {"GOPROXY": "off", "GOSUMDB": "off", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw", "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
+    inherited = {key: value for key, value in os.environ.items() if not key.startswith(NOT_INHERITED)}
+    offline = {"GOPROXY": "off", "GOSUMDB": "off", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw -buildvcs=false", "GOWORK": "off",
+               "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
     return {**inherited, **offline, "LC_ALL": "C.UTF-8", **{key: str(value) for key, value in variables.items()}}
 
 
@@ -67,7 +73,31 @@ def execute(*command, cwd, **variables):
 
 
 def go():
+    """Prefers the version that tools/deps.sh installs."""
+    system = shutil.which("go")
+    if system and not (servers.INSTALLED / "go-nocgo/bin/go").exists():
+        version = re.search(r"go1\.(\d+)", execute(system, "version", cwd="/"))
+        if version and int(version[1]) >= 21:
+            return pathlib.Path(system)
     return servers.program("go-nocgo", "go")
+
+
+def require_toolchain(language):
+    if language == "go":
+        go()
+    elif language == "java" and not has_jdk():
+        pytest.skip("JDK 17 or later is not installed; run tools/deps.sh clients")
+    elif language == "typescript" and not (TSC.exists() and shutil.which("node")):
+        pytest.skip("the TypeScript compiler is not installed; run tools/deps.sh clients")
+
+
+@functools.cache
+def has_jdk():
+    """Reads the JDK's release file, because starting javac would cost every test process a JVM."""
+    javac = shutil.which("javac")
+    release = pathlib.Path(javac).resolve().parents[1] / "release" if javac else None
+    version = release and release.exists() and re.search(r'^JAVA_VERSION="(\d+)', release.read_text(), re.M)
+    return int(version[1]) >= 17 if version else bool(javac)
 
 
 def node_tools():
@@ -84,57 +114,110 @@ def make_venv(directory):
     return directory / "venv/bin/python"
 
 
-def install(language, home):
-    if language == "typescript" and not (ROOT / "clients/typescript/node_modules").exists():
-        pytest.skip("the TypeScript compiler is not installed; run tools/deps.sh clients")
-    package = execute(ROOT / "tools/clients.sh", "packages", language, cwd=home).strip()
-    shutil.copy(EXAMPLES[language], home)
-    if language == "python":
-        execute(make_venv(home), "-m", "pip", "install", "--no-index", package, cwd=home)
-        shutil.copy(SOURCES / "adapter.py", home)
-    elif language == "typescript":
-        (home / "package.json").write_text("{}")
-        execute("npm", "install", "--offline", "--no-audit", package, cwd=home)
-        shutil.copy(SOURCES / "adapter.mjs", home)
-    elif language == "go":
-        shutil.copy(SOURCES / "adapter.go", home)
-        for step in (["mod", "init", "adapter"], ["get", GO_MODULE], ["build", "adapter.go"], ["build", "leader.go"]):
-            execute(go(), *step, cwd=home, GOPROXY=(home / "packages/go").as_uri(), GOMODCACHE=home / "modules")
-    else:
-        shutil.copy(package, home / "client.jar")
-        execute(*JAVAC, "-cp", "client.jar", "-d", ".", SOURCES / "Adapter.java", "Leader.java", cwd=home)
-
-
-def fingerprint(language):
-    files = [pathlib.Path(__file__), ROOT / "tools/clients.sh", EXAMPLES[language], *SOURCES.glob("*.*")]
+def library_files(language):
+    files = []
     for directory, children, names in os.walk(ROOT / "clients" / language):
         children[:] = set(children) - {"node_modules", "dist", "__pycache__"}
         files += [pathlib.Path(directory, name) for name in names]
-    return hashlib.sha256(b"".join(file.read_bytes() for file in sorted(files))).hexdigest()
+    return sorted(files)
 
 
-@functools.cache
-def project(language):
-    """Returns a directory outside the checkout where the package is installed. Test processes share it until the sources change."""
-    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
-    home = cache / "election-agent-tests" / hashlib.sha256(bytes(ROOT)).hexdigest()[:12] / language
+def cached(name, inputs, build):
+    """Returns a directory that build(directory) has filled. Test processes share it until the input files or the code of `build` change."""
+    digest = hashlib.sha256(inspect.getsource(build).encode())
+    for file in inputs:
+        digest.update(bytes(file) + file.read_bytes())
+    home = BUILD / "client-tests" / name
     home.parent.mkdir(parents=True, exist_ok=True)
-    with open(home.with_suffix(".lock"), "w") as lock:
+    with open(f"{home}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        stamp = home / fingerprint(language)
+        stamp = home / digest.hexdigest()
         if not stamp.exists():
             shutil.rmtree(home, ignore_errors=True)
             home.mkdir()
-            install(language, home)
+            build(home)
             stamp.touch()
     return home
 
 
-def command(language, program):
-    """`program` is "adapter", or "leader" for the example."""
+@functools.cache
+def library(language):
+    """Compiles the library without packaging it, which is much faster than project().
+
+    The result is a PYTHONPATH entry, a directory with node_modules, a class path entry, or a directory with a go.mod.
+    """
+    source = ROOT / "clients" / language
+
+    def build(home):
+        if language == "python":
+            shutil.copytree(source / "src/election_agent", home / "election_agent", ignore=shutil.ignore_patterns("__pycache__"))
+        elif language == "typescript":
+            package = home / "node_modules/election-agent-client"
+            execute(TSC, "--noCheck", "--noResolve", "--isolatedModules", "--lib", "es5", "--target", "es2022", "--module", "node16",
+                    "--outDir", package / "dist", *source.glob("src/*ts"), cwd=home)  # the linter checks the types
+            shutil.copy(source / "package.json", package)
+        elif language == "go":
+            (home / "go.mod").write_text(f'module tests\ngo 1.21\nrequire {GO_MODULE} v0.0.0\nreplace {GO_MODULE} => "{source}"\n')
+        else:
+            execute(*JAVAC, "-d", ".", *source.glob("src/main/java/electionagent/**/*.java"), cwd=home)
+
+    require_toolchain(language)
+    return cached(f"library-{language}", library_files(language), build)
+
+
+@functools.cache
+def program(language, *sources):
+    """Builds a program against library(), and returns its command. The first source file is the entry point."""
+    built, main = library(language), sources[0]
+
+    def build(home):
+        for source in sources:
+            shutil.copy(source, home)
+        if language == "go":
+            shutil.copy(built / "go.mod", home)
+            execute(go(), "build", "-ldflags=-s -w", "-o", "main", ".", cwd=home)
+        elif language == "java":
+            execute(*JAVAC, "-cp", built, "-d", ".", *sources, cwd=home)
+        else:
+            name = "election_agent" if language == "python" else "node_modules"
+            (home / name).symlink_to(built / name)
+
+    home = cached(f"{language}-{main.parent.name}-{main.stem}", [*library_files(language), *sources], build)
+    if language == "java":
+        package = re.search(r"^package (.*);", main.read_text(), re.M)
+        return (*JAVA, "-ea", "-cp", f"{built}:{home}", f"{package[1]}.{main.stem}" if package else main.stem)
+    return {"python": ("/usr/bin/python3", home / main.name), "typescript": ("node", home / main.name), "go": (home / "main",)}[language]
+
+
+@functools.cache
+def project(language):
+    """Returns a directory where the package is installed as a user would install it, and the example is built."""
+    def install(home):
+        package = execute(ROOT / "tools/clients.sh", "packages", language, cwd=home).strip()
+        shutil.copy(EXAMPLES[language], home)
+        if language == "python":
+            execute(make_venv(home), "-m", "pip", "install", "--no-index", package, cwd=home)
+        elif language == "typescript":
+            (home / "package.json").write_text("{}")
+            execute("npm", "install", "--offline", "--no-audit", package, cwd=home)
+        elif language == "go":
+            for step in (["mod", "init", "adapter"], ["get", GO_MODULE], ["build", "-ldflags=-s -w", "leader.go"]):
+                execute(go(), *step, cwd=home, GOPROXY=(home / "packages/go").as_uri(), GOMODCACHE=home / "modules")
+        else:
+            shutil.copy(package, home / "client.jar")
+            execute(*JAVAC, "-cp", "client.jar", "-d", ".", "Leader.java", cwd=home)
+
+    require_toolchain(language)
+    return cached(f"package-{language}", [*library_files(language), ROOT / "tools/clients.sh", EXAMPLES[language]], install)
+
+
+def command(language, name):
+    """`name` is "adapter", or "leader" for the example, which uses the installed package."""
+    if name == "adapter":
+        return list(program(language, SOURCES / ADAPTERS[language]))
     home = project(language)
-    return {"python": [home / "venv/bin/python", home / f"{program}.py"], "typescript": ["node", home / f"{program}.mjs"], "go": [home / program],
-            "java": [*JAVA, "-cp", f"{home}/client.jar:{home}", program.title()]}[language]
+    return {"python": [home / "venv/bin/python", home / f"{name}.py"], "typescript": ["node", home / f"{name}.mjs"], "go": [home / name],
+            "java": [*JAVA, "-cp", f"{home}/client.jar:{home}", name.title()]}[language]
 
 
 def adapter_command(language):
