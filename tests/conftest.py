@@ -1,7 +1,10 @@
-"""Which tests a run has. EA_TEST_VARIANT names the build under test (release, asan, tsan). Those marked `thorough` take long to show
-more of what others show, or need what only `make test-all` installs: EA_TEST_PART=quick leaves them out, EA_TEST_PART=rest leaves them
-alone. And how long a test has: EA_TEST_HANGS_S, if not the usual."""
+"""Selects the tests of a run and ends those that hang.
+
+EA_TEST_VARIANT names the build under test (release, asan, tsan). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
+EA_TEST_PART=rest runs only those. EA_TEST_HANGS_S overrides the time limit of a test.
+"""
 import faulthandler
+import json
 import os
 import pathlib
 import subprocess
@@ -11,19 +14,26 @@ import pytest
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 HERE = pathlib.Path(__file__).parent
 
+# A developer's own settings must not reach the programs under test.
+for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "ELECTOR_", "ELECTION_", "NOTIFY_SOCKET", "WATCHDOG_"))]:
+    del os.environ[variable]
+
 # Nothing in them depends on how our programs were compiled.
-ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_kubeapi_client", "test_library_installed", "test_manifests", "test_manuals",
+ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_kubeapi_client", "test_real_store", "test_library_installed", "test_manifests", "test_manuals",
         "test_metrics", "test_operate", "test_real_cluster", "test_real_cluster_at_once",
         "test_redis_scripts", "test_runner", "test_tables", "test_tour"}
 # Only these start programs with several threads.
-THREADS = {"test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
+THREADS = {"test_clock", "test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions",
            "test_access", "test_checkpoints", "test_scheduler", "test_postgres", "test_postgres_clients"}
 
-QUARANTINE_MAX = 5
 HANGS_S = 300
 THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500
 STDERR = pytest.StashKey[int]()  # the one that is not captured
+
+
+def pytest_addoption(parser):
+    parser.addoption("--selection-file", help="write the number of deferred tests and the files with timed tests here, for tools/test.py")
 
 
 def pytest_configure(config):
@@ -69,6 +79,8 @@ def no_fork():
 
 def pytest_ignore_collect(collection_path):
     name = collection_path.stem
+    if VARIANT != "release" and collection_path == HERE / "clients":  # these test the libraries, not the agent
+        return True
     if collection_path.is_file() and name.startswith("test_"):
         return (VARIANT != "release" and name in ONCE) or (VARIANT == "tsan" and name not in THREADS) or None
     return None
@@ -78,32 +90,18 @@ def is_thorough(item):
     return bool(item.get_closest_marker("thorough")) and not (VARIANT == "asan" and item.get_closest_marker("sanitized"))
 
 
-def quarantined():
-    """Maps test names to the reasons in quarantine.txt."""
-    lines = [line for line in (HERE / "quarantine.txt").read_text().splitlines() if line.strip() and not line.startswith("#")]
-    entries = dict(line.partition(": ")[::2] for line in lines)
-    if len(entries) > QUARANTINE_MAX or not all(entries.values()):
-        raise pytest.UsageError(f"quarantine.txt: expected at most {QUARANTINE_MAX} lines of the form FILE::TEST: REASON")
-    return entries
-
-
+@pytest.hookimpl(tryfirst=True)  # before -m and -k remove tests
 def pytest_collection_modifyitems(config, items):
-    part = os.environ.get("EA_TEST_PART")
+    part, collected = os.environ.get("EA_TEST_PART"), len(items)
     if part:
         config.hook.pytest_deselected(items=[item for item in items if is_thorough(item) == (part == "quick")])
         items[:] = [item for item in items if is_thorough(item) != (part == "quick")]
-    reasons = quarantined()
-    for item in items:
-        if reason := reasons.get(f"{item.path.name}::{item.originalname}"):
-            item.add_marker(pytest.mark.skip(reason=f"quarantined: {reason}"))
-
-
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
-    """CI installs everything, so a test that is skipped there with "not installed" points to a broken installation."""
-    report = (yield).get_result()
-    if os.environ.get("CI") and report.skipped and "not installed" in str(report.longrepr):
-        report.outcome, report.longrepr = "failed", f"a required program is missing in CI: {report.longrepr[2]}"
+    # The longest units of work start first.
+    items.sort(key=lambda item: (item.path.parent.name != "production", not item.get_closest_marker("xdist_group")))
+    file = config.getoption("selection_file")
+    if file and os.environ.get("PYTEST_XDIST_WORKER", "gw0") == "gw0":
+        timed = sorted({str(item.path) for item in items if item.get_closest_marker("timed")})
+        pathlib.Path(file).write_text(json.dumps({"deferred": collected - len(items), "timed_files": timed}))
 
 
 def pytest_assertrepr_compare(op, left, right):

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for the named sets: build, test (`make test`), deb (`make deb`), clients (`make clients`),
-# chaos (`make failovers`), cluster (`make test-cluster`), all (everything else).
+# optional (what `make test` uses if it is present), chaos (`make failovers`), cluster (`make test-cluster`),
+# all (everything else).
 # "a|b" is a if the release has it, otherwise b. Without apt, only checks the build requirements.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,11 +14,11 @@ build=(
 )
 test=(
     clang-format
-    python3-pytest python3-pytest-xdist python3-grpcio python3-kubernetes python3-yaml python3-protobuf protobuf-compiler-grpc
+    python3-pytest python3-pytest-xdist python3-grpcio python3-yaml python3-protobuf protobuf-compiler-grpc
     nodejs npm nginx-light haproxy python3-requests redis-server redis-tools postgresql pgbouncer procps openssl g++ tzdata
 )
 all=(
-    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables libfaketime
+    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables libfaketime
     python3-croniter python3-apscheduler python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3
 )
 
@@ -26,6 +27,7 @@ clients=(python3-build flit nodejs npm zip default-jdk-headless)
 all+=("${clients[@]}" checkstyle junit5 python3-pip python3-flask gunicorn python3-psycopg2 libpostgresql-jdbc-java golang-github-lib-pq-dev
     libspring-context-java libspring-expression-java)
 
+optional=(default-jdk-headless prometheus)
 chaos=(patroni python3-etcd etcd-server)
 cluster=(containerd runc containernetworking-plugins etcd-server iptables iproute2 openssl procps tzdata python3-pytest python3-yaml)
 
@@ -38,10 +40,11 @@ for set in "$@"; do
     test) wanted+=("${test[@]}") ;;
     all) wanted+=("${all[@]}" "${deb[@]}") ;;
     clients) wanted+=("${clients[@]}") ;;
+    optional) wanted+=("${optional[@]}") ;;
     chaos) wanted+=("${chaos[@]}") ;;
     cluster) wanted+=("${cluster[@]}") ;;
     deb) wanted+=("${deb[@]}") ;;
-    *) echo "deps.sh: unknown set '$set' (build, test, all, deb, clients, chaos, cluster)" >&2; exit 2 ;;
+    *) echo "deps.sh: unknown set '$set' (build, test, optional, all, deb, clients, chaos, cluster)" >&2; exit 2 ;;
     esac
 done
 
@@ -124,7 +127,7 @@ install_npm_packages() { # DIRECTORY
     fi
 }
 case " $* " in *" test "*) install_npm_packages tests/integration/js ;; esac
-case " $* " in *" all "* | *" clients "*) install_npm_packages clients/typescript ;; esac
+case " $* " in *" test "* | *" clients "*) install_npm_packages clients/typescript ;; esac
 case " $* " in *" all "*) install_npm_packages tests/clients/js ;; esac
 
 # What Debian 12 does not have, or not in this version, into this checkout: servers, proxies, Helm, an engine for compose files, Go. Tests that need them
@@ -135,6 +138,7 @@ case " $* " in *" all "*)
         grpcurl go-nocgo golangci-lint ruff python=3.13)
     ;;
 esac
+case " $* " in *" optional "*) programs+=(go-nocgo) ;; esac
 case " $* " in *" cluster "*) programs+=(kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm coredns) ;; esac
 for program in "${programs[@]}"; do
     dir=.deps/$program

@@ -9,45 +9,54 @@
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
 Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then chaos.
-Nothing is compiled or linted during a pass. A test that fails is never retried. Randomized tests derive their seeds from
-EA_TEST_SEED, which is printed at the start.
+Later builds, linters and long simulations run meanwhile at idle priority. A test that fails is never retried. Randomized tests
+derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
 import argparse
 import concurrent.futures
+import functools
 import json
 import os
 import random
 import re
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
-from steps import ROOT, handle_signals, run
+from results import Counts, count_junit, count_program
+from steps import ROOT, SILENCE_S, handle_signals, run
 
 PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
 JOBS_MAX = 18
-# Ordinary Python tests spend most of their time waiting, so several share a core.
-JOBS_PER_CORE = {"release": 4, "asan": 3, "tsan": 2}
+# Python tests spend much of their time waiting, so several share a core. Each worker costs two CPU seconds to start.
+JOBS_PER_CORE = {"release": 3, "asan": 2, "tsan": 2}
 # Thorough tests run compilers, JVMs and browsers, which would starve each other for seconds.
 THOROUGH_JOBS_PER_CORE = 2
+# Hands out tests one at a time, so that all workers finish together. Tests of one xdist_group share a worker and its fixtures.
+DISTRIBUTION = ["--dist", "loadgroup"]
+# Uses only the CPU time that the tests leave, so it cannot delay them.
+IDLE = ["chrt", "--idle", "0"]
+IDLE_SILENCE_S = 4 * SILENCE_S
 
+# Line tables are enough for a sanitizer's stack traces, and compile and link faster than full debug information.
+SANITIZED = ["-Doptimization=1", "-Ddebug=false", "-Dc_args=-gline-tables-only", "-Db_lundef=false"]
 BUILDS: dict[str, dict[str, Any]] = {
     "release": {"dir": "build", "cc": "cc", "options": ["-Dbuildtype=release", "-Ddebug=true"]},
     "asan": {
         "dir": "build-asan",
         "cc": "clang",
-        "options": ["-Dbuildtype=debugoptimized", "-Db_sanitize=address,undefined", "-Db_lundef=false"],
+        "options": [*SANITIZED, "-Db_sanitize=address,undefined"],
     },
     "tsan": {
         "dir": "build-tsan",
         "cc": "clang",
-        "options": ["-Dbuildtype=debugoptimized", "-Db_sanitize=thread", "-Db_lundef=false"],
-        # Elsewhere is one thread only, and nothing that this build could find.
+        "options": [*SANITIZED, "-Db_sanitize=thread"],
+        # The other tests run a single thread.
         "tests": re.compile(r"unit-(base-(flight|log)|client-|kube-resolve|metrics-|net-(connect|lookup|loop)|store-(embedded|store))|conformance-.*-3-lanes"),
         # What the integration tests start.
-        "programs": ["election_archive", "election-agent", "electctl", "elector", "agent-rig", "election_rig", "election_guest", "crowd_member",
+        "programs": ["election_archive", "election-agent", "electctl", "elector", "agent-rig", "election_rig", "election_guest", "crowd_member", "server_clock",
                      "example-either", "example-fenced", "example-minimal", "example-priority", "example-service"],
     },
 }
@@ -58,159 +67,128 @@ SANITIZERS = {
     "TSAN_OPTIONS": "halt_on_error=1:abort_on_error=1:second_deadlock_stack=1",
 }
 
-OK = re.compile(r"^\[       OK \] ", re.M)
-FAILED = re.compile(r"^\[  FAILED  \] (?!tests?:|\d+ test)(\S+)", re.M)  # once where it fails, once in the summary
-SKIPPED = re.compile(r"^\[  SKIPPED \] (?!\d+ test)(\S+)", re.M)
 
-
-class Tally:
-    def __init__(self):
-        self.passed = self.failed = self.skipped = 0
-
-    def add(self, passed, failed, skipped):
-        self.passed += passed
-        self.failed += failed
-        self.skipped += skipped
-
-    def __str__(self):
-        return f"{self.passed} passed, {self.failed} failed, {self.skipped} skipped"
-
-
-def say(text):
+def report(text: str) -> None:
     print(text, flush=True)
 
 
-def tests_of(name):
-    """Of a build that is configured: its C tests, and for each the program to be built."""
+def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str, str]:
+    """Maps the selected C tests of a configured build to their programs.
+
+    Meson's suites are "long" (simulations), "thorough" and "lint". Every other suite counts as "quick".
+    """
     known = json.loads(run(["meson", "introspect", "--tests", BUILDS[name]["dir"]]).stdout)
     wanted = BUILDS[name].get("tests", re.compile(""))
-    return {test["name"]: os.path.relpath(test["cmd"][0], ROOT / BUILDS[name]["dir"])
-            for test in known if "lint" not in "".join(test["suite"]) and wanted.search(test["name"])}
+    return {test["name"]: os.path.relpath(test["cmd"][0], ROOT / BUILDS[name]["dir"]) for test in known
+            if ({suite.partition(":")[2] for suite in test["suite"]} & {"long", "thorough", "lint"} or {"quick"}) & suites
+            and wanted.search(test["name"]) and (pattern or "") in test["name"]}
 
 
-def build(name):
+def build(name: str, priority: Sequence[str]) -> bool:
     spec = BUILDS[name]
-    command, env = ["tools/build.sh", spec["dir"], "-Dwerror=true", *spec["options"]], {**os.environ, "CC": spec["cc"]}
+    command, env = [*priority, "tools/build.sh", spec["dir"], "-Dwerror=true", *spec["options"]], {**os.environ, "CC": spec["cc"]}
     result = None
     if "programs" in spec:
-        result = run(command, env={**env, "BUILD_TARGETS": "build.ninja"})
+        result = run(command, {**env, "BUILD_TARGETS": "build.ninja"}, IDLE_SILENCE_S)
         if result.returncode == 0:
             known = json.loads(run(["meson", "introspect", "--targets", spec["dir"]]).stdout)
             paths = [os.path.relpath(target["filename"][0], ROOT / spec["dir"]) for target in known if target["name"] in spec["programs"]]
-            env["BUILD_TARGETS"] = " ".join([*paths, *sorted(set(tests_of(name).values()))])
+            env["BUILD_TARGETS"] = " ".join([*paths, *sorted(set(c_tests(name, {"quick", "thorough"}).values()))])
     if result is None or result.returncode == 0:
-        result = run(command, env=env)
+        result = run(command, env, IDLE_SILENCE_S)
     if result.returncode != 0:
-        say(f"{name}: does not build\n{result.stdout}")
+        report(f"{name}: does not build\n{result.stdout}")
     return result.returncode == 0
 
 
-def count(output, good):
-    """Of one program's output: passed, failed, skipped. A program that is no cmocka suite counts as one test."""
-    passed, failed, skipped = len(OK.findall(output)), len(set(FAILED.findall(output))), len(set(SKIPPED.findall(output)))
-    if passed + failed + skipped == 0:
-        return (1, 0, 0) if good else (0, 1, 0)
-    if not good and failed == 0:
-        failed = 1  # it died on the way
-    return passed, failed, skipped
-
-
-def meson_test(name, arguments, niceness):
-    """Runs C tests of a build; of each: its name, whether it was good, its output."""
-    directory = ROOT / BUILDS[name]["dir"]
-    log = directory / "meson-logs" / "testlog.json"
+def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
+    tests = c_tests(name, suites, pattern)
+    if not tests:
+        return Counts()
+    directory, base = ROOT / BUILDS[name]["dir"], "-".join(sorted(suites))
+    log = directory / "meson-logs" / f"{base}.json"
     log.unlink(missing_ok=True)
-    run(["nice", "-n", str(niceness), "meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--no-suite", "lint",
-         "--timeout-multiplier", "4", *arguments], env={**os.environ, **SANITIZERS})  # a time-out is for what hangs, not for a busy machine
-    if not log.exists():
-        return [("meson test", False, "it wrote no log")]
-    tests = map(json.loads, log.read_text().splitlines())
-    return [(test["name"].rpartition(" / ")[2], test["result"] in ("OK", "EXPECTEDFAIL"), test.get("stdout", "") + test.get("stderr", "") + test["result"])
-            for test in tests]
+    # Timeouts are meant for hangs, not for a busy machine. The long simulations use virtual time and may wait for the CPU.
+    priority, patience = (IDLE, "16") if suites == {"long"} else ([], "4")
+    result = run([*priority, "meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--logbase", base, "--timeout-multiplier", patience,
+                  "--num-processes", str(CORES), *tests], {**os.environ, **SANITIZERS}, IDLE_SILENCE_S)
+    results = [json.loads(line) for line in log.read_text().splitlines()] if log.exists() else []
+    total = Counts()
+    for test in results:
+        program, output = test["name"].rpartition(" / ")[2], test.get("stdout", "") + test.get("stderr", "")
+        counts = count_program(name, program, test["result"], output)
+        if counts.failed:
+            report(f"--- {name}: {program}\n{output}{test['result']}\n---")
+        total += counts
+    if len(results) < len(tests):
+        report(f"--- {name}: meson ran only {len(results)} of {len(tests)} programs\n{result.stdout}\n---")
+        total.failed += 1
+    return total
 
 
-def run_units(name, pattern, part):
-    """Unit tests, conformance, simulation, short fuzzing of one build, by meson."""
-    arguments = ["--num-processes", str(CORES)]
-    if part != "all":
-        arguments += ["--no-suite" if part == "quick" else "--suite", "long"]
-    names = []
-    if pattern or "tests" in BUILDS[name]:
-        names = [test for test in tests_of(name) if (pattern or "") in test]
-        if not names:
-            return Tally()
-    tally = Tally()
-    # The long simulations use virtual time, so they yield to the tests that use real time.
-    for test, good, output in meson_test(name, [*arguments, *names], niceness=19 if part == "rest" else 0):
-        passed, failed, skipped = count(output, good)
-        tally.add(passed, failed, skipped)
-        if failed:
-            say(f"--- {name}: {test}\n{output}\n---")
-    return tally
-
-
-def count_pytest(result):
-    tally = Tally()
-    last = result.stdout.strip().splitlines()[-1] if result.stdout.strip() else ""
-    numbers = {word: int(n) for n, word in re.findall(r"(\d+) (passed|failed|skipped|error)", last)}
-    tally.add(numbers.get("passed", 0), numbers.get("failed", 0) + numbers.get("error", 0), numbers.get("skipped", 0))
-    return tally
-
-
-def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Tally:
+def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Counts:
     directory = ROOT / BUILDS[name]["dir"]
-    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={directory}/pytest-{what}-{part}.xml"]
+    junit, selection = directory / f"pytest-{what}-{part}.xml", directory / f"pytest-{what}-{part}.json"
+    junit.unlink(missing_ok=True)
+    selection.unlink(missing_ok=True)
+    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={junit}", f"--selection-file={selection}"]
     if pattern:
         command += ["-k", pattern]
     env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(directory), "EA_TEST_VARIANT": name,
-           "EA_TEST_PART": "" if part == "all" or pattern else part, "PYTHONDONTWRITEBYTECODE": "1"}
-    result = run(command, env=env)
-    tally = count_pytest(result)
+           "EA_TEST_PART": "" if part == "all" or pattern else part}
+    env.pop("PYTHONDONTWRITEBYTECODE", None)  # without the cache, every worker compiles every test
+    result = run(command, env)
+    counts = count_junit(name, junit) if junit.exists() else Counts()
     if result.returncode != 0 and not (result.returncode == 5 and pattern):  # 5: no test has that name
-        say(f"--- {name}: {what}\n{result.stdout}\n---")
-        tally.failed = max(tally.failed, 1)
-    return tally
+        report(f"--- {name}: {what}\n{result.stdout}\n---")
+        counts.failed = max(counts.failed, 1)
+    return counts
 
 
-def passes(name: str, pattern: str | None, part: str, chaos: bool) -> dict[str, list[Callable[[], Tally]]]:
-    """The passes of one build, in order. The jobs of a pass run concurrently."""
-    def python(what: str, *arguments: str, part: str = part) -> Callable[[], Tally]:
+def run_pass(title: str, *jobs: Callable[[], Counts]) -> Counts:
+    """Runs the jobs concurrently and prints their sum."""
+    start = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
+        counts = sum(pool.map(lambda job: job(), jobs), Counts())
+    report(f"{title}: {counts} ({time.monotonic() - start:.0f} s)")
+    return counts
+
+
+def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts:
+    """Runs the passes of one build. `part` is "quick", "rest" or "all"."""
+    def python(what: str, *arguments: str, part: str = part) -> Callable[[], Counts]:
         return lambda: run_pytest(name, pattern, what, *arguments, part=part)
 
-    suites = ["tests", "--ignore=tests/chaos"]
+    # The thorough C tests are further store configurations, which the sanitizers should see too.
+    suites = {"thorough"} if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
     jobs = min(JOBS_MAX, CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE))
-    result: dict[str, list[Callable[[], Tally]]] = {
-        "parallel": [lambda: run_units(name, pattern, part), python("parallel", *suites, "-m", "not timed", "-n", str(jobs))],
-        "timed": [python("timed", *suites, "-m", "timed", "-n", str(min(JOBS_MAX, CORES)))],
-    }
+    total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
+                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed", "-n", str(jobs), *DISTRIBUTION))
+    file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
+    selection = json.loads(file.read_text()) if file.exists() else {"timed_files": [], "deferred": 0}  # missing only after a reported failure
+    total.deferred = selection["deferred"]
+    if selection["timed_files"]:
+        total += run_pass(f"{name}, timed",
+                          python("timed", *selection["timed_files"], "-m", "timed", "-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION))
     if chaos:
-        result["chaos"] = [python("chaos", "tests/chaos", "--ignore=tests/chaos/test_crowd.py", part="all" if part == "all" else "quick"),
-                           python("crowd", "tests/chaos/test_crowd.py", part="all")]
-    return result
+        total += run_pass(f"{name}, chaos",
+                          python("chaos", "tests/chaos", "--ignore=tests/chaos/test_crowd.py", part="all" if part == "all" else "quick"),
+                          python("crowd", "tests/chaos/test_crowd.py", part="all"))
+    return total
 
 
-def run_pass(title: str, jobs: list[Callable[[], Tally]], total: Tally) -> None:
-    start, tally = time.monotonic(), Tally()
-    with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
-        for result in pool.map(lambda job: job(), jobs):
-            tally.add(result.passed, result.failed, result.skipped)
-    say(f"{title}: {tally} ({time.monotonic() - start:.0f} s)")
-    total.add(tally.passed, tally.failed, tally.skipped)
-
-
-def lint(quick):
-    result = run(["tools/lint.sh", *(["quick"] if quick else [])], env={"TIDY_NODES": "40000", **os.environ})  # `make lint` looks deeper
-    last = result.stdout.strip().splitlines()[-1] if result.stdout.strip() else ""
-    match = re.match(r"lint: (\d+) passed, (\d+) failed", last)
-    tally = Tally()
-    tally.add(*((int(match[1]), int(match[2]), 0) if match else (0, 1, 0)))
+def lint(quick: bool) -> Counts:
+    # `make lint` sets no limit for the analyzer.
+    result = run([*IDLE, "tools/lint.sh", *(["quick"] if quick else [])], {"TIDY_NODES": "40000", **os.environ}, IDLE_SILENCE_S)
+    match = re.search(r"^lint: (\d+) passed, (\d+) failed\n\Z", result.stdout, re.M)
+    counts = Counts(int(match[1]), int(match[2])) if match else Counts(failed=1)
     if result.returncode != 0:
-        tally.failed = max(tally.failed, 1)
-        say(result.stdout)
-    return tally
+        counts.failed = max(counts.failed, 1)
+        report(result.stdout)
+    return counts
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
@@ -219,29 +197,42 @@ def main():
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
     wanted = options.only or (["lint", *BUILDS] if options.all or options.rest else ["lint", "release"])
+    names = [name for name in BUILDS if name in wanted]
     quick = not options.all and not options.rest and not options.only
     handle_signals()
 
-    total = Tally()
+    total = Counts()
     began = time.monotonic()
-    say(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
-    for name in BUILDS:
-        if name not in wanted:
-            continue
-        if not build(name):
-            total.add(0, 1, 0)
-            continue
-        # Thorough tests are slow under a sanitizer and cover little more code. Those marked `sanitized` run anyway.
-        part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
-        for _ in range(options.repeat):
-            for title, jobs in passes(name, options.pattern, part, chaos=not quick).items():
-                run_pass(f"{name}, {title}", jobs, total)
-    if "lint" in wanted:
-        run_pass("lint", [lambda: lint(quick)], total)
+    report(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
+    background = concurrent.futures.ThreadPoolExecutor(1)
+    try:
+        built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}
+        checks = []
+        if "lint" in wanted:
+            checks.append(background.submit(run_pass, "lint", functools.partial(lint, quick)))
+        if "release" in wanted and not quick and built["release"].result():
+            checks.append(background.submit(run_pass, "long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"})))
+        for name in names:
+            if not built[name].result():
+                total.failed += 1
+                continue
+            report(f"{name}: built after {time.monotonic() - began:.0f} s")
+            # Thorough tests are slow under a sanitizer and cover little more code. Those marked `sanitized` run anyway.
+            part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
+            for _ in range(options.repeat):
+                counts = test_build(name, options.pattern, part, chaos=not quick)
+                total += counts
+            if quick and not options.pattern:
+                total.deferred = counts.deferred + len(c_tests(name, {"thorough", "long"}))
+        total = sum((check.result() for check in checks), total)
+    finally:
+        background.shutdown(cancel_futures=True)
     if total.passed + total.failed == 0:
-        say("no test ran")
+        report("no test ran")
         total.failed = 1
-    say(f"in {time.monotonic() - began:.0f} s")
+    if quick and total.deferred:
+        report(f"{total.deferred} tests were left to `make test-all`, which also runs chaos tests, sanitizers and static analysis")
+    report(f"in {time.monotonic() - began:.0f} s")
     print(total)
     return 1 if total.failed else 0
 

@@ -1,5 +1,6 @@
 """Whatever hangs in a run of tests is named and ended, and the run goes on."""
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -10,8 +11,8 @@ import pytest
 
 from harness.program import Program, wait_for
 from harness.run import is_alive
-from test_tour import ROOT
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "tools"))
 import steps  # noqa: E402
 
@@ -42,7 +43,7 @@ def test_good():
 
 
 def run_hanging(folder, *words):
-    for name in ("conftest.py", "pytest.ini", "quarantine.txt"):
+    for name in ("conftest.py", "pytest.ini"):
         shutil.copy(ROOT / "tests" / name, folder)
     (folder / "test_it.py").write_text(HANGING)
     own = f"--basetemp={folder / 'its'}"  # else it ends by removing the files of earlier runs, however many

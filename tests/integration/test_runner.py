@@ -1,4 +1,5 @@
 """The test runner reports every failure, and skips a test only for a stated reason."""
+import importlib
 import os
 import pathlib
 import shutil
@@ -22,17 +23,18 @@ def test_it():
 """
 
 
-def run_suite(directory, source, quarantine="", **env):
+def run_suite(directory, source, expected_skips="", **env):
     """Runs the Python passes of tools/test.py on a suite with one file, and returns the summary line."""
     shutil.copytree(TESTS.parent / "tools", directory / "tools")
     tests = directory / "tests"
-    tests.mkdir()
+    tests.mkdir(exist_ok=True)
     for name in ("conftest.py", "pytest.ini"):
         shutil.copy(TESTS / name, tests)
-    (tests / "quarantine.txt").write_text(quarantine)
+    (tests / "expected_skips.txt").write_text(expected_skips)
     (tests / "test_sample.py").write_text(source)
-    script = "import test; print(test.run_pytest('release', None, 'sample', 'tests', '-n', '1', '--basetemp=tmp'))"
-    return subprocess.check_output([sys.executable, "-c", script], cwd=directory / "tools", text=True,
+    (directory / "build").mkdir()
+    script = "import test; print(test.run_pytest('release', None, 'sample', 'tests', '--basetemp=tmp'))"
+    return subprocess.check_output([sys.executable, "-c", script], cwd=directory / "tools", text=True, timeout=120,
                                    env={"PATH": os.environ["PATH"], **env}).splitlines()[-1]
 
 
@@ -40,13 +42,35 @@ def test_a_test_that_would_pass_on_a_second_run_fails(tmp_path):
     assert run_suite(tmp_path, FAILS_ONCE) == "0 passed, 1 failed, 0 skipped"
 
 
-def test_a_quarantined_test_counts_as_skipped(tmp_path):
-    assert run_suite(tmp_path, FAILS_ONCE, "test_sample.py::test_it: under investigation\n") == "0 passed, 0 failed, 1 skipped"
+SKIPS = "import pytest\ndef test_it(): pytest.skip('no reason')\n"
 
 
-@pytest.mark.parametrize("ci, summary", [("", "0 passed, 0 failed, 1 skipped"), ("true", "0 passed, 1 failed, 0 skipped")])
-def test_a_missing_server_fails_only_in_ci(tmp_path, ci, summary):
-    assert run_suite(tmp_path, "import pytest\ndef test_it(): pytest.skip('redis is not installed')\n", CI=ci) == summary
+@pytest.mark.parametrize("ci, expected, summary", [
+    ("", "", "0 passed, 0 failed, 1 skipped"),
+    ("true", "asan: .*: no reason", "0 passed, 1 failed, 0 skipped"),
+    ("true", "release: .*test_it: no reason", "0 passed, 0 failed, 1 skipped"),
+])
+def test_a_skip_fails_in_ci_unless_it_is_expected(tmp_path, ci, expected, summary):
+    assert run_suite(tmp_path, SKIPS, expected, CI=ci) == summary
+
+
+def test_a_skip_at_import_fails_in_ci(tmp_path):
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests/test_other.py").write_text("def test_it(): pass\n")
+    source = "import pytest\npytest.importorskip('no_such_module')\ndef test_it(): pass\n"
+    assert run_suite(tmp_path, source, CI="true") == "1 passed, 1 failed, 0 skipped"
+
+
+@pytest.mark.parametrize("result, output, summary", [
+    ("OK", "[       OK ] a\n[  SKIPPED ] b\n[  SKIPPED ] tests: 1 test(s), listed below:\n[  SKIPPED ] b\n", "1 passed, 1 failed, 0 skipped"),
+    ("SKIP", "", "0 passed, 1 failed, 0 skipped"),
+    ("FAIL", "[       OK ] a\n", "1 passed, 1 failed, 0 skipped"),
+    ("OK", "1000 seeds\n", "1 passed, 0 failed, 0 skipped"),
+])
+def test_skips_and_crashes_of_c_programs_fail_in_ci(monkeypatch, result, output, summary):
+    monkeypatch.syspath_prepend(TESTS.parent / "tools")
+    monkeypatch.setenv("CI", "true")
+    assert str(importlib.import_module("results").count_program("release", "program", result, output)) == summary
 
 
 @pytest.mark.parametrize("name", ["HUP", "QUIT"])

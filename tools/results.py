@@ -1,0 +1,66 @@
+"""Counts test results from cmocka output and pytest reports. In CI, a skip that is not expected counts as a failure."""
+import dataclasses
+import os
+import pathlib
+import re
+import xml.etree.ElementTree as ElementTree
+
+EXPECTED_SKIPS = pathlib.Path(__file__).resolve().parent.parent / "tests/expected_skips.txt"
+
+CMOCKA_OK = re.compile(r"^\[       OK \] ", re.M)
+CMOCKA_FAILED = re.compile(r"^\[  FAILED  \] (?!tests?:|\d+ test)(\S+)", re.M)  # printed at the failure and again in the summary
+CMOCKA_SKIPPED = re.compile(r"^\[  SKIPPED \] (?!tests?:|\d+ test)(\S+)", re.M)
+
+
+@dataclasses.dataclass
+class Counts:
+    passed: int = 0
+    failed: int = 0
+    skipped: int = 0
+    deferred: int = 0  # left to `make test-all`
+
+    def __add__(self, other: "Counts") -> "Counts":
+        return Counts(*(a + b for a, b in zip(dataclasses.astuple(self), dataclasses.astuple(other))))
+
+    def __str__(self) -> str:
+        return f"{self.passed} passed, {self.failed} failed, {self.skipped} skipped"
+
+
+def count_skip(variant: str, test: str, reason: str) -> Counts:
+    patterns = [line for line in EXPECTED_SKIPS.read_text().splitlines() if line.strip() and not line.startswith("#")]
+    description = f"{variant}: {test}: {reason}"
+    if any(re.fullmatch(pattern, description) for pattern in patterns):
+        return Counts(skipped=1)
+    if os.environ.get("CI"):
+        print(f"unexpected skip in CI (see tests/{EXPECTED_SKIPS.name}): {description}", flush=True)
+        return Counts(failed=1)
+    print(f"skipped: {description}", flush=True)
+    return Counts(skipped=1)
+
+
+def count_program(variant: str, program: str, result: str, output: str) -> Counts:
+    """`result` is meson's. A program that does not use cmocka counts as one test."""
+    skipped = set(CMOCKA_SKIPPED.findall(output))
+    counts = Counts(len(CMOCKA_OK.findall(output)), len(set(CMOCKA_FAILED.findall(output))))
+    if result == "SKIP":
+        skipped.add("the whole program")
+    elif result not in ("OK", "EXPECTEDFAIL"):
+        counts.failed = max(counts.failed, 1)  # a crash prints no result
+    elif counts == Counts() and not skipped:
+        counts.passed = 1
+    return sum((count_skip(variant, program, name) for name in sorted(skipped)), counts)
+
+
+def count_junit(variant: str, report: pathlib.Path) -> Counts:
+    """A module that is skipped at import appears in the report as one skipped test."""
+    counts = Counts()
+    for case in ElementTree.parse(report).iter("testcase"):
+        skip = case.find("skipped")
+        if case.find("failure") is not None or case.find("error") is not None:
+            counts.failed += 1
+        elif skip is not None:
+            reason = skip.get("message", "") if case.get("classname") else " ".join((skip.text or "").split())
+            counts += count_skip(variant, f"{case.get('classname')}.{case.get('name')}".lstrip("."), reason)
+        else:
+            counts.passed += 1
+    return counts
