@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # build.sh DIRECTORY [meson options]: configures the directory if needed, and builds everything or only $BUILD_TARGETS.
-# Changed options recreate the directory, except for -Dwerror=true. That option stays on for later builds, because turning it
-# off would recompile everything, until a build that did not request it fails.
+# Changed options recreate the directory, except for -Dwerror=true. Changing that option recompiles everything, so it is on from the
+# start, and stays on until a build that did not request it fails.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 dir=$1
 shift
-# One build at a time: `make test` may be typed while `make run` still builds.
-exec 9<tools/build.sh
+# One build at a time in a directory: `make test` may be typed while `make run` still builds.
+mkdir -p "$dir"
+exec 9<"$dir"
 flock 9
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
@@ -25,13 +26,13 @@ set_werror() {
 
 options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
-    rm -rf "$dir"
+    find "$dir/" -mindepth 1 -delete
     echo "Configuring $dir"
     # Where Debian's linker, loader and pkg-config look for libraries. Meson knows it only where dpkg-dev is installed.
     multiarch=$(${CC:-cc} -print-multiarch 2>/dev/null || true)
-    meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} "$@" >"$log" 2>&1 || { cat "$log" >&2; rm -rf "$dir"; exit 1; }
+    meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} -Dwerror=true "${others[@]}" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
     printf '%s' "$options" >"$dir/.options"
-    echo $werror >"$dir/.werror"
+    echo true >"$dir/.werror"
 elif [ ! -e "$dir/.werror" ] || { $werror && ! grep -q true "$dir/.werror"; }; then
     set_werror $werror
 fi

@@ -36,9 +36,12 @@ conformance_exe = executable(
   link_with: kube_test_server,
   dependencies: [store_dep, store_memory_dep, net_dep, core_dep, base_dep, hiredis_dep, cmocka_dep],
 )
+# `make test` runs each store once, and the Redis quorum. The other rows are further configurations of the same stores.
+quick_rows = ['memory', 'embedded-3-lanes', 'embedded-no-file', 'kubernetes-3-lanes', 'postgres', 'redis-1-node', 'redis-3-lanes']
 foreach part : import('fs').read('rows.c').split('{.name = "')
   row = part.split('"')[0]
   if not row.contains('/*') # before the first row
-    test('conformance-' + row, conformance_exe, args: [row], suite: 'conformance', timeout: 300, priority: 1)
+    suites = ['conformance'] + (row in quick_rows ? [] : ['thorough'])
+    test('conformance-' + row, conformance_exe, args: [row], suite: suites, timeout: 300, priority: 1)
   endif
 endforeach
