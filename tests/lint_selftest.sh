@@ -56,4 +56,21 @@ mypy --cache-dir "$tmp/mypy" "$tmp/bad.py" >/dev/null && fail "mypy accepts a nu
 printf '.Dd November 24, 2026\n.Dt X 3\n.Os\n.Sh NAME\n.Nm x\n.Nd y\n.Sh DESCRIPTION\n.Bl -tag\n.It a\nb\n' >"$tmp/x.3"
 mandoc -T lint -W warning,stop "$tmp/x.3" >/dev/null && fail "mandoc accepts a list without an end"
 
+# ESLint reads only files below the working directory.
+mkdir -p build-lint
+added=$(mktemp -d build-lint/selftest-XXXXXX)
+trap 'rm -rf "$tmp" "$added"' EXIT
+mkdir "$added/web"
+rejects() { # FILE CONTENT EXPECTED
+    printf '%s\n' "$2" >"$1"
+    tools/lint_added.sh "$tmp" "$1" >"$tmp/out" 2>&1 && fail "lint_added.sh accepts: $2"
+    grep -q "$3" "$tmp/out" || fail "lint_added.sh does not report $3: $(cat "$tmp/out")"
+}
+rejects "$tmp/bad.c" 'int f(int *p) { int x; if (p) x = 1; return x; }' clang-analyzer
+rejects "$added/bad.sh" 'rm $1' SC2086
+rejects "$added/bad.lua" 'return call("GET", KEY[1])' "undefined variable 'KEY'"
+rejects "$added/web/bad.js" 'const unused = 1;' no-unused-vars
+rejects "$added/web/bad.js" 'document.titel = "";' TS2551
+tools/lint_added.sh "$tmp" src/store/redis/schema/scripts/checkpoint.lua >"$tmp/out" || fail "luacheck rejects a clean script: $(cat "$tmp/out")"
+
 echo "lint self-test: every planted fault was found"

@@ -72,6 +72,7 @@ check "every gate bites" bash tests/lint_selftest.sh
 check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/elector/version.h" \
     tools/build.sh build-lint -Dbuildtype=debugoptimized
 check "clang-tidy" tidy
+check "new C tests, shell scripts, Lua and JavaScript" tools/lint_added.sh build-lint
 check "cppcheck" cppcheck --quiet --error-exitcode=1 --inline-suppr --std=c11 --force --max-configs=1 -j "$(nproc)" \
     --suppress=missingIncludeSystem --suppress=unusedFunction --suppress=normalCheckLevelMaxBranches \
     --enable=warning,performance,portability -I src "${sources[@]}"
