@@ -11,7 +11,7 @@ import pytest
 
 from harness import certificates
 from harness.agent import BUILD, wait_for
-from test_secure import pem, secure, served  # noqa: F401
+from harness.secure import pem, secure, served  # noqa: F401
 
 CA_CONFIG = """[ca]
 default_ca = test

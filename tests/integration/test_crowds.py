@@ -7,8 +7,8 @@ import pytest
 
 from harness import proto
 from harness.agent import SLOW, wait_for
+from harness.holders import Holder
 from harness.streams import Crowd, allow_files, vanish
-from test_hold import Holder
 from test_observe import events  # noqa: F401
 from test_redis import on, servers  # noqa: F401
 

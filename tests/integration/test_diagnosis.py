@@ -10,13 +10,13 @@ import uuid
 import pytest
 
 from harness.agent import wait_for
+from harness.callers import Callers
 from harness.electctl import NO, WRONG_USE, YES, Electctl
 from harness.events import Events
 from harness.postgres import Postgres
 from harness.program import BUILD, Program
 from harness.run import ELECTCTL
 from harness.terminal import Terminal
-from test_callers import Callers
 from test_redis import campaign, leader_of, resign
 
 LONG = 60000

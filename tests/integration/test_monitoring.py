@@ -6,10 +6,10 @@ import subprocess
 import pytest
 
 from harness.agent import BUILD, wait_for
+from harness.callers import Callers
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
-from test_callers import Callers
 
 
 @pytest.fixture(scope="module")

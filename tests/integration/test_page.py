@@ -1,88 +1,17 @@
 """The status page in a real browser: what people see, and what they do with it."""
 import json
-import os
 import re
-import shutil
 
 import pytest
 
 from harness.agent import wait_for
+from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
+from harness.callers import Callers
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
-from test_callers import callers  # noqa: F401
 
-pytest.importorskip("selenium", reason="a browser is installed for `make test-all` alone")
-from selenium import webdriver  # noqa: E402
-from selenium.common.exceptions import WebDriverException  # noqa: E402
-from selenium.webdriver.chrome.service import Service  # noqa: E402
-from selenium.webdriver.common.by import By  # noqa: E402
-from selenium.webdriver.common.keys import Keys  # noqa: E402
-
-pytestmark = pytest.mark.thorough
-QUIET = ("--headless=new", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-         "--disable-sync")
-
-
-@pytest.fixture(scope="module")
-def chromium(tmp_path_factory):
-    options = webdriver.ChromeOptions()
-    options.binary_location = shutil.which("chromium")
-    for flag in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}", *(["--no-sandbox"] if os.geteuid() == 0 else [])):
-        options.add_argument(flag)
-    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    launcher = tmp_path_factory.mktemp("driver") / "chromedriver"
-    # As root, Chromium would raise its own priority and starve the agents of other tests.
-    launcher.write_text(f'#!/bin/sh\nexec {"setpriv --bounding-set -sys_nice" if os.geteuid() == 0 else ""} chromedriver "$@"\n')
-    launcher.chmod(0o755)
-    driver = webdriver.Chrome(service=Service(str(launcher)), options=options)
-    yield driver
-    driver.quit()
-
-
-class Page:
-    """What a person finds on it."""
-
-    def __init__(self, driver, url, token=None):
-        self.driver = driver
-        driver.get("about:blank")
-        driver.get_log("browser")
-        driver.get(url)
-        if token:
-            self.sign_in(token)
-        self.until(lambda: self.text("#touch") == "Live", "the page to be in touch")
-
-    def sign_in(self, token):
-        self.until(lambda: self.all("#token")[0].is_displayed(), "the sign-in form")
-        self.driver.execute_script("window.beforeSignIn = true")
-        self.all("#token")[0].send_keys(token, Keys.ENTER)
-        self.until(lambda: self.driver.execute_script("return !window.beforeSignIn && document.readyState === 'complete'"), "the reload")
-
-    def until(self, condition, what):
-        def tried():
-            try:
-                return condition()
-            except (WebDriverException, IndexError):  # what it looked at was drawn anew
-                return False
-        return wait_for(tried, what, 20)
-
-    def all(self, css):
-        return self.driver.find_elements(By.CSS_SELECTOR, css)
-
-    def text(self, css):
-        return self.all(css)[0].text
-
-    def leaders(self):
-        """election -> leader, as the table says."""
-        return dict(self.driver.execute_script(
-            "return [...document.querySelectorAll('#rows tr')].map((row) => [row.querySelector('a').innerText, row.cells[1].innerText])"))
-
-    def shows(self, **leaders):
-        self.until(lambda: self.leaders() == leaders, f"the leaders {leaders}")
-
-    def words(self):
-        """Of the browser's console: errors, and what the page's own policy has refused."""
-        return [line["message"] for line in self.driver.get_log("browser") if "ERR_" not in line["message"]]
+pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("page")]
 
 
 def campaign(agent, election, candidate, term=600000):
@@ -189,7 +118,7 @@ def test_an_operator_hands_over_and_ends_a_leadership(agents, chromium):
     page = Page(chromium, agent.url + "/#cron/backup")
     page.until(lambda: "ann" in page.text("#one .now"), "the address to lead to the election")
     page.all("#one input[name=wait]")[0].clear()
-    page.all("#one input[name=to]")[0].send_keys("bob", Keys.ENTER)  # by keyboard alone
+    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)  # by keyboard alone
     assert "ann may keep acting as leader" in chromium.switch_to.alert.text
     chromium.switch_to.alert.accept()
     page.until(lambda: "Handed over to bob" in page.text("#one .told") and "bob" in page.text("#one .now"), "the handover")
@@ -198,7 +127,7 @@ def test_an_operator_hands_over_and_ends_a_leadership(agents, chromium):
     chromium.switch_to.alert.accept()
     page.until(lambda: "No leader" in page.text("#one .now"), "the end")
     assert agent.json("GET", "/election/cron/backup")[0] == 404
-    chromium.switch_to.active_element.send_keys(Keys.ESCAPE)
+    chromium.switch_to.active_element.send_keys(ESCAPE)
     page.until(lambda: "#" not in chromium.current_url, "the list again")
 
 
@@ -215,7 +144,8 @@ def test_the_admin_port_shows_and_changes_nothing(agents, chromium):
     assert agent.json("GET", "/election/job")[1]["leader"] == "ann"
 
 
-def test_sign_in_applies_the_role_and_scope_of_the_token(agents, chromium, callers):  # noqa: F811
+def test_sign_in_applies_the_role_and_scope_of_the_token(agents, chromium, tmp_path):
+    callers = Callers(tmp_path / "tokens", looks="observer *", worker="candidate orders", boss="admin *")
     agent = agents(AUTH_TOKENS_FILE=callers.path).start()
     for election in ("job", "orders/sync"):
         assert agent.http("POST", f"/election/{election}", json.dumps({"candidate": "ann", "term": 600000}), callers.header("boss"))[0] == 200
@@ -289,10 +219,10 @@ def test_locked_election_is_listed_and_can_be_handed_over(agent, chromium):
         page.all("#rows a")[0].click()
         page.until(lambda: "Blocked by\nLock delay" in page.text("#one .now"), "the election")
         field = page.all("#one input[name=to]")[0]
-        field.send_keys("bobb", Keys.ENTER)
+        field.send_keys("bobb", ENTER)
         assert '"bobb" is not a known candidate' in chromium.switch_to.alert.text
         chromium.switch_to.alert.dismiss()
-        field.send_keys(Keys.BACKSPACE, Keys.ENTER)
+        field.send_keys(BACKSPACE, ENTER)
         page.shows(job="bob")
         assert "bobb" not in agent.http("GET", "/elections/default/job")[2]
 
@@ -331,7 +261,7 @@ def test_a_leader_steps_down_for_a_candidate_at_another_agent(agents, chromium):
             page = Page(chromium, first.url + "/#default/job")
             page.until(lambda: "bob" in page.text("#one .candidates"), "the other agent's candidate")
             page.all("#one input[name=wait]")[0].clear()
-            chromium.find_element(By.XPATH, "//button[.='Step down']").click()
+            chromium.find_element("xpath", "//button[.='Step down']").click()
             assert "Hand over to bob?" in chromium.switch_to.alert.text
             chromium.switch_to.alert.accept()
             page.shows(job="bob")

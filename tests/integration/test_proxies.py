@@ -13,9 +13,8 @@ import requests
 from harness import js, proto
 from harness.agent import SLOW, wait_for
 from harness.events import Events
+from harness.holders import Beating, Holder, Shell
 from harness.proxy import Proxy
-from test_hold import Holder, Shell
-from test_strategies import Beating
 
 pb, pb_grpc = proto.load()
 ROOT = pathlib.Path(__file__).resolve().parents[2]

@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from harness.agent import wait_for
-from test_hold import Holder, Shell
+from harness.holders import Holder, Shell
 from test_observe import pair, servers  # noqa: F401
 from test_redis import on
 

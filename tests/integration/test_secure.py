@@ -9,50 +9,10 @@ import subprocess
 import grpc
 import pytest
 
-from harness import certificates, js, proto
-from harness.agent import Agent, free_port, wait_for
+from harness import js, proto
+from harness.agent import free_port, wait_for
 from harness.program import BUILD
-
-
-class SecureAgent(Agent):
-    """Asks for itself over TLS, with the certificate `worker` where one is needed."""
-    pki = None
-
-    def curl(self, path, *args, port=None, scheme="https"):
-        """(status, body); status 0: there was no answer, and the body is curl's complaint."""
-        result = subprocess.run(["curl", "-sS", "--cacert", self.pki / "ca.crt", "-w", "\n%{http_code}", "--max-time", "20", *args,
-                                 f"{scheme}://localhost:{port or self.http_port}{path}"], capture_output=True, text=True)
-        body, _, status = result.stdout.rpartition("\n")
-        return int(status), body if int(status) else result.stderr
-
-    def ready(self):
-        return self.curl("/readyz", "--cert", self.pki / "worker.crt", "--key", self.pki / "worker.key")[0] == 200
-
-    def channel(self, client=None):
-        read = lambda name: (self.pki / name).read_bytes()  # noqa: E731
-        own = {"private_key": read(f"{client}.key"), "certificate_chain": read(f"{client}.crt")} if client else {}
-        return grpc.secure_channel(f"localhost:{self.grpc_port}", grpc.ssl_channel_credentials(read("ca.crt"), **own))
-
-
-@pytest.fixture(scope="session")
-def pki(tmp_path_factory):
-    return certificates.make(tmp_path_factory.mktemp("pki"), "DNS:localhost,IP:127.0.0.1")
-
-
-@pytest.fixture
-def secure(tmp_path, pki):
-    made = []
-
-    def make(**settings):
-        agent = SecureAgent(tmp_path / f"secure-{len(made)}",
-                            **{"TLS_CERT": pki / "server.crt", "TLS_KEY": pki / "server.key", **settings})
-        agent.pki = pki
-        made.append(agent)
-        return agent
-
-    yield make
-    for agent in made:
-        agent.stop()
+from harness.secure import SecureAgent, pem, pki, secure, served  # noqa: F401
 
 
 def campaign(channel, election="job", candidate="a"):
@@ -120,16 +80,6 @@ def test_the_admin_port_may_stay_plain_and_clients_may_come_without_a_certificat
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt", TLS_CLIENT_OPTIONAL="true", ADMIN_PORT=free_port(), ADMIN_TLS="false").start()
     assert agent.curl("/readyz")[0] == 200
     assert agent.curl("/readyz", port=agent.settings["ADMIN_PORT"], scheme="http")[0] == 200
-
-
-def served(agent):
-    """The certificate that a new connection is shown."""
-    return ssl.get_server_certificate(("127.0.0.1", agent.http_port)).strip()
-
-
-def pem(path):
-    text = path.read_text()
-    return text[text.index("-----BEGIN"):].strip()
 
 
 def test_a_new_certificate_is_taken_without_dropping_a_connection_however_the_file_changes(secure, pki, tmp_path):

@@ -5,34 +5,8 @@ import time
 import pytest
 
 from harness.agent import SLOW, wait_for
-from test_hold import Holder, Shell
+from harness.holders import Beating, Shell
 from test_observe import pair, servers  # noqa: F401
-
-
-class Beating(Holder):
-    """A holder that lives: it beats by itself, and finishes when it is asked to, if it `obeys`."""
-
-    def __init__(self, agent, candidate, obeys=True, term=3000, **first):
-        self.over = threading.Event()
-        self.obeys = obeys
-        super().__init__(agent, candidate, term, **first)
-        threading.Thread(target=self.beat, args=(term / 3000,), daemon=True).start()
-
-    def beat(self, period):
-        number = drained = 0
-        while not self.over.wait(min(period, 0.05) if self.obeys else period):
-            number += 1
-            drains = self.actions().count("drain") if self.obeys else 0
-            self.send(heartbeat=number, drained=drains > drained)
-            drained = drains
-
-    def end(self):
-        self.over.set()
-        super().end()
-
-
-def actions_of(observed):
-    return [event["action"] for event in observed]
 
 
 def test_the_preferred_candidate_takes_over_itself(pair):  # noqa: F811

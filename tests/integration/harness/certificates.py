@@ -1,16 +1,42 @@
 """Certificates of two authorities, for servers and clients that talk TLS in a test."""
+import hashlib
 import pathlib
+import shutil
 import subprocess
+import tempfile
+import time
+
+from harness.program import BUILD
+
+CACHE = BUILD / "test-certificates"
+REUSE_S = 3600  # short against their validity of two days
 
 
 def make(home, names):
+    """Copies the files of generate() into `home`. Calls with the same names may get the same keys."""
+    cached = CACHE / str(int(time.time() // REUSE_S)) / hashlib.sha256(pathlib.Path(__file__).read_bytes() + names.encode()).hexdigest()[:16]
+    if not cached.exists():
+        cached.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=cached.parent) as scratch:
+            fresh = pathlib.Path(scratch, "files")
+            fresh.mkdir()
+            try:
+                generate(fresh, names).rename(cached)
+            except OSError:
+                if not cached.exists():  # otherwise another process was faster
+                    raise
+    for file in cached.iterdir():
+        shutil.copy(file, home)
+    return pathlib.Path(home)
+
+
+def generate(home, names):
     """ca, server (for these names: "DNS:a,IP:..."), client (CN=client, O=testers), worker (a client of the names worker-1
     and spiffe://test/worker), other-ca, stranger (a client of other-ca): .crt and .key
     each; false-server.crt, of other-ca, goes with server.key."""
-    home = pathlib.Path(home)
 
     def openssl(*args):
-        subprocess.run(["openssl", *args], cwd=home, check=True, capture_output=True)
+        subprocess.run(["openssl", *args], cwd=home, check=True, capture_output=True, timeout=120)
 
     def new_key(name):
         return "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", f"{name}.key"

@@ -1,0 +1,75 @@
+"""The status page in Chromium. Selenium is imported on first use, because only `make test-all` installs it."""
+import os
+import shutil
+
+import pytest
+
+from harness.agent import wait_for
+
+BACKSPACE, ENTER, ESCAPE = "\ue003", "\ue007", "\ue00c"  # key codes of the WebDriver standard
+QUIET = ("--headless=new", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
+         "--disable-sync")
+
+
+@pytest.fixture(scope="module")
+def chromium(tmp_path_factory):
+    webdriver = pytest.importorskip("selenium.webdriver", reason="Selenium is not installed; run tools/deps.sh")
+    options = webdriver.ChromeOptions()
+    options.binary_location = shutil.which("chromium")
+    for flag in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}", *(["--no-sandbox"] if os.geteuid() == 0 else [])):
+        options.add_argument(flag)
+    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+    launcher = tmp_path_factory.mktemp("driver") / "chromedriver"
+    # As root, Chromium would raise its own priority and starve the agents of other tests.
+    launcher.write_text(f'#!/bin/sh\nexec {"setpriv --bounding-set -sys_nice" if os.geteuid() == 0 else ""} chromedriver "$@"\n')
+    launcher.chmod(0o755)
+    driver = webdriver.Chrome(service=webdriver.chrome.service.Service(str(launcher)), options=options)
+    yield driver
+    driver.quit()
+
+
+class Page:
+    """What a person finds on it."""
+
+    def __init__(self, driver, url, token=None):
+        self.driver = driver
+        driver.get("about:blank")
+        driver.get_log("browser")
+        driver.get(url)
+        if token:
+            self.sign_in(token)
+        self.until(lambda: self.text("#touch") == "Live", "the page to be in touch")
+
+    def sign_in(self, token):
+        self.until(lambda: self.all("#token")[0].is_displayed(), "the sign-in form")
+        self.driver.execute_script("window.beforeSignIn = true")
+        self.all("#token")[0].send_keys(token, ENTER)
+        self.until(lambda: self.driver.execute_script("return !window.beforeSignIn && document.readyState === 'complete'"), "the reload")
+
+    def until(self, condition, what):
+        from selenium.common.exceptions import WebDriverException
+
+        def tried():
+            try:
+                return condition()
+            except (WebDriverException, IndexError):  # what it looked at was drawn anew
+                return False
+        return wait_for(tried, what, 20)
+
+    def all(self, css):
+        return self.driver.find_elements("css selector", css)
+
+    def text(self, css):
+        return self.all(css)[0].text
+
+    def leaders(self):
+        """election -> leader, as the table says."""
+        return dict(self.driver.execute_script(
+            "return [...document.querySelectorAll('#rows tr')].map((row) => [row.querySelector('a').innerText, row.cells[1].innerText])"))
+
+    def shows(self, **leaders):
+        self.until(lambda: self.leaders() == leaders, f"the leaders {leaders}")
+
+    def words(self):
+        """Of the browser's console: errors, and what the page's own policy has refused."""
+        return [line["message"] for line in self.driver.get_log("browser") if "ERR_" not in line["message"]]
