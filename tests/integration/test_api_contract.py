@@ -4,9 +4,9 @@ import json
 import yaml
 
 from harness.agent import wait_for
+from harness.calls import METHODS
 from harness.electctl import Electctl
 from harness.events import Events
-from test_access import METHODS
 from test_observe import pair, servers  # noqa: F401
 
 CAMPAIGN = {"candidate": "node-1", "term": 60000}
