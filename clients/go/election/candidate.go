@@ -19,6 +19,7 @@ type candidate struct {
 	stop       context.CancelCauseFunc
 	finished   chan struct{}
 	leadership atomic.Pointer[leadership]
+	granted    atomic.Bool   // from a grant until the next campaign
 	pause      time.Duration // before the next campaign
 }
 
@@ -79,7 +80,19 @@ func (c *candidate) superviseOnce(lease *Lease, work Work, onStop func()) (succe
 	return succeeded
 }
 
+// setRetiring makes the candidate stop campaigning, and lead only until it is preempted.
+func (c *candidate) setRetiring(retiring bool) {
+	c.session.retiring.Store(retiring)
+	if retiring && !c.granted.Load() {
+		c.stop(ErrClosed)
+	}
+}
+
 func (c *candidate) campaign(ctx context.Context, retryRejections bool) (int64, error) {
+	c.granted.Store(false) // before the check, so that setRetiring cannot be missed
+	if c.session.retiring.Load() {
+		return 0, nil
+	}
 	sleep(ctx.Done(), c.pause)
 	c.pause = 0
 	return c.session.campaign(ctx, retryRejections)
@@ -87,6 +100,7 @@ func (c *candidate) campaign(ctx context.Context, retryRejections bool) (int64, 
 
 // lead calls body if the lease can be confirmed, holds the lease meanwhile, and resigns.
 func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
+	c.granted.Store(true)
 	lease := NewLease(ctx, token)
 	lease.grace = c.opts.Grace
 	defer func() {

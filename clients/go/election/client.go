@@ -32,9 +32,14 @@ type reply struct {
 	ExpiresIn int64  `json:"expires_in"`
 	Successor string `json:"successor"`
 	Metadata  string `json:"metadata"`
+	Slot      string `json:"slot"`
+	Version   string `json:"version"`
+	Assigned  []int  `json:"assigned"`
 	Code      string `json:"code"`
 	Message   string `json:"message"`
 }
+
+func (r reply) elected() bool { return r.Elected != nil && *r.Elected }
 
 type endpoint struct {
 	url    string // of the election
@@ -261,7 +266,7 @@ func decode(method, target string, status int, data []byte) (reply, error) {
 		r = reply{}
 	}
 	complete := method == http.MethodDelete || r.Token > 0
-	if method == http.MethodPost {
+	if method == http.MethodPost && r.Slot == "" {
 		complete = r.Elected != nil && (complete || !*r.Elected)
 	}
 	// A status without a code may come from a proxy, and implies nothing about the lease.
@@ -277,5 +282,8 @@ func decode(method, target string, status int, data []byte) (reply, error) {
 		kind = ErrAuth
 	}
 	setDefault(&r.Message, "unexpected response")
-	return reply{}, fmt.Errorf("%w: %s: HTTP %d: %s", kind, target, status, r.Message)
+	if r.Code == "UNKNOWN_METHOD" {
+		r.Message += "; upgrade the agent if it is older than this library"
+	}
+	return reply{Code: r.Code}, fmt.Errorf("%w: %s: HTTP %d: %s", kind, target, status, r.Message)
 }

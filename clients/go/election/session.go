@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand"
 	"net/http"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,7 +27,8 @@ type session struct {
 	failures failureLog
 	name     string
 	past     int64
-	accepted bool // an agent has accepted the options and credentials
+	accepted bool        // an agent has accepted the options and credentials
+	retiring atomic.Bool // renew with a worse priority, and do not campaign again
 }
 
 // campaign returns the fencing token once elected, or 0 once ctx is done.
@@ -41,7 +43,7 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 		switch {
 		case err == nil:
 			s.succeeded()
-			if *r.Elected {
+			if r.elected() {
 				return r.Token, nil
 			}
 			if r.Leader != "" && r.Leader != leader {
@@ -109,7 +111,7 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 		"wait":            wait.Milliseconds(),
 		"waited":          min(waited, time.Hour).Milliseconds(),
 	}, wait+margin)
-	if err == nil && !*r.Elected && time.Since(sent) < wait/2 {
+	if err == nil && !r.elected() && time.Since(sent) < wait/2 {
 		s.client.skip(index)
 		return r, fmt.Errorf("%w: campaign returned early; the agent may be in standby", ErrUnavailable)
 	}
@@ -124,12 +126,15 @@ func (s *session) withdraw() {
 }
 
 func (s *session) renew(ctx context.Context, lease *Lease) error {
-	sent := s.opts.Clock.start()
+	sent, priority := s.opts.Clock.start(), *s.opts.Priority
+	if s.retiring.Load() {
+		priority++
+	}
 	r, err := s.client.call(ctx, http.MethodPatch, fields{
 		"leader":   s.name,
 		"token":    lease.token,
 		"term":     s.opts.Term.Milliseconds(),
-		"priority": s.opts.Priority,
+		"priority": priority,
 	}, s.opts.Term/6)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ const MAX_RESTART_MS = 60_000
 /** The election loop (campaign, lead, resign) for one call of `run` or `supervise`. */
 export class Candidate {
   lease?: Lease
-  readonly #session: Session
+  readonly session: Session
   readonly #jobs = new Set<Promise<unknown>>()
 
   constructor(
@@ -21,12 +21,12 @@ export class Candidate {
     private readonly monitor: Monitor,
     private readonly stop: AbortSignal,
   ) {
-    this.#session = new Session(config, client, monitor, stop)
+    this.session = new Session(config, client, monitor, stop)
   }
 
   /** Settles like the first work that is not canceled. Resolves to undefined once stopped. */
   async run<T>(work: Work<T>): Promise<{ value: T } | undefined> {
-    for (let lease; (lease = await this.#session.acquire(false)); ) {
+    for (let lease; (lease = await this.session.acquire(false)); ) {
       const result = await this.#lead(lease, (held) => this.#perform(held, work))
       if (result) return result
     }
@@ -37,7 +37,7 @@ export class Candidate {
   async supervise(work?: Work<unknown>, onStop?: () => unknown): Promise<void> {
     const { termMs } = this.config
     let failures = 0
-    for (let lease; (lease = await this.#session.acquire(true)); ) {
+    for (let lease; (lease = await this.session.acquire(true)); ) {
       const elapsed = startStopwatch()
       const failed = await this.#lead(lease, (held) => this.#hold(held, work, onStop))
       if (!failed || elapsed() > termMs) failures = 0
@@ -68,7 +68,7 @@ export class Candidate {
     this.config.log('info', 'acquired leadership', { token: lease.fencingToken })
     this.lease = lease
     const done = new AbortController()
-    const renewals = this.#session.keepRenewing(lease, done.signal)
+    const renewals = this.session.keepRenewing(lease, done.signal)
     const report = this.#report(lease, done.signal)
     try {
       return lease.isValid() ? await body(lease) : undefined
@@ -78,7 +78,7 @@ export class Candidate {
       done.abort()
       await Promise.all([renewals, report])
       unsubscribe()
-      await this.#session.resign(lease)
+      await this.session.resign(lease)
     }
   }
 

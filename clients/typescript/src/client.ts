@@ -23,10 +23,14 @@ export class Client {
   #suspect = false // the last call failed
   index = 0
 
-  /** @param purpose Clients with the same purpose share their connections. */
-  constructor(config: Config, purpose: 'lease' | 'lookup') {
+  /**
+   * @param purpose Clients with the same purpose share their connections.
+   * @param from Supplies the current bearer token and the endpoint that works.
+   */
+  constructor(config: Config, purpose: 'lease' | 'lookup', from?: Client) {
     this.#config = config
-    this.#bearer = config.loadBearer()
+    this.#bearer = from ? from.#bearer : config.loadBearer()
+    this.index = from?.index ?? 0
     this.#endpoints = config.endpoints.map((url) => new Endpoint(url, config, purpose))
   }
 

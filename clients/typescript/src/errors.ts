@@ -23,7 +23,14 @@ export class UnavailableError extends ElectionError {
 }
 
 /** The election is vacant or has another leader. Never thrown to the application. */
-export class NotLeaderError extends ElectionError {}
+export class NotLeaderError extends ElectionError {
+  constructor(
+    message: string,
+    readonly code?: string,
+  ) {
+    super(message)
+  }
+}
 
 export function messageOf(error: unknown): string {
   if (error instanceof AggregateError) return error.errors.map(messageOf).join('; ')

@@ -12,11 +12,16 @@ export class Monitor {
   lastErrorTime?: Date
   readonly #logged = new Map<string, Stopwatch>() // the causes in this series of failures
 
-  constructor(private readonly config: Config) {}
+  /** @param parent Also records the last contact and the last error. */
+  constructor(
+    private readonly config: Config,
+    private readonly parent?: Monitor,
+  ) {}
 
   record(error: unknown): void {
     this.lastError = error instanceof Error ? error : new Error(messageOf(error), { cause: error })
     this.lastErrorTime = new Date()
+    this.parent?.record(error)
   }
 
   /** Logs each cause once a minute. */
@@ -33,5 +38,6 @@ export class Monitor {
     if (this.#logged.size > 0) this.config.log('info', 'connection to agent restored')
     this.#logged.clear()
     this.lastContact = new Date()
+    if (this.parent) this.parent.lastContact = this.lastContact
   }
 }

@@ -96,7 +96,7 @@ export function resolveOptions(election: string, options: ElectionOptions) {
 
 type Fields = Record<string, string | number>
 
-function createLog(election: string, logger?: Logger) {
+export function createLog(election: string, logger?: Logger) {
   const target = logger ?? console
   /** The stack trace of `thrown` follows the line, with its causes. */
   return (level: keyof Logger, message: string, fields: Fields = {}, thrown?: unknown) => {

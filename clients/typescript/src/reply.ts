@@ -7,6 +7,9 @@ export interface Reply {
   expiresInMs: number
   successor: string
   metadata: string
+  slot: string
+  version: string
+  assigned: unknown[]
 }
 
 function parseObject(text: string): Record<string, unknown> {
@@ -23,7 +26,7 @@ export function decode(origin: string, method: string, status: number, text: str
   const string = (key: string) => (typeof fields[key] === 'string' ? fields[key] : '')
   const token = Number(string('token'))
   const complete =
-    method === 'POST'
+    method === 'POST' && !string('slot')
       ? fields.elected === false || (fields.elected === true && token > 0)
       : method === 'DELETE' || token > 0
   if (status === 200 && complete) {
@@ -34,13 +37,19 @@ export function decode(origin: string, method: string, status: number, text: str
       expiresInMs: Number(fields.expires_in) || 0,
       successor: string('successor'),
       metadata: string('metadata'),
+      slot: string('slot'),
+      version: string('version'),
+      assigned: Array.isArray(fields.assigned) ? fields.assigned : [],
     }
   }
   // A status without a code may come from a proxy, and implies nothing about the lease.
   const code = string('code')
   const message = `${origin}: HTTP ${status}: ${string('message') || 'unexpected response'}`
-  if (['HELD', 'NOT_FOUND'].includes(code)) throw new NotLeaderError(message)
-  if (['INVALID', 'TOO_LARGE', 'UNKNOWN_METHOD'].includes(code)) throw new ConfigError(message)
+  if (['HELD', 'NOT_FOUND'].includes(code)) throw new NotLeaderError(message, code)
+  if (code === 'UNKNOWN_METHOD') {
+    throw new ConfigError(`${message}; upgrade the agent if it is older than this library`)
+  }
+  if (['INVALID', 'TOO_LARGE'].includes(code)) throw new ConfigError(message)
   if (status === 401 || status === 403) throw new AuthError(message)
   throw new UnavailableError(message)
 }

@@ -16,9 +16,14 @@ const MIN_STARTUP_ATTEMPTS = 3
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
 export class Session {
+  /** An agent has accepted the options and credentials. */
+  accepted = false
+  /** From a grant until the next campaign. */
+  granted = false
+  /** Renew with a worse priority, and do not campaign again. */
+  retiring = false
   #name = ''
   #past = 0
-  #accepted = false // an agent has accepted the options and credentials
   #failures = 0
   #pauseMs = 0 // before the next campaign
 
@@ -36,16 +41,18 @@ export class Session {
    */
   async acquire(persistent: boolean): Promise<Lease | undefined> {
     const { name, exactName, termMs } = this.config
-    while (await sleep(this.#pauseMs, this.stop)) {
+    for (;;) {
+      this.granted = false
+      if (this.retiring || !(await sleep(this.#pauseMs, this.stop))) return undefined
       this.#pauseMs = 0
       // The agent treats requests with the same name as one candidate.
       this.#name = exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
       const lease = await this.#campaign(persistent)
+      this.granted = Boolean(lease)
       if (!lease || (await this.#confirm(lease))) return lease
       this.#pauseMs = between(MIN_BACKOFF_MS, termMs / 6)
       await this.resign(lease)
     }
-    return undefined
   }
 
   /** Renews until `done` is aborted or the lease has ended. */
@@ -105,7 +112,7 @@ export class Session {
         if (this.stop.aborted) return this.#withdraw()
         if (isRejection(error)) rejection = error
         const lastTry = this.#failures + 1 >= Math.max(MIN_STARTUP_ATTEMPTS, this.client.targets)
-        if (rejection && lastTry && !this.#accepted && !persistent) throw rejection
+        if (rejection && lastTry && !this.accepted && !persistent) throw rejection
         const delayMs = this.#failed(error)
         if (delayMs > 0) {
           if (!(await sleep(delayMs, this.stop))) return this.#withdraw()
@@ -121,8 +128,8 @@ export class Session {
     // The first request is short, to confirm the configuration. "exclusive" requires a wait.
     // Later ones end well within a term, so that a frozen agent is left soon.
     const firstWait = exactName ? 1000 : 0
-    const wait = this.#accepted ? clamp(Math.round(termMs / 3), 1000, MAX_WAIT_MS) : firstWait
-    const marginMs = this.#accepted ? clamp(termMs / 6, 2000, MAX_MARGIN_MS) : MAX_MARGIN_MS
+    const wait = this.accepted ? clamp(Math.round(termMs / 3), 1000, MAX_WAIT_MS) : firstWait
+    const marginMs = this.accepted ? clamp(termMs / 6, 2000, MAX_MARGIN_MS) : MAX_MARGIN_MS
     const { index } = this.client
     const elapsed = startStopwatch()
     const reply = await this.client.call({
@@ -163,7 +170,8 @@ export class Session {
   }
 
   async #renew(lease: Lease, signal: AbortSignal): Promise<void> {
-    const { termMs, graceMs, priority } = this.config
+    const { termMs, graceMs } = this.config
+    const priority = this.config.priority + (this.retiring ? 1 : 0)
     const body = { leader: this.#name, token: lease.fencingToken, term: termMs, priority }
     const sent = startStopwatch()
     const reply = await this.client.call({ method: 'PATCH', body, timeoutMs: termMs / 6, signal })
@@ -187,7 +195,7 @@ export class Session {
 
   #succeeded(): void {
     this.monitor.requestSucceeded()
-    this.#accepted = true
+    this.accepted = true
     this.#failures = 0
   }
 }

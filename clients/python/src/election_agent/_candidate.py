@@ -41,7 +41,9 @@ class Candidate:
         self._health = health
         self._may_renew = may_renew
         self._pool = _connections.pool
-        self._session = Session(config, self._pool, health)
+        self.session = Session(config, self._pool, health)
+        self._granted = False
+        self._retiring = False
         self._pause = 0.0  # before the next campaign
         self._warn_about_uwsgi()
 
@@ -53,6 +55,13 @@ class Candidate:
     def is_busy_on(self, owner: object) -> bool:
         """Return whether the candidate cannot finish before this thread or task continues."""
         return owner is self.thread or bool(self.leadership and owner in self.leadership.jobs)
+
+    def set_retiring(self, retiring: bool) -> None:
+        """A retiring candidate does not campaign, and leads only until it is preempted."""
+        self._retiring = retiring
+        self.session.priority = self._config.priority + retiring
+        if retiring and not self._granted:
+            self.stop.set()
 
     def run(self, work: Callable[[Lease], T]) -> T | None:
         """Lead until the work returns or raises without having been canceled."""
@@ -127,16 +136,18 @@ class Candidate:
             self.finished.set()
 
     def _campaign(self, *, retry_rejections: bool) -> int | None:
-        if self.forked:
+        self._granted = False  # before the check, so that set_retiring() cannot be missed
+        if self.forked or self._retiring:
             return None
         self.stop.wait(self._pause)
         self._pause = 0.0
-        return self._session.campaign(self.stop, retry_rejections=retry_rejections)
+        return self.session.campaign(self.stop, retry_rejections=retry_rejections)
 
     @contextmanager
     def _leading(self, token: int) -> Iterator[Lease]:
         """Hold the lease for the duration of the block. It may be invalid from the start."""
-        leadership = Leadership(token, self._config, self._session, self._may_renew)
+        self._granted = True
+        leadership = Leadership(token, self._config, self.session, self._may_renew)
         try:
             with self.stop.on_set(leadership.lease.cancel):
                 if leadership.begin(self.stop):
@@ -148,7 +159,7 @@ class Candidate:
         finally:
             if not self.forked:
                 leadership.end()
-                if not self._session.resign(token) and self._config.exact_name:
+                if not self.session.resign(token) and self._config.exact_name:
                     self._pause = self._config.term  # the resignation could end the next lease
 
     def _failed(self, level: int, message: str, error: BaseException) -> None:
@@ -166,9 +177,10 @@ class Candidate:
 
 
 def _warn_about_fork() -> None:
-    for candidate in list(_not_yet_forked):
-        # Work that starts child processes is normal.
-        if not candidate.is_busy_on(threading.current_thread()):
+    candidates = list(_not_yet_forked)
+    # Work that starts child processes is normal.
+    if not any(candidate.is_busy_on(threading.current_thread()) for candidate in candidates):
+        for candidate in candidates:
             _not_yet_forked.discard(candidate)
             message = "process forked; the election continues in the parent only"
             candidate._log.write(logging.WARNING, message)

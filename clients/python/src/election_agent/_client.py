@@ -32,6 +32,9 @@ class Reply:
     expires_in: float
     successor: str
     metadata: str
+    slot: str
+    version: str
+    assigned: frozenset[int]
 
 
 class Client:
@@ -229,12 +232,17 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
             expires_in=int(fields.get("expires_in", 0)) / 1000,
             successor=str(fields.get("successor", "")),
             metadata=str(fields.get("metadata", "")),
+            slot=str(fields.get("slot", "")),
+            version=str(fields.get("version", 0)),
+            assigned=frozenset(map(int, fields.get("assigned", ()))),
         )
     # A status without a code may come from a proxy, and implies nothing about the lease.
     code = fields.get("code")
     message = f"{origin}: HTTP {status}: {fields.get('message', 'unexpected response')}"
     if code in ("HELD", "NOT_FOUND"):
-        raise NotLeaderError(message)
+        raise NotLeaderError(message, code)
+    if code == "UNKNOWN_METHOD":
+        message += "; upgrade the agent if it is older than this library"
     if code in ("INVALID", "TOO_LARGE", "UNKNOWN_METHOD"):
         raise ConfigError(message)
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
@@ -244,6 +252,6 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
 
 def _is_complete(method: str, fields: dict[str, object]) -> bool:
     has_token = int(str(fields.get("token", 0))) > 0
-    if method == "POST":
+    if method == "POST" and not fields.get("slot"):
         return fields.get("elected") is False or (fields.get("elected") is True and has_token)
     return method == "DELETE" or has_token

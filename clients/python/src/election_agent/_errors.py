@@ -16,3 +16,7 @@ class UnavailableError(ElectionError):
 
 class NotLeaderError(ElectionError):
     """The election is vacant or has another leader. Never raised to the application."""
+
+    def __init__(self, message: str, code: object = None) -> None:
+        super().__init__(message)
+        self.code = code

@@ -31,9 +31,9 @@ class Leader:
 class Lookups:
     """Has its own connections, so that a burst of lookups cannot affect renewals."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, pool: Pool | None = None) -> None:
         self._config = config
-        pool = Pool()
+        pool = pool or Pool()
         pool.open()
         self._client = Client(config, pool)
         self.close = weakref.finalize(self, pool.close)  # also runs if the election is never closed

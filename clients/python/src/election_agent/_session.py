@@ -45,7 +45,8 @@ class Session:
         self._failures = FailureLog(config.log)
         self._name = self._new_name()
         self._past = 0
-        self._accepted = False  # an agent has accepted the options and credentials
+        self.priority = config.priority  # of renewals
+        self.accepted = False  # an agent has accepted the options and credentials
 
     def campaign(self, stop: Flag, *, retry_rejections: bool) -> int | None:
         """Return the fencing token once elected, or None once stopped."""
@@ -84,7 +85,7 @@ class Session:
             "leader": self._name,
             "token": lease.fencing_token,
             "term": self._config.term_ms,
-            "priority": self._config.priority,
+            "priority": self.priority,
         }
         sent = Stopwatch()
         reply = self._client.call("PATCH", body, self._config.term / 6, cancel, tick)
@@ -118,12 +119,12 @@ class Session:
         return 0 if partial else random.uniform(MIN_BACKOFF, limit)
 
     def _succeeded(self) -> None:
-        self._accepted, self._health.last_contact = True, time.time()
+        self.accepted, self._health.last_contact = True, time.time()
         self._failures.succeeded()
 
     def _no_agent_accepts(self) -> bool:
         attempts = max(_MIN_STARTUP_ATTEMPTS, self._client.round_length)
-        return not self._accepted and self._failures.count >= attempts
+        return not self.accepted and self._failures.count >= attempts
 
     def _new_name(self) -> str:
         # The agent treats requests with the same name as one candidate.
@@ -131,7 +132,7 @@ class Session:
         return self._config.name + suffix
 
     def _poll(self, waited: float, stop: Flag) -> Reply:
-        if self._accepted:  # a frozen agent is noticed only when the request times out
+        if self.accepted:  # a frozen agent is noticed only when the request times out
             wait = min(max(self._config.term / 3, 1), _MAX_WAIT)
             margin = min(max(self._config.term / 6, 2), _MAX_WAIT_MARGIN)
         else:  # a short request confirms the configuration; "exclusive" requires a wait

@@ -21,7 +21,7 @@ final class Candidate {
 
   private final Config config;
   private final Monitor monitor;
-  private final Session session;
+  final Session session;
   private final Task task;
   private final Thread thread = Threads.daemon("election", this::run);
   private volatile boolean stopped;
@@ -50,10 +50,23 @@ final class Candidate {
     stopped = true;
   }
 
+  /** A retiring candidate does not campaign, and leads only until it is preempted. */
+  synchronized void setRetiring(boolean retiring) {
+    session.retiring = retiring;
+    if (retiring && held == null) {
+      stop();
+    }
+  }
+
+  /** Returns whether the candidate cannot finish before the thread continues. */
+  boolean dependsOn(Thread other) {
+    Leadership current = leadership;
+    return current != null && current.dependsOn(other);
+  }
+
   /** Returns false on a timeout. Does not wait on a thread that the candidate is waiting for. */
   boolean awaitStop(long timeoutMillis) throws InterruptedException {
-    Leadership current = leadership;
-    if (current != null && current.dependsOn(Thread.currentThread())) {
+    if (dependsOn(Thread.currentThread())) {
       return true;
     }
     if (!Threads.await(result, timeoutMillis)) {
@@ -129,6 +142,7 @@ final class Candidate {
 
   private synchronized void hold(Lease lease) {
     held = lease;
+    stopped |= lease == null && session.retiring;
     Thread.interrupted(); // an interrupt from stop() may have raced with the grant
   }
 

@@ -20,10 +20,20 @@ final class Client {
 
   /** Clients with the same purpose share their connections. */
   Client(Config config, String purpose) {
+    this(config, purpose, config.loadBearer());
+  }
+
+  /** Starts with the other client's bearer token, at the endpoint that works for it. */
+  Client(Config config, Client from) {
+    this(config, from.purpose, from.bearer);
+    current.set(from.index());
+  }
+
+  private Client(Config config, String purpose, String bearer) {
     this.config = config;
     this.purpose = purpose;
     endpoints = config.urls.stream().map(Endpoint::new).toList();
-    bearer = config.loadBearer();
+    this.bearer = bearer;
   }
 
   /**

@@ -78,6 +78,29 @@ final class Config {
     label = Json.quote(options.kind + "/" + options.election);
   }
 
+  /** Copies the options for another resource, such as "/election/", with another name. */
+  Config(Config from, String route, String kind, String election, String name) {
+    String path = route + segment("kind", kind) + "/" + segment("election", election);
+    urls =
+        from.urls.stream()
+            .map(url -> URI.create(url.toString().replaceFirst("(/[^/]+){3}$", "") + path))
+            .toList();
+    this.name = name;
+    label = Json.quote(kind + "/" + election);
+    exactName = from.exactName;
+    termMillis = from.termMillis;
+    graceMillis = from.graceMillis;
+    resignTimeoutMillis = from.resignTimeoutMillis;
+    priority = from.priority;
+    campaignFields = from.campaignFields;
+    clocks = from.clocks;
+    bearer = from.bearer;
+    bearerFile = from.bearerFile;
+    logger = from.logger;
+    caFile = from.caFile;
+    trust = from.trust;
+  }
+
   /** Returns the term divided by the divisor, within the given range. */
   long partOfTerm(int divisor, long minMillis, long maxMillis) {
     return Math.min(Math.max(termMillis / divisor, minMillis), maxMillis);

@@ -19,6 +19,7 @@ final class Monitor {
   private static final int MAX_CAUSES = 32;
 
   private final Config config;
+  private final Monitor history;
   private final Map<String, Stopwatch> logged = new HashMap<>(); // in this series of failures
   private volatile Instant lastContact;
   private Throwable lastError;
@@ -26,6 +27,13 @@ final class Monitor {
 
   Monitor(Config config) {
     this.config = config;
+    history = this;
+  }
+
+  /** Records the last contact and the last error in the other monitor. */
+  Monitor(Config config, Monitor history) {
+    this.config = config;
+    this.history = history;
   }
 
   synchronized Election.Status status(boolean running, boolean leading) {
@@ -37,9 +45,11 @@ final class Monitor {
         Optional.ofNullable(lastErrorTime));
   }
 
-  synchronized void remember(Throwable error) {
-    lastError = error;
-    lastErrorTime = Instant.now();
+  void remember(Throwable error) {
+    synchronized (history) {
+      history.lastError = error;
+      history.lastErrorTime = Instant.now();
+    }
   }
 
   /** Logs a failure of the application's code, with its stack trace. */
@@ -59,7 +69,7 @@ final class Monitor {
   }
 
   void requestSucceeded() {
-    lastContact = Instant.now();
+    history.lastContact = Instant.now();
     if (!logged.isEmpty()) {
       config.log(INFO, "connection to agent restored");
     }

@@ -4,7 +4,10 @@ package electionagent.client;
 final class NotLeaderException extends ElectionException {
   private static final long serialVersionUID = 1L;
 
-  NotLeaderException(String message) {
+  final String code;
+
+  NotLeaderException(String message, String code) {
     super(message);
+    this.code = code;
   }
 }

@@ -18,8 +18,10 @@ record Reply(Map<String, Object> fields) {
     }
     // A status without a code may come from a proxy, and implies nothing about the lease.
     throw switch (reply.string("code")) {
-      case "HELD", "NOT_FOUND" -> new NotLeaderException(message);
-      case "INVALID", "TOO_LARGE", "UNKNOWN_METHOD" -> new ConfigException(message);
+      case "HELD", "NOT_FOUND" -> new NotLeaderException(message, reply.string("code"));
+      case "INVALID", "TOO_LARGE" -> new ConfigException(message);
+      case "UNKNOWN_METHOD" ->
+          new ConfigException(message + "; upgrade the agent if it is older than this library");
       default -> new UnavailableException(message);
     };
   }
@@ -41,7 +43,7 @@ record Reply(Map<String, Object> fields) {
   }
 
   private boolean isComplete(String method) {
-    if (method.equals("POST") && !elected()) {
+    if (method.equals("POST") && !elected() && string("slot").isEmpty()) {
       return Boolean.FALSE.equals(fields.get("elected"));
     }
     return method.equals("DELETE") || number("token") > 0;

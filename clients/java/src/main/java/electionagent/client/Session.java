@@ -25,7 +25,8 @@ final class Session {
   private final Monitor monitor;
   private String name;
   private long past;
-  private boolean accepted; // an agent has accepted the options and credentials
+  boolean accepted; // an agent has accepted the options and credentials
+  volatile boolean retiring; // renew with a worse priority; any thread may set it
   private int failures;
   private long pauseMillis; // before the next campaign
 
@@ -180,7 +181,7 @@ final class Session {
             "leader", name,
             "token", lease.fencingToken(),
             "term", config.termMillis,
-            "priority", config.priority);
+            "priority", config.priority + (retiring ? 1 : 0));
     Stopwatch sent = config.clocks.start();
     Reply reply = client.call("PATCH", body, config.termMillis / 6);
     lease.extend(sent, reply.number("expires_in"));
