@@ -1087,6 +1087,76 @@ paths:
         '429': {$ref: '#/components/responses/EXHAUSTED'}
         '503': {$ref: '#/components/responses/LEAVING'}
         default: {$ref: '#/components/responses/Other'}
+  /groups/{kind}/{group}:
+    post:
+      operationId: assign
+      tags: [elections]
+      summary: Join a shard group or stay in it, and wait for a change of assignment
+      description: |-
+        A group spreads its shards evenly over its members. Shard 3 of 64 is the ordinary election
+        `GROUP.3-of-64`, and the assignment only advises the member where to campaign. Campaign under the
+        member's name, optionally followed by a dot and a suffix without dots.
+
+        A member holds a slot, the election `GROUP.member-K`, which each call renews. Call again immediately
+        after each response. To leave, stop calling and resign the slot. The caller needs its role for all
+        elections `GROUP.member-*`.
+
+        Required role: `candidate`.
+      parameters:
+      - name: kind
+        in: path
+        required: true
+        description: Namespace of the group's elections.
+        schema: {type: string}
+      - name: group
+        in: path
+        required: true
+        description: 'Group name: an election name of at most 230 bytes, without a slash.'
+        schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/AssignRequest'}
+            example: {member: node-1, shards: 4, term: 15000, wait: 5000}
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Assignment'}
+              example:
+                slot: orders.member-0
+                token: '1790000000000001'
+                assigned: [0, 1, 2, 3]
+                version: '5127340918276453'
+        '400': {$ref: '#/components/responses/INVALID'}
+        '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
+        '403': {$ref: '#/components/responses/DENIED'}
+        '404':
+          description: '`NOT_FOUND`: the slot''s lease ended during the call. Call again to rejoin.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '409':
+          description: '`HELD`: the group is running with another number of shards. The caller is not
+            a member.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '412': {$ref: '#/components/responses/UNAVAILABLE'}
+        '418':
+          description: '`STANDBY`: the agent is in standby.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '429':
+          description: '`EXHAUSTED`: the group already has 256 members.'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Error'}
+        '503': {$ref: '#/components/responses/LEAVING'}
+        default: {$ref: '#/components/responses/Other'}
   /status:
     get:
       operationId: getStatus
@@ -1286,6 +1356,34 @@ components:
         store_id: {type: string, description: ID of the agent's store. Agents and other programs share
             their elections only if it is equal. Omitted until the store has responded. SetStatus ignores
             it.}
+    AssignRequest:
+      type: object
+      required: [member, shards, term]
+      properties:
+        member: {type: string, description: Name of the member. Must be unique to the process.}
+        shards: {type: integer, description: 'Number of shards, the same for all members.', minimum: 1,
+          maximum: 256}
+        term: {type: integer, description: 'Lease duration (TTL) of the slot, from `lease.min_term` to
+            `lease.max_term`. Unit: ms.'}
+        wait: {type: integer, description: 'Delay the response while the assignment has this request''s
+            `version`, for at most this long. At most a third of `term`. Unit: ms.'}
+        slot: {type: string, description: The `slot` of the previous response; empty in the first call.}
+        token: {type: string, pattern: '^[0-9]+$', description: The `token` of the previous response;
+            0 in the first call., default: '0'}
+        version: {type: string, pattern: '^[0-9]+$', description: The `version` of the previous response;
+            0 in the first call., default: '0'}
+    Assignment:
+      type: object
+      required: [slot, token, assigned, version]
+      properties:
+        slot: {type: string, description: The election that the member leads as proof of membership.}
+        token: {type: string, pattern: '^[0-9]+$', description: Fencing token of the slot's lease.}
+        assigned:
+          type: array
+          items: {type: integer}
+          description: The shards to campaign for, numbered from 0, in ascending order.
+        version: {type: string, pattern: '^[0-9]+$', description: Changes whenever `token` or `assigned`
+            does.}
     BeatRequest:
       type: object
       required: [candidate, live]

@@ -11,6 +11,7 @@
 #include "api/observe/observe.h"
 #include "api/observe/report.h"
 #include "api/service/control.h"
+#include "api/service/group.h"
 #include "api/service/handlers.h"
 #include "api/service/pods.h"
 #include "api/service/wait.h"
@@ -26,6 +27,7 @@ static void readiness_deliver(struct loop *loop, struct loop_message *message)
     /* First this, then look: a change after the look posts again. */
     atomic_store(&lane->readiness_posted, false);
     health_notify(lane);
+    groups_check_readiness(lane->api->groups, lane);
     if (atomic_load(&lane->api->draining)) {
         observe_drain(lane->api->observe, lane);
         wait_drain(lane);
@@ -65,11 +67,13 @@ void api_event(struct api *api, const struct election_event *event)
 {
     observe_event(api->observe, event);
     scheduler_event(api->scheduler, event);
+    groups_notify(api->groups, event->kind, event->election);
 }
 
 void api_lagged(struct api *api, struct str kind, struct str election)
 {
     observe_lagged(api->observe, kind, election);
+    groups_notify(api->groups, kind, election);
 }
 
 void api_said(struct api *api, struct str text)
@@ -176,6 +180,7 @@ struct api *api_new(const struct api_options *options)
         .on_attempt = report_attempt,
         .user = api,
     });
+    api->groups = groups_new(api);
     api->control = control_new(api);
     return api;
 }
@@ -191,7 +196,7 @@ static void settle(struct api *api)
     for (unsigned i = 0; i < api->options.n_lanes; i++) {
         struct api_lane *lane = &api->lanes[i];
         while (atomic_load(&lane->readiness_posted) || observe_is_busy(api->observe, lane) ||
-               scheduler_is_busy(api->scheduler, i)) {
+               scheduler_is_busy(api->scheduler, i) || groups_is_busy(api->groups, lane)) {
             (void)loop_step(lane->loop);
         }
     }
@@ -199,7 +204,9 @@ static void settle(struct api *api)
 
 void api_free(struct api *api)
 {
+    groups_close(api->groups);
     settle(api);
+    groups_free(api->groups);
     control_free(api->control);
     observe_free(api->observe);
     scheduler_free(api->scheduler);

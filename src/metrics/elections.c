@@ -34,6 +34,7 @@ struct table {
 struct metrics_elections {
     struct table changing;
     struct table vacant;
+    struct table vacant_groups;
 };
 
 /* --- tables; the caller holds the lock --- */
@@ -119,6 +120,7 @@ struct metrics_elections *metrics_elections_new(uint64_t seed)
     struct metrics_elections *elections = mem_zalloc(sizeof *elections);
     table_init(&elections->changing, 2 * METRICS_WINDOW_US, seed);
     table_init(&elections->vacant, METRICS_WAITING_US, seed);
+    table_init(&elections->vacant_groups, METRICS_WAITING_US, seed);
     return elections;
 }
 
@@ -126,6 +128,7 @@ void metrics_elections_free(struct metrics_elections *elections)
 {
     table_fini(&elections->changing);
     table_fini(&elections->vacant);
+    table_fini(&elections->vacant_groups);
     mem_free(elections);
 }
 
@@ -165,10 +168,9 @@ void metrics_elections_mark_job(struct metrics_elections *elections, struct str 
     pthread_mutex_unlock(&table->lock);
 }
 
-void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
-                              const char *reason, struct mono now)
+static void record_vacancy(struct table *table, struct str kind, struct str election, const char *reason,
+                           struct mono now)
 {
-    struct table *table = &elections->vacant;
     pthread_mutex_lock(&table->lock);
     struct entry *entry = touch(table, kind, election, now);
     entry->last = now;
@@ -176,9 +178,8 @@ void metrics_elections_vacant(struct metrics_elections *elections, struct str ki
     pthread_mutex_unlock(&table->lock);
 }
 
-void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election)
+static void forget_vacancy(struct table *table, struct str kind, struct str election)
 {
-    struct table *table = &elections->vacant;
     if (atomic_load_explicit(&table->n, memory_order_relaxed) == 0) {
         return;
     }
@@ -188,6 +189,27 @@ void metrics_elections_led(struct metrics_elections *elections, struct str kind,
         drop(table, entry);
     }
     pthread_mutex_unlock(&table->lock);
+}
+
+void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
+                              const char *reason, struct mono now)
+{
+    record_vacancy(&elections->vacant, kind, election, reason, now);
+}
+
+void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election)
+{
+    forget_vacancy(&elections->vacant, kind, election);
+}
+
+void metrics_elections_group(struct metrics_elections *elections, struct str kind, struct str group,
+                             bool has_vacancy, struct mono now)
+{
+    if (has_vacancy) {
+        record_vacancy(&elections->vacant_groups, kind, group, NULL, now);
+    } else {
+        forget_vacancy(&elections->vacant_groups, kind, group);
+    }
 }
 
 /* --- output --- */
@@ -272,4 +294,10 @@ void metrics_elections_leaderless(struct metrics_elections *elections, struct mo
                                   struct metrics_election_list *out)
 {
     select_top(&elections->vacant, now, vacant_us, vacant_seconds, arena, out);
+}
+
+void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,
+                                     struct arena *arena, struct metrics_election_list *out)
+{
+    select_top(&elections->vacant_groups, now, vacant_us, vacant_seconds, arena, out);
 }

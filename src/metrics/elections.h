@@ -43,6 +43,10 @@ void metrics_elections_vacant(struct metrics_elections *elections, struct str ki
 /* The election has a leader. Takes no lock unless some election is vacant. */
 void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election);
 
+/* Whether a shard group with members has a vacant shard. A vacancy is forgotten after METRICS_WAITING_US without a report. */
+void metrics_elections_group(struct metrics_elections *elections, struct str kind, struct str group,
+                             bool has_vacancy, struct mono now);
+
 /* --- output --- */
 
 struct metrics_election {
@@ -66,5 +70,9 @@ void metrics_elections_changing(struct metrics_elections *elections, struct mono
 /* The elections that have been vacant longest, at least for a second. The value is in seconds. */
 void metrics_elections_leaderless(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                   struct metrics_election_list *out);
+
+/* The same for shard groups, with the group's name in `election`. */
+void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,
+                                     struct arena *arena, struct metrics_election_list *out);
 
 #endif

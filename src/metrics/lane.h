@@ -35,6 +35,8 @@ struct metrics_lane {
     lane_counter streams[METRICS_ACTION_COUNT];              /* open now */
     lane_counter unavailable;
     lane_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
+    lane_counter reassignments[METRICS_KINDS_MAX + 1];
+    atomic_bool has_groups[METRICS_KINDS_MAX + 1];
     /* Filled in order; a series is complete when n_series counts it. */
     struct lane_series *series[METRICS_STORE_SERIES_MAX + 2];
     _Atomic(unsigned) n_series;

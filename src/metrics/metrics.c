@@ -152,6 +152,13 @@ void metrics_leader_change(struct metrics_lane *lane, struct str kind, enum elec
     count(&lane->changes[kinds_index(&lane->metrics->kinds, kind)][reason], 1);
 }
 
+void metrics_shard_reassignments(struct metrics_lane *lane, struct str kind, uint64_t n)
+{
+    unsigned index = kinds_index(&lane->metrics->kinds, kind);
+    count(&lane->reassignments[index], n);
+    atomic_store_explicit(&lane->has_groups[index], true, memory_order_relaxed);
+}
+
 static struct lane_series *add_series(struct metrics_lane *lane, unsigned n, const char *node,
                                       const char *operation, bool success)
 {

@@ -39,7 +39,8 @@ struct metrics_lane;
     A(SET_OPTIONS, "set_election_options") \
     A(SET_CHECKPOINT, "set_checkpoint")    \
     A(GET_CHECKPOINT, "get_checkpoint")    \
-    A(LIST_JOBS, "list_jobs")
+    A(LIST_JOBS, "list_jobs")              \
+    A(ASSIGN, "assign")
 
 enum metrics_action {
 #define A(name, label) METRICS_##name,
@@ -84,6 +85,8 @@ void metrics_unavailable(struct metrics_lane *lane);
 /* A stream of answers has begun (1) or ended (-1); its request has ended with the first of them. */
 void metrics_stream(struct metrics_lane *lane, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_lane *lane, struct str kind, enum election_action reason);
+/* Adds `n`. With 0 it only creates the series, without which Prometheus would miss the first increase. */
+void metrics_shard_reassignments(struct metrics_lane *lane, struct str kind, uint64_t n);
 /* operation: a literal; node: a store's node name. Both stay where they are as long as the metrics live, and
  * are few: beyond METRICS_STORE_SERIES_MAX combinations they count as "other". */
 void metrics_store_operation(struct metrics_lane *lane, const char *node, const char *operation, bool success,

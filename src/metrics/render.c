@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "core/shards/name.h"
 #include "metrics/elections.h"
 #include "metrics/family.h"
 #include "metrics/jobs.h"
@@ -21,6 +22,7 @@ struct page {
     struct buf *out;
     struct metrics_election_list changing;
     struct metrics_election_list leaderless;
+    struct metrics_election_list vacant_groups;
 };
 
 /* A histogram with its lanes added up. */
@@ -293,11 +295,16 @@ static void samples_leader_changes(struct page *page)
     kind_changes(page, STR("other"), others);
 }
 
+static bool may_view(const struct page *page, struct str kind, struct str election)
+{
+    const struct metrics_gauges *gauges = page->gauges;
+    return gauges == NULL || gauges->may_view == NULL || gauges->may_view(gauges->viewer, kind, election);
+}
+
 /* Like begin_sample(), with the labels of an election. Returns false, and writes nothing, if the scraper may not see it. */
 static bool begin_named(struct page *page, enum metrics_id id, struct str kind, struct str election)
 {
-    const struct metrics_gauges *gauges = page->gauges;
-    if (gauges != NULL && gauges->may_view != NULL && !gauges->may_view(gauges->viewer, kind, election)) {
+    if (!may_view(page, kind, election)) {
         return false;
     }
     begin_sample(page, id, "");
@@ -331,6 +338,58 @@ static void samples_leaderless_elections(struct page *page)
 {
     begin_sample(page, METRICS_ID_leaderless_elections, "");
     end_sample(page, page->leaderless.total);
+}
+
+static void samples_shard_vacancy(struct page *page)
+{
+    for (size_t i = 0; i < page->vacant_groups.n; i++) {
+        const struct metrics_election *row = &page->vacant_groups.rows[i];
+        char pattern[GROUP_BYTES_MAX + sizeof ".*"];
+        (void)snprintf(pattern, sizeof pattern, "%.*s.*", STR_ARG(row->election));
+        if (may_view(page, row->kind, str_of(pattern))) {
+            begin_sample(page, METRICS_ID_shard_vacancy, "");
+            add_label(page, "kind", row->kind);
+            add_label(page, "group", row->election);
+            end_sample(page, row->value);
+        }
+    }
+}
+
+/* Adds the kind's reassignments on all lanes to *total. Returns whether the kind has had a shard group. */
+static bool add_reassignments(const struct page *page, unsigned kind, uint64_t *total)
+{
+    bool has_groups = false;
+    for (unsigned i = 0; i < page->metrics->lanes; i++) {
+        const struct metrics_lane *lane = page->metrics->lane[i];
+        has_groups |= atomic_load_explicit(&lane->has_groups[kind], memory_order_relaxed);
+        *total += lane_read(&lane->reassignments[kind]);
+    }
+    return has_groups;
+}
+
+static void kind_reassignments(struct page *page, struct str kind, uint64_t total)
+{
+    begin_sample(page, METRICS_ID_shard_reassignments, "");
+    add_label(page, "kind", kind);
+    end_sample(page, total);
+}
+
+static void samples_shard_reassignments(struct page *page)
+{
+    uint64_t others = 0;
+    bool has_others = add_reassignments(page, KINDS_OTHER, &others);
+    unsigned known = kinds_count(&page->metrics->kinds);
+    for (unsigned i = 0; i < known; i++) {
+        uint64_t total = 0;
+        if (is_named_other(page, i)) {
+            has_others |= add_reassignments(page, i, &others);
+        } else if (add_reassignments(page, i, &total)) {
+            kind_reassignments(page, kind_label(page, i), total);
+        }
+    }
+    if (has_others) {
+        kind_reassignments(page, STR("other"), others);
+    }
 }
 
 static void samples_jobs(struct page *page)
@@ -597,6 +656,7 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
     if (gauges != NULL) {
         metrics_elections_changing(metrics->elections, gauges->now, &names, &page.changing);
         metrics_elections_leaderless(metrics->elections, gauges->now, &names, &page.leaderless);
+        metrics_elections_vacant_groups(metrics->elections, gauges->now, &names, &page.vacant_groups);
     }
     pthread_mutex_lock(&metrics->jobs_lock);
     for (enum metrics_id i = 0; i < METRICS_FAMILY_COUNT; i++) {

@@ -75,14 +75,26 @@ bool admit_call(struct call *call)
     return true;
 }
 
+static bool is_long_lived(const struct call *call)
+{
+    switch (call->method->id) {
+    case METHOD_OBSERVE:
+    case METHOD_HOLD:
+        return true;
+    case METHOD_CAMPAIGN:
+        return ((const PB(CampaignRequest) *)(const void *)call->request)->wait > 0;
+    case METHOD_ASSIGN:
+        return ((const PB(AssignRequest) *)(const void *)call->request)->wait > 0;
+    default:
+        return false;
+    }
+}
+
 /* Whether a call that was read will last, and may. False: it was answered. */
 static bool begin_lasting(struct call *call)
 {
     struct api *api = call->lane->api;
-    const PB(CampaignRequest) *campaign = (const PB(CampaignRequest) *)(const void *)call->request;
-    enum method_id method = call->method->id;
-    if (method != METHOD_OBSERVE && method != METHOD_HOLD &&
-        (method != METHOD_CAMPAIGN || campaign->wait <= 0)) {
+    if (!is_long_lived(call)) {
         return true;
     }
     enum quota_verdict verdict = quota_begin(

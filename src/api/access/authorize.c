@@ -8,6 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/names.h"
+#include "core/shards/name.h"
 #include "net/stream.h"
 #include "scheduler/waiter.h"
 
@@ -164,6 +165,7 @@ uint64_t authorize_caller_key(const struct exchange *ex)
 static struct str candidate_field(enum method_id method)
 {
     return method == METHOD_HANDOVER ? STR("from")
+           : method == METHOD_ASSIGN ? STR("member")
            : method == METHOD_EXTEND || method == METHOD_RESIGN || method == METHOD_SET_CHECKPOINT
                ? STR("leader")
                : STR("candidate");
@@ -189,6 +191,10 @@ static struct auth_wish wish_of(const struct call *call)
     }
     if (wish.kind.p != NULL && wish.kind.n == 0) {
         wish.kind = STR(KIND_DEFAULT);
+    }
+    if (call->method->id == METHOD_ASSIGN) { /* the agent chooses the slot, so the caller needs all of them */
+        wish.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
+                                     STR_ARG(protobuf_get_text(request, STR("group"))));
     }
     if (wish.kind.p != NULL && wish.election.n == 0) { /* a list: of all, or of those that begin so */
         wish.election =

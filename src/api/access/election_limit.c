@@ -34,8 +34,11 @@ static bool is_full(struct api *api, struct mono now)
     return led + since >= most;
 }
 
-static bool take_room(struct api *api, struct mono now)
+bool election_limit_take(struct api *api, struct mono now)
 {
+    if (atomic_load_explicit(&api->election_limit.most, memory_order_relaxed) == 0) {
+        return true;
+    }
     if (is_full(api, now)) {
         return false;
     }
@@ -74,7 +77,7 @@ static void told(struct election_request *request)
     if (call->gone || question->left) {
         call_fail(call, EA_CANCELLED, STR(""));
     } else if (request->err != EA_NOT_FOUND || scheduler_is_waiting(api->scheduler, request) ||
-               take_room(api, loop_now(call->lane->loop))) {
+               election_limit_take(api, loop_now(call->lane->loop))) {
         call->method->handle(call);
     } else {
         call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
@@ -86,10 +89,9 @@ bool election_limit_admit(struct call *call)
     struct api_lane *lane = call->lane;
     struct api *api = lane->api;
     enum method_id method = call->method->id;
-    if (atomic_load_explicit(&api->election_limit.most, memory_order_relaxed) == 0 ||
-        (method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER &&
+    if ((method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER &&
          method != METHOD_SET_OPTIONS) ||
-        take_room(api, loop_now(lane->loop))) {
+        election_limit_take(api, loop_now(lane->loop))) {
         return true;
     }
     struct str kind = protobuf_get_text(call->request, STR("kind"));

@@ -11,4 +11,7 @@
  * as soon as the store has told. */
 bool election_limit_admit(struct call *call);
 
+/* Counts one new election, for a handler that creates it itself. Returns false at the limit. Any thread. */
+bool election_limit_take(struct api *api, struct mono now);
+
 #endif

@@ -14,6 +14,7 @@
 #include "http/grpc.h"
 
 struct control;
+struct groups;
 struct observe;
 struct pods_call;
 struct rest;
@@ -54,6 +55,7 @@ struct api {
     struct rest *admin;         /* the admin handler's; immutable */
     struct observe *observe;
     struct scheduler *scheduler;
+    struct groups *groups;
     struct control *control;
     atomic_bool draining;
     atomic_int state; /* see readiness.h */

@@ -189,9 +189,7 @@ bool control_refuses(struct call *call)
     } else if (!call->by_path && call->method->response == no.base.descriptor) {
         call_answer(call, &no.base);
     } else {
-        /* Older versions of electctl match "stands by". */
-        call_fail(call, EA_STANDBY,
-                  STR("agent in standby: it stands by and does not change leases; use an active agent"));
+        call_fail(call, EA_STANDBY, STR(CONTROL_STANDBY_MESSAGE));
     }
     return true;
 }

@@ -8,6 +8,10 @@
 
 #include "api/call/readiness.h"
 
+/* Older versions of electctl match "stands by". */
+#define CONTROL_STANDBY_MESSAGE \
+    "agent in standby: it stands by and does not change leases; use an active agent"
+
 struct call;
 
 struct control *

@@ -42,6 +42,7 @@ enum err validate_get(struct election_call *state, struct error *error) EA_MUST_
 enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
                           struct strategy *out, struct error *error) EA_MUST_CHECK;
 
+enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct error *error) EA_MUST_CHECK;
 enum err validate_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;
 
 /* The message for a request that the store could not carry out; in the call's arena. */

@@ -13,6 +13,9 @@ void election_get_leader(struct call *call);
 void election_list_leaders(struct call *call);
 void election_get(struct call *call);
 
+/* assign.c */
+void assign_shards(struct call *call);
+
 /* beat.c */
 void beat_election(struct call *call);
 

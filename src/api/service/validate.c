@@ -46,7 +46,7 @@ static enum err check_term(struct election_call *state, int32_t term_ms, struct 
 }
 
 /* Tokens are below 2^53 (base/hlc.h): one that is not never was one. */
-static enum err check_token(const char *field, uint64_t token, uint64_t *out, struct error *error)
+enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct error *error)
 {
     *out = token;
     return token < HLC_LIMIT
@@ -109,7 +109,7 @@ enum err validate_campaign(struct election_call *state, struct error *error)
         err = check_candidacy(state, in, error);
     }
     if (err == EA_OK) {
-        err = check_token("past", in->past, &state->request.past, error);
+        err = validate_token("past", in->past, &state->request.past, error);
     }
     if (err == EA_OK) {
         state->wait_ms = in->wait;
@@ -137,7 +137,7 @@ enum err validate_extend(struct election_call *state, struct error *error)
         err = check_term(state, in->term, error);
     }
     if (err == EA_OK) {
-        err = check_token("token", in->token, &state->request.token, error);
+        err = validate_token("token", in->token, &state->request.token, error);
     }
     if (err == EA_OK) {
         state->retries = in->retries;
@@ -164,7 +164,7 @@ enum err validate_resign(struct election_call *state, struct error *error)
         err = check_candidate(state, "leader", in->leader, error);
     }
     if (err == EA_OK) {
-        err = check_token("token", in->token, &state->request.token, error);
+        err = validate_token("token", in->token, &state->request.token, error);
     }
     return err;
 }
@@ -184,7 +184,7 @@ enum err validate_handover(struct election_call *state, struct error *error)
         err = name_check("from", state->request.from, error);
     }
     if (err == EA_OK) {
-        err = check_token("token", in->token, &state->request.token, error);
+        err = validate_token("token", in->token, &state->request.token, error);
     }
     if (err == EA_OK) {
         state->drain_ms = in->drain;

@@ -1,0 +1,414 @@
+/*
+ * The Assign method: keeps the caller's slot in a shard group, and returns its shards when they change
+ * (core/shards/DESIGN.md, A1 and A5). A call's state lives in its arena, and is used on its lane's thread.
+ *
+ *     with a token ──► renew ───────────────────────► wait for rounds ──► respond
+ *                        │ the lease has ended             ▲
+ *                        ▼                                 │
+ *     without ──► wait for one round ──► campaign for a slot, or the next after a loss
+ */
+#include <inttypes.h>
+
+#include "api/access/election_limit.h"
+#include "api/call/readiness.h"
+#include "api/codec/pb.h"
+#include "api/observe/report.h"
+#include "api/service/control.h"
+#include "api/service/election.h"
+#include "api/service/group.h"
+#include "api/service/handlers.h"
+#include "base/hlc.h"
+#include "base/map.h"
+#include "base/mem.h"
+
+struct assign_call {
+    struct call *call;
+    const PB(AssignRequest) * in;
+    struct str kind;
+    struct str group_name;
+    struct str member;
+    struct group *group;
+    struct group_waiter waiter;
+    struct mono waiting_since;       /* MONO_NEVER while a store request is in flight instead */
+    struct election_request request; /* for the slot */
+    struct tenure_version lease_version;
+    int first_untried_slot;
+    bool counted;      /* against limits.elections */
+    bool is_new_lease; /* the client does not know its slot yet */
+
+    struct loop_timer timeout;
+    bool timed_out;
+    uint64_t version; /* 0 until the first assignment is computed */
+    int32_t *assigned;
+    size_t n_assigned;
+
+    enum err err; /* the failure to report once the slot is resigned */
+    struct str message;
+};
+
+/* --- Completion --- */
+
+static void stop_waiting(struct assign_call *state)
+{
+    struct call *call = state->call;
+    if (state->waiting_since.us != MONO_NEVER.us) {
+        group_stop_waiting(&state->waiter);
+        call->waited_us += mono_sub(loop_now(call->lane->loop), state->waiting_since);
+        state->waiting_since = MONO_NEVER;
+    }
+    call->on_gone = NULL;
+    loop_timer_stop(call->lane->loop, &state->timeout);
+}
+
+static void release(struct assign_call *state)
+{
+    stop_waiting(state);
+    group_close(state->group);
+}
+
+static void fail(struct assign_call *state, enum err err, struct str message)
+{
+    release(state);
+    call_fail(state->call, err, message);
+}
+
+static void fail_store(struct assign_call *state, const struct election_request *request)
+{
+    fail(state, request->err == EA_FULL ? EA_EXHAUSTED : request->err,
+         election_store_error(state->call, request));
+}
+
+static struct str slot_name(const struct assign_call *state)
+{
+    const struct shard_name name = {.group = state->group_name, .is_slot = true, .index = state->waiter.slot};
+    return shard_name_format(&name, state->call->arena);
+}
+
+static void respond(struct assign_call *state)
+{
+    PB(Assignment) out = GRPC__ELECTION_AGENT__V1__ASSIGNMENT__INIT;
+    out.slot = call_text(state->call, slot_name(state));
+    out.token = state->waiter.token;
+    out.assigned = state->assigned;
+    out.n_assigned = state->n_assigned;
+    out.version = state->version;
+    release(state);
+    call_answer(state->call, &out.base);
+}
+
+/* --- Store requests for the slot --- */
+
+static void submit(struct assign_call *state, enum election_op op,
+                   void (*done)(struct election_request *request))
+{
+    struct call *call = state->call;
+    struct api_lane *lane = call->lane;
+    struct mono now = loop_now(lane->loop);
+    stop_waiting(state);
+    state->request = (struct election_request){
+        .op = op,
+        .kind = state->kind,
+        .election = slot_name(state),
+        .candidate = state->member,
+        .token = state->waiter.token,
+        .start = now,
+        .deadline = mono_add_ms(now, lane->api->options.operation_timeout_ms),
+        .arena = call->arena,
+        .done = done,
+        .user = state,
+    };
+    if (op == OP_RESIGN) {
+        state->request.version = state->lease_version; /* keeps a slot that another call has since renewed */
+    } else {
+        state->request.term_ms = state->in->term;
+    }
+    if (op == OP_CAMPAIGN) {
+        state->request.priority = PRIORITY_DEFAULT;
+        state->request.metadata = arena_format(call->arena, "%" PRId32, state->in->shards);
+    }
+    store_submit(lane->store, lane->index, &state->request);
+}
+
+static void on_resigned(struct election_request *request)
+{
+    struct assign_call *state = request->user;
+    report_result(state->call, request);
+    fail(state, state->err, state->message);
+}
+
+/* Without the resignation, shards would be assigned to the caller until its slot expires. */
+static void resign_and_fail(struct assign_call *state, enum err err, struct str message)
+{
+    if (state->waiter.token == 0 || atomic_load(&state->call->lane->api->draining)) {
+        fail(state, err, message);
+        return;
+    }
+    state->err = err;
+    state->message = message;
+    submit(state, OP_RESIGN, on_resigned);
+}
+
+/* A slot that the client knows stays, because the client may be failing over to another agent. */
+static void on_gone(struct call *call)
+{
+    struct assign_call *state = call->state;
+    if (state->is_new_lease) {
+        resign_and_fail(state, EA_CANCELLED, STR(""));
+    } else {
+        fail(state, EA_CANCELLED, STR(""));
+    }
+}
+
+static void wait_for_round(struct assign_call *state)
+{
+    struct call *call = state->call;
+    if (call->gone) {
+        on_gone(call);
+        return;
+    }
+    call->on_gone = on_gone;
+    state->waiting_since = loop_now(call->lane->loop);
+    group_wait(state->group, &state->waiter);
+}
+
+static void hold_slot(struct assign_call *state, const struct election_tenure *lease)
+{
+    struct call *call = state->call;
+    state->waiter.token = lease->token;
+    state->lease_version = lease->version;
+    state->timed_out = state->in->wait == 0;
+    if (!state->timed_out) {
+        call->ex->lasts = true;
+        loop_timer_start(call->lane->loop, &state->timeout, mono_add_ms(call->arrived, state->in->wait));
+    }
+    wait_for_round(state);
+}
+
+static void campaign_for_vacant_slot(struct assign_call *state);
+
+static void on_campaigned(struct election_request *request)
+{
+    struct assign_call *state = request->user;
+    if (request->err != EA_OK) {
+        fail_store(state, request);
+    } else if (request->elected) {
+        /* A loss is not reported: a vacant slot is normal, and must not count as an election without a leader. */
+        report_result(state->call, request);
+        state->is_new_lease = !request->renewed;
+        hold_slot(state, &request->tenure);
+    } else if (state->call->gone) {
+        on_gone(state->call);
+    } else {
+        campaign_for_vacant_slot(state);
+    }
+}
+
+static void campaign_for_vacant_slot(struct assign_call *state)
+{
+    struct call *call = state->call;
+    int slot = group_pick_slot(state->group, state->first_untried_slot);
+    if (slot < 0) {
+        fail(state, EA_EXHAUSTED,
+             arena_format(call->arena, "too many members: all %d slots of group \"%.*s\" are taken",
+                          SLOTS_MAX, STR_ARG(state->group_name)));
+    } else if (!state->counted && !election_limit_take(call->lane->api, loop_now(call->lane->loop))) {
+        release(state);
+        call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
+    } else {
+        state->counted = true;
+        state->waiter.slot = slot;
+        state->first_untried_slot = slot + 1;
+        submit(state, OP_CAMPAIGN, on_campaigned);
+    }
+}
+
+static void join(struct assign_call *state, const struct shard_plan *plan)
+{
+    for (int i = 0; i < plan->n_members; i++) {
+        if (str_eq(plan->slots[plan->members[i]].leader, state->member)) {
+            state->waiter.slot = plan->members[i];
+            submit(state, OP_CAMPAIGN, on_campaigned);
+            return;
+        }
+    }
+    campaign_for_vacant_slot(state);
+}
+
+static void on_renewed(struct election_request *request)
+{
+    struct assign_call *state = request->user;
+    if (request->err == EA_OK) {
+        hold_slot(state, &request->tenure);
+    } else if (request->err == EA_NOT_FOUND || request->err == EA_HELD) {
+        state->waiter.token = 0;
+        wait_for_round(state);
+    } else {
+        fail_store(state, request);
+    }
+}
+
+/* --- Rounds --- */
+
+/* Below 2^53 like a fencing token, and never 0. It is the same on every agent and architecture. */
+static uint64_t version_of(uint64_t token, const int32_t *assigned, size_t n)
+{
+    unsigned char bytes[SHARDS_MAX] = {0};
+    for (size_t i = 0; i < n; i++) {
+        bytes[i] = (unsigned char)assigned[i];
+    }
+    return 1 + str_hash(str_from(bytes, n), token) % (HLC_LIMIT - 1);
+}
+
+static void update_assignment(struct assign_call *state, const struct group_round *round, int member)
+{
+    if (state->assigned == NULL) {
+        state->assigned =
+            arena_alloc(state->call->arena, (size_t)state->in->shards * sizeof *state->assigned);
+    }
+    state->n_assigned = shard_assignment(round->vacancies, round->plan, member, state->assigned);
+    state->version = version_of(state->waiter.token, state->assigned, state->n_assigned);
+    if (state->timed_out || state->version != state->in->version) {
+        respond(state);
+    }
+}
+
+static void fail_count(struct assign_call *state, int in_force)
+{
+    resign_and_fail(
+        state, EA_HELD,
+        arena_format(state->call->arena,
+                     "shard count mismatch: group \"%.*s\" is running with %d shards, got %" PRId32
+                     "; a new count takes effect after all members with the old count have left",
+                     STR_ARG(state->group_name), in_force, state->in->shards));
+}
+
+static void on_plan(struct assign_call *state, const struct group_round *round)
+{
+    const struct shard_plan *plan = round->plan;
+    const struct plan_slot *slot = &plan->slots[state->waiter.slot];
+    if (plan->n_shards != 0 && plan->n_shards != state->in->shards) {
+        fail_count(state, plan->n_shards);
+    } else if (state->waiter.token == 0) {
+        join(state, plan);
+    } else if (slot->token != state->waiter.token) {
+        fail(state, EA_NOT_FOUND,
+             STR("membership ended: the slot was resigned or has expired; call again to rejoin"));
+    } else if (slot->member == NO_MEMBER) {
+        resign_and_fail(
+            state, EA_NOT_FOUND,
+            STR("membership ended: the slot was taken with another shard count; call again to rejoin"));
+    } else {
+        update_assignment(state, round, slot->member);
+    }
+}
+
+static bool store_is_down(struct store *store)
+{
+    struct store_status status;
+    store_status(store, &status);
+    return status.state != STORE_UP;
+}
+
+static void on_round(struct group_waiter *waiter, const struct group_round *round)
+{
+    struct assign_call *state = CONTAINER_OF(waiter, struct assign_call, waiter);
+    struct call *call = state->call;
+    if (round->err == EA_LEAVING) {
+        fail(state, EA_LEAVING, str_of(err_text(EA_LEAVING)));
+    } else if (readiness_state(call->lane->api) != READINESS_ACTIVE) {
+        fail(state, EA_STANDBY, STR(CONTROL_STANDBY_MESSAGE));
+    } else if (round->err == EA_OK) {
+        on_plan(state, round);
+    } else if (state->version == 0 || store_is_down(call->lane->store)) {
+        fail_store(state, round->failed); /* otherwise the last assignment stands, and the list is retried */
+    }
+}
+
+static void on_timeout(struct loop *loop, struct loop_timer *timer)
+{
+    struct assign_call *state = CONTAINER_OF(timer, struct assign_call, timeout);
+    state->timed_out = true;
+    if (state->version != 0) {
+        respond(state);
+    }
+}
+
+/* --- The request --- */
+
+static enum err validate_slot(struct assign_call *state, struct error *error)
+{
+    struct str slot = str_of(state->in->slot);
+    struct shard_name name;
+    enum err err = validate_token("token", state->in->token, &state->waiter.token, error);
+    if (err != EA_OK || (slot.n == 0 && state->in->token == 0)) {
+        return err;
+    }
+    if (!shard_name_parse(slot, &name) || !name.is_slot || !str_eq(name.group, state->group_name)) {
+        char shown[NAME_BYTES_MAX + 1];
+        (void)str_escape(slot, shown, sizeof shown);
+        return error_set(error, EA_INVALID,
+                         "slot: must be the group's name followed by \"." SLOT_PREFIX "0\" to \"." SLOT_PREFIX
+                         "%d\", got \"%s\"",
+                         SLOTS_MAX - 1, shown);
+    }
+    state->waiter.slot = name.index;
+    return EA_OK;
+}
+
+static enum err validate(struct assign_call *state, struct error *error)
+{
+    const PB(AssignRequest) *in = state->in;
+    const struct api_options *options = &state->call->lane->api->options;
+    enum err err = name_check_kind(state->kind, error);
+    if (err == EA_OK) {
+        err = shard_group_check(state->group_name, error);
+    }
+    if (err == EA_OK) {
+        err = name_check("member", state->member, error);
+    }
+    if (err == EA_OK) {
+        err = range_check("shards", in->shards, 1, SHARDS_MAX, error);
+    }
+    if (err == EA_OK) {
+        err = range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error);
+    }
+    if (err == EA_OK) {
+        err = range_check_ms("wait", in->wait, 0, in->term / 3, error);
+    }
+    return err == EA_OK ? validate_slot(state, error) : err;
+}
+
+void assign_shards(struct call *call)
+{
+    const PB(AssignRequest) *in = (const PB(AssignRequest) *)(const void *)call->request;
+    struct assign_call *state = arena_alloc(call->arena, sizeof *state);
+    *state = (struct assign_call){
+        .call = call,
+        .in = in,
+        .kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT),
+        .group_name = str_of(in->group),
+        .member = str_of(in->member),
+        .waiter.on_round = on_round,
+        .waiting_since = MONO_NEVER,
+        .timeout.fire = on_timeout,
+    };
+    call->state = state;
+    struct error error = ERROR_NONE;
+    enum err err = validate(state, &error);
+    if (err == EA_OK && atomic_load(&call->lane->api->draining)) {
+        err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
+    }
+    if (err != EA_OK) {
+        call_fail(call, err, str_of(error.text));
+        return;
+    }
+    if (control_refuses(call)) {
+        return;
+    }
+    state->group = group_open(call->lane, state->kind, state->group_name, in->term);
+    if (state->waiter.token != 0) {
+        submit(state, OP_EXTEND, on_renewed);
+    } else {
+        wait_for_round(state);
+    }
+}

@@ -1,0 +1,454 @@
+#include "api/service/group.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/map.h"
+#include "base/mem.h"
+#include "metrics/elections.h"
+
+#define ROUND_INTERVAL_MS 50
+#define ROUND_RETRY_MS    1000
+
+/* While a shard is vacant, rounds are at most this far apart, so that the vacancy metric does not expire. */
+#define VACANT_ROUND_MS (METRICS_WAITING_US / 1000 / 3)
+
+/* Redis reads every lease on a page, so the first page is only slightly larger than the group last was. */
+#define PAGE_SPARE_ROWS 16
+#define PAGE_ROWS_MAX   1000
+#define PAGES_MAX       16
+
+struct groups_lane {
+    struct groups *groups;
+    struct list all; /* only the lane's thread uses this */
+    struct loop_message message;
+    /* Protected by the lock: */
+    struct list notified;
+    bool posted;
+};
+
+struct groups {
+    uint64_t seed;
+    struct log_limit warnings;
+    atomic_size_t count; /* lets events skip the lock */
+    uv_mutex_t lock;
+    struct map map; /* the records of all lanes */
+    unsigned n_lanes;
+    struct groups_lane lanes[];
+};
+
+struct group {
+    struct api_lane *lane;
+    struct groups_lane *home;
+    struct str kind;
+    struct str name;
+    struct list of_lane;
+    struct map_node node; /* protected by the lock, like the next field */
+    struct list notified;
+
+    unsigned calls;
+    int32_t term_ms;        /* of the latest call */
+    struct loop_timer idle; /* frees the record */
+    struct list arrived;    /* waiters for which no round has begun */
+    struct list waiting;    /* all other waiters */
+    bool taken[SLOTS_MAX];  /* see group_pick_slot() */
+    struct shard_vacancies vacancies;
+
+    struct loop_timer timer; /* begins the next round */
+    struct mono next_round;  /* MONO_NEVER if none is requested */
+    struct mono last_round;
+    bool in_round;
+    unsigned pages;
+    struct election_request request;
+    struct arena arena; /* reset after each round */
+    struct election_leader *rows;
+    size_t n_rows; /* between rounds, the size of the last list */
+};
+
+/* --- Rounds --- */
+
+static void request_round(struct group *group, struct mono at)
+{
+    group->next_round = mono_min(group->next_round, at);
+    if (!group->in_round && group->next_round.us != MONO_NEVER.us) {
+        loop_timer_start(group->lane->loop, &group->timer,
+                         mono_max(group->next_round, mono_add_ms(group->last_round, ROUND_INTERVAL_MS)));
+    }
+}
+
+static void move_all(struct list *to, struct list *from)
+{
+    while (!list_is_empty(from)) {
+        list_move(to, from->next);
+    }
+}
+
+static void serve(struct group *group, const struct group_round *round)
+{
+    /* Completing one call can end others, so no pointer into the list is kept across a callback. */
+    struct list unserved;
+    list_init(&unserved);
+    move_all(&unserved, &group->waiting);
+    while (!list_is_empty(&unserved)) {
+        struct group_waiter *waiter = CONTAINER_OF(unserved.next, struct group_waiter, link);
+        list_move(&group->waiting, &waiter->link);
+        waiter->on_round(waiter, round);
+    }
+}
+
+static void report_vacancies(struct group *group, const struct shard_plan *plan,
+                             const struct vacancy_update *update)
+{
+    struct api_lane *lane = group->lane;
+    struct mono now = loop_now(lane->loop);
+    struct metrics_elections *elections = metrics_elections(lane->api->options.metrics);
+    metrics_elections_group(elections, group->kind, group->name, update->vacant > 0, now);
+    metrics_shard_reassignments(lane->metrics, group->kind, (uint64_t)update->reassigned);
+    uint64_t suppressed = 0;
+    if (update->reassigned > 0 && log_limit_allow(&group->home->groups->warnings, now, &suppressed)) {
+        int shard = update->first_reassigned;
+        log_warning("shards", "shard was not taken by its assignee; offering it to another member",
+                    LOG_STR("kind", group->kind), LOG_STR("group", group->name), LOG_INT("shard", shard),
+                    LOG_STR("assignee", plan->slots[plan->shards[shard].assignee].leader),
+                    LOG_INT("reassigned", update->reassigned), LOG_UINT("suppressed", suppressed));
+    }
+}
+
+static void track_vacancies(struct group *group, const struct shard_plan *plan)
+{
+    struct mono now = loop_now(group->lane->loop);
+    bool waiting[SLOTS_MAX] = {false};
+    for (struct list *at = group->waiting.next; at != &group->waiting; at = at->next) {
+        const struct group_waiter *waiter = CONTAINER_OF(at, struct group_waiter, link);
+        const struct plan_slot *slot = &plan->slots[waiter->slot];
+        if (waiter->token != 0 && slot->token == waiter->token && slot->member != NO_MEMBER) {
+            waiting[slot->member] = true;
+        }
+    }
+    struct vacancy_update update =
+        shard_vacancies_update(&group->vacancies, plan, waiting, group->term_ms, now);
+    report_vacancies(group, plan, &update);
+    if (update.vacant > 0) {
+        request_round(group, mono_min(update.next, mono_add_ms(now, VACANT_ROUND_MS)));
+    }
+}
+
+static void end_round(struct group *group, enum err err)
+{
+    struct group_round round = {.err = err, .vacancies = &group->vacancies};
+    if (err == EA_OK) {
+        struct shard_plan *plan = arena_alloc(&group->arena, sizeof *plan);
+        shard_plan_compute(plan, group->name, group->rows, group->n_rows);
+        for (int i = 0; i < SLOTS_MAX; i++) {
+            group->taken[i] = plan->slots[i].leader.n > 0;
+        }
+        track_vacancies(group, plan);
+        round.plan = plan;
+    } else {
+        round.failed = &group->request;
+    }
+    serve(group, &round);
+    mem_free(group->rows);
+    group->rows = NULL;
+    arena_reset(&group->arena);
+    group->in_round = false;
+    bool retries = err != EA_OK && !list_is_empty(&group->waiting);
+    request_round(group, retries ? mono_add_ms(loop_now(group->lane->loop), ROUND_RETRY_MS) : MONO_NEVER);
+}
+
+static void keep_rows(struct group *group, const struct election_list *page)
+{
+    group->rows = mem_realloc(group->rows, (group->n_rows + page->n + 1) * sizeof *group->rows);
+    for (size_t i = 0; i < page->n; i++) {
+        struct shard_name name;
+        if (shard_name_parse(page->leaders[i].election, &name) && str_eq(name.group, group->name)) {
+            group->rows[group->n_rows++] = page->leaders[i];
+        }
+    }
+}
+
+static void on_page(struct election_request *request);
+
+static void read_page(struct group *group, struct str after, size_t rows)
+{
+    struct api_lane *lane = group->lane;
+    group->pages++;
+    group->request = (struct election_request){
+        .op = OP_LIST,
+        .kind = group->kind,
+        .after = after,
+        .page_size = rows < PAGE_ROWS_MAX ? (uint32_t)rows : PAGE_ROWS_MAX,
+        .start = loop_now(lane->loop),
+        .deadline = mono_add_ms(group->last_round, lane->api->options.operation_timeout_ms),
+        .arena = &group->arena,
+        .done = on_page,
+        .user = group,
+    };
+    store_submit(lane->store, lane->index, &group->request);
+}
+
+static void on_page(struct election_request *request)
+{
+    struct group *group = request->user;
+    const struct election_list *page = &request->list;
+    if (request->err != EA_OK) {
+        end_round(group, request->err);
+        return;
+    }
+    keep_rows(group, page);
+    struct str after =
+        page->more && page->n > 0
+            ? shard_group_next_page(group->name, page->leaders[page->n - 1].election, &group->arena)
+            : STR("");
+    if (after.n == 0) {
+        end_round(group, EA_OK);
+    } else if (group->pages < PAGES_MAX) {
+        read_page(group, after, 4 * (size_t)request->page_size);
+    } else {
+        election_request_clear(request, EA_EXHAUSTED,
+                               arena_format(&group->arena,
+                                            "cannot list group \"%.*s\": too many other elections have names "
+                                            "that start with \"%.*s.\"; use another group name or kind",
+                                            STR_ARG(group->name), STR_ARG(group->name)));
+        end_round(group, EA_EXHAUSTED);
+    }
+}
+
+static void begin_round(struct loop *loop, struct loop_timer *timer)
+{
+    struct group *group = CONTAINER_OF(timer, struct group, timer);
+    group->next_round = MONO_NEVER;
+    group->last_round = loop_now(loop);
+    move_all(&group->waiting, &group->arrived);
+    if (atomic_load(&group->lane->api->draining)) {
+        serve(group, &(struct group_round){.err = EA_LEAVING});
+        return;
+    }
+    size_t rows = group->n_rows + PAGE_SPARE_ROWS;
+    group->in_round = true;
+    group->pages = 0;
+    group->n_rows = 0;
+    read_page(group, shard_group_next_page(group->name, STR(""), &group->arena), rows);
+}
+
+void group_wait(struct group *group, struct group_waiter *waiter)
+{
+    list_insert(&group->arrived, &waiter->link);
+    request_round(group, loop_now(group->lane->loop));
+}
+
+void group_stop_waiting(struct group_waiter *waiter)
+{
+    list_remove(&waiter->link);
+}
+
+int group_pick_slot(struct group *group, int first)
+{
+    for (int slot = first; slot < SLOTS_MAX; slot++) {
+        if (!group->taken[slot]) {
+            group->taken[slot] = true;
+            return slot;
+        }
+    }
+    return -1;
+}
+
+/* --- Records --- */
+
+static uint64_t hash_of(const struct groups *groups, struct str kind, struct str name)
+{
+    return str_hash(name, str_hash(kind, groups->seed));
+}
+
+static void group_free(struct group *group)
+{
+    struct groups *groups = group->home->groups;
+    assert(group->calls == 0 && !group->in_round);
+    uv_mutex_lock(&groups->lock);
+    map_remove(&groups->map, &group->node);
+    list_remove(&group->notified);
+    atomic_store(&groups->count, groups->map.nodes);
+    uv_mutex_unlock(&groups->lock);
+    list_remove(&group->of_lane);
+    loop_timer_stop(group->lane->loop, &group->timer);
+    loop_timer_stop(group->lane->loop, &group->idle);
+    mem_free((char *)group->kind.p);
+    mem_free((char *)group->name.p);
+    mem_free(group);
+}
+
+static void on_idle(struct loop *loop, struct loop_timer *timer)
+{
+    struct group *group = CONTAINER_OF(timer, struct group, idle);
+    if (group->in_round) {
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), ROUND_INTERVAL_MS));
+    } else {
+        group_free(group);
+    }
+}
+
+/* The caller holds the lock. */
+static struct group *group_new(struct api_lane *lane, struct str kind, struct str name)
+{
+    struct groups *groups = lane->api->groups;
+    struct group *group = mem_zalloc(sizeof *group);
+    group->lane = lane;
+    group->home = &groups->lanes[lane->index];
+    group->kind = str_from(mem_text(kind), kind.n);
+    group->name = str_from(mem_text(name), name.n);
+    group->idle.fire = on_idle;
+    group->timer.fire = begin_round;
+    group->next_round = MONO_NEVER;
+    arena_init(&group->arena, NULL, 0);
+    list_init(&group->notified);
+    list_init(&group->arrived);
+    list_init(&group->waiting);
+    list_insert(&group->home->all, &group->of_lane);
+    map_add(&groups->map, &group->node, hash_of(groups, kind, name));
+    atomic_store(&groups->count, groups->map.nodes);
+    return group;
+}
+
+struct group *group_open(struct api_lane *lane, struct str kind, struct str name, int32_t term_ms)
+{
+    struct groups *groups = lane->api->groups;
+    uint64_t hash = hash_of(groups, kind, name);
+    struct group *group = NULL;
+    store_subscribe(lane->store, STORE_EVENTS);
+    uv_mutex_lock(&groups->lock);
+    for (struct map_node *node = map_first(&groups->map, hash); node != NULL; node = map_next(node, hash)) {
+        struct group *other = CONTAINER_OF(node, struct group, node);
+        if (other->lane == lane && str_eq(other->kind, kind) && str_eq(other->name, name)) {
+            group = other;
+        }
+    }
+    group = group != NULL ? group : group_new(lane, kind, name);
+    uv_mutex_unlock(&groups->lock);
+    group->calls++;
+    group->term_ms = term_ms;
+    loop_timer_stop(lane->loop, &group->idle);
+    return group;
+}
+
+void group_close(struct group *group)
+{
+    struct loop *loop = group->lane->loop;
+    if (--group->calls == 0) {
+        /* A group without members has no vacancies to remember. Rejected calls therefore leave no records. */
+        int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
+        loop_timer_start(loop, &group->idle, mono_add_ms(loop_now(loop), kept_ms));
+    }
+}
+
+/* --- Notifications --- */
+
+static void deliver(struct loop *loop, struct loop_message *message)
+{
+    struct groups_lane *home = CONTAINER_OF(message, struct groups_lane, message);
+    uv_mutex_lock(&home->groups->lock);
+    home->posted = false;
+    while (!list_is_empty(&home->notified)) {
+        struct group *group = CONTAINER_OF(home->notified.next, struct group, notified);
+        list_remove(&group->notified);
+        request_round(group, loop_now(loop));
+    }
+    uv_mutex_unlock(&home->groups->lock);
+}
+
+/* The caller holds the lock. */
+static void notify(struct map_node *node, void *unused)
+{
+    struct group *group = CONTAINER_OF(node, struct group, node);
+    list_move(&group->home->notified, &group->notified);
+    if (!group->home->posted) {
+        group->home->posted = true;
+        loop_post(group->lane->loop, &group->home->message);
+    }
+}
+
+void groups_notify(struct groups *groups, struct str kind, struct str election)
+{
+    struct shard_name name = {.is_slot = false};
+    if (atomic_load(&groups->count) == 0 || (kind.n > 0 && !shard_name_parse(election, &name))) {
+        return;
+    }
+    uv_mutex_lock(&groups->lock);
+    if (kind.n > 0) {
+        /* Names are not compared, because a hash collision only costs a round. */
+        uint64_t hash = hash_of(groups, kind, name.group);
+        for (struct map_node *node = map_first(&groups->map, hash); node != NULL;
+             node = map_next(node, hash)) {
+            notify(node, NULL);
+        }
+    } else {
+        uint64_t cursor = 0;
+        do {
+            cursor = map_scan(&groups->map, cursor, notify, NULL);
+        } while (cursor != 0);
+    }
+    uv_mutex_unlock(&groups->lock);
+}
+
+void groups_check_readiness(struct groups *groups, const struct api_lane *lane)
+{
+    const struct list *all = &groups->lanes[lane->index].all;
+    for (struct list *at = all->next; at != all; at = at->next) {
+        struct group *group = CONTAINER_OF(at, struct group, of_lane);
+        if (atomic_load(&lane->api->draining)) {
+            move_all(&group->waiting, &group->arrived);
+            serve(group, &(struct group_round){.err = EA_LEAVING});
+        } else {
+            request_round(group, loop_now(lane->loop));
+        }
+    }
+}
+
+/* --- Lifecycle --- */
+
+struct groups *groups_new(struct api *api)
+{
+    unsigned n_lanes = api->options.n_lanes;
+    struct groups *groups = mem_zalloc(sizeof *groups + n_lanes * sizeof groups->lanes[0]);
+    if (uv_mutex_init(&groups->lock) != 0) {
+        abort(); /* out of memory */
+    }
+    groups->seed = rng_next(loop_rng(api->lanes[0].loop));
+    groups->n_lanes = n_lanes;
+    map_init(&groups->map);
+    for (unsigned i = 0; i < n_lanes; i++) {
+        struct groups_lane *home = &groups->lanes[i];
+        home->groups = groups;
+        home->message.deliver = deliver;
+        list_init(&home->all);
+        list_init(&home->notified);
+    }
+    return groups;
+}
+
+void groups_close(struct groups *groups)
+{
+    for (unsigned i = 0; i < groups->n_lanes; i++) {
+        struct list *all = &groups->lanes[i].all;
+        for (struct list *at = all->next; at != all;) {
+            struct group *group = CONTAINER_OF(at, struct group, of_lane);
+            at = at->next;
+            group_free(group);
+        }
+    }
+}
+
+bool groups_is_busy(struct groups *groups, const struct api_lane *lane)
+{
+    uv_mutex_lock(&groups->lock);
+    bool posted = groups->lanes[lane->index].posted;
+    uv_mutex_unlock(&groups->lock);
+    return posted;
+}
+
+void groups_free(struct groups *groups)
+{
+    map_fini(&groups->map);
+    uv_mutex_destroy(&groups->lock);
+    mem_free(groups);
+}

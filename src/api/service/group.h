@@ -1,0 +1,59 @@
+/*
+ * The shard groups that have Assign calls at this agent. Each worker thread keeps one record per group, and
+ * serves all its calls with one list of the group's leases, a round (core/shards/DESIGN.md, A2).
+ *
+ * `struct groups` belongs to the API. A record is freed a term after its last group_close(). Unless noted,
+ * functions run on the thread of the record's lane.
+ */
+#ifndef EA_API_SERVICE_GROUP_H
+#define EA_API_SERVICE_GROUP_H
+
+#include "api/call/lane.h"
+#include "core/shards/vacancy.h"
+
+struct group;
+
+/* The result of a round. It is valid only during `on_round`. */
+struct group_round {
+    enum err err;
+    const struct election_request *failed; /* the list that failed; NULL without an error, or in a shutdown */
+    const struct shard_plan *plan;         /* NULL after an error */
+    const struct shard_vacancies *vacancies;
+};
+
+/* The caller's memory, from group_wait() until group_stop_waiting(). */
+struct group_waiter {
+    struct list link;
+    int slot;       /* with `token`, the lease that makes the caller a member */
+    uint64_t token; /* 0 if it has no slot yet */
+    void (*on_round)(struct group_waiter *waiter, const struct group_round *round);
+};
+
+/* Finds or creates the record, and keeps it alive until group_close(). */
+struct group *group_open(struct api_lane *lane, struct str kind, struct str name, int32_t term_ms);
+void group_close(struct group *group);
+
+/* Requests a round. `on_round` follows for each round that begins after this call, and never within it. */
+void group_wait(struct group *group, struct group_waiter *waiter);
+void group_stop_waiting(struct group_waiter *waiter);
+
+/*
+ * Returns the lowest slot from `first` on that was vacant in the last round, or -1 if there is none. Each
+ * slot is returned once per round, so that members that join together do not compete for it.
+ */
+int group_pick_slot(struct group *group, int first);
+
+/* An election's leader has changed, or its events were lost. An empty kind means all elections. Any thread. */
+void groups_notify(struct groups *groups, struct str kind, struct str election);
+
+/* The agent's readiness has changed. Ends the lane's waiting calls in a shutdown, standby or store outage. */
+void groups_check_readiness(struct groups *groups, const struct api_lane *lane);
+
+struct groups *groups_new(struct api *api);
+/* Frees the records. On the main thread, after the loops have stopped, the store is closed and calls have ended. */
+void groups_close(struct groups *groups);
+/* Whether that lane's loop must run again before groups_free(). */
+bool groups_is_busy(struct groups *groups, const struct api_lane *lane);
+void groups_free(struct groups *groups);
+
+#endif

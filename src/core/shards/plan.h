@@ -1,0 +1,41 @@
+/*
+ * The planner: derives the members of a shard group, and the assignment of its shards, from a list of its
+ * leases (DESIGN.md, A3 and A6). A pure function, for any thread. The plan is the caller's memory, and its
+ * strings point into the rows.
+ */
+#ifndef EA_CORE_SHARDS_PLAN_H
+#define EA_CORE_SHARDS_PLAN_H
+
+#include "core/request.h"
+#include "core/shards/name.h"
+
+/* A member is identified by the number of its lowest slot. */
+#define NO_MEMBER (-1)
+
+struct plan_slot {
+    struct str leader; /* empty if the slot is vacant */
+    uint64_t token;
+    int shards; /* the count in its metadata; 0 if that is malformed */
+    int member; /* NO_MEMBER unless `shards` is the count in force */
+};
+
+struct plan_shard {
+    struct str leader; /* empty if the shard is vacant */
+    uint64_t token;
+    int owner;    /* NO_MEMBER if the shard is vacant, or its leader is not a member */
+    int assignee; /* NO_MEMBER only if the group has no members */
+};
+
+struct shard_plan {
+    int n_shards; /* the count in force; 0 if the group has no leases */
+    int n_members;
+    int members[SLOTS_MAX]; /* ascending */
+    struct plan_slot slots[SLOTS_MAX];
+    struct plan_shard shards[SHARDS_MAX];
+};
+
+/* `rows` are sorted by election name. Rows that are not shards or slots of `group` are ignored. */
+void shard_plan_compute(struct shard_plan *plan, struct str group, const struct election_leader *rows,
+                        size_t n_rows);
+
+#endif

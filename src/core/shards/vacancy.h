@@ -1,0 +1,38 @@
+/*
+ * Tracks how long the shards of one group have been vacant, and assigns a shard that stays vacant to a
+ * second member, its substitute (DESIGN.md, A4). Pure logic. The state is the caller's memory, is zeroed
+ * before first use, and belongs to one thread.
+ */
+#ifndef EA_CORE_SHARDS_VACANCY_H
+#define EA_CORE_SHARDS_VACANCY_H
+
+#include "core/shards/plan.h"
+
+struct shard_vacancy {
+    bool vacant;
+    int substitute;  /* or NO_MEMBER */
+    struct mono due; /* when to choose the next substitute */
+};
+
+struct shard_vacancies {
+    int n_shards;        /* 0 while the group has no members */
+    int last_substitute; /* first choices rotate, so that one member does not get all vacant shards */
+    struct shard_vacancy shards[SHARDS_MAX];
+};
+
+struct vacancy_update {
+    int vacant;           /* shards without a leader */
+    int reassigned;       /* shards that got a substitute in this update */
+    int first_reassigned; /* the lowest of those */
+    struct mono next;     /* when to update again, even without a change; may be MONO_NEVER */
+};
+
+/* Records a new plan. `waiting` is indexed by member, and only those members can become substitutes. */
+struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, const struct shard_plan *plan,
+                                             const bool waiting[SLOTS_MAX], int32_t term_ms, struct mono now);
+
+/* Writes the member's shards, planned or as a substitute, in ascending order. Returns their number. */
+size_t shard_assignment(const struct shard_vacancies *vacancies, const struct shard_plan *plan, int member,
+                        int32_t out[SHARDS_MAX]);
+
+#endif
