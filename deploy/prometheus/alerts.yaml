@@ -22,6 +22,21 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.kind }}/{{ $labels.election }} keeps changing"
           action: "Search the agents' logs for `leader changed` to find the reason and the caller. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
+      - alert: ElectionShardHasNoOwner
+        expr: max by (job, agent, kind, group) (election_agent_shard_vacancy_seconds) > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.kind }}/{{ $labels.group }} has members, but a shard has no owner"
+          action: "Run `electctl elect shards` to find the vacant shards, and check the logs of the members. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
+      # `for` exceeds the window, because a single crash can cause one reassignment.
+      - alert: ElectionShardsReassigned
+        expr: sum by (job, agent, kind) (increase(election_agent_shard_reassignments_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Members of kind {{ $labels.kind }} repeatedly fail to take their shards"
+          action: "Search the agents' logs for `shard was not taken` to find the member, which may be hung or in a crash loop. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
       - alert: ElectionJobFailed
         expr: >-
           max by (job, agent, kind, election) (election_agent_job_failed_attempts) > 0

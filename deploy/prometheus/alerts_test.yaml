@@ -141,3 +141,41 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 40m
         exp_samples: [{labels: '{alertname="ElectionJobsNotMonitored"}', value: 1}]
+
+  - name: a shard stays vacant at two agents and then gets an owner; that of another group is vacant briefly
+    interval: 1m
+    input_series:
+      - series: 'election_agent_shard_vacancy_seconds{job="election-agent",agent="prod",instance="a",kind="default",group="orders"}'
+        values: "10+60x4 stale"
+      - series: 'election_agent_shard_vacancy_seconds{job="election-agent",agent="prod",instance="b",kind="default",group="orders"}'
+        values: "5+60x4 stale"
+      - series: 'election_agent_shard_vacancy_seconds{job="election-agent",agent="prod",instance="a",kind="default",group="mail"}'
+        values: "5 stale 15 45 stale"
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ElectionShardHasNoOwner, exp_alerts: []}
+      - eval_time: 3m
+        alertname: ElectionShardHasNoOwner
+        exp_alerts:
+          - exp_labels: {severity: critical, job: election-agent, agent: prod, kind: default, group: orders}
+            exp_annotations:
+              summary: "Group default/orders has members, but a shard has no owner"
+              action: "Run `electctl elect shards` to find the vacant shards, and check the logs of the members. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
+      - {eval_time: 6m, alertname: ElectionShardHasNoOwner, exp_alerts: []}
+
+  - name: shards of one kind are reassigned every few minutes, and those of another once
+    interval: 1m
+    input_series:
+      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="looping"}'
+        values: "0 8x4 16x4 24x4 32x30"
+      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="once"}'
+        values: "0 8x45"
+    alert_rule_test:
+      - {eval_time: 10m, alertname: ElectionShardsReassigned, exp_alerts: []}
+      - eval_time: 17m
+        alertname: ElectionShardsReassigned
+        exp_alerts:
+          - exp_labels: {severity: warning, job: election-agent, agent: prod, kind: looping}
+            exp_annotations:
+              summary: "Members of kind looping repeatedly fail to take their shards"
+              action: "Search the agents' logs for `shard was not taken` to find the member, which may be hung or in a crash loop. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
+      - {eval_time: 30m, alertname: ElectionShardsReassigned, exp_alerts: []}
