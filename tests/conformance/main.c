@@ -1,4 +1,4 @@
-/* One suite, every store: conformance ROW runs it against one row of rows.c. */
+/* One suite, every store: conformance ROW [TEST...] runs it against one row of rows.c, without the named tests. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +9,17 @@
 #define TESTS_MAX 64 /* of a suite */
 
 static unsigned n_excluded;
+static char **omitted;
+
+static bool is_omitted(const char *test)
+{
+    for (char **name = omitted; *name != NULL; name++) {
+        if (strcmp(*name, test) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static const struct exclusion *exclusion_of(const struct row *row, const char *test)
 {
@@ -30,7 +41,8 @@ static int run_suite(const struct row *row, const char *what, struct suite suite
         const struct exclusion *exclusion = exclusion_of(row, suite.tests[i].name);
         if (exclusion == NULL) {
             assert_true(n < TESTS_MAX);
-            tests[n++] = suite.tests[i];
+            tests[n] = suite.tests[i];
+            n += !is_omitted(suite.tests[i].name);
         } else {
             n_excluded++;
             (void)printf("not for %s: %s: %s\n", row->name, exclusion->test, exclusion->why);
@@ -64,11 +76,12 @@ int main(int argc, char **argv)
         {"limits", suite_limits},           {"lanes", suite_lanes},   {"options", suite_options},
         {"attachments", suite_attachments},
     };
-    const struct row *row = argc == 2 ? row_find(argv[1]) : NULL;
+    const struct row *row = argc >= 2 ? row_find(argv[1]) : NULL;
     if (row == NULL) {
-        (void)fprintf(stderr, "usage: conformance ROW (see rows.c)\n");
+        (void)fprintf(stderr, "usage: conformance ROW [TEST-TO-OMIT...] (see rows.c)\n");
         return 2;
     }
+    omitted = argv + 2;
     const char *missing = row_missing();
     if (missing != NULL) {
         (void)fprintf(stderr, "rows.c has no row for the store %s\n", missing);
