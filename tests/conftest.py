@@ -19,11 +19,11 @@ for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "E
     del os.environ[variable]
 
 # Nothing in them depends on how our programs were compiled.
-ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_kubeapi_client", "test_real_store", "test_library_installed", "test_manifests", "test_manuals",
-        "test_metrics", "test_operate", "test_real_cluster", "test_real_cluster_at_once",
+ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
+        "test_metrics", "test_operate", "test_real_cluster",
         "test_redis_scripts", "test_runner", "test_tables", "test_tour"}
 # Only these start programs with several threads.
-THREADS = {"test_clock", "test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
+THREADS = {"test_library_options", "test_clock", "test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions",
            "test_access", "test_checkpoints", "test_scheduler", "test_postgres", "test_postgres_clients"}
 
