@@ -1,6 +1,8 @@
+import collections
 import contextlib
 import functools
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -13,12 +15,14 @@ import pytest
 HERE = pathlib.Path(__file__).parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "integration")]
 
-from fault_proxy import FaultProxy  # noqa: E402
+from fault_proxy import FaultProxy, violations  # noqa: E402
 from harness import certificates, sdk  # noqa: E402
 from harness.agent import Agent, free_port, wait_for  # noqa: E402
+from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401
 from harness.program import Program  # noqa: E402
 from harness.redis import Server  # noqa: E402
 from relay import Relay  # noqa: E402
+from scenario import fake_clock  # noqa: E402
 
 
 class Rig:
@@ -26,7 +30,11 @@ class Rig:
 
     PATH = "/election/default/job"
 
-    def __init__(self, directory):
+    def __init__(self, directory, idle=None):
+        """`idle` maps a command to the adapter processes that earlier tests have left for reuse."""
+        self.idle = collections.defaultdict(list) if idle is None else idle
+        self.language = None
+        self.rival_tokens = set()  # of the leases that the rival has not resigned
         self.directory = directory
         self.command = None
         self.headers = {}
@@ -78,8 +86,18 @@ class Rig:
         """Starts an adapter. The default term is so long that waiting for it to expire fails the test."""
         if "endpoints" not in options:
             options["endpoints"] = ",".join(getattr(one, "url", one) for one in endpoints or [self.proxy])
-        self.adapters.append(sdk.Adapter(command or self.command, **{"election": "job", "term": 600000, "journal": self.journal, **options}))
+        command = tuple(command or self.command)
+        options = {"election": "job", "term": 600000, "journal": self.journal, **options}
+        if command == self.own_command():
+            options = {**fake_clock(self.language), **options}
+        if self.idle[command] and not options.keys() & {"env", "resolve"}:
+            self.adapters.append(self.idle[command].pop().reuse(**options))
+        else:
+            self.adapters.append(sdk.Adapter(command, **options))
         return self.adapters[-1]
+
+    def own_command(self):
+        return self.language and tuple(sdk.adapter_command(self.language))
 
     def leader(self, *endpoints, **options):
         adapter = self.candidate(*endpoints, **options)
@@ -95,58 +113,110 @@ class Rig:
         assert status in (200, 404), body
         return json.loads(body) if status == 200 else None
 
-    def rival_wins(self):
+    def rival_wins(self, name="rival"):
         """Campaigns as the driver itself, and writes to the journal as soon as it is elected."""
-        body = self.agent.json("POST", self.PATH, {"candidate": "rival", "term": 600000, "wait": 30000})[1]
+        body = self.agent.json("POST", self.PATH, {"candidate": name, "term": 600000, "wait": 30000, "exclusive": name != "rival"})[1]
         assert body["elected"]
+        self.rival_tokens.add(int(body["token"]))
         with self.journal.open("a") as journal:
             journal.write(body["token"] + "\n")
 
-    def rival_resigns(self):
-        assert self.agent.json("DELETE", self.PATH, {"leader": "rival"})[0] == 200
+    def rival_resigns(self, name="rival"):
+        assert self.agent.json("DELETE", self.PATH, {"leader": name})[0] == 200
+        self.rival_tokens.discard(max(self.rival_tokens, default=None))
 
-    def keeps_leading(self, adapter):
-        """Waits for the adapter's next successful renewal."""
-        previous = adapter.query()["remaining"]
+    def renews(self, adapter):
+        """Makes the adapter's next renewal due, and waits until it has succeeded."""
+        before = adapter.query()["remaining"]
+        term = adapter.options["term"] or 15000
+        step = max(0, int(before - 0.65 * term))  # the agent grants 99% of the term, and a renewal is due after a third
+        adapter.advance(step)
 
         def renewed():
-            nonlocal previous
-            time.sleep(0.1)
-            state = adapter.query()
-            assert state["leader"], adapter.output
-            gained, previous = state["remaining"] - previous, state["remaining"]
-            return gained > 0
+            time.sleep(0.02)
+            remaining = adapter.query()["remaining"]
+            assert remaining > 0, adapter.output
+            return remaining > before - step + 20  # more than the resolution of any clock
 
         wait_for(renewed, "a renewal")
-        assert not adapter.all("canceled") and int(self.lease()["token"]) == adapter.token
+
+    def keeps_leading(self, adapter):
+        self.renews(adapter)
+        assert adapter.query()["leader"] and not adapter.all("canceled"), adapter.output
+        assert int(self.lease()["token"]) == adapter.token
+
+    def check_resignations(self):
+        """No client may end the rival's lease, or a lease whose work is running."""
+        self.agent.go_on()
+        status, _, body = self.agent.http("GET", "/elections/default/job", headers=self.headers)
+        events = json.loads(body).get("events", []) if status == 200 else []
+        resigned = {int(event["token"]) for event in events if event["action"] == "resigned"}
+        assert not resigned & self.rival_tokens, "a client ended the rival's lease"
+
+        def working():
+            return {call["token"] for adapter in self.adapters for call in adapter.all("started", "stopped")[-1:] if call["event"] == "started"}
+
+        wait_for(lambda: not resigned & working(), "the end of work whose lease was resigned; a client may have ended another's lease")
 
     def check(self):
         assert len(sdk.stale_writes(self.journal)) <= self.stale_writes_allowed, "two leaders worked at the same time"
         for adapter in self.adapters:
             adapter.check_callbacks()
             assert adapter.running() and "Exception in thread" not in adapter.output, adapter.output
+        if "agent" in vars(self) and self.agent.running():
+            self.check_resignations()
         if "proxy" in vars(self):
+            assert list(violations(list(self.proxy.requests))) == []
             assert len(self.proxy.requests) <= 25 + 10 * (time.monotonic() - self.began), "requests are sent without backoff"
+
+    def retire(self, adapter):
+        """Ends the adapter's scenario, and keeps its process for another one if possible."""
+        self.adapters.remove(adapter)
+        if self.language != "go" and adapter.command == self.own_command() and len(self.idle[adapter.command]) < 2 and adapter.reset():
+            self.idle[adapter.command].append(adapter)
+        else:
+            adapter.kill()
 
     def stop(self):
         for program in self.programs:
             if program.running():
                 os.killpg(program.pid, signal.SIGKILL)
-        for program in self.adapters + self.programs:
-            program.kill()
-            print(program.output[-4000:])
+        outputs = [program.output[-4000:] for program in self.adapters]
         if "proxy" in vars(self):
             self.proxy.kill()
         for relay in self.relays:
             relay.close()
+        for adapter in list(self.adapters):
+            self.retire(adapter)
+        for program in self.programs:
+            program.kill()
+        print(*outputs, *(program.output[-4000:] for program in self.programs), sep="\n")
         with contextlib.ExitStack() as stack:
             for server in self.servers:
                 stack.callback(server.stop)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Keeps tests that can share adapter processes on one worker."""
+    for item in items:
+        language = item.path.parent == HERE and "rig" in item.fixturenames and hasattr(item, "callspec") and item.callspec.params.get("language")
+        if language and language != "go":
+            part = item.path.stem if item.get_closest_marker("thorough") else "quick"
+            item.add_marker(pytest.mark.xdist_group(f"{language}-{part}"))
+
+
+@pytest.fixture(scope="session")
+def idle_adapters():
+    idle = collections.defaultdict(list)
+    yield idle
+    for adapter in itertools.chain(*idle.values()):
+        adapter.kill()
+
+
 @pytest.fixture
-def bare_rig(tmp_path):
-    rig = Rig(tmp_path)
+def bare_rig(tmp_path, idle_adapters):
+    rig = Rig(tmp_path, idle_adapters)
     yield rig
     rig.stop()
 
@@ -158,7 +228,7 @@ def language(request):
 
 @pytest.fixture
 def rig(bare_rig, language):
-    bare_rig.command = sdk.adapter_command(language)
+    bare_rig.language, bare_rig.command = language, sdk.adapter_command(language)
     yield bare_rig
     bare_rig.check()
 

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import http.server
 import json
+import re
 import select
 import socket
 import threading
@@ -12,6 +13,36 @@ import time
 from harness.ports import free_port
 
 Request = collections.namedtuple("Request", "method path body at")
+
+REQUIRED_FIELDS = {
+    "POST": {"candidate": str, "term": int, "priority": int, "exclusive": bool, "past": int, "wait": int, "waited": int},
+    "PATCH": {"leader": str, "token": int, "term": int, "priority": int},
+    "DELETE": {"leader": str},
+}
+
+
+def violations(requests):
+    """Yields each request that the agent may accept although it is unsafe. docs/clients/protocol.md gives the reasons."""
+    released = set()
+    for request in requests:
+        method, path, body, _ = request
+        if method not in REQUIRED_FIELDS or not re.fullmatch(r"/election/[^/]+/[^/]+", path):
+            continue
+        if missing := [field for field, kind in REQUIRED_FIELDS[method].items() if type(body.get(field)) is not kind]:
+            yield f"{missing} missing or of the wrong type: {request}"
+            continue
+        name = body["candidate" if method == "POST" else "leader"]
+        unique = bool(re.search(r"\.[0-9a-f]{12}$", name))
+        if body.get("token", 1) <= 0:
+            yield f"the fencing token matches any lease: {request}"
+        if method == "POST" and not unique and not (body["exclusive"] and body["wait"] > 0):
+            yield f"a campaign can return the lease of another process with this name: {request}"
+        if method == "POST" and (path, name) in released:
+            yield f"a delayed resignation can end the lease of this campaign: {request}"
+        if method == "DELETE" and not unique and "token" not in body:
+            yield f"a resignation can end the lease of another process with this name: {request}"
+        if method == "DELETE" and unique and "token" in body:
+            released.add((path, name))
 
 
 class Exchange(http.server.BaseHTTPRequestHandler):
@@ -92,7 +123,7 @@ class FaultProxy(http.server.ThreadingHTTPServer):
         self.default = forward
         self.requests = []
         self.connections = set()
-        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=[None], daemon=True).start()
 
     def sent(self, method):
         return [request for request in list(self.requests) if request.method == method]
@@ -103,6 +134,9 @@ class FaultProxy(http.server.ThreadingHTTPServer):
                 connection.shutdown(socket.SHUT_RDWR)
 
     def kill(self):
+        if self.socket.fileno() < 0:
+            return
+        self.socket.shutdown(socket.SHUT_RDWR)  # wakes serve_forever(), which has no poll interval
         self.shutdown()
         self.server_close()
         self.drop_connections()

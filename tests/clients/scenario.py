@@ -1,7 +1,13 @@
 """Shared by the scenarios that run in every language."""
+import functools
+import pathlib
+import subprocess
+
 import pytest
 
 from harness import sdk
+
+HERE = pathlib.Path(__file__).parent
 
 # asyncio shares its transport with the threaded client, so it only runs the scenarios that involve the work.
 with_asyncio = pytest.mark.parametrize("language", [*sdk.LANGUAGES, "asyncio"])
@@ -13,6 +19,23 @@ SHORT_TERM = 3000  # must expire during the test
 def fake_clock(language):
     """The other adapters patch their runtime's clocks."""
     return {"fake_clock": 1} if language in ("go", "java") else {}
+
+
+@functools.cache
+def after_a_suspend():
+    """Returns a command prefix that puts the boot clock ahead of the monotonic one, and the difference in milliseconds.
+
+    Where time namespaces are unavailable, the prefix is empty and a test cannot tell the two clocks apart.
+    """
+    seconds = 1000000
+    prefix = ["unshare", "--map-root-user", "--time", f"--boottime={seconds}", "--fork"]
+    available = subprocess.run([*prefix, "true"], capture_output=True, timeout=60).returncode == 0
+    return (prefix, seconds * 1000) if available else ([], 0)
+
+
+def java_program(main):
+    """Returns the command of a class in java/. One run of the compiler builds them all."""
+    return [*sdk.program("java", *sorted(HERE.glob("java/*.java")))[:-1], main]
 
 
 def ask(adapter, command, event=None):

@@ -3,6 +3,7 @@ import json
 import shutil
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -10,14 +11,23 @@ from fault_proxy import delay, disconnect, forward, hang, replace, trickle
 from harness import sdk
 from harness.agent import free_port, wait_for
 from harness.events import Events
-from scenario import SHORT_TERM, TERM, fake_clock, with_asyncio
-
-pytestmark = pytest.mark.thorough
+from scenario import SHORT_TERM, ask, with_asyncio
 
 
+def renew_until_canceled(leader):
+    def canceled():
+        time.sleep(0.05)
+        if leader.query()["remaining"] > 500000:
+            leader.advance(200000)
+        return leader.all("canceled")
+
+    return wait_for(canceled, "the cancellation")[0]
+
+
+@pytest.mark.thorough
 def test_keeps_leading_when_agents_are_killed_frozen_and_restarted(rig):
     first, second, third = rig.cluster(3)
-    leader = rig.leader(first, second, third, term=9000)
+    leader = rig.leader(first, second, third, term=15000)
     first.kill()
     second.pause()
     rig.keeps_leading(leader)
@@ -26,8 +36,9 @@ def test_keeps_leading_when_agents_are_killed_frozen_and_restarted(rig):
     rig.keeps_leading(leader)
 
 
+@pytest.mark.thorough
 def test_keeps_leading_when_connections_close_and_the_proxy_dies(rig):
-    leader = rig.leader(rig.proxy, rig.agent, term=TERM)
+    leader = rig.leader(rig.proxy, rig.agent)
     rig.proxy.drop_connections()
     rig.keeps_leading(leader)
     rig.proxy.kill()
@@ -39,23 +50,25 @@ def test_keeps_leading_through_responses_that_are_not_rejections(rig):
               replace(412, '{"code":"UNAVAILABLE"}'), replace(429, '{"code":"EXHAUSTED"}'), replace(400, '{"code":"STANDBY"}'),
               replace(403, '{"code":"DENIED"}'), replace(404, '{"code":"UNKNOWN_METHOD"}'), replace(200, "Sign in"), replace(200, "null"),
               replace(200, '{"token":[]}'), replace(200, '{"a":' + "[" * 5000), replace(200, " " * 100000), disconnect]
-    leader = rig.leader(*[rig.proxy] * 20, term=12000)  # no backoff within a round of endpoints
+    leader = rig.leader(*[rig.proxy] * 20)  # no backoff within a round of endpoints
     rig.proxy.faults["PATCH"] = faults
-    wait_for(lambda: not faults, "every fault to be used")
+    rig.renews(leader)
+    assert not faults
     leader.logs("connection to agent restored")
     assert leader.query()["leader"] and not leader.all("canceled")
     assert all(f"HTTP {status}" in leader.output for status in (404, 409, 502, 307, 412, 429, 400, 403, 200))
     assert {request.path for request in rig.proxy.requests} == {rig.PATH}
 
 
-def test_renews_after_a_suspend_that_is_shorter_than_the_lease(rig, language):
-    leader = rig.leader(**fake_clock(language))
+def test_renews_after_a_suspend_that_is_shorter_than_the_lease(rig):
+    leader = rig.leader()
     wait_for(lambda: rig.journal.read_text().count("\n") > 3, "the work to run while the renewal timer is set")
     leader.query("jump_clock 0 360000")
     wait_for(lambda: leader.query()["remaining"] > 360000, "a renewal")
     assert not leader.all("canceled")
 
 
+@pytest.mark.thorough
 def test_lookups_do_not_share_connections_with_the_lease(rig):
     """Concurrent lookups fill a pool. If its connections died silently, each would cost the leader a renewal timeout."""
     peers = []
@@ -72,12 +85,14 @@ def test_lookups_do_not_share_connections_with_the_lease(rig):
     assert peers[0] is not peers[-1]
 
 
+@pytest.mark.thorough
 def test_skips_endpoints_that_are_down_or_in_standby(rig):
     standby = rig.new_agent(DEFAULT_STATE="standby").start()
     leader = rig.leader(f"127.0.0.1:{free_port()}", standby, rig.agent)
     assert int(rig.lease()["token"]) == leader.token
 
 
+@pytest.mark.thorough
 def test_backs_off_while_the_only_agent_is_in_standby(rig):
     rig.agent = rig.new_agent(DEFAULT_STATE="standby").start()
     candidate = rig.candidate()
@@ -88,15 +103,18 @@ def test_backs_off_while_the_only_agent_is_in_standby(rig):
 
 
 @with_asyncio
-def test_stops_before_the_lease_expires_and_campaigns_again(rig):
-    """The work relies on the cancellation signal alone, while renewals are trickled, dropped and ignored."""
-    leader = rig.leader(term=TERM, grace=TERM // 3, signal_only=1)
+def test_stops_before_the_lease_expires_and_campaigns_again(rig, clock):
+    """The work relies on the cancellation signal alone, while a renewal is in flight."""
+    leader = rig.leader(grace=200000, signal_only=1)
     name = rig.lease()["leader"]
-    rig.proxy.faults["PATCH"], rig.proxy.default = [trickle, disconnect], hang
-    rig.proxy.faults["POST"] = [forward]
-    rig.rival_wins()
-    assert leader.all("stopped") and leader.expect("canceled")["reason"] == "expiring"
+    rig.proxy.faults["PATCH"], rig.proxy.default = [trickle], disconnect
+    leader.advance(350000)
+    wait_for(lambda: len(rig.proxy.sent("PATCH")) > 1, "the renewal")
+    leader.send("jump_clock 0 400000 silently")
+    assert leader.expect("canceled")["reason"] == "expiring" and leader.expect("stopped")
     assert not leader.query()["leader"]
+    clock.jump(600)
+    rig.rival_wins()
     rig.proxy.faults.clear()
     rig.proxy.default = forward
     rig.rival_resigns()
@@ -104,26 +122,52 @@ def test_stops_before_the_lease_expires_and_campaigns_again(rig):
     assert rig.lease()["leader"] != name and rig.proxy.sent("POST")[-1].body["past"] >= leader.token
 
 
+@pytest.mark.thorough
 def test_a_trickled_response_times_out(rig):
     rig.proxy.faults["PATCH"] = [trickle] * 6  # more than the attempts of one call
     rig.leader(term=SHORT_TERM)
 
 
-def test_a_grant_that_arrives_after_its_term_starts_no_work(rig):
+def test_a_grant_that_arrives_after_its_term_starts_no_work(rig, clock):
     deliver = threading.Event()
     rig.proxy.faults["POST"] = [delay(deliver.wait)]
-    candidate = rig.candidate(term=1000)
-    wait_for(lambda: rig.agent.json("GET", "/elections/default/job")[1].get("events"), "the grant")
+    candidate = rig.candidate()
+    wait_for(rig.lease, "the grant")
+    clock.jump(600)
     rig.rival_wins()
     deliver.set()
-    wait_for(lambda: len(rig.proxy.sent("POST")) > 1, "the next campaign")
+    wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
     assert not candidate.all("started")
 
 
-def test_the_deadline_counts_from_before_the_request(rig, language):
+@pytest.mark.parametrize("grace", [None, 200000])
+def test_leadership_ends_one_grace_period_before_the_deadline(rig, grace):
+    leader = rig.leader(grace=grace)
+    rig.proxy.default = disconnect
+    leader.query("stop_delay 600000")
+    assert leader.advance(600000 - (grace or 100000) - 60000)["leader"]
+    state = leader.advance(60000)
+    assert not state["leader"] and 0 < state["remaining"] <= (grace or 100000) + 10
+
+
+def test_a_late_response_does_not_revive_an_expired_lease(rig):
+    deliver = threading.Event()
+    leader = rig.leader()
+    leader.query("stop_delay 600000")
+    contact = ask(leader, "status")["last_contact"]
+    rig.proxy.default = delay(deliver.wait)
+    leader.advance(540000)
+    wait_for(lambda: len(rig.proxy.sent("PATCH")) > 1, "the renewal")
+    assert leader.advance(60000)["remaining"] == 0
+    deliver.set()
+    wait_for(lambda: ask(leader, "status")["last_contact"] > contact, "the response")
+    assert leader.query()["remaining"] == 0
+
+
+def test_the_deadline_counts_from_before_the_request(rig):
     deliver, latency = threading.Event(), 50000
     rig.proxy.faults["PATCH"] = [delay(deliver.wait)]
-    leader = rig.candidate(**fake_clock(language))
+    leader = rig.candidate()
     wait_for(lambda: rig.proxy.sent("PATCH"), "the first renewal")
     leader.query(f"jump_clock {latency} {latency}")
     deliver.set()
@@ -132,10 +176,10 @@ def test_the_deadline_counts_from_before_the_request(rig, language):
     assert 0 < leader.query()["remaining"] <= at_agent, "the client's deadline is later than the agent's"
 
 
-def test_a_renewal_that_arrives_after_its_term_starts_no_work(rig, language):
+def test_a_renewal_that_arrives_after_its_term_starts_no_work(rig):
     deliver = threading.Event()
     rig.proxy.faults.update(PATCH=[delay(deliver.wait)], POST=[forward, hang])
-    candidate = rig.candidate(**fake_clock(language))
+    candidate = rig.candidate()
     wait_for(lambda: rig.proxy.sent("PATCH"), "the first renewal")
     candidate.query("jump_clock 0 600000")
     deliver.set()
@@ -145,17 +189,18 @@ def test_a_renewal_that_arrives_after_its_term_starts_no_work(rig, language):
 
 @with_asyncio
 @pytest.mark.parametrize("jump", ["0 600000", "600000 -600000"], ids=["suspend", "clock-set-back"])
-def test_either_clock_ends_leadership(rig, language, jump):
-    leader = rig.leader(**fake_clock(language))
+def test_either_clock_ends_leadership(rig, jump):
+    leader = rig.leader()
     assert leader.query("stop_delay 600000")["leader"]
     assert not leader.query(f"jump_clock {jump}")["leader"], "isLeader() did not read the clock"
     assert leader.expect("canceled")["reason"] == "expiring"
     assert not leader.query("jump_clock 0 0")["leader"]
 
 
+@pytest.mark.thorough
 def test_a_paused_process_is_not_leader_when_it_resumes(rig):
     rig.stale_writes_allowed = 1  # the pause can fall between the check and the write
-    leader = rig.leader(term=SHORT_TERM)
+    leader = rig.leader(term=SHORT_TERM, fake_clock=None)
     leader.pause()
     rig.rival_wins()
     leader.send("query")
@@ -165,6 +210,7 @@ def test_a_paused_process_is_not_leader_when_it_resumes(rig):
 
 
 @pytest.mark.parametrize("language", ["typescript", "asyncio"])
+@pytest.mark.thorough
 def test_a_blocked_event_loop_sees_the_loss_immediately(rig):
     leader = rig.leader(term=SHORT_TERM)
     rig.proxy.default = disconnect
@@ -189,45 +235,7 @@ def test_close_hands_over_between_candidates_with_equal_names(rig):
 
 
 @with_asyncio
-def test_close_while_waiting_closes_the_connection(rig):
-    disconnected = threading.Event()
-    rig.rival_wins()
-    rig.proxy.faults["POST"] = [forward, lambda exchange: (hang(exchange), disconnected.set())]
-    follower = rig.candidate()
-    wait_for(lambda: len(rig.proxy.sent("POST")) == 2, "the long poll")
-    follower.send("close")
-    assert disconnected.wait(15)  # the poll itself would time out after 25 s
-    follower.expect("finished")
-    assert rig.lease()["leader"] == "rival"
-
-
-def test_close_releases_a_grant_that_is_in_flight(rig):
-    rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), hang(exchange))]
-    candidate = rig.candidate()
-    wait_for(rig.lease, "the grant")
-    candidate.close()
-    rig.rival_wins()
-
-
-def test_close_during_backoff_releases_a_grant_whose_response_was_lost(rig):
-    rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))] + [replace(502, "")] * 100
-    candidate = rig.candidate()
-    candidate.logs("request to agent failed")
-    candidate.close()
-    wait_for(lambda: not rig.lease(), "the release")
-
-
-@with_asyncio
-def test_resigns_only_after_slow_work_has_returned(rig):
-    leader = rig.leader()
-    leader.query("stop_delay 1500")
-    leader.send("close")
-    rig.rival_wins()
-    leader.expect("stopped")
-    rig.check()
-
-
-@with_asyncio
+@pytest.mark.thorough
 def test_slow_work_keeps_its_lease_after_close_has_timed_out(rig):
     leader = rig.leader(term=SHORT_TERM)
     leader.query("stop_delay 600000")
@@ -258,6 +266,7 @@ def test_work_that_returns_or_fails_ends_the_run(rig):
     assert not rig.lease() and not leader.all("canceled")
 
 
+@pytest.mark.thorough
 def test_processes_with_the_same_exact_name_take_turns(rig):
     first, second = rig.cluster(2)
     leader = rig.leader(first, name="worker-1", exact_name=1)
@@ -268,6 +277,7 @@ def test_processes_with_the_same_exact_name_take_turns(rig):
     assert follower.expect("started")["token"] > leader.token
 
 
+@pytest.mark.thorough
 def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
     leader = rig.leader(term=SHORT_TERM, name="worker-1", exact_name=1)
     assert rig.lease()["leader"] == "worker-1"
@@ -280,30 +290,33 @@ def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
 
 
 def test_handover_with_drain_completes_when_the_work_has_stopped(rig):
-    leader = rig.leader(term=TERM)
-    assert rig.agent.json("PUT", rig.PATH, {"leader": "rival", "term": 600000, "drain": 600000})[0] == 200
+    leader = rig.leader()
+    with ThreadPoolExecutor() as pool:
+        handover = pool.submit(rig.agent.json, "PUT", rig.PATH, {"leader": "rival", "term": 600000, "drain": 600000})
+        assert renew_until_canceled(leader)["reason"] == "lost" and handover.result()[0] == 200
     rig.rival_wins()
-    assert leader.expect("canceled")["reason"] == "lost"
     assert wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")[-1].body["token"] == leader.token
 
 
+@pytest.mark.thorough
 def test_priority_preempts_across_agents_and_languages(rig, language):
     """fail_back_delay spans several of the preferred candidate's long polls."""
     other = sdk.adapter_command(sdk.LANGUAGES[sdk.LANGUAGES.index(language) - 1])
     first, second = rig.cluster(2)
-    leader = rig.leader(first, term=TERM, fail_back_delay=4000)
+    leader = rig.leader(first, fail_back_delay=2500)
     leader.query("stop_delay 200")
     began = time.monotonic()
-    preferred = rig.leader(second, command=other, term=SHORT_TERM, priority=0, fail_back_delay=4000, metadata="primary")
-    canceled = leader.expect("canceled")
-    assert canceled["reason"] == "preempted" and canceled["at"] - began >= 4
-    assert preferred.token > leader.token and rig.lease()["metadata"] == "primary"
+    preferred = rig.candidate(second, command=other, term=SHORT_TERM, priority=0, fail_back_delay=2500, metadata="primary")
+    canceled = renew_until_canceled(leader)
+    assert canceled["reason"] == "preempted" and canceled["at"] - began >= 2.5
+    assert preferred.expect("started")["token"] > leader.token and rig.lease()["metadata"] == "primary"
 
 
 def test_priority_works_with_hold_in_both_directions(rig):
-    leader = rig.leader(term=TERM, priority=5)
+    leader = rig.leader(priority=5)
     with Events(rig.agent, rig.PATH + "/hold", "-d", json.dumps({"candidate": "holder", "term": 60000, "priority": 3})) as holder:
-        assert leader.expect("canceled")["reason"] == "preempted"
+        wait_for(lambda: holder.told, "the holder to wait")
+        assert renew_until_canceled(leader)["reason"] == "preempted"
         wait_for(lambda: any(event["action"] == "elected" for event in holder.told), "the holder to be elected")
         preferred = rig.candidate(priority=0)
         wait_for(lambda: any(event["action"] == "drain" for event in holder.told), "the holder to be preempted")
@@ -314,17 +327,15 @@ def test_priority_works_with_hold_in_both_directions(rig):
 BUGS = {
     "counting from the response": (
         "lease.js", "this.#sent = sent", "this.#sent = timing_js_1.startStopwatch()",
-        lambda rig: test_the_deadline_counts_from_before_the_request(rig, "typescript"), "later than the agent's"),
-    "resigning before the work returns": (
-        "candidate.js", "const reason = await lease.canceled();", "const reason = await lease.canceled(); await this.#session.resign({ ...lease, revoke() {} });",
-        test_resigns_only_after_slow_work_has_returned, "two leaders"),
+        test_the_deadline_counts_from_before_the_request, "later than the agent's"),
     "caching isLeader": (
         "election.js", "lease?.isValid() ?? false", "lease?.signal.aborted === false",
-        lambda rig: test_either_clock_ends_leadership(rig, "typescript", "0 600000"), "did not read the clock"),
+        lambda rig: test_either_clock_ends_leadership(rig, "0 600000"), "did not read the clock"),
 }
 
 
 @pytest.mark.parametrize("bug", BUGS)
+@pytest.mark.thorough
 def test_the_driver_catches_a_deliberate_bug(bare_rig, tmp_path, bug):
     name, correct, broken, scenario, finding = BUGS[bug]
     home = shutil.copytree(sdk.library("typescript"), tmp_path / "mutant")

@@ -7,9 +7,7 @@ import pytest
 
 from fault_proxy import forward, hang, replace
 from harness.agent import wait_for
-from scenario import SHORT_TERM, ask, fake_clock, with_asyncio
-
-pytestmark = pytest.mark.thorough
+from scenario import SHORT_TERM, ask, with_asyncio
 
 SHARED_THREADS = 12  # for the whole process
 
@@ -18,14 +16,8 @@ def events(adapter, *names):
     return [event["event"] for event in adapter.all(*names)]
 
 
-def renews_after_a_jump(rig, leader, offset):
-    """With the default term of the rig, a renewal is due 200 s after the previous one."""
-    before = len(rig.proxy.sent("PATCH"))
-    leader.query(f"jump_clock 0 {offset}")
-    wait_for(lambda: len(rig.proxy.sent("PATCH")) > before and leader.query()["remaining"] > 500000, "a renewal")
-
-
 @with_asyncio
+@pytest.mark.thorough
 def test_supervise_logs_a_failure_resigns_backs_off_and_leads_again(rig, language):
     leader = rig.leader(mode="supervise")
     token = leader.token
@@ -41,15 +33,16 @@ def test_supervise_logs_a_failure_resigns_backs_off_and_leads_again(rig, languag
 
 
 @with_asyncio
-def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_returns(rig, language):
-    leader = rig.leader(mode="supervise", on_stop="wait", **fake_clock(language))
+def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_returns(rig):
+    leader = rig.leader(mode="supervise", on_stop="wait")
     ask(leader, "return", "stopped")
-    renews_after_a_jump(rig, leader, 250000)
+    rig.renews(leader)
     assert leader.query()["leader"] and not leader.all("on_stop")
     ask(leader, "close 0", "closed")
     leader.expect("on_stop")
-    for offset in (500000, 750000, 1000000, 1250000):  # more than a term
-        renews_after_a_jump(rig, leader, offset)
+    for _ in range(2):  # more than a term
+        leader.advance(400000)
+        wait_for(lambda: leader.query()["remaining"] > 500000, "a renewal")
     status = ask(leader, "status")
     assert status["running"] and not status["leading"] and not rig.proxy.sent("DELETE")
     leader.send("release")
@@ -59,8 +52,8 @@ def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_retu
 
 
 @with_asyncio
-def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election(rig, language):
-    leader = rig.leader(mode="supervise", on_stop="fail", **fake_clock(language))
+def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election(rig):
+    leader = rig.leader(mode="supervise", on_stop="fail")
     leader.query("stop_delay 100")
     rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
     leader.query("jump_clock 0 250000")
@@ -69,11 +62,12 @@ def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election
     assert "on_stop failed" in leader.output and "cleanup failed" in ask(leader, "status")["last_error"]
 
 
-def test_supervise_retries_a_rejection_at_startup_and_reports_each_cause(rig, language):
+@pytest.mark.thorough
+def test_supervise_retries_a_rejection_at_startup_and_reports_each_cause(rig):
     denied = replace(401, '{"code":"UNAUTHENTICATED","message":"unknown bearer token"}')
     rig.proxy.faults["POST"], rig.proxy.default = [replace(502, "")] * 2, denied
     began = time.time() * 1000 - 1
-    candidate = rig.candidate(mode="supervise", term=1200, **fake_clock(language))  # limits the backoff to 200 ms
+    candidate = rig.candidate(mode="supervise", term=1200)  # limits the backoff to 200 ms
     wait_for(lambda: len(rig.proxy.requests) > 6, "retries")
     status = ask(candidate, "status")
     assert status["running"] and not status["leading"] and status["last_contact"] is None
@@ -87,6 +81,7 @@ def test_supervise_retries_a_rejection_at_startup_and_reports_each_cause(rig, la
 
 
 @with_asyncio
+@pytest.mark.thorough
 def test_status_reports_the_failure_that_ended_a_background_election(rig, language):
     leader = rig.leader()
     status = ask(leader, "status")
@@ -98,17 +93,17 @@ def test_status_reports_the_failure_that_ended_a_background_election(rig, langua
 
 
 @with_asyncio
-def test_the_lease_is_checked_immediately_before_the_work(rig, language):
+def test_the_lease_is_checked_immediately_before_the_work(rig):
     rig.proxy.faults["POST"] = [forward, hang]
-    candidate = rig.candidate(mode="supervise", slow_log=600000, **fake_clock(language))
+    candidate = rig.candidate(mode="supervise", slow_log=600000)
     wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
     assert "acquired leadership" in candidate.output and not candidate.all("started", "on_stop")
 
 
 @with_asyncio
-def test_if_leader_skips_on_a_follower_and_holds_the_lease_on_the_leader(rig, language):
+def test_if_leader_skips_on_a_follower_and_holds_the_lease_on_the_leader(rig):
     rig.rival_wins()
-    candidate = rig.candidate(mode="idle", **fake_clock(language))
+    candidate = rig.candidate(mode="idle")
     candidate.logs("waiting for leadership")
     assert not ask(candidate, "job", "job_done")["ran"]
     rig.rival_resigns()
@@ -129,9 +124,9 @@ def test_if_leader_skips_on_a_follower_and_holds_the_lease_on_the_leader(rig, la
     assert candidate.expect("job_done")["ran"]
 
 
-def test_a_lost_lease_is_resigned_only_after_a_guarded_job(rig, language):
+def test_a_lost_lease_is_resigned_only_after_a_guarded_job(rig):
     """During a step-down or a handover with drain, renewals are rejected and the resignation starts the next leader."""
-    leader = rig.leader(**fake_clock(language))
+    leader = rig.leader()
     ask(leader, "job", "job_started")
     rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
     leader.query("jump_clock 0 250000")
@@ -142,6 +137,7 @@ def test_a_lost_lease_is_resigned_only_after_a_guarded_job(rig, language):
 
 
 @pytest.mark.parametrize("language", ["typescript", "asyncio"])
+@pytest.mark.thorough
 def test_a_leader_with_a_stuck_event_loop_loses_its_lease(rig, language):
     leader = rig.leader(term=SHORT_TERM, mode="supervise")
     leader.send("block 600000")
@@ -150,6 +146,7 @@ def test_a_leader_with_a_stuck_event_loop_loses_its_lease(rig, language):
 
 
 @with_asyncio
+@pytest.mark.thorough
 def test_watch_follows_leaders_and_their_metadata(rig):
     def campaign(name):
         body = rig.agent.json("POST", rig.PATH, {"candidate": name, "term": 600000, "metadata": f"{name}:80 é"})[1]
@@ -168,6 +165,7 @@ def test_watch_follows_leaders_and_their_metadata(rig):
     assert len(observer.all("watched")) == 5
 
 
+@pytest.mark.thorough
 def test_watch_reacts_to_events_without_waiting_for_its_timer(rig):
     def stream(exchange):
         if not exchange.path.endswith("/events"):
@@ -185,6 +183,7 @@ def test_watch_reacts_to_events_without_waiting_for_its_timer(rig):
     assert len(observer.all("watched")) == 1
 
 
+@pytest.mark.thorough
 def test_watch_leaves_a_silent_agent(rig):
     rig.proxy.faults["GET"] = [forward]
     rig.proxy.default = hang
@@ -195,6 +194,7 @@ def test_watch_leaves_a_silent_agent(rig):
 
 
 @with_asyncio
+@pytest.mark.thorough
 def test_many_elections_share_connections_and_leave_no_threads(rig, language):
     count, relay = 40, rig.relay(rig.agent.http_port)
     leaders, followers = (rig.candidate(relay, mode="none") for _ in range(2))

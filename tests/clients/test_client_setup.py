@@ -12,10 +12,11 @@ from harness.agent import free_port, wait_for
 pytestmark = pytest.mark.thorough
 
 
-def fails(candidate, kind, pattern):
+def fails(rig, candidate, kind, pattern):
     error = candidate.expect("error")
     assert error["type"] == kind and re.search(pattern, error["message"], re.I), error
     assert not candidate.all("started") and "s3cret" not in candidate.output
+    rig.retire(candidate)
 
 
 @pytest.mark.parametrize("language", [*sdk.LANGUAGES, "asyncio"])
@@ -60,20 +61,20 @@ def test_invalid_options_raise_a_config_error(rig, tmp_path):
         ({"bearer_file": tmp_path / "text"}, "one token"),
         ({"ca_file": tmp_path / "text"}, "ca_?file"),
     ]:
-        fails(rig.candidate(**options), "config", pattern)
+        fails(rig, rig.candidate(**options), "config", pattern)
 
 
 def test_rejected_tokens_raise_an_auth_error(rig):
     agent = rig.new_agent(AUTH_TOKENS_FILE=rig.tokens_file(s3cret="observer *")).start()
-    fails(rig.candidate(agent, bearer="wrong-s3cret"), "auth", "401")
-    fails(rig.candidate(agent, bearer="s3cret"), "auth", "403")
+    fails(rig, rig.candidate(agent, bearer="wrong-s3cret"), "auth", "401")
+    fails(rig, rig.candidate(agent, bearer="s3cret"), "auth", "403")
 
 
 def test_a_rotated_token_file_keeps_the_leader(rig, tmp_path):
     agent = rig.agent = rig.new_agent(AUTH_TOKENS_FILE=rig.tokens_file(old="candidate *", new="candidate *")).start()
     file = tmp_path / "bearer"
     file.write_text("\ufeffold\r\n")
-    leader = rig.leader(term=9000, env={"ELECTION_BEARER_FILE": file})
+    leader = rig.leader(env={"ELECTION_BEARER_FILE": file})
     file.write_text("new\n")
     rig.tokens_file(new="candidate *")
     agent.signal(signal.SIGHUP)
@@ -84,8 +85,8 @@ def test_a_rotated_token_file_keeps_the_leader(rig, tmp_path):
 
 def test_the_agent_certificate_is_verified(rig, pki):
     url = rig.secure_agent(pki)
-    fails(rig.candidate(url), "auth", "certif")
-    fails(rig.candidate(url.replace("localhost", "127.0.0.1"), ca_file=pki / "ca.crt"), "auth", "127.0.0.1")
+    fails(rig, rig.candidate(url), "auth", "certif")
+    fails(rig, rig.candidate(url.replace("localhost", "127.0.0.1"), ca_file=pki / "ca.crt"), "auth", "127.0.0.1")
 
 
 def test_a_ca_file_from_a_windows_editor_is_accepted(rig, pki, tmp_path):
@@ -97,7 +98,7 @@ def test_a_ca_file_from_a_windows_editor_is_accepted(rig, pki, tmp_path):
 def test_mutual_tls_with_a_bound_candidate_name(rig, pki, tmp_path):
     (tmp_path / "rules").write_text("cert:worker-1 candidate *\n")
     url = rig.secure_agent(pki, TLS_CLIENT_CA=pki / "ca.crt", AUTH_TOKENS_FILE=tmp_path / "rules", AUTH_BIND_CANDIDATE="true")
-    fails(rig.candidate(url, ca_file=pki / "ca.crt"), "auth", "certificate")
+    fails(rig, rig.candidate(url, ca_file=pki / "ca.crt"), "auth", "certificate")
     # A cold JVM's first handshake can time out. With an exact name, the client then waits for that grant to expire.
     leader = rig.leader(url, ca_file=pki / "ca.crt", identity=pki / "worker", name="worker-1", exact_name=1, term=20000)
     leader.close()

@@ -7,6 +7,8 @@ import java.io.File;
 import java.io.FileInputStream;
 import java.io.FileOutputStream;
 import java.io.InputStreamReader;
+import java.net.URLDecoder;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.KeyStore;
@@ -14,10 +16,13 @@ import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -33,6 +38,10 @@ public class Adapter {
   static final Semaphore released = new Semaphore(0);
   static final List<Election> many = new ArrayList<>();
   static final AtomicInteger calls = new AtomicInteger();
+  static final List<Election> created = new ArrayList<>();
+  static CompletableFuture<Void> result;
+  static int ownThreads;
+  static volatile boolean ending;
   static FileOutputStream journal;
   static Election election;
   static volatile Lease current;
@@ -45,7 +54,8 @@ public class Adapter {
     for (int i = 0; i < pairs.length; i += 2) {
       line.append(",\"").append(pairs[i]).append("\":");
       if (pairs[i + 1] instanceof String text) {
-        line.append('"').append(text.replace("\\", "\\\\").replace("\"", "\\\"").replace("\n", "\\n")).append('"');
+        String escaped = text.replace("\\", "\\\\").replace("\"", "\\\"").replace("\n", "\\n");
+        line.append('"').append(escaped).append('"');
       } else {
         line.append(pairs[i + 1]);
       }
@@ -55,7 +65,8 @@ public class Adapter {
 
   static void report(Throwable e) {
     String type = e.getClass().getSimpleName().replace("Exception", "").toLowerCase();
-    emit("error", "type", e instanceof ElectionException ? type : "other", "message", e.getMessage());
+    boolean typed = e instanceof ElectionException;
+    emit("error", "type", typed ? type : "other", "message", e.getMessage());
   }
 
   static long now() {
@@ -70,7 +81,8 @@ public class Adapter {
     char[] password = "test".toCharArray();
     var store = KeyStore.getInstance(new File(identity + ".p12"), password);
     try (var in = new FileInputStream(caFile)) {
-      store.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(in));
+      var authority = CertificateFactory.getInstance("X.509").generateCertificate(in);
+      store.setCertificateEntry("ca", authority);
     }
     var keys = KeyManagerFactory.getInstance("PKIX");
     keys.init(store, password);
@@ -110,7 +122,8 @@ public class Adapter {
         default -> { }
       }
     });
-    return builder.build();
+    created.add(builder.build());
+    return created.get(created.size() - 1);
   }
 
   static void work(Lease lease) throws Exception {
@@ -128,7 +141,8 @@ public class Adapter {
       }
     } catch (InterruptedException e) {
       emit("canceled", "reason", lease.reason().orElseThrow().name().toLowerCase());
-      for (long end = now() + stopDelay; now() < end && order == null; Thread.sleep(20)) {
+      long end = now() + stopDelay;
+      for (; now() < end && order == null && !ending; Thread.sleep(20)) {
         if (!lease.remaining().isZero()) {
           journal.write(entry);
         }
@@ -141,7 +155,7 @@ public class Adapter {
   }
 
   static void ended(Void none, Throwable failure) {
-    if (failure == null) {
+    if (failure == null || failure.getCause() instanceof CancellationException) {
       emit("finished");
     } else {
       report(failure.getCause());
@@ -153,7 +167,7 @@ public class Adapter {
       if (!lease.remaining().isZero()) {
         journal.write((lease.fencingToken() + "\n").getBytes());
       }
-    } while (!released.tryAcquire(20, TimeUnit.MILLISECONDS));
+    } while (!ending && !released.tryAcquire(20, TimeUnit.MILLISECONDS));
   }
 
   static void onStop() throws Exception {
@@ -181,12 +195,14 @@ public class Adapter {
 
   static void emitLeader(String event, Optional<Leader> leader) {
     leader.ifPresentOrElse(
-        l -> emit(event, "name", l.name(), "fencing_token", l.fencingToken(), "metadata", l.metadata()),
+        l -> emit(event, "name", l.name(), "fencing_token", l.fencingToken(),
+            "metadata", l.metadata()),
         () -> emit(event));
   }
 
   static void census() {
-    emit("census", "leading", many.stream().filter(Election::isLeader).count(), "calls", calls.get(), "threads", Thread.activeCount());
+    long leading = many.stream().filter(Election::isLeader).count();
+    emit("census", "leading", leading, "calls", calls.get(), "threads", Thread.activeCount());
   }
 
   /** A listener has no end signal, so the end of the watch is the end of its thread. */
@@ -217,9 +233,19 @@ public class Adapter {
           case "supervise" -> built.supervise(Adapter::work, Adapter::onStop);
           case "idle" -> built.supervise();
           case "none" -> { }
-          default -> built.start(Adapter::work).whenComplete(Adapter::ended);
+          default -> {
+            result = built.start(Adapter::work);
+            result.thenAccept(none -> {}).whenComplete(Adapter::ended);
+          }
         }
       }
+      case "configure" ->
+          configure(
+              Arrays.stream(words, 1, words.length)
+                  .map(word -> URLDecoder.decode(word, StandardCharsets.UTF_8))
+                  .toArray(String[]::new));
+      case "reset" -> reset();
+      case "cancel" -> result.cancel(true);
       case "close" -> {
         if (words.length > 1) {
           election.closeWithin(ms(words[1]));
@@ -262,19 +288,53 @@ public class Adapter {
         } else if (words[0].equals("jump_clock")) {
           offsets = new long[] {Long.parseLong(words[1]), Long.parseLong(words[2])};
         }
-        emit("state", "leader", election.isLeader(), "remaining", current == null ? 0 : current.remaining().toMillis());
+        if (words.length > 3) {
+          return;
+        }
+        boolean leading = election.isLeader();
+        long remaining = current == null ? 0 : current.remaining().toMillis();
+        emit("state", "leader", leading, "remaining", remaining);
       }
     }
   }
 
-  public static void main(String[] arguments) throws Exception {
+  /** Sets the options, and the state with which every scenario starts. */
+  static void configure(String... arguments) throws Exception {
+    args.clear();
     for (String argument : arguments) {
       String[] pair = argument.split("=", 2);
       args.put(pair[0], pair[1]);
     }
+    journal = new FileOutputStream(args.get("journal"), true);
+    created.clear();
+    many.clear();
+    calls.set(0);
+    released.drainPermits();
+    ending = false;
+    current = null;
+    order = null;
+    stopDelay = 0;
+    offsets = new long[] {0, 0};
+  }
+
+  static void reset() throws Exception {
+    ending = true;
+    created.forEach(Election::close);
+    while (Thread.activeCount() > ownThreads) {
+      Thread.sleep(2);
+    }
+    journal.close();
+    emit("reset");
+  }
+
+  /** Executes the commands on standard input. */
+  public static void main(String[] arguments) throws Exception {
+    ownThreads = Thread.activeCount();
+    configure(arguments);
     if (args.containsKey("resolve")) {
       Path hosts = Path.of(args.get("journal") + ".hosts." + ProcessHandle.current().pid());
-      Files.writeString(hosts, (args.get("resolve") + ",").replace(",", " agents.test\n") + "127.0.0.1 localhost\n");
+      String entries = (args.get("resolve") + ",").replace(",", " agents.test\n");
+      Files.writeString(hosts, entries + "127.0.0.1 localhost\n");
       System.setProperty("jdk.net.hosts.file", hosts.toString());
     }
     logger.setFilter(entry -> {
@@ -284,7 +344,6 @@ public class Adapter {
       }
       return true;
     });
-    journal = new FileOutputStream(args.get("journal"), true);
     var input = new BufferedReader(new InputStreamReader(System.in));
     for (String line; (line = input.readLine()) != null; ) {
       try {

@@ -55,6 +55,9 @@ func emit(event string, f fields) {
 }
 
 func classify(err error) string {
+	if errors.Is(err, context.Canceled) {
+		return "closed"
+	}
 	for name, target := range map[string]error{
 		"config": election.ErrConfig, "auth": election.ErrAuth, "unavailable": election.ErrUnavailable,
 		"closed": election.ErrClosed, "preempted": election.ErrPreempted,
@@ -217,7 +220,7 @@ func write(ctx context.Context, token int64, allowed func() bool) error {
 		}
 		select {
 		case err := <-orders:
-			if err == errPanic {
+			if errors.Is(err, errPanic) {
 				panic("work failed")
 			}
 			return err
@@ -257,6 +260,8 @@ func main() {
 	}
 	var e *election.Election
 	var many []*election.Election
+	canceler, cancelRun := context.WithCancel(context.Background())
+	defer cancelRun()
 	query := func() {
 		state := fields{"leader": e.IsLeader(), "remaining": 0}
 		if lease := current.Load(); lease != nil {
@@ -277,6 +282,14 @@ func main() {
 				must(0, e.Supervise(work, onStop))
 			case "idle":
 				must(0, e.Supervise(nil, nil))
+			case "run":
+				go func(e *election.Election) {
+					err := e.Run(canceler, work)
+					if errors.Is(err, context.Canceled) {
+						err = nil
+					}
+					report(err, "finished", fields{})
+				}(e)
 			case "":
 				result := e.Start(work)
 				go func() { report(<-result, "finished", fields{}) }()
@@ -289,6 +302,8 @@ func main() {
 			ctx, cancel := context.WithTimeout(context.Background(), ms(words[1]))
 			emit("closed", fields{"timed_out": e.Shutdown(ctx) != nil})
 			cancel()
+		case "cancel":
+			cancelRun()
 		case "status":
 			status(e.Status())
 		case "job":
@@ -328,7 +343,9 @@ func main() {
 		case "jump_clock":
 			offsets[0].Store(int64(ms(words[1])))
 			offsets[1].Store(int64(ms(words[2])))
-			query()
+			if len(words) == 3 {
+				query()
+			}
 		default:
 			query()
 		}

@@ -13,12 +13,27 @@ function parse(argument) {
   if (/term|grace|delay|tenure/.test(key)) return [`${name}Ms`, Number(value)]
   return [name, key === 'priority' ? Number(value) : value]
 }
-const { election: name, journal, identity, signalOnly, mode, onStop, resolve, slowLog, ...options } =
-  Object.fromEntries(process.argv.slice(2).map(parse))
-if (identity) {
-  const [ca, cert, key] = [options.caFile, `${identity}.crt`, `${identity}.key`].map((file) => readFileSync(file))
-  Object.assign(options, { caFile: undefined, tls: { ca, cert, key } })
+
+let name, journal, signalOnly, mode, onStop, resolve, slowLog, options
+let election, current, order, released, ending, canceler, created, many, calls, stopDelay, offsets
+
+/** Sets the options, and the state with which every scenario starts. */
+function configure(pairs) {
+  let identity
+  ;({ election: name, journal, identity, signalOnly, mode, onStop, resolve, slowLog, ...options } =
+    Object.fromEntries(pairs.map(parse)))
+  if (identity) {
+    const [ca, cert, key] = [options.caFile, `${identity}.crt`, `${identity}.key`].map((file) => readFileSync(file))
+    Object.assign(options, { caFile: undefined, tls: { ca, cert, key } })
+  }
+  election = current = order = undefined
+  released = ending = false
+  calls = stopDelay = 0
+  created = []
+  many = []
+  offsets = [0, 0]
 }
+configure(process.argv.slice(2))
 
 if (resolve) {
   const { lookup } = dns
@@ -26,11 +41,7 @@ if (resolve) {
   dns.lookup = (host, hints, done) => (host === 'agents.test' ? setImmediate(done, null, addresses) : lookup(host, hints, done))
 }
 
-let election, current, order, released
-const many = []
-let calls = 0
-let stopDelay = 0
-let offsets = [0, 0]
+const watches = []
 const [now, uptime] = [performance.now.bind(performance), os.uptime]
 performance.now = () => now() + offsets[0]
 os.uptime = () => uptime() + offsets[1] / 1000
@@ -50,7 +61,7 @@ async function work(lease) {
     if (order === 'fail') throw new Error('work failed')
   } finally {
     if (signal.aborted) emit('canceled', { reason: signal.reason.reason })
-    for (const end = now() + stopDelay; now() < end && !order; await sleep(20)) {
+    for (const end = now() + stopDelay; now() < end && !order && !ending; await sleep(20)) {
       if (remaining()) appendFileSync(journal, `${fencingToken}\n`)
     }
     order = undefined
@@ -59,7 +70,7 @@ async function work(lease) {
 }
 
 async function writeUntilReleased({ fencingToken, remaining }) {
-  for (; !released; await sleep(20)) {
+  for (; !released && !ending; await sleep(20)) {
     if (remaining()) appendFileSync(journal, `${fencingToken}\n`)
   }
   released = false
@@ -105,9 +116,22 @@ async function execute(command, ...values) {
   const ms = values.map(Number)
   if (command === 'run') {
     election = new Election(name, { ...options, logger: { ...console, info } })
+    created.push(election)
+    canceler = new AbortController()
     if (mode === 'supervise') election.supervise(work, cleanUp)
     else if (mode === 'idle') election.supervise()
+    else if (mode === 'run') election.run(work, { signal: canceler.signal }).then(() => emit('finished'), report)
     else if (mode !== 'none') election.start(work).done.then(() => emit('finished'), report)
+  } else if (command === 'configure') {
+    configure(values.map(decodeURIComponent))
+  } else if (command === 'reset') {
+    ending = true
+    await Promise.all([...created, ...many].map((one) => one.close({ timeoutMs: Infinity })))
+    await Promise.all(watches.splice(0))
+    await sleep(0) // the callbacks that report the result
+    emit('reset')
+  } else if (command === 'cancel') {
+    canceler.abort()
   } else if (command === 'close') {
     await election.close({ timeoutMs: ms[0] })
     emit('closed')
@@ -120,7 +144,7 @@ async function execute(command, ...values) {
   } else if (command === 'release') {
     released = true
   } else if (command === 'watch') {
-    watch().catch(report)
+    watches.push(watch().catch(report))
   } else if (['many', 'census', 'close_many'].includes(command)) {
     if (command === 'many') superviseMany(ms[0])
     if (command === 'close_many') await Promise.all(many.map((one) => one.close()))
@@ -133,7 +157,7 @@ async function execute(command, ...values) {
     if (command === 'stop_delay') stopDelay = ms[0]
     if (command === 'jump_clock') offsets = ms
     if (command === 'block') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms[0])
-    emit('state', { leader: election.isLeader(), remaining: current?.remaining() ?? 0 })
+    if (values.length < 3) emit('state', { leader: election.isLeader(), remaining: current?.remaining() ?? 0 })
   }
 }
 

@@ -9,30 +9,38 @@ import ssl
 import sys
 import threading
 import time
+import urllib.parse
 
 from election_agent import AsyncElection, AuthError, ConfigError, Election, UnavailableError
 
-options = dict(argument.split("=", 1) for argument in sys.argv[1:])
-name, use_asyncio, signal_only = options.pop("election"), options.pop("asyncio", ""), options.pop("signal_only", "")
-mode, on_stop_mode, slow_log = options.pop("mode", ""), options.pop("on_stop", ""), int(options.pop("slow_log", 0)) / 1000
-journal = open(options.pop("journal"), "ab", buffering=0)
-for key in options.keys() & {"term", "grace", "fail_back_delay", "min_tenure", "lock_delay"}:
-    options[key] = int(options[key]) / 1000
-if "priority" in options:
-    options["priority"] = int(options["priority"])
-if identity := options.pop("identity", None):
-    options["ssl_context"] = ssl.create_default_context(cafile=options.pop("ca_file"))
-    options["ssl_context"].load_cert_chain(identity + ".crt", identity + ".key")
-if addresses := options.pop("resolve", None):
-    getaddrinfo = socket.getaddrinfo
 
-    def resolve_test_name(host, port, family=0, type=0, proto=0, flags=0):
-        hosts = addresses.split(",") if host == "agents.test" and not flags else [host]
-        return [found for one in hosts for found in getaddrinfo(one, port, family, type, proto, flags)]
-    socket.getaddrinfo = resolve_test_name
+def configure(arguments):
+    """Sets the options, and the state with which every scenario starts."""
+    global options, name, signal_only, mode, on_stop_mode, slow_log, journal, addresses
+    global released, ending, created, many, calls, offsets, orders, stop_delay, current
+    options = dict(argument.split("=", 1) for argument in arguments if argument != "asyncio=1")
+    name, signal_only, addresses = options.pop("election"), options.pop("signal_only", ""), options.pop("resolve", "")
+    mode, on_stop_mode, slow_log = options.pop("mode", ""), options.pop("on_stop", ""), int(options.pop("slow_log", 0)) / 1000
+    journal = open(options.pop("journal"), "ab", buffering=0)
+    for key in options.keys() & {"term", "grace", "fail_back_delay", "min_tenure", "lock_delay"}:
+        options[key] = int(options[key]) / 1000
+    if "priority" in options:
+        options["priority"] = int(options["priority"])
+    if identity := options.pop("identity", None):
+        options["ssl_context"] = ssl.create_default_context(cafile=options.pop("ca_file"))
+        options["ssl_context"].load_cert_chain(identity + ".crt", identity + ".key")
+    released, ending, created, many, calls = threading.Event(), False, [], [], []
+    offsets, orders, stop_delay, current = [0, 0], [], 0, None
 
-released, many, calls = threading.Event(), [], []
-offsets, orders, stop_delay, current = [0, 0], [], 0, None
+
+def resolve_test_name(host, port, family=0, type=0, proto=0, flags=0):
+    hosts = addresses.split(",") if host == "agents.test" and not flags else [host]
+    return [found for one in hosts for found in getaddrinfo(one, port, family, type, proto, flags)]
+
+
+use_asyncio = "asyncio=1" in sys.argv
+configure(sys.argv[1:])
+getaddrinfo, socket.getaddrinfo = socket.getaddrinfo, resolve_test_name
 monotonic, clock_gettime = time.monotonic, time.clock_gettime
 time.monotonic = lambda: monotonic() + offsets[0]
 time.clock_gettime = lambda clock: clock_gettime(clock) + offsets[1]
@@ -65,7 +73,7 @@ def step(lease):
 def cleanup(lease):
     emit("canceled", reason=lease.reason.value)
     end = monotonic() + stop_delay
-    while monotonic() < end and not orders:
+    while monotonic() < end and not orders and not ending:
         if lease.remaining():
             journal.write(b"%d\n" % lease.fencing_token)
         yield 0.02
@@ -98,7 +106,7 @@ async def async_work(lease):
 
 
 def until_released(lease):
-    while not released.is_set():
+    while not released.is_set() and not ending:
         if lease.remaining():
             journal.write(b"%d\n" % lease.fencing_token)
         yield 0.02
@@ -179,7 +187,20 @@ def jump_when_elected(record):
 
 
 def create(name):
-    return (AsyncElection if use_asyncio else Election)(name, **options)
+    created.append((AsyncElection if use_asyncio else Election)(name, **options))
+    return created[-1]
+
+
+def reset():
+    global ending
+    ending = True
+    for one in created:
+        resolve(one.close())
+    while any(thread not in own_threads and not thread.name.startswith("asyncio_") for thread in threading.enumerate()):
+        time.sleep(0.002)
+    for _ in range(5):  # the callbacks that report the result
+        resolve(asyncio.sleep(0)) if use_asyncio else None
+    emit("reset")
 
 
 def resolve(value):
@@ -187,8 +208,13 @@ def resolve(value):
 
 
 def run():
+    global result
+
     async def start():
-        return await election.start(async_work)
+        return await (election.run if mode == "run" else election.start)(async_work)
+
+    def ended(future):
+        report(future.exception()) if not future.cancelled() and future.exception() else emit("finished")
 
     election = create(name)
     if mode == "supervise":
@@ -197,7 +223,7 @@ def run():
         supervise(election)
     elif mode != "none":
         result = asyncio.run_coroutine_threadsafe(start(), loop) if use_asyncio else election.start(work)
-        result.add_done_callback(lambda _: report(result.exception()) if result.exception() else emit("finished"))
+        result.add_done_callback(ended)
     return election
 
 
@@ -209,11 +235,18 @@ logging.basicConfig(level=logging.INFO)
 logging.getLogger("election_agent").addFilter(jump_when_elected)
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
+own_threads = threading.enumerate()
 for command, *values in map(str.split, sys.stdin):
-    seconds = [int(value) / 1000 for value in values if value != "fail"]
+    seconds = [int(value) / 1000 for value in values if value.lstrip("-").isdigit()]
     try:
         if command == "run":
             election = run()
+        elif command == "configure":
+            configure(map(urllib.parse.unquote, values))
+        elif command == "reset":
+            reset()
+        elif command == "cancel":
+            result.cancel()
         elif command == "close":
             resolve(election.close(*seconds))
             emit("closed")
@@ -245,6 +278,7 @@ for command, *values in map(str.split, sys.stdin):
         else:
             stop_delay = seconds[0] if command == "stop_delay" else stop_delay
             offsets = seconds if command == "jump_clock" else offsets
-            query()
+            if len(values) < 3:
+                query()
     except Exception as error:
         report(error)

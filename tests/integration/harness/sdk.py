@@ -5,12 +5,14 @@ fencing token to the file `journal` every 20 ms. It reads commands on stdin and 
 
     run                       create an election and run it: started, canceled, stopped, and finally finished or error
     close [MS]                close the election, optionally with this timeout: closed
+    cancel                    with mode=run, cancel the context, signal, future or task of the run; Python threads have none
     return, fail              make the work return or fail
     leader                    look up the leader: leader or error
     query                     report isLeader() and remaining(): state
     stop_delay MS             keep working for this long after a cancellation: state
     block MS                  block the event loop: state
-    jump_clock MS MS          set the offsets of the monotonic clock and the boot clock: state
+    jump_clock MS MS          set the offsets of the monotonic clock and the boot clock: state. A third word suppresses the query,
+                              which makes the library read the clock
     status                    status {running, leading, last_contact, last_error, last_error_time}, with times in ms since the epoch
     job [fail]                call if_leader in the background: job_started {token}, then job_done {ran} or error. The job ignores
                               cancellation and writes to the journal until `release`, or fails
@@ -19,15 +21,20 @@ fencing token to the file `journal` every 20 ms. It reads commands on stdin and 
     many N                    supervise N more elections, whose work waits for its cancellation: census
     census                    census {leading, calls, threads}: how many of them lead, the calls of their work, the process's threads
     close_many                close them: census
+    reset                     close every election and wait until its threads have ended: reset. Go starts quickly, and lacks this command
+    configure KEY=VALUE...    after a reset, start over with these percent-encoded options
 
 These options configure the adapter itself:
 
     mode=supervise|idle|none  `run` calls supervise(work, on_stop), calls supervise(), or only creates the election
+    mode=run                  `run` calls a method that `cancel` can end. Without a mode, it calls start(work)
+    fake_clock=1              Go and Java: pass clocks that jump_clock can move. The others always patch their runtime's clocks
     on_stop=wait|fail         after printing on_stop, write to the journal until `release`, or fail
     resolve=IP,IP             the addresses of the name agents.test
     slow_log=MS               the log handler advances both clocks by MS when it gets "acquired leadership"
 """
 import collections
+import contextlib
 import fcntl
 import functools
 import hashlib
@@ -39,6 +46,7 @@ import re
 import shutil
 import subprocess
 import time
+import urllib.parse
 
 import pytest
 
@@ -232,11 +240,29 @@ class Adapter(Program):
 
     def __init__(self, command, env=None, **options):
         super().__init__()
-        self.events = []
-        self.consumed = collections.Counter()
-        arguments = [f"{key}={value}" for key, value in options.items() if value is not None]
-        self.run(*command, *arguments, stdin=subprocess.PIPE, env=environment(**(env or {})))
+        self.command = tuple(command)
+        self.reusable = not env and "resolve" not in options
+        self.run(*command, *self.begin(options), stdin=subprocess.PIPE, env=environment(**(env or {})))
         self.send("run")
+
+    def begin(self, options):
+        self.options, self.log, self.events, self.consumed, self.offset = options, [], [], collections.Counter(), 0
+        return [f"{key}={value}" for key, value in options.items() if value is not None]
+
+    def reset(self):
+        """Ends the scenario. Returns whether the process can run another one, which is much cheaper than starting a new one."""
+        if not self.reusable or not self.running():
+            return False
+        self.go_on()
+        self.send("reset")
+        with contextlib.suppress(AssertionError):
+            return bool(wait_for(lambda: self.all("reset"), "the reset", 2))
+        return False
+
+    def reuse(self, **options):
+        self.send(" ".join(["configure", *(urllib.parse.quote(argument, safe="") for argument in self.begin(options))]))
+        self.send("run")
+        return self
 
     def hear(self, line):
         super().hear(line)
@@ -244,6 +270,7 @@ class Adapter(Program):
             self.events.append({**json.loads(line), "at": time.monotonic()})
 
     def send(self, command):
+        self.reusable = self.reusable and not command.startswith("block")
         print(command, file=self.process.stdin, flush=True)
 
     def all(self, *names):
@@ -265,6 +292,11 @@ class Adapter(Program):
     def query(self, command="query"):
         self.send(command)
         return self.expect("state")
+
+    def advance(self, ms):
+        """Moves the boot clock forward, as a suspend does. The library's timers notice within 250 ms."""
+        self.offset += ms
+        return self.query(f"jump_clock 0 {self.offset}")
 
     def close(self):
         self.send("close")

@@ -1,0 +1,165 @@
+"""Close, cancellation, retries and failures, under each option that changes them, as leader and as waiter.
+
+With an exact name, the rival has the client's name, so only the fencing token protects its lease. The `rig` fixture checks that lease.
+"""
+import threading
+import time
+
+import pytest
+
+from fault_proxy import forward, hang, replace
+from harness import sdk
+from harness.agent import wait_for
+from scenario import ask, with_asyncio
+
+NAME = "worker-1"
+MODES = {"close": "supervise", "cancel": "run"}  # the mode in which each command applies
+
+with_both_names = pytest.mark.parametrize("exact_name", [None, 1], ids=["suffix", "exact"])
+with_both_phases = pytest.mark.parametrize("phase", ["request", "backoff"])
+# Python's threaded client is canceled by KeyboardInterrupt, which test_client_runtimes.py covers.
+with_each_stop = pytest.mark.parametrize("language, stop", [(language, stop) for language in [*sdk.LANGUAGES, "asyncio"] for stop in MODES
+                                                            if (language, stop) != ("python", "cancel")])
+
+
+def wait_until_ended(adapter):
+    wait_for(lambda: not ask(adapter, "status")["running"], "the election to end")
+
+
+def resigned_tokens(rig):
+    return {request.body.get("token") for request in rig.proxy.sent("DELETE")}
+
+
+def interrupted_campaign(rig, phase, *, granted, **options):
+    """Returns a candidate whose first campaign is pending or has failed, and an event that is set once it has no open request."""
+    received, disconnected = threading.Event(), threading.Event()
+
+    def fault(exchange):
+        if granted:
+            exchange.fetch()
+        received.set()
+        if phase == "request":
+            hang(exchange)
+        else:
+            exchange.respond(502, b"")
+        disconnected.set()
+
+    rig.proxy.faults["POST"] = [fault] + [replace(502, "")] * 100
+    candidate = rig.candidate(name=NAME, **options)
+    wait_for(received.is_set, "the campaign")
+    if phase == "backoff":
+        candidate.logs("request to agent failed")
+    return candidate, disconnected
+
+
+@with_both_names
+@with_each_stop
+def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, stop, exact_name):
+    leader = rig.leader(name=NAME, exact_name=exact_name, mode=MODES[stop])
+    leader.query("stop_delay 600000")
+    leader.send("close 0" if stop == "close" else stop)
+    assert leader.expect("canceled")["reason"] == "closed"
+    rig.renews(leader)
+    assert not rig.proxy.sent("DELETE")
+    leader.send("return")
+    rig.rival_wins(NAME)
+    wait_until_ended(leader)
+    assert resigned_tokens(rig) == {leader.token} and len(rig.proxy.sent("POST")) == 1
+
+
+@with_both_names
+@with_both_phases
+@with_each_stop
+def test_a_stopped_waiter_disconnects_and_leaves_the_lease_alone(rig, stop, phase, exact_name):
+    rig.rival_wins(NAME)
+    waiter, disconnected = interrupted_campaign(rig, phase, granted=False, exact_name=exact_name, mode=MODES[stop])
+    waiter.send(stop)
+    wait_until_ended(waiter)
+    wait_for(disconnected.is_set, "the connection to close")
+    assert not waiter.all("started", "on_stop", "error") and int(rig.lease()["token"]) in rig.rival_tokens
+
+
+@with_asyncio
+def test_close_does_not_wait_for_a_long_poll(rig):
+    disconnected = threading.Event()
+    rig.rival_wins()
+    rig.proxy.faults["POST"] = [forward, lambda exchange: (hang(exchange), disconnected.set())]
+    follower = rig.candidate()
+    wait_for(lambda: len(rig.proxy.sent("POST")) == 2, "the long poll")
+    follower.send("close")
+    assert disconnected.wait(15)  # the poll itself would time out after 25 s
+    follower.expect("finished")
+
+
+@with_both_names
+@with_both_phases
+def test_close_releases_an_unreceived_grant_only_under_a_unique_name(rig, phase, exact_name):
+    """Under an exact name, the client cannot know whether the lease is its own."""
+    candidate, _ = interrupted_campaign(rig, phase, granted=True, exact_name=exact_name)
+    candidate.close()
+    assert bool(rig.lease()) == bool(exact_name) and not candidate.all("started")
+
+
+@with_both_names
+def test_a_retried_campaign_takes_over_an_unreceived_grant_only_under_a_unique_name(rig, clock, exact_name):
+    rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))]
+    candidate = rig.candidate(name=NAME, exact_name=exact_name)
+    wait_for(lambda: len(rig.proxy.sent("POST")) > 1, "the retry")
+    granted = int(rig.lease()["token"])
+    if exact_name:
+        clock.jump(600)
+    assert (candidate.expect("started")["token"] > granted) == bool(exact_name)
+
+
+@with_both_names
+def test_a_grant_that_cannot_be_confirmed_is_resigned_without_work(rig, exact_name):
+    rig.proxy.faults.update(POST=[forward, hang], PATCH=[replace(502, "")])
+    candidate = rig.candidate(name=NAME, exact_name=exact_name, mode="supervise")
+    wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
+    rig.rival_wins(NAME)
+    candidate.close()
+    assert not candidate.all("started", "on_stop") and rig.proxy.sent("DELETE")[0].body["token"] == rig.proxy.sent("PATCH")[0].body["token"]
+
+
+@with_both_names
+@with_asyncio
+def test_supervise_resigns_after_on_stop_when_the_work_fails(rig, exact_name):
+    leader = rig.leader(name=NAME, exact_name=exact_name, mode="supervise", on_stop="wait")
+    rig.proxy.faults["POST"] = [hang] * 100
+    ask(leader, "fail", "on_stop")
+    assert not leader.query()["leader"] and not rig.proxy.sent("DELETE")
+    leader.send("release")
+    rig.rival_wins(NAME)
+    leader.close()
+    assert rig.proxy.sent("DELETE")[0].body["token"] == leader.token and len(leader.all("on_stop")) == 1
+
+
+@with_both_names
+def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock, exact_name):
+    rig.stale_writes_allowed = float("inf")  # only the agent's clock moves, which no client can tolerate
+    leader = rig.leader(name=NAME, exact_name=exact_name)
+    leader.query("stop_delay 600000")
+    clock.jump(600)
+    rig.rival_wins(NAME)
+    leader.advance(200000)
+    assert leader.expect("canceled")["reason"] == "lost"
+    assert leader.query()["remaining"] == 0
+    leader.send("return")
+    wait_for(lambda: len(rig.proxy.sent("POST")) > 1, "the next campaign")
+    assert resigned_tokens(rig) == {leader.token} and rig.proxy.sent("POST")[1].body["past"] == leader.token
+
+
+@with_both_names
+def test_a_failed_resignation_cannot_end_the_next_lease(rig, exact_name):
+    """The request may still arrive, so the client changes its name or waits for one term."""
+    leader = rig.leader(name=NAME, exact_name=exact_name)
+    rig.proxy.faults.update(PATCH=[replace(404, '{"code":"NOT_FOUND"}')], DELETE=[replace(502, "")] * 2)
+    leader.advance(200000)
+    leader.logs("resignation failed")
+    if exact_name:
+        time.sleep(0.2)  # a campaign that must not be sent has no condition to wait for
+        leader.close()
+        assert len(rig.proxy.sent("POST")) == 1
+    else:
+        first, second = wait_for(lambda: rig.proxy.sent("POST")[1:] and rig.proxy.sent("POST")[:2], "the next campaign")
+        assert first.body["candidate"] != second.body["candidate"]
