@@ -9,19 +9,18 @@ from scenario import ask, with_asyncio
 pytestmark = pytest.mark.thorough
 
 RELEASE = "833ce96"
-ADAPTERS = {"python": "adapter.py", "asyncio": "adapter.py", "typescript": "adapter.mjs", "go": "adapter.go", "java": "Adapter.java"}
 
 
 def released_adapter(language, directory):
     """Builds the release's adapter, which calls every function of that release, against the current package."""
-    source = directory / ADAPTERS[language]
+    source = directory / sdk.ADAPTERS["python" if language == "asyncio" else language]
     shown = subprocess.run(["git", "-C", sdk.ROOT, "show", f"{RELEASE}:tests/clients/adapters/{source.name}"], capture_output=True, timeout=60)
     if shown.returncode != 0:
         pytest.skip(f"commit {RELEASE} is not in this checkout")
     source.write_bytes(shown.stdout)
     home = sdk.project("python" if language == "asyncio" else language)
     if language == "go":
-        sdk.execute(sdk.go(), "build", "-o", directory / "adapter", source, cwd=home, GOMODCACHE=home / "modules")
+        sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", directory / "adapter", source, cwd=home, GOMODCACHE=home / "modules")
         return [directory / "adapter"]
     if language == "java":
         sdk.execute(*sdk.JAVAC, "-cp", home / "client.jar", "-d", ".", source, cwd=directory)

@@ -9,6 +9,7 @@ import pytest
 
 from harness import certificates, sdk
 from harness.agent import wait_for
+from scenario import java_program
 
 pytestmark = pytest.mark.thorough
 
@@ -94,8 +95,8 @@ def test_a_second_address_needs_a_certificate_for_the_name(rig, tmp_path):
     candidate("DNS:agents.test").expect("started")
 
 
-def test_system_exit_in_the_work_runs_on_stop_and_resigns(bare_rig, tmp_path):
-    program = bare_rig.spawn(*compile_java(tmp_path, sdk.ROOT / "tests/clients/java/Exit.java"), "Exit", bare_rig.agent.url)
+def test_system_exit_in_the_work_runs_on_stop_and_resigns(bare_rig):
+    program = bare_rig.spawn(*java_program("Exit"), bare_rig.agent.url)
     assert program.ended(60) == 3 and "on_stop leader=true" in program.output, program.output
     assert not bare_rig.lease()
 

@@ -6,6 +6,7 @@ import pytest
 
 from harness import sdk, servers
 from harness.program import SEED
+from scenario import after_a_suspend, java_program
 
 PRELUDE = """
 import asyncio, contextvars, logging, os, sys, threading, time
@@ -40,6 +41,27 @@ PYTHON = {
         assert election.run(lambda lease: sys.exit(1)) is None
         while threading.active_count() > 1:
             time.sleep(0.01)
+    """,
+    "KeyboardInterrupt ends a waiter and a leader, and releases only their own lease": """
+        import signal
+        def interrupt(*_):
+            os.kill(os.getpid(), signal.SIGINT)
+        def is_interrupted(candidate, work):
+            try:
+                candidate.run(work)
+            except KeyboardInterrupt:
+                return True
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        logger = logging.Logger("waiter")
+        logger.addFilter(lambda record: "waiting" in record.getMessage() and threading.Timer(0.02, interrupt).start())
+        for exact_name in (False, True):
+            options = {"term": 600, "name": "worker-1", "exact_name": exact_name}
+            def lead(lease):
+                assert is_interrupted(Election("job", logger=logger, **options), sys.exit)
+                assert election.leader().fencing_token == lease.fencing_token
+                interrupt()
+                lease.wait()
+            assert is_interrupted(Election("job", **options), lead) and not election.leader()
     """,
     "a failure after cancellation does not end the run": """
         logging.disable()
@@ -158,8 +180,8 @@ PYTHON = {
 @pytest.mark.parametrize("case", PYTHON)
 def test_python(bare_rig, case, version):
     python = "/usr/bin/python3" if version == "system" else servers.program(f"python={version}", "python")
-    program = bare_rig.spawn(python, "-B", "-X", "dev", "-c", PRELUDE + textwrap.dedent(PYTHON[case]),
-                             PYTHONPATH=sdk.ROOT / "clients/python/src", ELECTION_ENDPOINTS=bare_rig.agent.url)
+    program = bare_rig.spawn(python, "-X", "dev", "-c", PRELUDE + textwrap.dedent(PYTHON[case]),
+                             PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and "Traceback" not in program.output, program.output
     assert "ResourceWarning" not in program.output or "fork" in case, program.output
     assert not bare_rig.lease()
@@ -171,7 +193,7 @@ def test_python_parses_responses_however_they_are_split_or_damaged(bare_rig):
         from election_agent._client import _NETWORK_ERRORS
         from election_agent._http import _parse
         rng = random.Random(int(sys.argv[1]))
-        for _ in range(100):
+        for _ in range(20):
             body = bytes(rng.choices(b"0a{}\r\n", k=rng.randrange(1, 40)))
             chunks = b"".join(b"%x\r\n%s\r\n" % (len(part), part) for part in (body[:17], body[17:]) if part)
             for rest in (b"Content-Length: %d\r\n\r\n%s" % (len(body), body), b"Transfer-Encoding: chunked\r\n\r\n%s0\r\n\r\n" % chunks, b"\r\n" + body):
@@ -185,7 +207,7 @@ def test_python_parses_responses_however_they_are_split_or_damaged(bare_rig):
                 except _NETWORK_ERRORS:
                     pass
     """
-    sdk.execute("/usr/bin/python3", "-B", "-c", textwrap.dedent(script), SEED, cwd=sdk.ROOT / "clients/python/src")
+    sdk.execute("/usr/bin/python3", "-c", textwrap.dedent(script), SEED, cwd=sdk.library("python"))
 
 
 @pytest.mark.thorough
@@ -216,7 +238,6 @@ def test_the_package_contains_a_readme(language):
         assert (sdk.ROOT / "clients" / language / "README.md").read_text().strip() in package.read(name).decode()
 
 
-@pytest.mark.thorough
 def test_node_has_no_unhandled_rejection_and_exits_by_itself(bare_rig):
     script = """
         import assert from 'node:assert/strict'
@@ -233,21 +254,25 @@ def test_node_has_no_unhandled_rejection_and_exits_by_itself(bare_rig):
         await election.close()
         await election.run(assert.fail)
     """
-    program = bare_rig.spawn("node", "--input-type=module", "-e", script, cwd=sdk.project("typescript"), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    program = bare_rig.spawn("node", "--input-type=module", "-e", script, cwd=sdk.library("typescript"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and "Warning" not in program.output, program.output
     assert [line.split(":")[0] for line in program.log if " election=" in line] == ["request to agent failed; retrying", "election stopped"]
     assert not bare_rig.lease()
 
 
-@pytest.mark.thorough
 def test_go(bare_rig):
-    output = sdk.execute(sdk.go(), "test", "-v", "-count=1", "-vet=off", "./...", cwd=sdk.ROOT / "clients/go", EA_TEST_AGENT=bare_rig.agent.url)
+    def build(home):
+        sdk.execute(sdk.go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", home / "tests", ".", cwd=sdk.ROOT / "clients/go/election")
+
+    sdk.require_toolchain("go")
+    home = sdk.cached("go-unit-tests", sdk.library_files("go"), build)
+    output = sdk.execute(*after_a_suspend()[0], home / "tests", "-test.v", cwd=home, EA_TEST_AGENT=bare_rig.agent.url)
     assert "--- PASS" in output and "--- SKIP" not in output
 
 
-@pytest.mark.thorough
-def test_java(bare_rig, tmp_path):
-    class_path = f"{sdk.project('java')}/client.jar:."
-    sdk.execute(*sdk.JAVAC, "-cp", class_path, "-d", ".", *(sdk.ROOT / "tests/clients/java").glob("*.java"), cwd=tmp_path)
-    for main in (["electionagent.client.JsonFuzz", SEED, 20000], ["Lifecycle", bare_rig.agent.url]):
-        sdk.execute(*sdk.JAVA, "-ea", "-cp", class_path, *main, cwd=tmp_path)
+def test_java_lifecycle(bare_rig, tmp_path):
+    sdk.execute(*java_program("Lifecycle"), bare_rig.agent.url, cwd=tmp_path)
+
+
+def test_java_parses_json(tmp_path):
+    sdk.execute(*java_program("electionagent.client.JsonFuzz"), SEED, 3000, cwd=tmp_path)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 )
@@ -140,8 +141,47 @@ func TestLateRenewalDoesNotReviveTheLease(t *testing.T) {
 	}
 }
 
-func TestBootClockIsReadableOnLinux(t *testing.T) {
-	if uptime, ok := bootTime(); (ok && uptime > 0) != (runtime.GOOS == "linux") {
-		t.Errorf("bootTime() = %v, %v", uptime, ok)
+// uptime is independent of the system call that the library uses.
+func uptime(t *testing.T) time.Duration {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has a boot clock")
+	}
+	text, err := os.ReadFile("/proc/uptime")
+	if err != nil {
+		t.Fatal(err)
+	}
+	value, err := time.ParseDuration(strings.Fields(string(text))[0] + "s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+func TestSystemClockAndTimerAgreeWithUptime(t *testing.T) {
+	const resolution, pause = 10 * time.Millisecond, 100 * time.Millisecond
+	clock := systemClock()
+	before := uptime(t)
+	first, boot := clock()
+	if after := uptime(t); boot < before || boot > after+resolution {
+		t.Errorf("boot clock = %v, want between %v and %v", boot, before, after)
+	}
+	if !sleep(nil, pause) {
+		t.Error("sleep() = false without a cancellation")
+	}
+	last, _ := clock()
+	if elapsed := uptime(t) - before; last-first < pause || last-first > elapsed+resolution {
+		t.Errorf("monotonic clock advanced by %v, want between %v and %v", last-first, pause, elapsed)
+	}
+}
+
+func TestJitterCoversItsRange(t *testing.T) {
+	low, high := time.Hour, time.Duration(0)
+	for i := 0; i < 200; i++ {
+		delay := jitter(100, 200)
+		low, high = min(low, delay), max(high, delay)
+	}
+	if low < 100 || low >= 120 || high <= 180 || high > 200 {
+		t.Errorf("jitter(100, 200) ranged from %d to %d", low, high)
 	}
 }
