@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs each language's linter and type checker on the client libraries.
+# Runs each language's linter and type checker on the client libraries and their test programs.
 # Usage: lint_clients.sh [python] [typescript] [go] [java]   (default: all four)
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit 1
 PATH=$PWD/.deps/go-nocgo/bin:$PATH:$PWD/.deps/ruff/bin:$PWD/.deps/golangci-lint/bin
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -15,7 +15,11 @@ check() { # DIRECTORY COMMAND...
 
 # For tools that report findings but exit with status 0.
 silent() {
-    ! grep -v '^Starting audit\|^Audit done' <("$@" 2>&1 || echo "exit status $?")
+    ! grep -v '^Starting audit\|^Audit done\|^log4j:WARN' <("$@" 2>&1 || echo "exit status $?")
+}
+
+test_files() { # PATTERN
+    find tests/clients -name node_modules -prune -o -name "$1" -print
 }
 
 lint_python() {
@@ -26,17 +30,24 @@ lint_python() {
 
 lint_typescript() {
     check clients/typescript npm run --silent lint
+    mapfile -t files < <(test_files '*.js' && test_files '*.[cm]js')
+    check . clients/typescript/node_modules/.bin/eslint --max-warnings 0 --config tests/clients/eslint.config.mjs "${files[@]}"
 }
 
 lint_go() {
     check . silent gofmt -d clients/go examples tests/clients
-    check clients/go golangci-lint run --allow-parallel-runners
+    # The test programs belong to no module, so they are checked inside a copy of the library's.
+    cp -r clients/go "$work"
+    test_files '*.go' | xargs cp --parents -t "$work/go"
+    check "$work/go" golangci-lint run --allow-parallel-runners
 }
 
 lint_java() {
     local sources=(clients/java/src/main/java/electionagent/client/*.java)
-    check . javac --release 17 -Xlint:all -Xdoclint:all,-missing -Werror -d "$work" "${sources[@]}"
-    check . silent checkstyle -c /google_checks.xml "${sources[@]}"
+    local jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC) # halves the CPU time of a short run
+    mapfile -t files < <(test_files '*.java')
+    check . javac "${jvm[@]/#/-J}" --release 17 -Xlint:all -Xdoclint:all,-missing -Werror -d "$work" "${sources[@]}"
+    JAVA_ARGS=${jvm[*]} check . silent checkstyle -c /google_checks.xml "${sources[@]}" "${files[@]}"
 }
 
 [ $# -gt 0 ] || set -- python typescript go java

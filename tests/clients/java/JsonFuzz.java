@@ -8,7 +8,8 @@ import java.util.Random;
 
 /** Property test and mutation fuzzer for the JSON parser. Usage: java -ea JsonFuzz SEED ROUNDS */
 final class JsonFuzz {
-  static final String SAMPLE = " {\"a\": [true, false, null, -1.5e3, {}], \"b\": \"\\u00e9\\n\\/\\\"\"}\n";
+  static final String SAMPLE =
+      " {\"a\": [true, false, null, -1.5e3, {}], \"b\": \"\\u00e9\\n\\/\\\"\"}\n";
 
   /** Any exception other than IllegalArgumentException fails the run. */
   static boolean parses(String text) {
@@ -22,19 +23,23 @@ final class JsonFuzz {
   public static void main(String[] args) {
     var items = Arrays.asList(true, false, null, new BigDecimal("-1.5e3"), Map.of());
     assert Json.parse(SAMPLE).equals(Map.of("a", items, "b", "é\n/\""));
-    for (String value : List.of("", "1,", "01", "[,1]", "[1 2]", "1}", "\"\n\"", "\"\\x\"", "\"\\u+123\"", "[".repeat(99999))) {
+    var invalid = List.of("", "1,", "01", "[,1]", "[1 2]", "1}", "\"\n\"", "\"\\x\"",
+        "\"\\u+123\"", "[".repeat(99999));
+    for (String value : invalid) {
       assert !parses("{\"a\":" + value + "}") : value;
     }
     var random = new Random(Long.parseLong(args[0]));
     for (int round = Integer.parseInt(args[1]); round > 0; round--) {
-      int[] points = random.ints(random.nextInt(12), 0, random.nextBoolean() ? 128 : 0x110000).toArray();
+      int[] points =
+          random.ints(random.nextInt(12), 0, random.nextBoolean() ? 128 : 0x110000).toArray();
       String text = new String(points, 0, points.length);
       assert Json.parse(Json.write(Map.of(text, text))).equals(Map.of(text, text)) : text;
       assert !parses(SAMPLE.substring(0, random.nextInt(SAMPLE.length() - 1)));
       var mutant = new StringBuilder(SAMPLE);
       for (int edits = random.nextInt(1, 4); edits > 0; edits--) {
         int at = random.nextInt(mutant.length());
-        mutant.replace(at, at + random.nextInt(3), random.nextBoolean() ? text : "" + SAMPLE.charAt(random.nextInt(SAMPLE.length())));
+        String character = "" + SAMPLE.charAt(random.nextInt(SAMPLE.length()));
+        mutant.replace(at, at + random.nextInt(3), random.nextBoolean() ? text : character);
       }
       parses(mutant.toString());
     }

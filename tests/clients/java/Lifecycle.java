@@ -6,7 +6,10 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.logging.Logger;
 
-/** Interrupts, background failures, close() from the work, and threads after close(). Usage: java -ea Lifecycle URL */
+/**
+ * Interrupts, background failures, close() from the work, and threads after close().
+ * Usage: java -ea Lifecycle URL
+ */
 final class Lifecycle {
   public static void main(String[] args) throws Exception {
     var builder = Election.builder("job").endpoints(args[0]).term(Duration.ofHours(1));
@@ -23,11 +26,16 @@ final class Lifecycle {
     }
 
     var failure = new StackOverflowError();
-    assert election.start(lease -> { throw failure; }).handle((none, e) -> e.getCause()).get() == failure;
+    var failed = election.start(lease -> {
+      throw failure;
+    });
+    assert failed.handle((none, e) -> e.getCause()).get() == failure;
     assert election.leader().isEmpty();
 
     election.run(lease -> election.close());
-    election.run(lease -> { throw new AssertionError("ran after close()"); });
+    election.run(lease -> {
+      throw new AssertionError("ran after close()");
+    });
 
     try (var background = builder.build()) {
       background.start();
@@ -54,7 +62,8 @@ final class Lifecycle {
     listenerFailuresDoNotEndTheWatch(builder.build());
 
     // Some of these threads belong to the JDK's HTTP client.
-    var left = Thread.getAllStackTraces().keySet().stream().map(Thread::getName).filter(name -> name.matches("election.*|HttpClient.*")).toList();
+    var left = Thread.getAllStackTraces().keySet().stream().map(Thread::getName)
+        .filter(name -> name.matches("election.*|HttpClient.*")).toList();
     assert left.isEmpty() : left;
   }
 
@@ -119,7 +128,8 @@ final class Lifecycle {
     }
     election.close();
     assert Thread.interrupted() == interrupted;
-    assert heldDuringCleanup.get() : "close() did not wait for the work; interrupted=" + interrupted;
+    assert heldDuringCleanup.get()
+        : "close() did not wait for the work; interrupted=" + interrupted;
     assert election.leader().isEmpty();
   }
 }
