@@ -3,3 +3,4 @@ export { AuthError, ConfigError, ElectionError, UnavailableError } from './error
 export { type CancelReason, Lease, LeaseCanceledError, type Work } from './lease.js'
 export type { Leader } from './observer.js'
 export type { ElectionOptions, Logger } from './options.js'
+export { shardOf, Shards, type ShardsOptions, type ShardWork } from './shards.js'

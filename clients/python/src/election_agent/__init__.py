@@ -10,16 +10,20 @@ process can be elected::
     Election("scheduler").run(lead)
 
 Inside a service, use `supervise`, which runs in the background and survives failures of the work.
+`Shards` spreads numbered shards over all running processes instead of electing one leader.
 """
 
+from ._async_shards import AsyncShards
 from ._asyncio import AsyncElection
 from ._election import Election, Status
 from ._errors import AuthError, ConfigError, ElectionError, UnavailableError
 from ._lease import CancelReason, Lease
 from ._lookup import Leader
+from ._shards import Shards, shard_of
 
 __all__ = [
     "AsyncElection",
+    "AsyncShards",
     "AuthError",
     "CancelReason",
     "ConfigError",
@@ -27,6 +31,8 @@ __all__ = [
     "ElectionError",
     "Leader",
     "Lease",
+    "Shards",
     "Status",
     "UnavailableError",
+    "shard_of",
 ]

@@ -1,0 +1,116 @@
+package election
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// A group holds the validated options of [Shards].
+type group struct {
+	name   string
+	count  int
+	opts   Options
+	logger *slog.Logger // without the attribute that names the election
+}
+
+func (g *group) shardElection(shard int) string {
+	return fmt.Sprintf("%s.%d-of-%d", g.name, shard, g.count)
+}
+
+// clientFor returns a client for an election, or for the group if the route is "groups". It starts
+// with the bearer token of another client, at the endpoint that works for that client.
+func (g *group) clientFor(from *client, route, name string) *client {
+	c := &client{pool: from.pool, loadBearer: from.loadBearer}
+	c.bearer.Store(from.bearer.Load())
+	c.current.Store(from.current.Load())
+	path := "/" + route + "/" + url.PathEscape(g.opts.Kind) + "/" + url.PathEscape(name)
+	for _, e := range from.endpoints {
+		e.url = e.key.origin + path
+		c.endpoints = append(c.endpoints, e)
+	}
+	return c
+}
+
+// A membership holds one slot of a group. One goroutine uses it, except for sessionFor.
+type membership struct {
+	session
+	group      *group
+	last       reply // has no slot before the first assignment
+	mismatches failureLog
+}
+
+// sessionFor returns a session with the member's name, in the election of a shard or a slot.
+func (m *membership) sessionFor(election string) *session {
+	opts := m.group.opts
+	opts.Name, opts.Logger = m.name, m.group.logger.With("election", opts.Kind+"/"+election)
+	client := m.group.clientFor(m.client, "election", election)
+	return &session{opts: &opts, client: client, health: m.health, failures: failureLog{opts: &opts}}
+}
+
+// follow passes each assignment to apply until ctx is done. It calls suspend while another shard
+// count is in force.
+func (m *membership) follow(ctx context.Context, retryRejections bool, apply func([]int), suspend func()) error {
+	if err := m.rename(); err != nil {
+		return err
+	}
+	var rejection error
+	for ctx.Err() == nil {
+		r, err := m.assign(ctx)
+		switch {
+		case err == nil:
+			m.last = r
+			m.succeeded()
+			apply(r.Assigned)
+		case ctx.Err() != nil:
+		case r.Code == "HELD":
+			m.last = reply{}
+			m.succeeded() // a rolling update waits for this process to be healthy
+			err = asConfigError(err)
+			m.health.recordError(err)
+			m.mismatches.failed(err)
+			suspend()
+			sleep(ctx.Done(), m.opts.Term/6)
+		case r.Code == "NOT_FOUND" && m.last.Slot != "":
+			m.last = reply{} // the next call takes a new slot
+		default:
+			delay := m.failed(err)
+			if isRejection(err) && !retryRejections {
+				rejection = err
+			}
+			if rejection != nil && m.noAgentAccepts() {
+				return rejection
+			}
+			sleep(ctx.Done(), delay)
+		}
+	}
+	return nil
+}
+
+// asConfigError replaces ErrLost, which would suggest that a lease has ended.
+func asConfigError(err error) error {
+	return fmt.Errorf("%w%s", ErrConfig, strings.TrimPrefix(err.Error(), ErrLost.Error()))
+}
+
+func (m *membership) assign(ctx context.Context) (reply, error) {
+	body := fields{"member": m.name, "shards": m.group.count, "term": m.opts.Term.Milliseconds()}
+	wait, margin := time.Duration(0), maxWaitMargin
+	if m.last.Slot != "" {
+		body["slot"], body["token"], body["version"] = m.last.Slot, m.last.Token, m.last.Version
+		wait, margin = min(m.opts.Term/3, maxWait), min(max(m.opts.Term/6, 2*time.Second), maxWaitMargin)
+	}
+	body["wait"] = wait.Milliseconds()
+	return m.client.call(ctx, http.MethodPost, body, wait+margin)
+}
+
+func (m *membership) leave() {
+	if m.last.Slot != "" {
+		slot := m.sessionFor(m.last.Slot)
+		slot.name = m.name
+		slot.resign(m.last.Token)
+	}
+}

@@ -1,0 +1,149 @@
+package electionagent.client;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.concurrent.ThreadLocalRandom;
+
+/**
+ * The protocol between one member and the agents: join, wait for an assignment, and leave. Only the
+ * member's thread uses it.
+ */
+final class Membership {
+  private static final long MAX_WAIT_MILLIS = 20_000; // below the idle timeout of common proxies
+  private static final long MIN_MARGIN_MILLIS = 2_000;
+  private static final long MAX_MARGIN_MILLIS = 5_000;
+  private static final long MIN_BACKOFF_MILLIS = 100;
+  private static final int MIN_STARTUP_ATTEMPTS = 3;
+
+  final String name;
+  private final Group group;
+  private final Config config;
+  private final Client client;
+  private final Monitor monitor;
+  private final Monitor mismatches;
+  private boolean persistent;
+  private Reply last; // null without a slot
+  private long pauseMillis; // before the next request
+
+  /** A persistent membership retries even if its first requests are rejected. */
+  Membership(Group group, Client client, Monitor monitor, boolean persistent) {
+    this.group = group;
+    this.client = client;
+    this.monitor = monitor;
+    this.persistent = persistent;
+    config = group.options();
+    mismatches = new Monitor(config, monitor);
+    name = config.name + (config.exactName ? "" : "." + UUID.randomUUID().toString().substring(24));
+  }
+
+  /** Returns the next assignment, or an empty value while another shard count is in force. */
+  Optional<Set<Integer>> next() throws InterruptedException {
+    ElectionException rejection = null;
+    for (int failures = 0; ; ) {
+      Thread.sleep(pauseMillis);
+      pauseMillis = 0;
+      try {
+        last = assign();
+        succeeded();
+        return Optional.of(assignedShards());
+      } catch (ElectionException e) {
+        String code = e instanceof NotLeaderException refusal ? refusal.code : "";
+        if (code.equals("HELD")) {
+          last = null;
+          succeeded(); // a rolling update waits for this process to be healthy
+          mismatches.requestFailed(new ConfigException(e.getMessage()));
+          pauseMillis = config.termMillis / 6;
+          return Optional.empty();
+        }
+        if (code.equals("NOT_FOUND") && last != null) {
+          last = null; // the next call takes a new slot
+          continue;
+        }
+        if (e instanceof ConfigException || e instanceof AuthException) {
+          rejection = e;
+        }
+        boolean lastTry = ++failures >= Math.max(MIN_STARTUP_ATTEMPTS, client.targets());
+        if (rejection != null && lastTry && !persistent) {
+          throw rejection;
+        }
+        monitor.requestFailed(e);
+        pauseMillis = backoffMillis(failures);
+      }
+    }
+  }
+
+  void leave() throws InterruptedException {
+    if (last == null) {
+      return;
+    }
+    Config slot = group.configFor(last.string("slot"), name);
+    var slotClient = new Client(slot, client);
+    Map<String, Object> body = Map.of("leader", name, "token", last.number("token"));
+    ElectionException failure = null;
+    for (int attempt = 0; attempt <= slot.urls.size(); attempt++) {
+      try {
+        slotClient.call("DELETE", body, slot.resignTimeoutMillis);
+        return;
+      } catch (NotLeaderException e) {
+        return;
+      } catch (ElectionException e) {
+        failure = e;
+      }
+    }
+    monitor.remember(failure);
+    slot.log(WARNING, "resignation failed; the lease will expire", "error", failure.getMessage());
+  }
+
+  private Reply assign() throws InterruptedException {
+    var body = new HashMap<String, Object>();
+    body.put("member", name);
+    body.put("shards", group.count());
+    body.put("term", config.termMillis);
+    if (last == null) {
+      return client.call("POST", body, MAX_MARGIN_MILLIS);
+    }
+    long wait = config.partOfTerm(3, 0, MAX_WAIT_MILLIS);
+    body.put("wait", wait);
+    body.put("slot", last.string("slot"));
+    body.put("token", last.number("token"));
+    body.put("version", last.string("version"));
+    long margin = config.partOfTerm(6, MIN_MARGIN_MILLIS, MAX_MARGIN_MILLIS);
+    return client.call("POST", body, wait + margin);
+  }
+
+  private Set<Integer> assignedShards() {
+    var shards = new TreeSet<Integer>();
+    if (last.fields().get("assigned") instanceof List<?> items) {
+      for (Object item : items) {
+        if (item instanceof Number shard) {
+          shards.add(shard.intValue());
+        }
+      }
+    }
+    shards.removeIf(shard -> shard < 0 || shard >= group.count());
+    return shards;
+  }
+
+  private void succeeded() {
+    monitor.requestSucceeded();
+    persistent = true;
+  }
+
+  /** Returns 0 until every endpoint has failed. */
+  private long backoffMillis(int failures) {
+    if (failures % config.urls.size() != 0) {
+      return 0;
+    }
+    int rounds = Math.min(failures / config.urls.size(), 16);
+    long limit = Math.min(MIN_BACKOFF_MILLIS << rounds, config.termMillis / 6);
+    return ThreadLocalRandom.current()
+        .nextLong(MIN_BACKOFF_MILLIS, Math.max(limit, MIN_BACKOFF_MILLIS) + 1);
+  }
+}

@@ -1,0 +1,97 @@
+"""The requests of one member of a shard group: join, wait for an assignment, leave."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from ._client import Reply
+from ._config import Config, path_segment
+from ._connections import Pool
+from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError
+from ._log import FailureLog, Log
+from ._session import Health, Session
+from ._timing import Flag
+
+_MAX_WAIT_MS = 20_000  # below the idle timeout of common proxies
+_MIN_MARGIN, _MAX_MARGIN = 2.0, 5.0
+
+
+@dataclass(frozen=True)
+class Group:
+    """The validated options of a group."""
+
+    kind: str
+    name: str
+    count: int
+    config: Config
+    logger: logging.Logger
+
+    def shard_election(self, shard: int) -> str:
+        return f"{self.name}.{shard}-of-{self.count}"
+
+    def config_for(self, election: str, route: str = "election") -> Config:
+        path = f"/{route}/{path_segment('kind', self.kind)}/{path_segment('group', election)}"
+        return replace(self.config, path=path, log=Log(self.logger, f"{self.kind}/{election}"))
+
+
+class Membership(Session):
+    """Holds one slot of a group. Used by one thread."""
+
+    def __init__(self, group: Group, pool: Pool, health: Health) -> None:
+        super().__init__(group.config_for(group.name, "groups"), pool, health)
+        self._group = group
+        self._pool = pool
+        self._last: Reply | None = None
+        self._mismatches = FailureLog(self._config.log)
+
+    def config_for(self, election: str) -> Config:
+        """Return options with the member's name, and the endpoint that works in first place."""
+        config, first = self._group.config_for(election), self._client.index
+        endpoints = config.endpoints[first:] + config.endpoints[:first]
+        return replace(config, name=self._name, endpoints=endpoints)
+
+    def assignments(self, stop: Flag, *, retry_rejections: bool) -> Iterator[frozenset[int] | None]:
+        """Yield each assignment until stopped, and None while another shard count is in force."""
+        rejection = None
+        while not stop.is_set:
+            try:
+                self._last = self._assign(stop)
+            except ElectionError as error:
+                if stop.is_set:
+                    return
+                code = error.code if isinstance(error, NotLeaderError) else None
+                if code == "HELD":
+                    self._last = None
+                    self._succeeded()  # a rolling update waits for this process to be healthy
+                    self._health.record(ConfigError(str(error)))
+                    self._mismatches.failed(error)
+                    yield None
+                    stop.wait(self._config.term / 6)
+                elif code == "NOT_FOUND" and self._last:  # the next call takes a new slot
+                    self._last = None
+                else:
+                    delay = self.failed(error)
+                    if isinstance(error, (AuthError, ConfigError)) and not retry_rejections:
+                        rejection = error
+                    if rejection and self._no_agent_accepts():
+                        raise rejection from rejection.__cause__
+                    stop.wait(delay)
+            else:
+                self._succeeded()
+                yield self._last.assigned
+
+    def leave(self) -> None:
+        if last := self._last:
+            config = replace(self.config_for(last.slot), exact_name=True)
+            Session(config, self._pool, self._health).resign(last.token)
+
+    def _assign(self, stop: Flag) -> Reply:
+        config, wait_ms, margin = self._config, 0, _MAX_MARGIN
+        body = {"member": self._name, "shards": self._group.count, "term": config.term_ms}
+        if last := self._last:
+            body.update(slot=last.slot, token=last.token, version=last.version)
+            wait_ms = min(config.term_ms // 3, _MAX_WAIT_MS)
+            margin = min(max(config.term / 6, _MIN_MARGIN), _MAX_MARGIN)
+        return self._client.call("POST", {**body, "wait": wait_ms}, wait_ms / 1000 + margin, stop)
