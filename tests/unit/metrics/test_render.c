@@ -54,6 +54,7 @@ static struct metrics *make_full(void)
         }
         metrics_unavailable(lane);
         metrics_leader_change(lane, STR("default"), ACTION_ELECTED);
+        metrics_shard_reassignments(lane, STR("default"), 1);
         metrics_store_operation(lane, "embedded", "commit", true, 10);
         metrics_store_operation(lane, "embedded", "commit", false, 10);
     }
@@ -61,6 +62,7 @@ static struct metrics *make_full(void)
         metrics_elections_new_leader(metrics_elections(m), STR("default"), STR("flapping"), (struct mono){1});
     }
     metrics_elections_vacant(metrics_elections(m), STR("default"), STR("\"\\"), "hold_off", (struct mono){0});
+    metrics_elections_group(metrics_elections(m), STR("default"), STR("orders"), true, (struct mono){0});
     struct metrics_jobs *jobs = metrics_jobs_new();
     metrics_jobs_add(jobs, STR("default"), STR("job"), &failed_job, false, (struct wall){INT64_C(300000000)});
     metrics_set_jobs(m, jobs);
