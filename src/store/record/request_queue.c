@@ -337,7 +337,8 @@ static void end_by_time(struct entry *entry)
     if (!over_of(entry)) {
         entry->due = false;
     } else if (entry->view.ours) {
-        plan_end(&entry->view, ACTION_EXPIRED, wall_of(entry), &entry->plan);
+        struct wall expired = {wall_of(entry).us - mono_sub(now_of(entry), entry->view.expires)};
+        plan_end(&entry->view, ACTION_EXPIRED, expired, &entry->plan);
         write_plan(entry, NULL, deadline);
     } else if (mono_before(entry->fresh_at, entry->view.expires)) {
         look(entry, deadline);

@@ -166,8 +166,10 @@ static bool note(const struct question *q)
 /* Nobody leads, and the work of the last leader may not have ended yet (E10). */
 static bool is_locked(const struct question *q)
 {
-    return !q->led && mono_before(q->now, view_locked(q->view)) && !q->request->named &&
-           !str_eq(view_leader(q->view), q->request->candidate);
+    /* If the record has a higher token, this process missed the last lease and does not know its leader. */
+    bool was_last_leader = (int64_t)q->view->token >= q->view->record.token &&
+                           str_eq(view_leader(q->view), q->request->candidate);
+    return !q->led && mono_before(q->now, view_locked(q->view)) && !q->request->named && !was_last_leader;
 }
 
 static bool campaign(const struct question *q)

@@ -172,13 +172,19 @@ static void take_holder(struct view *view, const struct cas_record *record, bool
     view->seen = view->written;
 }
 
-/* Nobody leads, and how the last tenure ended was not seen: the record says it, with its writer's clock. One that is ahead of
- * ours makes nobody wait for longer. */
+/*
+ * The lock delay starts when the lease expired. This process may have missed the last renewals, so it also considers the time in
+ * the record. That time is from the writer's clock, and never counts as later than now.
+ */
 static void take_end(struct view *view, const struct cas_record *record, struct mono now, struct wall wall)
 {
     int64_t ago_us = wall.us - record->renewed.us;
-    if (view->lapsed.us == 0 && record->last == ACTION_EXPIRED) {
-        view->lapsed = mono_add_us(now, ago_us > 0 ? -ago_us : 0);
+    struct mono recorded = mono_add_us(now, ago_us > 0 ? -ago_us : 0);
+    if (view->led) {
+        end(view, record->last == ACTION_EXPIRED ? ACTION_EXPIRED : ACTION_RESIGNED, wall, now);
+    }
+    if (record->last == ACTION_EXPIRED) {
+        view->lapsed = view->lapsed.us == 0 ? recorded : mono_max(view->lapsed, recorded);
     }
 }
 
@@ -216,8 +222,6 @@ static void apply(struct view *view, const struct cas_record *record, bool first
     }
     if (record->holder[0] != '\0' && record->invalid == NULL) {
         take_holder(view, record, first, now, wall);
-    } else if (view->led) {
-        end(view, record->last == ACTION_EXPIRED ? ACTION_EXPIRED : ACTION_RESIGNED, wall, now);
     } else {
         take_end(view, record, now, wall);
     }

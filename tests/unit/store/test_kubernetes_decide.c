@@ -285,12 +285,43 @@ static void after_an_expiry_only_the_lost_leader_is_elected_for_a_while(void **s
     assert_false(rig->request.elected);
     assert_int_equal(mono_sub(rig->request.tenure.expires, rig->now), 2 * US_PER_S);
     assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
-    plan_end(&rig->view, ACTION_EXPIRED, rig->wall, &rig->plan);
+    plan_end(&rig->view, ACTION_EXPIRED, (struct wall){rig->wall.us - US_PER_S}, &rig->plan);
     carry_out(rig, "2");
     assert_true(ask(rig, OP_CAMPAIGN, "b", 5000));
     assert_int_equal(mono_sub(rig->request.tenure.expires, rig->now), 2 * US_PER_S);
     rig->now = mono_add_ms(rig->now, 2000);
     assert_false(ask(rig, OP_CAMPAIGN, "b", 5000));
+}
+
+/* "a" wins here. Ten seconds later, the next news is that a lease expired a second ago. */
+static void miss_changes_until_an_expiry(struct rig *rig, int64_t missed_grants)
+{
+    rig->request.options = (struct strategy){.lock_delay_ms = 3000};
+    assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
+    carry_out(rig, "1");
+    rig->now = mono_add_ms(rig->now, 10000);
+    rig->wall.us += 10 * US_PER_S;
+    plan_end(&rig->view, ACTION_EXPIRED, (struct wall){rig->wall.us - US_PER_S}, &rig->plan);
+    rig->plan.token += missed_grants;
+    carry_out(rig, "2");
+}
+
+static void the_lock_delay_includes_renewals_that_were_missed(void **state)
+{
+    struct rig *rig = *state;
+    miss_changes_until_an_expiry(rig, 0);
+    assert_true(ask(rig, OP_CAMPAIGN, "b", 5000));
+    assert_int_equal(rig->request.blocked, BLOCK_LOCK_DELAY);
+    assert_int_equal(mono_sub(rig->request.blocked_until, rig->now), 2 * US_PER_S);
+    assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
+}
+
+static void an_earlier_leader_is_not_exempt_from_the_lock_delay_of_a_missed_lease(void **state)
+{
+    struct rig *rig = *state;
+    miss_changes_until_an_expiry(rig, 1);
+    assert_true(ask(rig, OP_CAMPAIGN, "a", 5000));
+    assert_int_equal(rig->request.blocked, BLOCK_LOCK_DELAY);
 }
 
 #define RIG_TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -313,6 +344,8 @@ int main(void)
         RIG_TEST(a_lost_answer_is_found_in_the_lease),
         RIG_TEST(options_are_written_with_the_first_grant_that_names_any),
         RIG_TEST(after_an_expiry_only_the_lost_leader_is_elected_for_a_while),
+        RIG_TEST(the_lock_delay_includes_renewals_that_were_missed),
+        RIG_TEST(an_earlier_leader_is_not_exempt_from_the_lock_delay_of_a_missed_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
