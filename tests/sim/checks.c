@@ -7,12 +7,6 @@
 #define NOTICED_MOST_US (10 * US_PER_MS) /* expiry is exact to 10 ms */
 #define STRUCTURE_EVERY 8                /* steps */
 
-static bool named(const struct question *question, const struct tenure_facts *tenure)
-{
-    return tenure != NULL && question->candidate == tenure->leader &&
-           (question->token == 0 || question->token == tenure->token);
-}
-
 /* --- at the moment of a decision --- */
 
 /* What is answered about the leader is so (also E8: what was refused changed nothing). */
@@ -103,7 +97,7 @@ static void check_extend_revives_nothing(struct sim *sim, const struct reply *re
     const struct question *question = sim->decision.question;
     const struct tenure_facts *before =
         sim->decision.before != 0 ? &sim->facts[question->election].tenures[sim->decision.before - 1] : NULL;
-    enum err expected = before == NULL ? EA_NOT_FOUND : named(question, before) ? EA_OK : EA_HELD;
+    enum err expected = operation_result(question, before);
     if (reply->err != expected || sim->decision.began != 0 || sim->decision.ended != 0) {
         trace_fail(sim->trace, "check_extend_revives_nothing", "%s, expected %s; %u began, %u ended",
                    err_name(reply->err), err_name(expected), sim->decision.began, sim->decision.ended);
@@ -117,7 +111,7 @@ static void check_resign(struct sim *sim, const struct reply *reply)
     const struct question *question = sim->decision.question;
     const struct tenure_facts *before =
         sim->decision.before != 0 ? &sim->facts[question->election].tenures[sim->decision.before - 1] : NULL;
-    bool expected = named(question, before);
+    bool expected = operation_result(question, before) == EA_OK;
     if (reply->err != (expected ? EA_OK : EA_NOT_FOUND) || sim->decision.ended != expected ||
         sim->decision.began != 0) {
         trace_fail(sim->trace, "check_resign_names", "%s; %u ended, %u began", err_name(reply->err),
@@ -132,9 +126,7 @@ static void check_handover(struct sim *sim, const struct reply *reply)
     const struct question *question = sim->decision.question;
     const struct tenure_facts *before =
         sim->decision.before != 0 ? &sim->facts[question->election].tenures[sim->decision.before - 1] : NULL;
-    bool from_holds = question->from == SIM_NOBODY || (before != NULL && question->from == before->leader);
-    bool token_holds = question->token == 0 || (before != NULL && question->token == before->token);
-    bool expected = from_holds && token_holds;
+    bool expected = operation_result(question, before) == EA_OK;
     if (reply->err != (expected ? EA_OK : EA_HELD) || sim->decision.began != expected) {
         trace_fail(sim->trace, "check_handover_names", "%s; %u began", err_name(reply->err),
                    sim->decision.began);

@@ -77,20 +77,8 @@ static bool is_covered(const struct sim *sim, const struct tenure_facts *tenure,
 static void check_tenure_ends_rightly(struct sim *sim, const struct tenure_facts *tenure,
                                       enum election_action action)
 {
-    const struct question *question = sim->decision.question;
-    bool rightly = false;
-    if (action == ACTION_EXPIRED) {
-        rightly = !mono_before(sim->now, tenure->expires);
-    } else if (question != NULL && action == ACTION_RESIGNED) {
-        bool resigns = question->op == OP_RESIGN;
-        bool starts_over = question->op == OP_CAMPAIGN && tenure->token <= question->past;
-        rightly = (resigns || starts_over) && question->candidate == tenure->leader;
-    } else if (question != NULL && action == ACTION_HANDED_OVER) {
-        rightly = question->op == OP_HANDOVER;
-    } else if (action == ACTION_STEPPED_DOWN) {
-        rightly = question == NULL && sim->agent.down && !tenure->told;
-    }
-    if (!rightly) {
+    if (!operation_may_end(sim->decision.question, tenure, action, sim->now) ||
+        (action == ACTION_STEPPED_DOWN && !sim->agent.down)) {
         trace_fail(sim->trace, "check_tenure_ends_rightly", "tenure %" PRIu64 " ends: %s", tenure->token,
                    election_action_word(action));
     }
@@ -121,12 +109,12 @@ static void check_handover_names(struct sim *sim, const struct tenure_facts *ten
 static void end_tenure(struct sim *sim, unsigned election, enum election_action action)
 {
     struct tenure_facts *tenure = facts_present(sim, election);
-    check_tenure_ends_rightly(sim, tenure, action);
-    if (!trace_failed(sim->trace) && action == ACTION_RESIGNED) {
+    if (sim->decision.question != NULL && action == ACTION_RESIGNED) {
         check_resign_names(sim, tenure);
-    } else if (!trace_failed(sim->trace) && action == ACTION_HANDED_OVER) {
+    } else if (sim->decision.question != NULL && action == ACTION_HANDED_OVER) {
         check_handover_names(sim, tenure);
     }
+    check_tenure_ends_rightly(sim, tenure, action);
     if (action == ACTION_EXPIRED) {
         sim->counters->expiries++;
         if (sim->decision.before == sim->facts[election].present) {

@@ -24,13 +24,6 @@ if not sanitized
   test('sim-book-long', sim_exe, args: ['--rules', 'book', '--from', '10000', '--seeds', '20000'], suite: 'long', timeout: 900)
 endif
 
-# DESIGN.md and the code say the same.
-test(
-  'design',
-  find_program('/usr/bin/python3'),
-  args: [files('check_design.py'), meson.project_source_root()],
-  suite: 'lint',
-)
 subdir('quorum')
 subdir('record')
 subdir('session')

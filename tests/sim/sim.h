@@ -18,12 +18,11 @@
 #include "base/random.h"
 #include "core/request.h"
 #include "decider.h"
+#include "operations.h"
 #include "trace.h"
 
 #define SIM_KIND      "default"
 #define SIM_ELECTIONS 2
-#define SIM_CLIENTS   6
-#define SIM_NOBODY    SIM_CLIENTS
 #define SIM_OLD       8 /* questions a client may repeat much later */
 #define US_PER_MS     1000
 
@@ -37,20 +36,6 @@ enum mutation {
 
 /* --- what travels --- */
 
-struct question {
-    uint64_t id;
-    unsigned client;
-    unsigned incarnation; /* of the client: it crashes and comes back under its name */
-    enum election_op op;
-    unsigned election;
-    unsigned candidate; /* clients are candidates */
-    unsigned from;      /* SIM_NOBODY: no condition */
-    uint64_t token;
-    uint64_t past;
-    int32_t term_ms;
-    struct mono sent;
-};
-
 struct reply {
     enum err err;
     bool elected;
@@ -61,18 +46,6 @@ struct reply {
 };
 
 /* --- facts: what was decided and told, kept apart from the code under test --- */
-
-struct tenure_facts {
-    uint64_t token;
-    unsigned leader;
-    struct mono expires;      /* as decided */
-    struct mono told_expires; /* as somebody was promised */
-    int32_t longest_ms;
-    bool ended;
-    bool told; /* to somebody, as a promise */
-    bool end_told;
-    bool uncovered; /* ended in a way that the promises leave to tokens (docs/guarantees.md) */
-};
 
 struct election_facts {
     struct tenure_facts *tenures;

@@ -17,6 +17,44 @@ struct mono after_delay(struct mono from)
 
 /* --- the database --- */
 
+/* A value is encoded and decoded once, when it is sent, because parsing it at every poll would dominate the run time. */
+struct value {
+    struct value *older;
+    struct cas_record record;
+};
+
+static struct value *values;
+static struct cas_record absent;
+
+static const struct cas_record *store_value(const struct cas_record *record)
+{
+    struct value *value = mem_zalloc(sizeof *value);
+    struct buf text = BUF_EMPTY;
+    pg_value_write(record, &text);
+    pg_value_read(buf_str(&text), &value->record);
+    buf_fini(&text);
+    value->older = values;
+    values = value;
+    return &value->record;
+}
+
+void database_init(void)
+{
+    absent = (struct cas_record){.last = ACTION_COUNT};
+    world.commits[0].record = &absent;
+    world.n_commits = 1;
+}
+
+void database_fini(void)
+{
+    while (values != NULL) {
+        struct value *value = values;
+        values = value->older;
+        cas_record_fini(&value->record);
+        mem_free(value);
+    }
+}
+
 static struct row *current(void)
 {
     return &world.commits[world.n_commits - 1];
@@ -33,20 +71,13 @@ void database_fail_over(size_t lost)
     world.n_commits -= lost < world.n_commits ? lost : world.n_commits - 1;
     world.epoch++;
     world.epoch_began = world.clock.mono;
-}
-
-static int32_t longest_ms(const struct row *row)
-{
-    struct cas_record record;
-    pg_value_read(str_of(row->value), &record);
-    int32_t ms = cas_record_longest_ms(&record);
-    cas_record_fini(&record);
-    return ms;
+    check_failover();
 }
 
 static void commit(struct row row)
 {
-    bool survives = world.longer_terms_survive && longest_ms(&row) > longest_ms(current());
+    bool survives = world.longer_terms_survive &&
+                    cas_record_longest_ms(row.record) > cas_record_longest_ms(current()->record);
     if (world.n_commits == COMMITS_MAX) {
         memmove(&world.commits[0], &world.commits[1], --world.n_commits * sizeof row);
     }
@@ -70,6 +101,7 @@ static void execute(struct message *message)
     } else if (message->write && strcmp(message->row.version, current()->version) != 0) {
         message->outcome = CAS_CONFLICT;
     } else if (message->write) {
+        check_commit(current(), message);
         commit(message->row);
     }
     message->executed = true;
@@ -93,12 +125,15 @@ static void queue_read(struct cas_store *cas, struct cas_call *call)
 static void queue_write(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
 {
     struct message *message = &process_of(cas)->queued;
-    struct buf value = BUF_EMPTY;
-    *message = (struct message){.active = true, .write = true, .call = call};
-    pg_value_write(record, &value);
-    (void)snprintf(message->row.value, sizeof message->row.value, "%.*s", STR_ARG(value));
+    const struct job *writer = CONTAINER_OF(call, struct entry, io)->writer;
+    *message = (struct message){.active = true,
+                                .write = true,
+                                .call = call,
+                                .cause = writer != NULL ? writer->request->user : NULL,
+                                .decided = world.clock.mono,
+                                .process = (unsigned)(process_of(cas) - world.processes)};
     memcpy(message->row.version, record->version, sizeof record->version);
-    buf_fini(&value);
+    message->row.record = store_value(record);
 }
 
 static void cancel(struct cas_store *cas, struct cas_call *call)
@@ -120,7 +155,7 @@ static void send_next(struct process *process)
     }
     message->epoch = process->epoch;
     message->arrives = after_delay(world.clock.mono);
-    message->times_out = !world.calm && !message->poll && one_in(15);
+    message->times_out = !world.calm && !message->poll && one_in(world.timeout_one_in);
     message->returns = after_delay(message->times_out ? world.clock.mono : message->arrives);
 }
 
@@ -136,6 +171,7 @@ static void feed(struct process *process, const struct message *message, const s
     process->poll_at = mono_add_ms(world.clock.mono, POLL_MS);
     if (load) {
         process->epoch = message->epoch;
+        process->last_event_leader = UINT64_MAX;
         cas_cache_begin_epoch(&process->cas,
                               (struct cas_epoch){message->epoch > 1, message->epoch_began, world.holdoff_ms});
         cas_cache_load_begin(&process->cas);
@@ -151,14 +187,14 @@ static void feed(struct process *process, const struct message *message, const s
 static void receive(struct process *process)
 {
     struct message message = process->sent;
-    struct cas_record record;
+    struct cas_record record = message.row.record != NULL ? *message.row.record : absent;
     process->sent.active = false;
-    pg_value_read(str_of(message.row.value), &record);
     memcpy(record.version, message.row.version, sizeof record.version);
     record.inherited = message.row.epoch < message.epoch;
     /* The server's clock may step forward at any time after a process has started. */
     record.age_us = record.inherited ? 0 : message.age_us + (process->cas.synced && one_in(10) ? 5000000 : 0);
-    struct cas_result result = {message.outcome, message.row.value[0] != '\0' ? &record : NULL,
+    struct cas_result result = {message.outcome,
+                                message.executed && message.row.record != &absent ? &record : NULL,
                                 "simulated failure", 0};
     if (message.poll) {
         feed(process, &message, result.record);
@@ -172,7 +208,6 @@ static void receive(struct process *process)
         cas_call_done(message.call, &result);
         world.acknowledging = false;
     }
-    cas_record_fini(&record);
 }
 
 void database_tick(void)
@@ -197,6 +232,7 @@ void database_tick(void)
 static void on_event(void *user, unsigned lane, const struct election_event *event)
 {
     struct process *process = user;
+    check_event(process, event);
     if (event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER) {
         process->ended = event->token > process->ended ? event->token : process->ended;
         process->observed = 0;
@@ -209,6 +245,7 @@ static void on_lagged(void *user, struct str kind, struct str name)
 {
     struct process *process = user;
     const struct view *view = &cas_cache_entry(&process->cas, kind, name)->view;
+    world.counters->lagged_observers++;
     if (world.mutation != MUTATION_R1_NO_LAGGED) {
         process->ended = 0;
         process->observed = view->led ? view->token : 0;
@@ -230,7 +267,7 @@ void process_start(struct process *process)
                                     .on_lagged = on_lagged,
                                     .user = process};
     backend.reads_are_durable = world.mutation == MUTATION_R4_READ_CONFIRMS;
-    *process = (struct process){.must_load = true, .observed = UINT64_MAX};
+    *process = (struct process){.must_load = true, .observed = UINT64_MAX, .last_event_leader = UINT64_MAX};
     if (cas_open(&process->cas, &ops, &backend, &options, "starting", NULL) != EA_OK) {
         abort();
     }

@@ -1,9 +1,12 @@
 /* Mutations of the engine, linked in with --wrap so that the product contains none. */
 #include "rsim.h"
 #include "store/record/holdoff.h"
+#include "store/record/internal.h"
 
 __typeof__(holdoff_until) __real_holdoff_until, __wrap_holdoff_until;
 __typeof__(holdoff_wants_write_back) __real_holdoff_wants_write_back, __wrap_holdoff_wants_write_back;
+__typeof__(plan_done) __real_plan_done, __wrap_plan_done;
+__typeof__(rules_decide) __real_rules_decide, __wrap_rules_decide;
 __typeof__(view_see) __real_view_see, __wrap_view_see;
 
 static bool skips_holdoff(const struct view *view, const struct election_request *request)
@@ -72,5 +75,56 @@ void __wrap_view_see(struct view *view, const struct cas_record *record, bool fi
     }
     if (world.mutation == MUTATION_R3_AGE_ALWAYS && !first && r.age_us > 0) {
         view->expires = mono_add_us(mono_add_ms(now, r.duration_ms), -r.age_us);
+    }
+}
+
+static void drop_conditions(struct election_request *r)
+{
+    enum mutation m = world.mutation;
+    if ((m == MUTATION_E5_IGNORES_TOKEN && r->op == OP_RESIGN) ||
+        (m == MUTATION_CHECKPOINT_IGNORES_TOKEN && r->op == OP_SET_CHECKPOINT)) {
+        r->token = 0;
+    }
+    r->past = m == MUTATION_T4_IGNORES_PAST ? 0 : r->past;
+    r->version.by = m == MUTATION_E5_IGNORES_VERSION ? 0 : r->version.by;
+    r->from.n = m == MUTATION_E6_IGNORES_FROM ? 0 : r->from.n;
+    r->named = r->named || m == MUTATION_E10_NO_LOCK_DELAY;
+}
+
+bool __wrap_rules_decide(const struct view *view, struct election_request *request, struct mono now,
+                         struct wall wall, struct plan *plan)
+{
+    enum mutation m = world.mutation;
+    struct view changed;
+    if (m == MUTATION_L5_EXPIRES_EARLY ||
+        (m == MUTATION_E4_RENEWAL_REVIVES && request->op == OP_EXTEND && view->token != 0)) {
+        changed = *view;
+        changed.led = view->led || m == MUTATION_E4_RENEWAL_REVIVES;
+        changed.expires = mono_add_ms(view->expires, m == MUTATION_L5_EXPIRES_EARLY ? -100 : 100);
+        view = &changed;
+    }
+    struct tenure_version version = request->version;
+    drop_conditions(request);
+    bool answered = __real_rules_decide(view, request, now, wall, plan);
+    request->version = version; /* the checks read it */
+    if (answered) {
+        request->tenure.leader = arena_str(request->arena, request->tenure.leader);
+        return true;
+    }
+    if ((m == MUTATION_L3_RENEWAL_SHORTENS && plan->kind == PLAN_RENEW) ||
+        (m == MUTATION_E7_HANDOVER_SHORTENS && request->op == OP_HANDOVER)) {
+        plan->duration_ms = plan->term_ms;
+    } else if (m == MUTATION_L4_DURATION_GROWS && plan->kind == PLAN_RENEW) {
+        plan->duration_ms++;
+    }
+    return false;
+}
+
+/* The engine undoes an unacknowledged grant if the plan's action is ACTION_ELECTED. */
+void __wrap_plan_done(const struct plan *plan, struct view *view)
+{
+    __real_plan_done(plan, view);
+    if (world.mutation == MUTATION_E7_HANDOVER_UNDONE && plan->action == ACTION_HANDED_OVER) {
+        CONTAINER_OF(view, struct entry, view)->plan.action = ACTION_ELECTED;
     }
 }

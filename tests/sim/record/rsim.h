@@ -5,33 +5,49 @@
 #ifndef EA_SIM_RECORD_RSIM_H
 #define EA_SIM_RECORD_RSIM_H
 
+#include "../operations.h"
+#include "../trace.h"
 #include "base/mem.h"
 #include "store/record/backend.h"
 
 #define PROCESSES   3
 #define CLIENTS     3
+#define SHORT_MS    600
+#define LONG_MS     2000
 #define COMMITS_MAX 8 /* that a failover can lose */
 
-/* Each disables one rule of store/record/DESIGN.md. */
-#define MUTATIONS(M)           \
-    M(NONE)                    \
-    M(R1_NO_LAGGED)            \
-    M(R3_AGE_ALWAYS)           \
-    M(R3_AGE_NEVER)            \
-    M(R4_READ_CONFIRMS)        \
-    M(WRITE_IGNORES_EPOCH)     \
-    M(HOLDOFF_IGNORES_TERM)    \
-    M(HOLDOFF_IGNORES_LONGEST) \
-    M(HOLDOFF_IGNORES_SETTING) \
-    M(LONGEST_NEVER_DECREASES) \
-    M(H1_VACANT)               \
-    M(H1_ABSENT)               \
-    M(H1_SAME_CANDIDATE)       \
-    M(H2_NO_TOKEN)             \
-    M(H2_NOT_CONFIRMED_HERE)   \
-    M(H2_DEADLINE_PASSED)      \
-    M(H2_NEVER_RESTORES)       \
-    M(H3_READS)                \
+/* Each disables one rule of core/DESIGN.md or store/record/DESIGN.md. */
+#define MUTATIONS(M)            \
+    M(NONE)                     \
+    M(L3_RENEWAL_SHORTENS)      \
+    M(L4_DURATION_GROWS)        \
+    M(L5_EXPIRES_EARLY)         \
+    M(T4_IGNORES_PAST)          \
+    M(E4_RENEWAL_REVIVES)       \
+    M(E5_IGNORES_TOKEN)         \
+    M(E5_IGNORES_VERSION)       \
+    M(E6_IGNORES_FROM)          \
+    M(E7_HANDOVER_SHORTENS)     \
+    M(E7_HANDOVER_UNDONE)       \
+    M(E10_NO_LOCK_DELAY)        \
+    M(CHECKPOINT_IGNORES_TOKEN) \
+    M(R1_NO_LAGGED)             \
+    M(R3_AGE_ALWAYS)            \
+    M(R3_AGE_NEVER)             \
+    M(R4_READ_CONFIRMS)         \
+    M(WRITE_IGNORES_EPOCH)      \
+    M(HOLDOFF_IGNORES_TERM)     \
+    M(HOLDOFF_IGNORES_LONGEST)  \
+    M(HOLDOFF_IGNORES_SETTING)  \
+    M(LONGEST_NEVER_DECREASES)  \
+    M(H1_VACANT)                \
+    M(H1_ABSENT)                \
+    M(H1_SAME_CANDIDATE)        \
+    M(H2_NO_TOKEN)              \
+    M(H2_NOT_CONFIRMED_HERE)    \
+    M(H2_DEADLINE_PASSED)       \
+    M(H2_NEVER_RESTORES)        \
+    M(H3_READS)                 \
     M(H4_NEVER_WRITES_BACK)
 
 enum mutation {
@@ -41,8 +57,62 @@ enum mutation {
         MUTATION_COUNT
 };
 
+/* Rare paths. A run of many seeds fails if one of them was never taken. */
+#define COUNTERS(C)            \
+    C(forced_resignations)     \
+    C(forced_handovers)        \
+    C(shorter_renewals)        \
+    C(shorter_handovers)       \
+    C(campaigns_with_past)     \
+    C(expiries)                \
+    C(grants_undone)           \
+    C(writes_after_timeout)    \
+    C(handovers_after_timeout) \
+    C(repeated_writes)         \
+    C(restored_leases)         \
+    C(write_backs)             \
+    C(checkpoints)             \
+    C(hold_offs)               \
+    C(lock_delays)             \
+    C(lagged_observers)
+
+struct counters {
+#define C(name) uint64_t name;
+    COUNTERS(C)
+#undef C
+};
+
+/* A request from its client and back. It is kept until the run ends, because its write can outlive it. */
+struct exchange {
+    struct list link;
+    struct exchange *older;
+    struct election_request request;
+    struct question question;
+    struct arena arena;
+    struct client *client; /* NULL: an operator */
+    struct process *process;
+    unsigned sequence;
+    uint64_t past;      /* the client's before this request */
+    uint64_t highest;   /* granted before it was sent */
+    uint64_t leading;   /* when it was sent */
+    size_t first_state; /* the stored state when it reached its process */
+    struct mono due;
+    bool answered;
+};
+
+struct client {
+    unsigned name; /* index in `names` */
+    int32_t term_ms;
+    unsigned process;
+    uint64_t token;    /* 0: none, or given up */
+    uint64_t past;     /* a resignation or handover of this token may still arrive */
+    struct mono until; /* it acts as the leader before this */
+    struct mono next;  /* it sends its next request then, even without a response */
+    unsigned sequence;
+};
+
 struct row {
-    char value[1024]; /* empty: absent */
+    const struct cas_record *record; /* empty, like `version`, if the row is absent */
     char version[CAS_VERSION_BYTES];
     unsigned epoch;
     struct mono written;
@@ -63,6 +133,9 @@ struct message {
     int64_t age_us;
     struct mono epoch_began;
     enum cas_outcome outcome;
+    const struct exchange *cause; /* of a write; NULL: no request */
+    struct mono decided;
+    unsigned process;
 };
 
 struct process {
@@ -75,6 +148,7 @@ struct process {
     /* An observer: the token that leads by the events so far, and the highest one it knows to have ended. */
     uint64_t observed;
     uint64_t ended;
+    uint64_t last_event_leader; /* token that leads after the last event; UINT64_MAX: unknown */
 };
 
 struct world {
@@ -85,7 +159,12 @@ struct world {
     bool calm; /* no delays or faults */
     int64_t holdoff_ms;
     bool longer_terms_survive; /* a commit that raises the record's longest term is never lost */
-    const char *violation;
+    uint64_t timeout_one_in;   /* messages to the database */
+    bool reads_are_checked;    /* the hold-off of a read, which has no term, covers every lease */
+    bool tracing;
+    struct trace *trace;
+    struct counters *counters;
+    struct client clients[CLIENTS];
 
     struct row commits[COMMITS_MAX]; /* the last one is current */
     size_t n_commits;
@@ -99,6 +178,17 @@ struct world {
 };
 
 extern struct world world;
+extern const char *const names[CLIENTS];
+
+static inline void check(bool condition, const char *rule, const char *violation)
+{
+    if (!condition) {
+        if (world.tracing) {
+            trace_note(world.trace, world.clock.mono, "VIOLATION %s: %s", rule, violation);
+        }
+        trace_fail(world.trace, rule, "%s", violation);
+    }
+}
 
 static inline bool one_in(uint64_t n)
 {
@@ -110,7 +200,32 @@ static inline bool is_due(struct mono at)
     return !mono_before(world.clock.mono, at);
 }
 
+/* clients.c */
+void clients_init(void);
+void clients_fini(void);
+void clients_deliver(void);
+void client_send(struct client *client, enum election_op op, uint64_t token);
+void client_act(struct client *client);
+/* `question` has its operation, candidate, conditions and term. The request can be completed until the next delivery. */
+struct election_request *operator_send(struct question question, unsigned process);
+void operator_act(void);
+/* The token of the client that acts as the leader, or 0. Checks that there is only one. */
+uint64_t leading_token(void);
+
+/* checks.c */
+void checks_init(void);
+void check_commit(const struct row *before, const struct message *write);
+void check_failover(void);
+void check_submit(struct exchange *exchange);
+void check_response(const struct exchange *exchange);
+void check_event(struct process *process, const struct election_event *event);
+/* An operator ended this lease, so its leader can overlap with the next one (docs/guarantees.md). */
+bool was_forced_to_end(uint64_t token);
+unsigned name_index(struct str name); /* SIM_NOBODY: none */
+
 /* database.c */
+void database_init(void);
+void database_fini(void);
 struct mono after_delay(struct mono from);
 void process_start(struct process *process);
 void process_restart(struct process *process);
