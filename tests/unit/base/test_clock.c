@@ -11,19 +11,6 @@
 #include "base/clock.h"
 #include "base/random.h"
 
-static void the_systems_clocks_are_those_of_the_kernel(void **state)
-{
-    struct timespec t;
-    struct mono before = clock_mono(&clock_system);
-    clock_gettime(CLOCK_BOOTTIME, &t);
-    struct mono after = clock_mono(&clock_system);
-    int64_t us = t.tv_sec * 1000000 + t.tv_nsec / 1000;
-    assert_true(before.us <= us && us <= after.us);
-    clock_gettime(CLOCK_REALTIME, &t);
-    int64_t apart = clock_wall(&clock_system).us - (t.tv_sec * 1000000 + t.tv_nsec / 1000);
-    assert_true(apart > -60000000 && apart < 60000000);
-}
-
 static void a_fake_clock_moves_only_when_told(void **state)
 {
     struct clock_fake fake;
@@ -107,7 +94,6 @@ static void the_calendar_is_that_of_the_c_library(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_systems_clocks_are_those_of_the_kernel),
         cmocka_unit_test(a_fake_clock_moves_only_when_told),
         cmocka_unit_test(never_absorbs_what_is_added),
         cmocka_unit_test(times_are_compared_and_subtracted),

@@ -23,3 +23,14 @@ foreach name : ['connect', 'read_fairness', 'listener', 'lookup', 'loop', 'memst
     protocol: 'exitcode',
   )
 endforeach
+test(
+  'unit-net-system_sources',
+  executable(
+    'test-net-system_sources',
+    'test_system_sources.c',
+    link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=getrandom'],
+    dependencies: [net_dep, cmocka_dep],
+  ),
+  suite: 'unit',
+  protocol: 'exitcode',
+)

@@ -371,6 +371,30 @@ static void after_a_kill_nothing_has_to_be_waited_for(void **state)
     assert_true(rig_op(rig, OP_CAMPAIGN, "f", "a")->elected);
 }
 
+/* The other tests supply a file in place of the kernel's boot ID. */
+static void the_real_store_records_the_boot_id_of_the_kernel(void **state)
+{
+    struct rig *rig = *state;
+    char why[STORE_WHY_BYTES];
+    char boot_id[64] = "";
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "r");
+    assert_non_null(file);
+    assert_non_null(fgets(boot_id, sizeof boot_id, file));
+    (void)fclose(file);
+    rig_close(rig);
+    struct store_options options = {.lanes = &rig->loop,
+                                    .n_lanes = 1,
+                                    .clock = &rig->clock.clock,
+                                    .max_term_ms = 3600000,
+                                    .own = &(struct embedded_options){.path = rig->directory}};
+    assert_int_equal(store_embedded_ops.open(&rig->store, &options, NULL), EA_OK);
+    assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->elected);
+    copy_of_a_running_store_replaces_it(rig);
+    rig_boot(rig, boot_id);
+    assert_int_equal(rig_open(rig, NULL), EA_OK);
+    assert_int_equal(state_of(rig, why), STORE_UP);
+}
+
 static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(void **state)
 {
     struct rig *rig = *state;
@@ -770,6 +794,7 @@ int main(void)
         HOLDS(elections_are_counted_also_after_a_restart),
         HOLDS(after_a_kill_nothing_has_to_be_waited_for),
         HOLDS(after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over),
+        HOLDS(the_real_store_records_the_boot_id_of_the_kernel),
         HOLDS(after_a_reboot_in_order_nothing_has_to_be_waited_for),
         HOLDS(a_wait_begun_in_power_mode_is_not_forgotten_by_a_restart),
         HOLDS(a_wait_without_a_boot_id_is_not_forgotten_by_a_restart),
