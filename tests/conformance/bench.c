@@ -2,7 +2,7 @@
 #include "bench.h"
 
 #include <ftw.h>
-#include <sched.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -65,6 +65,17 @@ static void move_time(struct bench *bench, int64_t us)
     }
 }
 
+/* Sleeps until a loop has input. The limit covers descriptors that libuv registers only in its next iteration. */
+static void await_input(struct bench *bench)
+{
+    struct pollfd fds[BENCH_LANES_MAX];
+    nfds_t n = bench->row->loops ? bench->lanes : 0;
+    for (nfds_t i = 0; i < n; i++) {
+        fds[i] = (struct pollfd){.fd = uv_backend_fd(loop_uv(bench->loops[i])), .events = POLLIN};
+    }
+    (void)poll(fds, n, 2);
+}
+
 /* Others have to do something first: a thread that writes, or the clock. */
 static void wait_a_little(struct bench *bench)
 {
@@ -74,7 +85,7 @@ static void wait_a_little(struct bench *bench)
             bench->ahead_us += WAIT_US;
         }
     } else if (!step(bench)) {
-        (void)sched_yield();
+        await_input(bench);
     }
 }
 

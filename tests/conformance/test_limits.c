@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "bench.h"
 
-#define MANY            1000
 #define MANY_NOTICED_MS 50
 
 static void names_of_the_greatest_length_work_everywhere(void **state)
@@ -101,18 +100,25 @@ static void names_in_any_script_come_back_byte_for_byte(void **state)
     }
 }
 
-static void a_thousand_elections_are_apart_and_listed_once(void **state)
+/* More than the store handles in one batch or loop iteration. Each election costs a server a round trip. */
+static size_t many_for(const struct bench *b)
+{
+    return b->row->api_server || b->row->database != NULL || b->row->plan != NULL ? 250 : 1000;
+}
+
+static void hundreds_of_elections_are_apart_and_listed_once(void **state)
 {
     struct bench *b = *state;
-    struct election_request *questions = mem_zalloc(MANY * sizeof *questions);
-    struct answer *answers = mem_zalloc(MANY * sizeof *answers);
-    char(*names)[16] = mem_zalloc(MANY * sizeof *names);
-    for (int i = 0; i < MANY; i++) {
-        (void)snprintf(names[i], sizeof names[i], "e%03d", i);
+    size_t many = many_for(b);
+    struct election_request *questions = mem_zalloc(many * sizeof *questions);
+    struct answer *answers = mem_zalloc(many * sizeof *answers);
+    char(*names)[16] = mem_zalloc(many * sizeof *names);
+    for (unsigned i = 0; i < many; i++) {
+        (void)snprintf(names[i], sizeof names[i], "e%03u", i);
         questions[i] = bench_question(b, OP_CAMPAIGN, names[i], names[i]);
         questions[i].term_ms = 60000;
     }
-    bench_ask_many(b, questions, answers, MANY);
+    bench_ask_many(b, questions, answers, many);
     struct election_request page = bench_question(b, OP_LIST, NULL, NULL);
     page.page_size = 77;
     int seen = 0;
@@ -126,31 +132,32 @@ static void a_thousand_elections_are_apart_and_listed_once(void **state)
         more = list.list.more;
         page.after = str_of(names[seen - 1]);
     }
-    assert_int_equal(seen, MANY);
+    assert_int_equal(seen, many);
     mem_free(names);
     mem_free(answers);
     mem_free(questions);
 }
 
-static void a_thousand_tenures_that_end_at_once_are_told_one_by_one(void **state)
+static void hundreds_of_tenures_that_end_at_once_are_told_one_by_one(void **state)
 {
     struct bench *b = *state;
-    struct election_request *questions = mem_zalloc(MANY * sizeof *questions);
-    struct answer *answers = mem_zalloc(MANY * sizeof *answers);
-    char(*names)[16] = mem_zalloc(MANY * sizeof *names);
-    for (int i = 0; i < MANY; i++) {
-        (void)snprintf(names[i], sizeof names[i], "e%03d", i);
+    size_t many = many_for(b);
+    struct election_request *questions = mem_zalloc(many * sizeof *questions);
+    struct answer *answers = mem_zalloc(many * sizeof *answers);
+    char(*names)[16] = mem_zalloc(many * sizeof *names);
+    for (unsigned i = 0; i < many; i++) {
+        (void)snprintf(names[i], sizeof names[i], "e%03u", i);
         questions[i] = bench_question(b, OP_CAMPAIGN, names[i], "A");
         questions[i].term_ms = 60000;
     }
-    bench_ask_many(b, questions, answers, MANY);
-    (void)bench_event(b, MANY);
+    bench_ask_many(b, questions, answers, many);
+    (void)bench_event(b, many);
     bench_advance_ms(b, 60000);
     for (int ms = 0; ms < MANY_NOTICED_MS;
          ms++) { /* a crowd of expiries may be spread, so that it delays nobody */
         bench_advance_ms(b, 1);
     }
-    (void)bench_event(b, 2 * MANY); /* each elected, each expired */
+    (void)bench_event(b, 2 * many); /* each elected, each expired */
     mem_free(names);
     mem_free(answers);
     mem_free(questions);
@@ -182,8 +189,8 @@ struct suite suite_limits(void)
         BENCH_TEST(a_name_and_its_beginning_are_two_elections),
         BENCH_TEST(kind_and_name_do_not_run_into_each_other),
         BENCH_TEST(names_in_any_script_come_back_byte_for_byte),
-        BENCH_TEST(a_thousand_elections_are_apart_and_listed_once),
-        BENCH_TEST(a_thousand_tenures_that_end_at_once_are_told_one_by_one),
+        BENCH_TEST(hundreds_of_elections_are_apart_and_listed_once),
+        BENCH_TEST(hundreds_of_tenures_that_end_at_once_are_told_one_by_one),
         BENCH_TEST(what_comes_after_its_deadline_changes_nothing),
     };
     return (struct suite){tests, ARRAY_LENGTH(tests)};

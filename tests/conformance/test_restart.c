@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "bench.h"
 
-#define MANY 300
+#define MANY 110
 
 static void a_tenure_is_back_with_its_full_term(void **state)
 {

@@ -1,15 +1,14 @@
 foreach name : [
   'application', 'candidacy', 'contest', 'contest_owner', 'contest_race', 'elector', 'health', 'holder', 'options', 'pages',
 ]
-  test(
-    'unit-elector-' + name,
-    executable(
-      'test_elector_' + name,
-      ['test_' + name + '.c'] + (name in ['contest', 'contest_owner'] ? ['scene.c'] : []) + (name == 'health' ? ['../http/dial.c'] : []),
-      dependencies: [elector_dep, memstream_dep, cmocka_dep],
-    ),
-    suite: 'unit',
-    protocol: 'exitcode',
-    timeout: 120,
+  program = executable(
+    'test_elector_' + name,
+    ['test_' + name + '.c'] + (name in ['contest', 'contest_owner'] ? ['scene.c'] : []) + (name == 'health' ? ['../http/dial.c'] : []),
+    dependencies: [elector_dep, memstream_dep, cmocka_dep],
   )
+  test('unit-elector-' + name, program, suite: 'unit', protocol: 'exitcode', timeout: 120)
+  seeds = {'candidacy': '200', 'contest_race': '50'}
+  if name in seeds and get_option('b_sanitize') == 'none'
+    test('unit-elector-' + name + '-long', program, args: [seeds[name]], suite: 'long', timeout: 300)
+  endif
 endforeach

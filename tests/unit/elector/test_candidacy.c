@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -430,9 +431,11 @@ static int run_world(int64_t ms)
     return led;
 }
 
+static uint64_t seeds = 25; /* the first argument overrides it */
+
 static void at_most_one_leads_whatever_is_lost_and_soon_all_agree(void **state)
 {
-    for (uint64_t seed = 1; seed <= 200; seed++) {
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
         memset(&world, 0, sizeof world);
         rng_seed(&world.rng, seed);
         now = (struct mono){1000 * MS};
@@ -457,8 +460,11 @@ static void at_most_one_leads_whatever_is_lost_and_soon_all_agree(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    if (argc > 1) {
+        seeds = strtoull(argv[1], NULL, 10);
+    }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(its_states_make_sense),
         cmocka_unit_test(it_leads_for_what_was_granted_counted_from_before_it_asked),

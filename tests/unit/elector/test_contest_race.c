@@ -17,8 +17,9 @@
 #define ELECTORS 5
 #define STEP_US  INT64_C(5000)
 #define SECOND   INT64_C(1000000)
-#define SEEDS    50
 #define EVENTS   4096
+
+static uint64_t seeds = 6; /* the first argument overrides it */
 
 struct event {
     uint64_t version;
@@ -419,7 +420,7 @@ static void be_gone_for_minutes(enum contest_strategy strategy, uint64_t seed)
 
 static void renewers_stop_and_owners_stay_when_the_api_server_is_gone_for_minutes(void **state)
 {
-    for (uint64_t seed = 1; seed <= 4; seed++) {
+    for (uint64_t seed = 1; seed <= 1 + seeds / 16; seed++) {
         be_gone_for_minutes(CONTEST_RENEW, seed);
         be_gone_for_minutes(CONTEST_OWNER, seed);
     }
@@ -428,10 +429,10 @@ static void renewers_stop_and_owners_stay_when_the_api_server_is_gone_for_minute
 static void race(enum contest_strategy strategy)
 {
     uint64_t won = 0;
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
         run(strategy, seed, &won);
     }
-    assert_true(won > UINT64_C(2) * SEEDS); /* there was something to break */
+    assert_true(won > UINT64_C(2) * seeds); /* there was something to break */
 }
 
 static void at_most_one_renewer_leads_whatever_goes_wrong(void **state)
@@ -444,8 +445,11 @@ static void at_most_one_owner_leads_whatever_goes_wrong(void **state)
     race(CONTEST_OWNER);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
+    if (argc > 1) {
+        seeds = strtoull(argv[1], NULL, 10);
+    }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(at_most_one_renewer_leads_whatever_goes_wrong),
         cmocka_unit_test(at_most_one_owner_leads_whatever_goes_wrong),

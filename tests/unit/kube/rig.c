@@ -8,8 +8,11 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "kube/internal.h"
 
 #define PATIENCE_US INT64_C(20000000)
+#define RIG_LEASES  "/apis/coordination.k8s.io/v1/namespaces/default/leases"
+#define DEADLINE_MS 60000
 
 static void open_client(struct rig *rig, const char *config)
 {
@@ -21,18 +24,31 @@ static void open_client(struct rig *rig, const char *config)
     }
 }
 
+static struct mono read_mono(void *arg)
+{
+    const struct rig *rig = arg;
+    return mono_add_us(clock_mono(&clock_system), rig->skipped_us);
+}
+
+struct mono rig_deadline(const struct rig *rig)
+{
+    return mono_add_ms(clock_mono(&rig->clock), rig->deadline_ms);
+}
+
 void rig_init(struct rig *rig, const char *const *argv)
 {
     struct error error = ERROR_NONE;
     memset(rig, 0, sizeof *rig);
-    rig->deadline_ms = 5000;
+    rig->deadline_ms = DEADLINE_MS;
+    rig->clock = (struct clock){.mono = read_mono, .wall = clock_system.wall, .arg = rig};
     log_set_level(LOG_FATAL);
     (void)snprintf(rig->directory, sizeof rig->directory, "/tmp/election-kube-XXXXXX");
     assert_non_null(mkdtemp(rig->directory));
     (void)snprintf(rig->config, sizeof rig->config, "%s/config", rig->directory);
     kube_server_start(&rig->server, rig->config, argv);
     rig->port = rig->server.port;
-    assert_int_equal(loop_new(&rig->loop, &(struct loop_options){.seed = 1}, &error), EA_OK);
+    assert_int_equal(loop_new(&rig->loop, &(struct loop_options){.clock = &rig->clock, .seed = 1}, &error),
+                     EA_OK);
     open_client(rig, rig->config);
 }
 
@@ -102,6 +118,7 @@ void rig_until(struct rig *rig, const bool *flag)
 
 struct asked {
     struct kube_request request;
+    struct rig *rig;
     struct rig_answer answer;
     bool done;
 };
@@ -120,22 +137,33 @@ static void on_done(struct kube_request *request)
     asked->done = true;
 }
 
+static bool skip_pause_until_done(void *arg)
+{
+    struct asked *asked = arg;
+    if (!asked->done && sm_now(&asked->request.transfer->sm) == KUBE_PAUSING) {
+        int64_t us = mono_sub(loop_next(asked->rig->loop), clock_mono(&asked->rig->clock));
+        asked->rig->skipped_us += us > 0 ? us : 0;
+    }
+    return asked->done;
+}
+
 struct rig_answer rig_ask(struct rig *rig, enum kube_method method, const char *path, const char *body)
 {
     static const char *const whats[] = {"get things", "create things", "update things", "patch things",
                                         "delete things"};
     struct asked asked = {
+        .rig = rig,
         .request = {.method = method,
                     .what = whats[method],
                     .path = str_of(path),
                     .body = str_of(body),
-                    .deadline = mono_add_ms(clock_mono(&clock_system), rig->deadline_ms),
+                    .deadline = rig_deadline(rig),
                     .once = rig->once,
                     .done = on_done},
     };
     kube_send(rig->kube, &asked.request);
     assert_false(asked.done);
-    rig_until(rig, &asked.done);
+    rig_until_true(rig, skip_pause_until_done, &asked);
     return asked.answer;
 }
 
@@ -160,6 +188,8 @@ struct counted {
     struct kube_request request;
     const char *verb;
     const char *resource;
+    size_t from;
+    size_t logged;
     unsigned n;
     bool done;
 };
@@ -169,7 +199,8 @@ static void on_counted(struct kube_request *request)
     struct counted *counted = CONTAINER_OF(request, struct counted, request);
     json_t *all = json_loadb(request->answer.p, request->answer.n, 0, NULL);
     assert_true(json_is_array(all));
-    for (size_t i = 0; i < json_array_size(all); i++) {
+    counted->logged = json_array_size(all);
+    for (size_t i = counted->from; i < counted->logged; i++) {
         const json_t *one = json_array_get(all, i);
         const char *verb = json_string_value(json_object_get(one, "verb"));
         const char *resource = json_string_value(json_object_get(one, "resource"));
@@ -180,20 +211,52 @@ static void on_counted(struct kube_request *request)
     counted->done = true;
 }
 
-unsigned rig_asked(struct rig *rig, const char *verb, const char *resource)
+static struct counted count_requests(struct rig *rig, const char *verb, const char *resource)
 {
     struct counted counted = {
         .request = {.method = KUBE_GET,
                     .what = "get requests",
                     .path = STR("/_control/requests"),
-                    .deadline = mono_add_ms(clock_mono(&clock_system), 5000),
+                    .deadline = rig_deadline(rig),
                     .done = on_counted},
+        .from = rig->earlier_requests,
         .verb = verb,
         .resource = resource,
     };
     kube_send(rig->kube, &counted.request);
     rig_until(rig, &counted.done);
-    return counted.n;
+    return counted;
+}
+
+unsigned rig_asked(struct rig *rig, const char *verb, const char *resource)
+{
+    return count_requests(rig, verb, resource).n;
+}
+
+static int remove_test_file(const char *path, const struct stat *stat, int type, struct FTW *ftw)
+{
+    return ftw->level > 0 && strcmp(path + ftw->base, "config") != 0 ? remove(path) : 0;
+}
+
+int rig_set_up_shared(void **state)
+{
+    struct rig *rig = *state;
+    rig->deadline_ms = DEADLINE_MS;
+    rig->once = false;
+    rig_reopen(rig, NULL);
+    assert_int_equal(nftw(rig->directory, remove_test_file, 8, FTW_DEPTH | FTW_PHYS), 0);
+    rig_order(rig, "{'what': 'heal'}");
+    json_t *list = json_loads(rig_ask(rig, KUBE_GET, RIG_LEASES, NULL).body, 0, NULL);
+    const json_t *items = json_object_get(list, "items");
+    assert_true(json_is_array(items));
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        const json_t *metadata = json_object_get(json_array_get(items, i), "metadata");
+        rig_order(rig, "{'what': 'remove', 'kind': 'Lease', 'name': '%s'}",
+                  json_string_value(json_object_get(metadata, "name")));
+    }
+    json_decref(list);
+    rig->earlier_requests = count_requests(rig, "", "").logged;
+    return 0;
 }
 
 int rig_set_up(void **state)

@@ -20,13 +20,16 @@
 
 struct rig {
     struct loop *loop;
+    struct clock clock; /* the loop's: real time plus `skipped_us`, because libcurl needs time to pass */
+    int64_t skipped_us;
     struct kube *kube;
     char directory[64]; /* holds the kubeconfig, named "config" */
     char config[96];
     unsigned port;
     struct kube_server server;
-    int64_t deadline_ms; /* of what rig_ask() asks */
-    bool once;           /* ... and it is not tried again, so that a failure is told at once */
+    size_t earlier_requests; /* in the server's log, from earlier tests */
+    int64_t deadline_ms;     /* of what rig_ask() asks */
+    bool once;               /* ... and it is not tried again, so that a failure is told at once */
 };
 
 /* argv: further arguments of apiserver.py, ended by NULL; may be NULL. */
@@ -52,7 +55,10 @@ struct rig_answer {
     char body[8192];
 };
 
-/* Sends and waits. */
+/* The deadline for a request that starts now. */
+struct mono rig_deadline(const struct rig *rig);
+
+/* Sends and waits. Pauses before a retry are skipped. */
 struct rig_answer rig_ask(struct rig *rig, enum kube_method method, const char *path, const char *body);
 
 /* An order to the server (tests/kube/README.md), in JSON with ' for ". */
@@ -64,5 +70,9 @@ unsigned rig_asked(struct rig *rig, const char *verb, const char *resource);
 int rig_set_up(void **state);
 int rig_tear_down(void **state);
 #define RIG_TEST(f) cmocka_unit_test_setup_teardown(f, rig_set_up, rig_tear_down)
+
+/* For a group whose tests share one server, which is slow to start. Each test gets a new client, a directory with only the kubeconfig, and a server without faults, Leases or logged requests. */
+int rig_set_up_shared(void **state);
+#define RIG_SHARED_TEST(f) cmocka_unit_test_setup(f, rig_set_up_shared)
 
 #endif

@@ -189,7 +189,7 @@ static void a_slow_plugin_holds_up_nobody_past_the_deadline_and_serves_the_next(
     rig->deadline_ms = 50;
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_TIMEOUT);
     (void)rig_file(rig, "plugin.go", "");
-    rig->deadline_ms = 5000;
+    rig->deadline_ms = 60000;
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
     assert_int_equal(runs(rig), 1);
 }
@@ -213,24 +213,22 @@ static void a_client_may_be_closed_while_its_plugin_runs(void **state)
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
 }
 
-#define WITH_TOKEN(f) cmocka_unit_test_setup_teardown(f, set_up, rig_tear_down)
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_TOKEN(a_wrong_token_is_told),
-        WITH_TOKEN(a_token_file_is_read_again_when_it_changes),
-        WITH_TOKEN(a_plugin_is_asked_once_for_all),
-        WITH_TOKEN(a_refused_credential_is_asked_for_again_once),
-        WITH_TOKEN(a_plugin_is_told_the_cluster_and_its_variables),
-        WITH_TOKEN(a_token_that_has_expired_is_asked_for_again),
-        WITH_TOKEN(a_token_is_used_until_it_expires),
-        WITH_TOKEN(an_answer_that_has_expired_already_is_none),
-        WITH_TOKEN(a_slow_plugin_holds_up_nobody_past_the_deadline_and_serves_the_next),
-        WITH_TOKEN(a_plugin_that_fails_is_quoted),
-        WITH_TOKEN(a_plugin_that_talks_without_end_is_stopped),
-        WITH_TOKEN(a_plugin_that_is_not_there_is_named),
-        WITH_TOKEN(a_client_may_be_closed_while_its_plugin_runs),
+        RIG_SHARED_TEST(a_wrong_token_is_told),
+        RIG_SHARED_TEST(a_token_file_is_read_again_when_it_changes),
+        RIG_SHARED_TEST(a_plugin_is_asked_once_for_all),
+        RIG_SHARED_TEST(a_refused_credential_is_asked_for_again_once),
+        RIG_SHARED_TEST(a_plugin_is_told_the_cluster_and_its_variables),
+        RIG_SHARED_TEST(a_token_that_has_expired_is_asked_for_again),
+        RIG_SHARED_TEST(a_token_is_used_until_it_expires),
+        RIG_SHARED_TEST(an_answer_that_has_expired_already_is_none),
+        RIG_SHARED_TEST(a_slow_plugin_holds_up_nobody_past_the_deadline_and_serves_the_next),
+        RIG_SHARED_TEST(a_plugin_that_fails_is_quoted),
+        RIG_SHARED_TEST(a_plugin_that_talks_without_end_is_stopped),
+        RIG_SHARED_TEST(a_plugin_that_is_not_there_is_named),
+        RIG_SHARED_TEST(a_client_may_be_closed_while_its_plugin_runs),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, set_up, rig_tear_down);
 }

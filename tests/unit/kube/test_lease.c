@@ -26,7 +26,7 @@ static void ask(struct rig *rig, struct lease_call *mine, enum what what, const 
 {
     mine->done = false;
     mine->call.done = on_done;
-    mine->call.deadline = mono_add_ms(clock_mono(&clock_system), 5000);
+    mine->call.deadline = rig_deadline(rig);
     switch (what) {
     case GET:
         kube_lease_get(rig->kube, &mine->call, lease->ns, lease->name);
@@ -351,13 +351,13 @@ int main(void)
         cmocka_unit_test(others_wait_a_second_longer_than_the_holder_counts_on),
         cmocka_unit_test(a_lease_that_is_held_for_ever_says_so_to_those_who_take_none_for_zero),
         cmocka_unit_test(what_others_wrote_stays),
-        RIG_TEST(a_lease_comes_back_as_it_was_written),
-        RIG_TEST(a_write_over_an_unseen_change_is_held),
-        RIG_TEST(a_watch_tells_what_is_and_what_changes),
-        RIG_TEST(a_broken_watch_goes_on_and_misses_nothing),
-        RIG_TEST(a_watch_that_is_too_old_lists_again),
-        RIG_TEST(a_stream_cut_at_any_byte_tells_every_change_in_the_end),
-        RIG_TEST(a_watch_may_be_stopped_in_its_own_callback),
+        RIG_SHARED_TEST(a_lease_comes_back_as_it_was_written),
+        RIG_SHARED_TEST(a_write_over_an_unseen_change_is_held),
+        RIG_SHARED_TEST(a_watch_tells_what_is_and_what_changes),
+        RIG_SHARED_TEST(a_broken_watch_goes_on_and_misses_nothing),
+        RIG_SHARED_TEST(a_watch_that_is_too_old_lists_again),
+        RIG_SHARED_TEST(a_stream_cut_at_any_byte_tells_every_change_in_the_end),
+        RIG_SHARED_TEST(a_watch_may_be_stopped_in_its_own_callback),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, rig_set_up, rig_tear_down);
 }

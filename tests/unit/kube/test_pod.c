@@ -35,7 +35,7 @@ static void a_pod_is_over_when_nothing_in_it_will_ever_run(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct pod_call mine = {.done = false};
         mine.call.done = on_pod;
-        mine.call.deadline = mono_add_ms(clock_mono(&clock_system), 5000);
+        mine.call.deadline = rig_deadline(rig);
         rig_order(rig,
                   "{'what': 'put', 'object': {'kind': 'Pod', 'apiVersion': 'v1', 'metadata': {'name': 'p', "
                   "'namespace': 'default'}, 'spec': {'containers': [{'name': 'a', 'image': 'a'}]%s}, "

@@ -59,15 +59,16 @@ static void retry_after_is_waited_for(void **state)
 {
     struct rig *rig = *state;
     rig_order(rig, "{'what': 'fault', 'resource': 'leases', 'status': 429, 'retry_after': 1, 'times': 1}");
-    struct mono before = clock_mono(&clock_system);
+    struct mono before = clock_mono(&rig->clock);
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
-    assert_true(mono_sub(clock_mono(&clock_system), before) >= 1000000);
+    assert_true(mono_sub(clock_mono(&rig->clock), before) >= 1000000);
 }
 
 static void no_time_for_another_try_ends_with_the_servers_words(void **state)
 {
     struct rig *rig = *state;
     rig_order(rig, "{'what': 'fault', 'resource': 'leases', 'status': 429, 'retry_after': 30}");
+    rig->deadline_ms = 5000;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_EXHAUSTED);
     assert_string_equal(answer.error, "get things: Too many requests, please try again later.");
@@ -89,16 +90,6 @@ static void a_write_whose_answer_is_lost_may_have_been_done(void **state)
     assert_true(answer.err == EA_IO || answer.err == EA_HELD);
     assert_true(answer.maybe_done);
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES "/x", NULL).err, EA_OK);
-}
-
-static void a_server_that_hangs_is_given_up_at_the_deadline(void **state)
-{
-    struct rig *rig = *state;
-    rig_order(rig, "{'what': 'fault', 'resource': 'leases', 'hang': true}");
-    rig->deadline_ms = 1000;
-    struct rig_answer answer = rig_ask(rig, KUBE_POST, LEASES, LEASE);
-    assert_int_equal(answer.err, EA_TIMEOUT);
-    assert_true(answer.maybe_done);
 }
 
 static void a_server_that_is_not_there_is_no_connection(void **state)
@@ -148,6 +139,32 @@ static void on_cancelled(struct kube_request *request)
     ((struct cancelled *)request->user)->done = true;
 }
 
+static bool has_received_a_create(void *rig)
+{
+    return rig_asked(rig, "create", "leases") > 0;
+}
+
+static void a_server_that_hangs_is_given_up_at_the_deadline(void **state)
+{
+    struct rig *rig = *state;
+    struct cancelled c = {.done = false};
+    rig_order(rig, "{'what': 'fault', 'resource': 'leases', 'hang': true}");
+    c.request = (struct kube_request){.method = KUBE_POST,
+                                      .what = "create things",
+                                      .path = STR(LEASES),
+                                      .body = STR(LEASE),
+                                      .deadline = rig_deadline(rig),
+                                      .done = on_cancelled,
+                                      .user = &c};
+    kube_send(rig->kube, &c.request);
+    rig_until_true(rig, has_received_a_create, rig);
+    assert_false(c.done);
+    rig->skipped_us += rig->deadline_ms * 1000;
+    rig_until(rig, &c.done);
+    assert_int_equal(c.request.err, EA_TIMEOUT);
+    assert_true(c.request.maybe_done);
+}
+
 static void a_cancelled_request_is_never_answered(void **state)
 {
     struct rig *rig = *state;
@@ -177,7 +194,7 @@ static void an_answer_that_is_too_large_is_refused(void **state)
                                       .what = "get things",
                                       .path = STR(LEASES),
                                       .answer_bytes_max = 10,
-                                      .deadline = mono_add_ms(clock_mono(&clock_system), 5000),
+                                      .deadline = rig_deadline(rig),
                                       .done = on_cancelled,
                                       .user = &c};
     kube_send(rig->kube, &c.request);
@@ -213,21 +230,21 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_of_states_makes_sense),
-        RIG_TEST(an_object_that_is_created_can_be_read),
-        RIG_TEST(an_error_has_the_servers_own_words),
-        RIG_TEST(what_exists_already_is_held),
-        RIG_TEST(a_busy_server_is_asked_again),
-        RIG_TEST(retry_after_is_waited_for),
-        RIG_TEST(no_time_for_another_try_ends_with_the_servers_words),
-        RIG_TEST(a_lost_connection_is_tried_again_for_a_read),
-        RIG_TEST(a_write_whose_answer_is_lost_may_have_been_done),
-        RIG_TEST(a_write_resent_on_another_idle_connection_may_have_been_applied),
-        RIG_TEST(a_server_that_hangs_is_given_up_at_the_deadline),
-        RIG_TEST(a_server_that_is_not_there_is_no_connection),
-        RIG_TEST(a_name_is_resolved_without_curl),
-        RIG_TEST(a_name_that_does_not_exist_is_told),
-        RIG_TEST(a_cancelled_request_is_never_answered),
-        RIG_TEST(an_answer_that_is_too_large_is_refused),
+        RIG_SHARED_TEST(an_object_that_is_created_can_be_read),
+        RIG_SHARED_TEST(an_error_has_the_servers_own_words),
+        RIG_SHARED_TEST(what_exists_already_is_held),
+        RIG_SHARED_TEST(a_busy_server_is_asked_again),
+        RIG_SHARED_TEST(retry_after_is_waited_for),
+        RIG_SHARED_TEST(no_time_for_another_try_ends_with_the_servers_words),
+        RIG_SHARED_TEST(a_lost_connection_is_tried_again_for_a_read),
+        RIG_SHARED_TEST(a_write_whose_answer_is_lost_may_have_been_done),
+        RIG_SHARED_TEST(a_write_resent_on_another_idle_connection_may_have_been_applied),
+        RIG_SHARED_TEST(a_server_that_hangs_is_given_up_at_the_deadline),
+        RIG_SHARED_TEST(a_server_that_is_not_there_is_no_connection),
+        RIG_SHARED_TEST(a_name_is_resolved_without_curl),
+        RIG_SHARED_TEST(a_name_that_does_not_exist_is_told),
+        RIG_SHARED_TEST(a_cancelled_request_is_never_answered),
+        RIG_SHARED_TEST(an_answer_that_is_too_large_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, rig_set_up, rig_tear_down);
 }

@@ -101,6 +101,17 @@ static void write_pattern(struct end *end, size_t n)
     free(bytes);
 }
 
+/* More than the stream and the kernel can buffer. */
+static void write_too_much(struct fixture *f)
+{
+    bool is_socket = f->kind == KIND_TCP || f->kind == KIND_UNIX || f->kind == KIND_TLS_OVER_TCP;
+    size_t n = is_socket ? 16000000 : 2000000;
+    uint8_t *bytes = calloc(1, n);
+
+    end_write(&f->a, bytes, n);
+    free(bytes);
+}
+
 /* --- bytes --- */
 
 static void what_is_written_arrives_both_ways(void **state)
@@ -174,7 +185,7 @@ static void an_idle_stream_holds_no_chunk(void **state)
 
 /* --- flow --- */
 
-#define BIG ((size_t)4 * 1024 * 1024)
+#define BIG ((size_t)1024 * 1024)
 
 struct producer {
     size_t made;
@@ -365,7 +376,7 @@ static void a_peer_that_takes_nothing_is_cut_off_after_close(void **state)
     write_pattern(&f->a, 10);
     STEP_UNTIL(f->loop, f->b.got.n == 10);
     stream_pause(f->b.stream);
-    write_pattern(&f->a, 16000000);
+    write_too_much(f);
     end_close(&f->a);
     settle(f->loop);
     assert_true(stream_backlog(f->a.stream) > 0);
@@ -433,7 +444,7 @@ static void abort_hurries_a_close(void **state)
     write_pattern(&f->a, 10);
     STEP_UNTIL(f->loop, f->b.got.n == 10);
     stream_pause(f->b.stream);
-    write_pattern(&f->a, 16000000);
+    write_too_much(f);
     end_close(&f->a);
     settle(f->loop);
     assert_int_equal(f->a.closes, 0);

@@ -1,7 +1,7 @@
 #include "embedded_rig.h"
 
 #include <assert.h>
-#include <sched.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -101,8 +101,9 @@ void rig_submit(struct rig *rig, struct election_request request)
 void rig_wait(struct rig *rig)
 {
     while (!rig->answered) {
-        (void)loop_step(rig->loop);
-        (void)sched_yield(); /* the writer's turn */
+        if (!loop_step(rig->loop) && !rig->answered) {
+            (void)poll(&(struct pollfd){.fd = uv_backend_fd(loop_uv(rig->loop)), .events = POLLIN}, 1, 2);
+        }
     }
 }
 

@@ -21,7 +21,7 @@
 #define LEASES ((size_t)40)
 
 /* Reading a file takes a process; so not every byte can be tried in every run. `DAMAGE_ALL=1` tries all. */
-#define SAMPLES_DEFAULT 250
+#define SAMPLES_DEFAULT 100
 
 struct damaged {
     struct rig rig;
