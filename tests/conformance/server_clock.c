@@ -96,7 +96,7 @@ static bool read_us(clockid_t id, int64_t *us)
     switch (id) {
     case CLOCK_REALTIME:
     case CLOCK_REALTIME_COARSE:
-        *us = atomic_load(&shared->wall_us);
+        *us = atomic_load(&shared->wall_us) + (shared->running ? atomic_load(&shared->mono_us) : 0);
         return true;
     case CLOCK_MONOTONIC:
     case CLOCK_MONOTONIC_COARSE:

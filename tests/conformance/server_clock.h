@@ -15,8 +15,9 @@ struct server_clock {
     _Atomic int64_t mono_us;
     _Atomic int64_t wall_us;
     /*
-     * If not 0, the times above are offsets from the kernel's clocks, and there are two more files. FILE.wake is a
-     * FIFO that the test writes to after each change. Each process appends its ID to FILE.pids.
+     * If not 0, mono_us is added to all the kernel's clocks, so that one write moves them together, and wall_us
+     * to the time of day as well. There are then two more files. FILE.wake is a FIFO that the test writes to
+     * after each change. Each process appends its ID to FILE.pids.
      */
     int64_t running;
 };

@@ -6,7 +6,7 @@ import re
 import urllib.error
 import urllib.request
 
-from harness import clock
+from harness.clock import environment as clock_environment
 from harness.ports import free_port
 from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, Program, wait_for
 
@@ -49,7 +49,7 @@ class Agent(Program):
     def environment(self):
         env = {k: v for k, v in os.environ.items() if not k.startswith("EA_")}
         env.update({f"EA_{k}": str(v) for k, v in self.settings.items() if v is not None})
-        return {**env, **clock.environment()}
+        return {**env, **clock_environment()}
 
     def rig(self, seam):
         """From now on the program with this seam (tests/integration/agent_rig.c) runs instead."""
@@ -61,9 +61,12 @@ class Agent(Program):
         """Starts the process without waiting for it to be ready."""
         return self.run(BUILD / self.program, *self.args, *args, cwd=self.directory, env=self.environment())
 
-    def start(self, *args):
+    def start(self, *args, clock=None):
+        """With `clock`, the agent's own waits during startup, such as for an unreachable node, take no real time."""
         self.spawn(*args)
-        wait_for(lambda: self.ready() or self.process.poll() is not None, "the agent to be ready")
+        if clock:
+            clock.watch(self.pid)
+        (clock.wait_for if clock else wait_for)(lambda: self.ready() or self.process.poll() is not None, "the agent to be ready")
         assert self.process.poll() is None, f"the agent ended with {self.process.returncode}:\n" + "\n".join(self.log)
         return self
 

@@ -4,9 +4,11 @@ The time runs at its normal rate, so retries and other short timers need no help
 ones, with tests/conformance/server_clock.c preloaded.
 
 In a test that uses the `clock` fixture, every Agent, Redis server, Sentinel, PostgreSQL server and PgBouncer that starts is on the
-clock. Other C programs need `env={**env, **clock.environment()}`. The test process itself stays on real time.
+clock. Other C programs need `env={**env, **clock.environment()}`. The test process itself stays on real time. All clients of a
+Redis server must be on its clock, or they take an advance for a clock step and start a recovery.
 """
 import array
+import concurrent.futures
 import contextlib
 import ctypes
 import mmap
@@ -17,13 +19,15 @@ import tempfile
 import threading
 import time
 
-from harness.program import BUILD, PATIENCE
+from harness.program import BUILD, wait_for
 
 LIBRARY = BUILD / "tests/conformance/server_clock.so"
 # Shorter than the agent's timeouts and its stall detection, so a request that is in flight during one step does not fail.
 STEP_S = 0.4
 # Programs under constant load are never idle. They get this much real time for each step.
 BUSY_S = 1
+# Most threads of a Redis server have no part in a request, and checking them would double the cost of a step.
+UNWATCHED = (b"bio_", b"jemalloc")
 
 current = None
 
@@ -31,6 +35,11 @@ current = None
 def environment():
     """The variables that put a program on the running test's clock, if it has one."""
     return current.environment() if current else {}
+
+
+def advance_until(condition, what, seconds=60):
+    """For helpers of tests with and without a clock."""
+    return current.wait_for(condition, what, seconds) if current else wait_for(condition, what, seconds)
 
 
 class Shared(ctypes.Structure):
@@ -56,6 +65,8 @@ class Clock:
             path.chmod(0o666 if path.suffix == ".pids" else 0o755)
         self.pids = {os.getpid()}  # for proxies and fake servers that are threads of the test
         self.threads = {}
+        self.unwatched = set()
+        self.moved = threading.Condition()
 
     def close(self):
         self.forget_threads()
@@ -74,7 +85,7 @@ class Clock:
 
     def time(self):
         """The programs' Unix time, in seconds."""
-        return time.time() + self.shared.wall_us / 1e6
+        return time.time() + (self.shared.mono_us + self.shared.wall_us) / 1e6
 
     def watch(self, pid):
         """Each step also waits for this process, such as a fake server, which is not on the clock."""
@@ -83,12 +94,12 @@ class Clock:
     def advance(self, seconds, each=None, step=STEP_S):
         """Lets the time pass as if the test had slept: in steps, each followed by the work that became due and by `each()`."""
         self.find_threads()
-        self.settle()
+        self.settle(1)
         left_us = round(seconds * 1e6)
         while left_us > 0:
             us = min(left_us, round(step * 1e6))
             left_us -= us
-            self.add(us, us)
+            self.add(us)
             if each:
                 each()
                 self.settle()
@@ -99,50 +110,76 @@ class Clock:
 
     def step_wall(self, seconds):
         """Changes only the time of day, in either direction, as NTP or an administrator can."""
-        self.add(0, round(seconds * 1e6))
+        self.shared.wall_us += round(seconds * 1e6)
+        self.add(0)
 
     def wait_for(self, condition, what, seconds=60, step=STEP_S):
         """Advances until the condition holds, and returns its value. After `seconds`, only real time passes until the test fails."""
-        end = self.monotonic() + seconds
-        while self.monotonic() < end:
+        for _ in range(round(seconds / step)):
             if value := condition():
                 return value
             self.advance(step, step=step)
-        while self.monotonic() < end + 2 * PATIENCE:
-            if value := condition():
-                return value
-            time.sleep(0.05)
-        raise AssertionError(f"advanced the clock by {seconds} s for: {what}")
+        return wait_for(condition, f"{what}, after advancing the clock by {seconds} s", 2)
 
-    def add(self, mono_us, wall_us):
-        self.shared.wall_us += wall_us
-        self.shared.mono_us += mono_us
+    def background(self, function, *arguments, **keywords):
+        """Calls a function that blocks, in a thread. Returns its future when it has blocked."""
+        pool = concurrent.futures.ThreadPoolExecutor(1)
+        future = pool.submit(function, *arguments, **keywords)
+        pool.shutdown(wait=False)
+        self.find_threads()
+        self.settle()
+        return future
+
+    def call(self, function, *arguments, **keywords):
+        """Advances until a function that blocks has returned, and returns its result."""
+        future = self.background(function, *arguments, **keywords)
+        self.wait_for(future.done, f"{function.__name__}() to return", 300)
+        return future.result()
+
+    def sleep(self, seconds):
+        """For the test's other threads: returns when this clock is `seconds` later."""
+        end = self.monotonic() + seconds
+        with self.moved:
+            while (left := end - self.monotonic()) > 0:
+                self.moved.wait(left)
+
+    def add(self, us):
+        self.shared.mono_us += us
         os.write(self.wake, b".")
         os.read(self.wake, 1)
+        with self.moved:
+            self.moved.notify_all()
         self.settle()
 
-    def settle(self):
+    def settle(self, passes=2):
         """Waits until all threads sleep. A message on loopback wakes its receiver before the sender can sleep, so none is in flight then.
         One pass can miss a message to a thread that it has already checked."""
         end = time.monotonic() + BUSY_S
-        pause = 0.0001
-        while not (self.is_idle() and self.is_idle()) and time.monotonic() < end:
-            time.sleep(pause)
-            pause = min(pause * 1.5, 0.005)
+        idle_passes = 0
+        while idle_passes < passes and time.monotonic() < end:
+            idle_passes += 1
+            if new := self.new_pids.read():
+                self.pids.update(array.array("i", new))
+                self.find_threads()
+            for thread in self.threads.keys() - {threading.get_native_id()}:
+                pause = 0.0002
+                while self.is_busy(thread) and time.monotonic() < end:
+                    idle_passes = 0
+                    time.sleep(pause)
+                    pause = min(pause * 2, 0.005)
 
-    def is_idle(self):
-        if new := self.new_pids.read():
-            self.pids.update(array.array("i", new))
-            self.find_threads()
-        for thread, stat in list(self.threads.items()):
-            try:
-                text = os.pread(stat, 64, 0)
-            except ProcessLookupError:
-                os.close(self.threads.pop(thread))
-                continue
-            if text[text.rindex(b")") + 2] in b"RD":
-                return False
-        return True
+    def is_busy(self, thread):
+        try:
+            text = os.pread(self.threads[thread], 64, 0)
+        except ProcessLookupError:
+            os.close(self.threads.pop(thread))
+            return False
+        name, _, rest = text.partition(b"(")[2].rpartition(b") ")
+        if name.startswith(UNWATCHED):
+            os.close(self.threads.pop(thread))
+            self.unwatched.add(thread)
+            return False
+        return rest[0] in b"RD"
 
     def find_threads(self):
         for pid in list(self.pids):
@@ -151,7 +188,7 @@ class Clock:
             except (FileNotFoundError, ProcessLookupError):
                 self.pids.remove(pid)
                 continue
-            for thread in set(map(int, threads)) - self.threads.keys() - {threading.get_native_id()}:
+            for thread in set(map(int, threads)) - self.threads.keys() - self.unwatched:
                 with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                     self.threads[thread] = os.open(f"/proc/{pid}/task/{thread}/stat", os.O_RDONLY)
 

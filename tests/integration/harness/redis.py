@@ -102,10 +102,12 @@ class Server:
         return f"redis://127.0.0.1:{self.port}"
 
     def start(self):
+        # Redis counts timer ticks to schedule its periodic work, and a step of the movable clock fires a timer only once.
+        rate = ["--hz", "3"] if clock.current else []
         log = open(self.directory / "log", "ab")
         self.process = subprocess.Popen(
             [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
-             "--daemonize", "no", "--dir", str(self.directory), *self.options],
+             "--daemonize", "no", "--dir", str(self.directory), *rate, *self.options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, env={**os.environ, **clock.environment()})
         log.close()
         wait_for(self.answers, f"redis-server on port {self.port}")

@@ -62,8 +62,8 @@ class Endpoint:
 def synchronize(primary, *replicas):
     """Waits until the replicas have everything that the primary has written so far."""
     mark = str(primary.call("INCR", "synchronized"))
-    wait_for(lambda: all("master_link_status:up" in replica.call("INFO", "replication") and
-                         replica.call("GET", "synchronized") == mark for replica in replicas), "replication", 90)
+    clock.advance_until(lambda: all("master_link_status:up" in replica.call("INFO", "replication") and
+                                    replica.call("GET", "synchronized") == mark for replica in replicas), "replication", 90)
 
 
 class Sentinel(Server):
