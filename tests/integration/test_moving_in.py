@@ -144,7 +144,7 @@ def test_old_and_new_agents_never_make_two_leaders(agents, servers, mode):  # no
 
 
 @pytest.mark.thorough
-def test_redis_clusters_are_shared_too(agents, servers):  # noqa: F811
+def test_redis_clusters_are_shared_too(agents, servers, clock):  # noqa: F811
     """Other agents write no hash tags: a client of the cluster finds the lease where its whole key says."""
     clusters = [make_cluster(servers) for _ in range(3)]
     for i in range(6):
@@ -203,7 +203,7 @@ def test_a_deployment_keeps_its_keys_and_shards(agents, servers, mode):  # noqa:
         assert not any(node.call("KEYS", "ela/lease/default/job*") for node in nodes)
 
 
-def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(agents, servers):  # noqa: F811
+def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(agents, servers, clock):  # noqa: F811
     """Though the other agent is gone one day, and each server loses its memory once."""
     nodes = servers(3)
     older = OlderAgent([[node] for node in nodes])
@@ -216,15 +216,15 @@ def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(age
     older.close()
     for i, node in enumerate(nodes):
         node.kill()
-        wait_for(lambda node=node: says(crowd[1], "the quorum", f":{node.port}"), "the loss to be noticed")
+        clock.wait_for(lambda node=node: says(crowd[1], "the quorum", f":{node.port}"), "the loss to be noticed")
         node.start()
-        wait_for(lambda node=node: all(ready_at_last(agent, node) for agent in crowd), "the empty server to count again")
+        clock.wait_for(lambda node=node: all(ready_at_last(agent, node) for agent in crowd), "the empty server to count again")
         late = agents(f"late-{i}", **on(nodes)).start()
-        wait_for(lambda node=node: ready_at_last(late, node), "the new agent to count it, too")
+        clock.wait_for(lambda node=node: ready_at_last(late, node), "the new agent to count it, too")
         assert campaign(late, f"job-{i}", "new", 30000)[1]["elected"]
-        wait_for(lambda node=node, i=i: node.call("EXISTS", f"ela/fence/default/job-{i}"), "the last server")
+        clock.wait_for(lambda node=node, i=i: node.call("EXISTS", f"ela/fence/default/job-{i}"), "the last server")
         assert [node.call("EXISTS", f"ela/job-{i}") for node in nodes] == [0, 0, 0]
     assert [node.call("HGET", "ela/info/node", "layout") for node in nodes] == ["kind"] * 3
     flat = agents("flat", **on(nodes, REDIS_KEY_LAYOUT="flat")).spawn()
-    wait_for(lambda: says(flat, "the server uses kind"), "the refusal")
+    clock.wait_for(lambda: says(flat, "the server uses kind"), "the refusal")
     assert not flat.ready()

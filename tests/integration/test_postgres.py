@@ -12,9 +12,12 @@ import test_strategies
 import test_wait
 from harness import certificates
 from harness.agent import Agent, wait_for
+from harness.clock import advance_until
 from harness.events import Events
 from harness.postgres import PASSWORD, PgBouncer, Postgres, program
 from test_redis import campaign, extend, leader_of, resign, says, walk_through
+
+pytestmark = pytest.mark.xdist_group("postgres")
 
 LONG = 60000
 
@@ -58,7 +61,7 @@ def pair(url, on):
 
 
 def unavailable(agent, *words):
-    wait_for(lambda: says(agent, "PostgreSQL is unavailable", *words), f"a warning with {words}")
+    advance_until(lambda: says(agent, "PostgreSQL is unavailable", *words), f"a warning with {words}")
     status, answer = campaign(agent, "probe", "a")
     assert status == 412 and "PostgreSQL" in answer["message"] and not agent.ready(), answer
 

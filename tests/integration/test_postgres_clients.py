@@ -7,15 +7,18 @@ import subprocess
 
 import pytest
 
+from harness.clock import environment
 from harness.election import Node
 from harness.postgres import PASSWORD, Postgres
 from harness.program import BUILD, SANITIZER, wait_for
 from test_postgres import on, pair, postgres, prefix, unavailable, url  # noqa: F401
 from test_redis import campaign, leader_of
 
+pytestmark = pytest.mark.xdist_group("postgres clients")
+
 
 def electctl(*arguments, **env):
-    done = subprocess.run([BUILD / "electctl", *arguments], capture_output=True, text=True, timeout=120, env={**os.environ, **env})
+    done = subprocess.run([BUILD / "electctl", *arguments], capture_output=True, text=True, timeout=120, env={**os.environ, **environment(), **env})
     assert not SANITIZER.search(done.stderr) and PASSWORD not in done.stdout + done.stderr, done
     return done
 
@@ -31,10 +34,10 @@ def findings(store, *options):
     return "\n".join(f"{f['grade']}: {f['text']}" for f in json.loads(done.stdout)["findings"] if f["about"] == "postgres")
 
 
-def test_electctl_exits_while_connecting():
+def test_electctl_exits_while_connecting(clock):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         store = f"postgres://app@127.0.0.1:{silent.getsockname()[1]}/app?connect_timeout=600"
-        done = electctl("run", "--store", store, "--wait", "0", "backup", "--", "echo", "ran")
+        done = clock.call(electctl, "run", "--store", store, "--wait", "0", "backup", "--", "echo", "ran")
     assert (done.returncode, done.stdout) == (69, ""), done.stderr
 
 
@@ -56,13 +59,13 @@ def test_once_is_skipped_only_within_its_term(postgres, prefix):  # noqa: F811
 
 
 @pytest.mark.thorough
-@pytest.mark.timed
 @pytest.mark.parametrize("mode, runs_again", [("--once", True), ("--once-per=24h", False)])
-def test_job_waits_for_the_holdoff_after_a_crash(mode, runs_again):
+def test_job_waits_for_the_holdoff_after_a_crash(mode, runs_again, clock):
+    clock.step_wall(86400 + 3600 - clock.time() % 86400)  # the day must not end during the test
     with Postgres() as server:
-        assert job_runs(server.start().url(), mode, "--term", "4s")
+        assert job_runs(server.start().url(), mode, "--term", "30s")
         server.crash()
-        assert job_runs(server.url(), mode, "--term", "4s") == runs_again
+        assert clock.call(job_runs, server.url(), mode, "--term", "30s") == runs_again
 
 
 @pytest.mark.thorough

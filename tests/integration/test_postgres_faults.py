@@ -1,23 +1,19 @@
 """Crashes, failovers and restores of real PostgreSQL servers, with the history checker over competing clients."""
 import concurrent.futures
 import contextlib
-import pathlib
 import signal
-import time
 
 import pytest
 
-from harness import history
-from harness.agent import wait_for
+from harness.rest_calls import campaign, extend, leader_of, resign, says
+from harness.clock import Clock, advance_until
+from harness.contenders import Contenders
 from harness.ports import free_port
 from harness.postgres import PgBouncer, Postgres
-from test_crash import Crowd
 from test_postgres import on, prefix, unavailable  # noqa: F401
-from test_redis import campaign, extend, leader_of, resign, says
-
-pytestmark = pytest.mark.thorough
 
 LONG = 600000
+TERM = 15000
 EPOCHS = "election_agent_store_epoch_changes_total"
 
 
@@ -27,27 +23,23 @@ def primary():
         yield server.start()
 
 
-@contextlib.contextmanager
-def checked(agents, directory):
-    """Clients compete before, during and after the block. A lost commit may end a lease early, but must not cause an overlap."""
-    def wait_for_elections():
-        since = time.clock_gettime(time.CLOCK_BOOTTIME)
-        wait_for(lambda: time.sleep(0.1) or len({o["token"] for o in history.load(crowd.files)
-                                                 if o["sent"] > since and history.grants(o)}) >= 8, "new leaders", 30)
+def settle(clock):
+    """After a minute, an agent no longer uses its initial time limits and assumed term. No limit is below 2 s, so steps can be long."""
+    clock.advance(65, step=0.9)
 
-    with Crowd(agents, directory, 3, term=2000, pause_ms=20) as crowd:
-        wait_for(crowd.began, "the clients to start", 60)
-        wait_for_elections()
+
+@contextlib.contextmanager
+def checked(clock, agents):
+    """Clients compete before, during and after the block, which starts in the steady state. A lost commit may end a lease early, but
+    must not cause an overlap."""
+    settle(clock)
+    with Contenders(clock, agents, TERM) as contenders:
         yield
-        wait_for_elections()
-        operations = crowd.finish()
-    for election in {o["election"] for o in operations}:
-        of_one = [o for o in operations if o["election"] == election]
-        assert history.one_leader(of_one) + history.tokens(of_one) == []
+        contenders.wait_for_leaders()
 
 
 def renews(agent, token):
-    wait_for(lambda: extend(agent, "job", "a", LONG, token=token)[0] != 412, "the store to recover")
+    advance_until(lambda: extend(agent, "job", "a", LONG, token=token)[0] != 412, "the store to recover")
     return extend(agent, "job", "a", LONG, token=token)[1].get("token") == token
 
 
@@ -58,7 +50,7 @@ def assert_holdoff(agents, token, grant_lost=True):
     def epoch(agent):  # each agent that finds the tables missing starts one
         return [event["epoch"] for event in agent.events() if "epoch" in event][-1:]
 
-    wait_for(lambda: all(agent.metric(EPOCHS) and agent.ready() for agent in agents) and epoch(one) == epoch(two) != [], "the new epoch")
+    advance_until(lambda: all(agent.metric(EPOCHS) and agent.ready() for agent in agents) and epoch(one) == epoch(two) != [], "the new epoch")
     assert says(one, "database may have lost commits")
     for status, answer in (campaign(two, "job", "b", LONG), extend(two, "job", "a", LONG, token=token if grant_lost else 0), extend(one, "job", "a", LONG)):
         assert status == 412 and "hold-off" in answer["message"], answer
@@ -69,10 +61,11 @@ def start_pair(make, url):
     return [make(url, LEASE_MAX_TERM="1h", THREADS=threads).start() for threads in (1, 2)]
 
 
-def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, tmp_path):  # noqa: F811
+@pytest.mark.thorough
+def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, clock):  # noqa: F811
     agents = start_pair(on, primary.url())
     token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-    with checked(agents, tmp_path):
+    with checked(clock, agents):
         primary.shut_down()
         unavailable(agents[0], "Connection refused")
         primary.start().sql("VACUUM FULL")
@@ -80,37 +73,40 @@ def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, tmp_path):  # no
     assert [agent.metric(EPOCHS) for agent in agents] == [0, 0]
 
 
-@pytest.mark.parametrize("pooled", [False, True])
-def test_crash(primary, on, tmp_path, pooled):  # noqa: F811
+@pytest.mark.parametrize("pooled", [False, pytest.param(True, marks=pytest.mark.thorough)])
+def test_crash(primary, on, clock, pooled):  # noqa: F811
     with PgBouncer(primary) as pooler:
         agents = start_pair(on, (pooler.start() if pooled else primary).url())
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-        with checked(agents, tmp_path):
+        with checked(clock, agents):
             primary.crash()
             assert_holdoff(agents, token, grant_lost=False)
 
 
-def test_a_long_term_that_is_no_longer_used_does_not_prolong_the_holdoff(primary, on):  # noqa: F811
+@pytest.mark.thorough
+def test_a_long_term_that_is_no_longer_used_does_not_prolong_the_holdoff(primary, on, clock):  # noqa: F811
     agent = on(primary.url(), LEASE_MAX_TERM="1h").start()
     for election, short_leases in (("forgotten", 3), ("recent", 2)):
-        for term in [LONG] + [1000] * short_leases:
+        for term in [LONG] + [TERM] * short_leases:
             assert campaign(agent, election, "a", term)[1]["elected"]
             resign(agent, election, "a")
     primary.crash()
-    wait_for(lambda: agent.metric(EPOCHS) and campaign(agent, "forgotten", "b", 1000)[1].get("elected"), "the hold-off to end", 30)
-    assert "hold-off" in campaign(agent, "recent", "b", 1000)[1]["message"]
+    clock.wait_for(lambda: agent.metric(EPOCHS) and campaign(agent, "forgotten", "b", TERM)[1].get("elected"), "the hold-off to end", 90)
+    assert "hold-off" in campaign(agent, "recent", "b", TERM)[1]["message"]
 
 
-def test_cold_copy_with_an_older_epoch_starts_a_holdoff(primary, on, prefix):  # noqa: F811
+@pytest.mark.thorough
+def test_cold_copy_with_an_older_epoch_starts_a_holdoff(primary, on, prefix, clock):  # noqa: F811
     agent = on(primary.url(), LEASE_MAX_TERM="1h").start()
     # The state that a copy from an hour ago has: a valid epoch whose hold-off is long over, and no lease.
     assert campaign(agent, "job", "a", LONG)[1]["elected"]
     primary.sql(f"""BEGIN; DELETE FROM {prefix}_records;
                     UPDATE {prefix}_epoch SET id = gen_random_uuid(), xact = pg_current_xact_id(), began = now() - interval '1 h'; COMMIT""")
-    wait_for(lambda: agent.metric(EPOCHS), "the new epoch")
+    clock.wait_for(lambda: agent.metric(EPOCHS), "the new epoch")
     assert "hold-off" in campaign(agent, "job", "b", LONG)[1]["message"]
 
 
+@pytest.mark.thorough
 def test_the_lock_delay_follows_a_holdoff_because_a_grant_may_be_lost(primary, on, clock):  # noqa: F811
     agent = on(primary.url()).start()
     assert agent.json("PUT", "/elections/default/job/options", {"lock_delay": 60000})[0] == 200
@@ -121,14 +117,15 @@ def test_the_lock_delay_follows_a_holdoff_because_a_grant_may_be_lost(primary, o
     assert campaign(agent, "job", "b", 15000)[1]["elected"]
 
 
-def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, tmp_path):  # noqa: F811
+@pytest.mark.thorough
+def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, clock):  # noqa: F811
     port = free_port()
     url = primary.url().replace("@", f"@127.0.0.1:{port},")
     agents = start_pair(on, url)
     with Postgres(primary, port=port, primary_conninfo="") as standby:
         standby.start()
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-        with checked(agents, tmp_path):
+        with checked(clock, agents):
             primary.shut_down(signal.SIGQUIT)
             assert standby.sql(f"SELECT key FROM {prefix}_records WHERE key LIKE '%/job'; SELECT pg_promote()") == "t"
             newcomer = on(url, LEASE_MAX_TERM="1h").start()
@@ -136,10 +133,11 @@ def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, tmp_pat
             assert_holdoff(agents, token)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("how", ["restore", "drop"])
-def test_restored_dump_or_dropped_tables(primary, on, prefix, tmp_path, how):  # noqa: F811
+def test_restored_dump_or_dropped_tables(primary, on, prefix, clock, how):  # noqa: F811
     agents = start_pair(on, primary.url())
-    with checked(agents, tmp_path):
+    with checked(clock, agents):
         tables = f"{prefix}_records, {prefix}_epoch"
         script = primary.tool("pg_dump", "--clean", primary.url()) if how == "restore" else f"DROP TABLE {tables};"
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
@@ -147,11 +145,12 @@ def test_restored_dump_or_dropped_tables(primary, on, prefix, tmp_path, how):  #
         assert_holdoff(agents, token)
 
 
-def test_nothing_is_confirmed_without_the_synchronous_standby(primary, on, tmp_path):  # noqa: F811
+@pytest.mark.thorough
+def test_nothing_is_confirmed_without_the_synchronous_standby(primary, on, clock):  # noqa: F811
     waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
     agents = start_pair(on, primary.url())
     token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-    with checked(agents, tmp_path):
+    with checked(clock, agents):
         primary.configure("synchronous_standby_names", "missing")
         for agent in agents:
             unavailable(agent, "statement timeout", "synchronous standby")
@@ -168,16 +167,40 @@ def test_nothing_is_confirmed_without_the_synchronous_standby(primary, on, tmp_p
     assert answer.result()[0] == 412
 
 
-def test_server_clock_steps_do_not_affect_running_agents(on, tmp_path):  # noqa: F811
-    library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None) or pytest.skip("libfaketime is not installed")
-    with Postgres() as server:
-        offset = server.write("offset", "+0")
-        server.start(LD_PRELOAD=str(library), FAKETIME_TIMESTAMP_FILE=str(offset), FAKETIME_NO_CACHE="1", FAKETIME_DONT_FAKE_MONOTONIC="1")
-        agents = start_pair(on, server.url())
+@pytest.mark.thorough
+def test_server_clock_steps_do_not_affect_running_agents(on, clock):  # noqa: F811
+    with contextlib.closing(Clock()) as server_clock, Postgres() as server:
+        agents = start_pair(on, server.start(**server_clock.environment()).url())
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-        with checked(agents, tmp_path):
-            for days in (2, -2, 3):
+        with checked(clock, agents):
+            for days in (2, -4, 5):
                 assert renews(agents[0], token)
-                server.write("next", f"{days:+}d").replace(offset)
-                assert round((float(server.sql("SELECT extract(epoch FROM now())")) - time.time()) / 86400) == days
-                assert wait_for(lambda: campaign(agents[1], "job", "b", LONG)[1].get("leader"), "a response") == "a"
+                server_clock.step_wall(days * 86400)
+                assert abs(float(server.sql("SELECT extract(epoch FROM now())")) - server_clock.time()) < 3600
+                assert clock.wait_for(lambda: campaign(agents[1], "job", "b", LONG)[1].get("leader"), "a response") == "a"
+                clock.advance(2)
+
+
+@pytest.mark.parametrize("loss", ["crash", pytest.param("restore", marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("rival_agent", ["settled", "new"])
+def test_the_holdoff_alone_protects_a_lost_grant(primary, on, prefix, clock, loss, rival_agent):  # noqa: F811
+    """The leader's agent is gone, so nothing restores the lease. The rival's agent has never seen it."""
+    hers, his = on(primary.url()).start(), on(primary.url()).start()
+    settle(clock)
+    dump = primary.tool("pg_dump", "--clean", primary.url()) if loss == "restore" else None
+    his.pause() if rival_agent == "settled" else his.kill()
+    deadline = clock.monotonic() + 29
+    won = campaign(hers, "job", "a", 30000)[1]
+    assert won["elected"]
+    hers.kill()
+    if dump:
+        primary.sql(f"BEGIN;\n{dump}\nCOMMIT;")
+    else:
+        primary.sql(f"DELETE FROM {prefix}_records")  # as if the commit had not reached the disk
+        primary.crash()
+    his.go_on() if rival_agent == "settled" else his.start()
+    clock.wait_for(lambda: "hold-off" in (answer := campaign(his, "job", "b", 30000)[1]).get("message", "") or answer.get("elected"), "a response")
+    assert campaign(his, "job", "b", 30000)[0] == 412
+    token = clock.wait_for(lambda: clock.advance(1.6) or (answer := campaign(his, "job", "b", 30000)[1]).get("elected") and answer["token"], "a successor", 20)
+    assert clock.monotonic() > deadline and int(token) > int(won["token"])
+    assert rival_agent == "new" or says(his, "warning", "database may have lost commits")

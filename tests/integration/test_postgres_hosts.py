@@ -1,14 +1,17 @@
 """The choice of a PostgreSQL server, slow and full servers, and the manual's PgBouncer recipe."""
 import configparser
 import contextlib
+import os
 import pathlib
 import re
 import signal
 
 import pytest
 
+from harness.clock import environment
 from harness.postgres import PASSWORD, PgBouncer, Postgres, program
 from harness.program import BUILD, Program, wait_for
+from harness.replicated import Endpoint
 from test_postgres import on, postgres, prefix  # noqa: F401
 from test_postgres_clients import findings, job_runs
 from test_postgres_faults import LONG, primary  # noqa: F401
@@ -26,7 +29,7 @@ def url_of(*servers):
 @contextlib.contextmanager
 def background(*command):
     process = Program()
-    process.run(*command)
+    process.run(*command, env={**os.environ, **environment()})
     try:
         yield process
     finally:
@@ -50,7 +53,7 @@ def renews(agent, election, token, term=LONG):
 # --- several hosts ---
 
 @pytest.mark.parametrize("other_standby", [False, True], ids=["no standby left", "asynchronous standby left"])
-def test_former_primary_that_cannot_commit_is_left(primary, on, other_standby):  # noqa: F811
+def test_former_primary_that_cannot_commit_is_left(primary, on, other_standby, clock):  # noqa: F811
     """With another standby attached, only a write that times out reveals the former primary."""
     with Postgres(primary, cluster_name="sync") as standby, contextlib.ExitStack() as stack:
         standby.start()
@@ -62,17 +65,17 @@ def test_former_primary_that_cannot_commit_is_left(primary, on, other_standby): 
         token = campaign(agent, "job", "a", LONG)[1]["token"]
         wait_for(lambda: standby.sql("SELECT pg_last_wal_replay_lsn() = pg_last_wal_receive_lsn()") == "t", "replication")
         assert standby.sql("SELECT pg_promote()") == "t"
-        wait_for(lambda: renews(agent, "job", token), "a renewal on the new primary", 60)
+        clock.wait_for(lambda: clock.call(renews, agent, "job", token), "a renewal on the new primary", 60)
         assert says(agent, "connected to PostgreSQL", str(standby.port))
-        assert job_runs(url, "--term", "3s", "--wait", "60s")
+        assert clock.call(job_runs, url, "--term", "15s", "--wait", "120s")
         assert ("second writable primary" if other_standby else "no synchronous standby is connected") in findings(url)
 
 
-def test_promoted_standby_behind_pgbouncer_and_doctor_on_every_host(primary):  # noqa: F811
+def test_promoted_standby_behind_pgbouncer_and_doctor_on_every_host(primary, clock):  # noqa: F811
     with Postgres(primary) as standby, PgBouncer(standby) as pooler:
         standby.start()
         url = url_of(pooler.start(), primary)
-        assert job_runs(url, "--wait", "60s", "--term", "3s")
+        assert clock.call(job_runs, url, "--wait", "60s", "--term", "15s")
         found = findings(url)
         assert f"ok: 127.0.0.1:{pooler.port}: standby" in found and "writable primary" in found and "wrong" not in found
         assert "the same server" in findings(url_of(primary, primary))
@@ -80,36 +83,35 @@ def test_promoted_standby_behind_pgbouncer_and_doctor_on_every_host(primary):  #
         found = findings(url)
         assert f"wrong: 127.0.0.1:{primary.port}: cannot use this host: Connection refused" in found and "no host is a usable primary" in found
         assert standby.sql("SELECT pg_promote()") == "t"
-        assert job_runs(url, "--wait", "60s", "--term", "3s")
+        assert clock.call(job_runs, url, "--wait", "60s", "--term", "15s")
 
 
 # --- slow and full servers ---
 
-@pytest.mark.timed
-def test_slow_login(postgres, prefix):  # noqa: F811
-    store = postgres.url() + "?options=-cpost_auth_delay%3D3"
-    assert job_runs(store, "--redis-prefix", prefix, "--wait", "60s", "--term", "60s")
-    assert job_runs(store, "--redis-prefix", prefix, "--wait", "60s", "--term", "3s", PGCONNECT_TIMEOUT="30")
+def test_slow_login(primary, clock, request):  # noqa: F811
+    slow = Endpoint(primary)
+    request.addfinalizer(slow.stop)
+    slow.hold = lambda data: b"\0database\0" in data and clock.sleep(4)  # the startup message
+    assert clock.call(job_runs, url_of(slow), "--wait", "120s", "--term", "60s")
+    assert clock.call(job_runs, url_of(slow), "--wait", "120s", "--term", "9s", PGCONNECT_TIMEOUT="30")
 
 
-@pytest.mark.timed
-def test_leases_are_renewed_through_a_busy_pool(postgres, on, prefix):  # noqa: F811
+def test_leases_are_renewed_through_a_busy_pool(primary, on, prefix, clock):  # noqa: F811
     """Every transaction waits 3.2 s for the only connection, which exceeds the initial time limits."""
-    with PgBouncer(postgres, default_pool_size=1) as pooler, job(pooler.start().url(), "--redis-prefix", prefix, "--term", "120s") as leader:
+    with PgBouncer(primary, default_pool_size=1) as pooler, job(pooler.start().url(), "--redis-prefix", prefix, "--term", "120s") as leader:
         agent = on(pooler.url(), LEASE_MAX_TERM="1h").start()
         token = campaign(agent, "other", "a", LONG)[1]["token"]
         wait_for(lambda: "started" in leader.output, "the job", 60)
         with background(program("psql"), "-Xq", pooler.url(), *["-c", "SELECT pg_sleep(3.2)"] * 100):
-            wait_for(lambda: postgres.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1", "the load", 60)
-            before = renewed(postgres, prefix)
+            wait_for(lambda: primary.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1", "the load", 60)
+            before = renewed(primary, prefix)
             body = {"leader": "a", "term": LONG, "token": token}
-            wait_for(lambda: agent.ready() and agent.http("PATCH", "/election/other", body, timeout=60)[0] == 200, "the agent to renew", 90)
-            wait_for(lambda: renewed(postgres, prefix) != before, "electctl to renew", 90)
+            clock.wait_for(lambda: agent.ready() and clock.call(agent.http, "PATCH", "/election/other", body, timeout=60)[0] == 200, "the agent to renew", 90)
+            clock.wait_for(lambda: clock.advance(4) or renewed(primary, prefix) != before, "electctl to renew", 10)
             assert leader.running()
 
 
-@pytest.mark.timed
-def test_waiters_leave_connection_slots_to_the_leader_after_a_restart(on, prefix):  # noqa: F811
+def test_waiters_leave_connection_slots_to_the_leader_after_a_restart(on, prefix, clock):  # noqa: F811
     with Postgres(max_connections=10, superuser_reserved_connections=2, log_connections="on") as server, contextlib.ExitStack() as stack:
         def waiters_have_returned():
             connected = server.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND backend_start < now() - interval '1 s'")
@@ -124,15 +126,14 @@ def test_waiters_leave_connection_slots_to_the_leader_after_a_restart(on, prefix
         server.shut_down()
         server.settings["max_connections"] = 5
         server.start()
-        wait_for(waiters_have_returned, "the waiters to reconnect", 25)
+        clock.wait_for(waiters_have_returned, "the waiters to reconnect", 25)
         agent.go_on()
-        wait_for(lambda: renews(agent, "job", token), "a renewal", 15)
+        clock.wait_for(lambda: clock.call(renews, agent, "job", token), "a renewal", 15)
 
 
 # --- PgBouncer ---
 
-@pytest.mark.timed
-def test_pgbouncer_recipe_keeps_leases_through_a_restart(primary, on):  # noqa: F811
+def test_pgbouncer_recipe_keeps_leases_through_a_restart(primary, on, clock):  # noqa: F811
     recipe = configparser.ConfigParser()
     recipe.read_string(re.search(r"```ini\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1])
     with PgBouncer(primary, **recipe["pgbouncer"]) as pooler, job(pooler.start().url()) as leader:
@@ -141,10 +142,10 @@ def test_pgbouncer_recipe_keeps_leases_through_a_restart(primary, on):  # noqa: 
         assert "ok: " + f"127.0.0.1:{pooler.port}: PgBouncer retries a failed login after 1000 ms" in findings(pooler.url())
         token = campaign(agent, "other", "a", 15000)[1]["token"]
         primary.shut_down()
-        wait_for(lambda: says(agent, "server_login_retry"), "PgBouncer to fail a login")
+        clock.wait_for(lambda: says(agent, "server_login_retry"), "PgBouncer to fail a login")
         before = renewed(primary.start())
-        wait_for(lambda: renews(agent, "other", token, 15000), "the agent to renew", 15)
-        wait_for(lambda: renewed(primary) != before, "electctl to renew", 15)
+        clock.wait_for(lambda: clock.call(renews, agent, "other", token, 15000), "the agent to renew", 15)
+        clock.wait_for(lambda: renewed(primary) != before, "electctl to renew", 15)
         assert leader.running() and leader.output.count("started") == 1
 
 
@@ -158,10 +159,9 @@ def test_doctor_reports_the_default_login_retry_of_pgbouncer(postgres, prefix): 
         assert advice not in findings(pooler.url(), "--redis-prefix", prefix)
 
 
-@pytest.mark.timed
-def test_doctor_reports_the_term_that_a_slow_database_needs(postgres, prefix):  # noqa: F811
-    with PgBouncer(postgres, default_pool_size=1) as pooler:
+def test_doctor_reports_the_term_that_a_slow_database_needs(primary, prefix, clock):  # noqa: F811
+    with PgBouncer(primary, default_pool_size=1) as pooler:
         pooler.start().sql("SELECT 1", user="app")
         with background(program("psql"), "-Xq", pooler.url(), *["-c", "SELECT pg_sleep(2)"] * 100):
-            wait_for(lambda: re.search(r"wrong: a query takes \d+ ms, so leaders need a term of at least \d+ s", findings(pooler.url(), "--redis-prefix", prefix)),
+            wait_for(lambda: re.search(r"wrong: a query takes \d+ ms, so leaders need a term of at least \d+ s", clock.call(findings, pooler.url(), "--redis-prefix", prefix)),
                      "the finding", 60)

@@ -11,6 +11,8 @@ from test_postgres_clients import electctl, findings, job_runs
 from test_postgres_urls import fails_with
 from test_redis import campaign, extend, leader_of, resign
 
+pytestmark = pytest.mark.xdist_group("postgres tables")
+
 ONCE = "--once-per", "24h"
 
 

@@ -10,6 +10,8 @@ from test_postgres import on, postgres, prefix  # noqa: F401
 from test_postgres_clients import electctl, job_runs
 from test_redis import leader_of
 
+pytestmark = pytest.mark.xdist_group("postgres urls")
+
 FORMS = {
     "sqlalchemy": "postgresql+psycopg2://app:{password}@127.0.0.1:{port}/app",
     "jdbc": "jdbc:postgresql://127.0.0.1:{port}/app?user=app&password={password}&ssl=false&ApplicationName=a+b&currentSchema=public",

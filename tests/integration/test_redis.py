@@ -1,5 +1,5 @@
 """The agent on real Redis servers: every mode, and every way in which servers go wrong."""
-import random
+import re
 import socket
 import threading
 import time
@@ -7,113 +7,9 @@ import urllib.parse
 
 import pytest
 
-from harness import history
 from harness.agent import SLOW, wait_for
-from harness.program import stopwatch
-from harness.redis import Server
-from test_crash import Crowd
-
-
-@pytest.fixture
-def servers(tmp_path):
-    """Makes servers; those that still run at the end are ended."""
-    made = []
-
-    def make(count=1, *options, start=True):
-        fresh = [Server(tmp_path / f"redis-{len(made) + i}", *options) for i in range(count)]
-        made.extend(fresh)
-        return [server.start() if start else server for server in fresh]
-
-    yield make
-    for server in made:
-        server.stop()
-
-
-def on(nodes, **settings):
-    """Settings of an agent on these nodes: servers, or whole URLs. Short terms, so that recovery can be waited for."""
-    urls = ",".join(node if isinstance(node, str) else node.url for node in nodes)
-    return {"DRIVER": "redis", "REDIS_URLS": urls, "LEASE_MAX_TERM": "60s", "REDIS_OPERATION_TIMEOUT": "1s", **settings}
-
-
-def campaign(agent, election, candidate, term=5000, **more):
-    return agent.json("POST", f"/election/{election}", {"candidate": candidate, "term": term, **more})
-
-
-def extend(agent, election, leader, term=5000, **more):
-    return agent.json("PATCH", f"/election/{election}", {"leader": leader, "term": term, **more})
-
-
-def resign(agent, election, leader, **more):
-    return agent.json("DELETE", f"/election/{election}", {"leader": leader, **more})
-
-
-def leader_of(agent, election):
-    status, answer = agent.json("GET", f"/election/{election}")
-    return answer["leader"] if status == 200 else None
-
-
-def says(agent, *words):
-    """Whether one line of the log has all of these."""
-    return any(all(word in line for word in words) for line in list(agent.log))
-
-
-def ready_at_last(agent, node):
-    lines = [line for line in list(agent.log) if f"127.0.0.1:{node.port}" in line and "node" in line]
-    return bool(lines) and "node is ready" in lines[-1]
-
-
-def all_count(agent, nodes):
-    """Every node is ready. An agent needs a majority alone; of that one may be about to fail."""
-    wait_for(lambda: all(ready_at_last(agent, node) for node in nodes), "every node")
-
-
-def lead_everywhere(agent, nodes, election, candidate, term):
-    """A leader whom every node knows, not only the majority that an answer needs."""
-    all_count(agent, nodes)
-    status, won = campaign(agent, election, candidate, term)
-    assert status == 200 and won["elected"], won
-    wait_for(lambda: all(node.call("GET", f"ela/tenure/default/{election}") for node in nodes), "the node that no answer waited for")
-    return won
-
-
-def walk_through(agent, election="job"):
-    """A life of an election, from the first grant to the last resignation."""
-    assert leader_of(agent, election) is None
-    elapsed = stopwatch()
-    status, won = campaign(agent, election, "a")
-    assert (status, won["elected"], won["leader"]) == (200, True, "a"), won
-    token = int(won["token"])
-    assert token > 0 and 0 < won["expires_in"] <= 5000
-    status, lost = campaign(agent, election, "b")
-    assert status == 200, lost
-    assert (lost["elected"], lost["leader"]) == (False, "a")
-    assert 4000 - elapsed() < lost["expires_in"] <= 5000
-    remaining = agent.json("GET", f"/election/{election}")[1]["expires_in"]
-    assert 4000 - elapsed() < remaining <= 5000
-    assert lost["token"] in (won["token"], "0")  # 0 while the last claim is under way: shown only if a majority has it
-    status, again = campaign(agent, election, "a")
-    assert (status, again["elected"], again["token"]) == (200, True, won["token"])
-    assert leader_of(agent, election) == "a"
-    status, longer = extend(agent, election, "a", 20000)
-    assert (status, longer["token"]) == (200, won["token"]) and longer["expires_in"] > 15000
-    assert extend(agent, election, "b")[0] == 409
-    assert extend(agent, election, "b", token=str(token + 1))[0] == 409  # nobody was ever given that one
-    assert resign(agent, election, "b")[0] == 404
-    status, moved = agent.json("PUT", f"/election/{election}", {"leader": "c", "term": 5000, "from": "a", "token": won["token"]})
-    assert status == 200 and int(moved["token"]) > token
-    assert leader_of(agent, election) == "c"
-    assert extend(agent, election, "a")[0] == 409
-    assert resign(agent, election, "c", token=moved["token"])[0] == 200
-    assert leader_of(agent, election) is None
-    assert extend(agent, election, "c")[0] == 404
-    status, next_one = campaign(agent, election, "b")
-    assert next_one["elected"] and int(next_one["token"]) > int(moved["token"])
-
-
-def names_of(agent, **query):
-    text = "&".join(f"{key}={value}" for key, value in query.items())
-    return agent.json("GET", f"/elections?{text}")[1]
-
+from harness.rest_calls import campaign, extend, leader_of, names_of, resign, says, walk_through
+from harness.redis_setup import ACL, all_count, allow, lead_everywhere, make_cluster, on, ready_at_last, servers  # noqa: F401
 
 # --- every mode ---
 
@@ -156,32 +52,8 @@ def test_sharding_spreads_elections_and_keeps_to_its_order(agents, servers):
     assert not wrong.ready()
 
 
-def make_cluster(servers, count=3, *options, spares=0):
-    """A Redis Cluster of `count` masters; each of the first `spares` of them has a replica. Masters first."""
-    nodes = servers(count + spares, "--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--cluster-replica-validity-factor", "0",
-                    "--repl-diskless-sync-delay", "0", "--cluster-require-full-coverage", "no", *options)
-    share = 16384 // count
-    for i, node in enumerate(nodes[:count]):
-        last = 16383 if i == count - 1 else (i + 1) * share - 1
-        node.call("CLUSTER", "ADDSLOTS", *range(i * share, last + 1))
-        node.call("CLUSTER", "SET-CONFIG-EPOCH", i + 1)
-    for node in nodes[1:]:
-        nodes[0].call("CLUSTER", "MEET", "127.0.0.1", node.port)
-
-    def has_joined(node):
-        """Without full coverage, the state is `ok` before a server has learned the slots of the others."""
-        expected = {"cluster_state:ok", f"cluster_known_nodes:{len(nodes)}", "cluster_slots_assigned:16384"}
-        return expected <= set(node.call("CLUSTER", "INFO").split()) and "handshake" not in node.call("CLUSTER", "NODES")
-
-    wait_for(lambda: all(map(has_joined, nodes)), "the cluster", 30)
-    for master, spare in zip(nodes, nodes[count:]):
-        spare.call("CLUSTER", "REPLICATE", master.call("CLUSTER", "MYID"))
-    wait_for(lambda: all("master_link_status:up" in spare.call("INFO", "replication") for spare in nodes[count:]), "the replicas", 30)
-    return nodes
-
-
 @pytest.mark.thorough
-def test_real_clusters_hold_elections_while_a_slot_moves(agents, servers):
+def test_real_clusters_hold_elections_while_a_slot_moves(agents, servers, clock):
     clusters = [make_cluster(servers) for _ in range(3)]
     agent = agents(**on([cluster[0].url for cluster in clusters], REDIS_MODE="cluster")).start()
     walk_through(agent)
@@ -228,11 +100,11 @@ def same_expiry(node, lease, tenure):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pace", ["at rest", "in a hurry"])
-def test_a_slot_moves_under_a_leader_and_nothing_is_lost(agents, servers, pace):
+def test_a_slot_moves_under_a_leader_and_nothing_is_lost(agents, servers, pace, clock):
     """One cluster alone decides: whatever is lost on the way would be seen."""
     nodes = make_cluster(servers)
-    agent = agents(**on([nodes[0].url], REDIS_MODE="cluster", LEASE_MAX_TERM="3s")).start()
-    _, won = campaign(agent, "e0", "x", 3000)
+    agent = agents(**on([nodes[0].url], REDIS_MODE="cluster")).start()
+    _, won = campaign(agent, "e0", "x", 30000)
     assert won["elected"]
     slot = nodes[0].call("CLUSTER", "KEYSLOT", "ela/{e0}")
     ids = [node.call("CLUSTER", "MYID") for node in nodes]
@@ -243,7 +115,7 @@ def test_a_slot_moves_under_a_leader_and_nothing_is_lost(agents, servers, pace):
 
     def lead():
         while not stop.is_set():
-            answers.append(extend(agent, "e0", "x", 3000))
+            answers.append(extend(agent, "e0", "x", 30000))
 
     leader = threading.Thread(target=lead)
     leader.start()
@@ -268,11 +140,11 @@ def test_a_slot_moves_under_a_leader_and_nothing_is_lost(agents, servers, pace):
         node.call("CLUSTER", "SETSLOT", slot, "NODE", ids[target])
     # The command that meets MOVED is executed by the new owner. If that was the agent's own question, which it asks once a second, an
     # extension must wait as the next campaign does.
-    status, moved = extend(agent, "e0", "x", 3000)
+    status, moved = extend(agent, "e0", "x", 30000)
     assert (status, moved.get("token")) in [(200, won["token"]), (412, None)]
     # Whether that owner has all of the slot's memory can't be seen, and no other node can vouch for it: time must.
-    wait_for(lambda: campaign(agent, "e0", "y", 3000)[1].get("elected"), "the slot to elect again", 15)
-    assert int(campaign(agent, "e0", "y", 3000)[1]["token"]) > int(won["token"])
+    clock.wait_for(lambda: campaign(agent, "e0", "y", 30000)[1].get("elected"), "the slot to elect again", 120)
+    assert int(campaign(agent, "e0", "y", 30000)[1]["token"]) > int(won["token"])
 
 
 def test_the_mode_must_be_that_of_the_servers(agents, servers):
@@ -309,12 +181,13 @@ def test_names_pages_and_histories(agents, servers):
 # --- news of others ---
 
 def changes(agent):
-    words = ("elected", "resigned", "handed_over", "expired")
-    return {word: int(agent.metric("election_agent_leader_changes_total", kind="default", reason=word) or 0) for word in words}
+    page = agent.http("GET", "/metrics")[2]
+    counts = dict(re.findall(r'^election_agent_leader_changes_total{kind="default",reason="(\w+)"} (\d+)$', page, re.M))
+    return {word: int(counts.get(word, 0)) for word in ("elected", "resigned", "handed_over", "expired")}
 
 
 @pytest.mark.parametrize("mode", ["single", "sharding", "cluster"])
-def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, servers, mode):
+def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, servers, mode, clock):
     if mode == "cluster":
         nodes = [make_cluster(servers)[0].url]
     elif mode == "sharding":
@@ -334,18 +207,20 @@ def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, serve
     wait_for(lambda: changes(observer)["elected"] == changes(observer)["resigned"], "the last of the first news")
     before = changes(observer)
     for i in range(5):
-        _, won = campaign(doer, f"e{i}", "a", 2000)
+        _, won = campaign(doer, f"e{i}", "a", 30000)
         assert won["elected"]
-        status, _ = doer.json("PUT", f"/election/e{i}", {"leader": "b", "term": 2000, "from": "a", "token": won["token"]})
+        status, _ = doer.json("PUT", f"/election/e{i}", {"leader": "b", "term": 30000, "from": "a", "token": won["token"]})
         assert status == 200
     assert resign(doer, "e0", "b")[0] == 200
-    assert extend(doer, "e1", "b", 2500)[0] == 200
+    assert extend(doer, "e1", "b", 35000)[0] == 200
 
     def news():
         after = changes(observer)
         return {word: after[word] - before[word] for word in after}
 
-    wait_for(lambda: news() == {"elected": 5, "handed_over": 5, "resigned": 1, "expired": 4}, "the news", 10)
+    wait_for(lambda: news() == {"elected": 5, "handed_over": 5, "resigned": 1, "expired": 0}, "the changes")
+    clock.advance(35)
+    clock.wait_for(lambda: news() == {"elected": 5, "handed_over": 5, "resigned": 1, "expired": 4}, "the expiries")
 
 
 # --- servers that go wrong ---
@@ -370,11 +245,11 @@ def test_one_dead_node_of_three_is_not_noticed_two_are(agents, servers):
     assert leader_of(agent, "job") in (None, "a")
 
 
-def test_claims_made_again_and_undos_that_wait_are_counted(agents, servers):
+def test_claims_made_again_and_undos_that_wait_are_counted(agents, servers, clock):
     nodes = servers(3)
     agent = agents(**on(nodes)).start()
     assert agent.metric("election_agent_claim_retries_total") == 0
-    won = lead_everywhere(agent, nodes, "job", "a", 5000)
+    won = lead_everywhere(agent, nodes, "job", "a", 60000)
     ahead = int(won["token"]) + 20_000_000
     for node in nodes:  # as an agent leaves it whose clock is ahead
         node.call("SET", "ela/fence/default/job", str(ahead))
@@ -384,7 +259,7 @@ def test_claims_made_again_and_undos_that_wait_are_counted(agents, servers):
     assert agent.metric("election_agent_undo_pending") == 0
     for node in nodes[1:]:
         node.pause()
-    assert campaign(agent, "other", "a")[0] == 412
+    assert clock.call(campaign, agent, "other", "a")[0] == 412
     wait_for(lambda: agent.metric("election_agent_undo_pending") == 1, "the undo to wait for nodes that do not answer")
     for node in nodes[1:]:
         node.go_on()
@@ -409,7 +284,7 @@ def test_an_empty_node_comes_back_after_the_longest_term(agents, servers, clock)
     assert status == 200, still
 
 
-def test_a_paused_node_is_dropped_and_comes_back(agents, servers):
+def test_a_paused_node_is_dropped_and_comes_back(agents, servers, clock):
     nodes = servers(3)
     agent = agents(**on(nodes)).start()
     all_count(agent, nodes)
@@ -417,9 +292,9 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers):
     for i in range(10):
         status, won = campaign(agent, f"e{i}", "a")
         assert (status, won["elected"]) == (200, True)
-    wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
+    clock.wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
     nodes[2].go_on()
-    wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
+    clock.wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
     clients = nodes[2].call("CLIENT", "LIST").count("name=election-agent")
     assert clients <= 2, "the old connection was killed"
 
@@ -460,18 +335,6 @@ def test_a_password_is_used_and_a_wrong_one_is_named_but_never_shown(agents, ser
     assert not says(wrong, "falsehood") and not says(agent, "ret@") and not says(agent, "sec/ret")
 
 
-ACL = ("+hello +auth +select +info +ping +client|kill +client|setname +script|load +evalsha +eval +get +set +mget +del +pttl "
-       "+pexpiretime +pexpire +pexpireat +persist +time +hget +hmget +hset +hgetall +zadd +zrevrange +zrevrangebyscore "
-       "+zremrangebyscore +zremrangebyrank +scan +publish +subscribe").split()
-
-
-def allow(node, *more, prefix="ela"):
-    """The user ela, with the rights that docs/stores/redis.md lists, and no more; of a command that is not there (before 7.0) there are none."""
-    rights = [right for right in ACL if right != "+pexpiretime" or node.knows("pexpiretime")]
-    node.call("ACL", "SETUSER", "ela", "on", ">pw", "resetkeys", f"~{prefix}/*", "resetchannels", f"&{prefix}/events", "-@all", *rights,
-              *(right for right in more if right != "-pexpiretime" or node.knows("pexpiretime")))
-
-
 def test_the_documented_rights_are_enough_and_a_missing_one_is_named(agents, servers):
     nodes = servers(3)
     for node in nodes:
@@ -503,7 +366,7 @@ def test_a_server_that_kept_its_rights_of_before_7_is_spoken_to_by_scripts(agent
 
 
 @pytest.mark.parametrize("right", ["eval", "time", "hset"])
-def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node_and_cure(agents, servers, right):
+def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node_and_cure(agents, servers, right, clock):
     """What is asked about a node itself is refused: directly, or what a script runs."""
     [node] = servers(1)
     allow(node, f"-{right}")
@@ -514,7 +377,7 @@ def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node
     assert status != 200 and f"127.0.0.1:{node.port}" in why and "lists the required permissions" in why, why
     assert not says(agent, "node is ready"), "who upgrades servers waits for that word"
     node.call("ACL", "SETUSER", "ela", f"+{right}")
-    wait_for(agent.ready, "the agent to be ready")
+    clock.wait_for(agent.ready, "the agent to be ready")
     wait_for(lambda: ready_at_last(agent, node), "the log to say so")
     walk_through(agent)
 
@@ -531,29 +394,29 @@ def test_a_full_server_fails_and_says_what_cures_it(agents, servers):
     assert campaign(agent, "job", "a")[1]["elected"]
 
 
-def test_a_replica_and_one_that_evicts_do_not_count(agents, servers):
+def test_a_replica_and_one_that_evicts_do_not_count(agents, servers, clock):
     nodes = servers(3)
     [master] = servers(1)
     nodes[0].call("REPLICAOF", "127.0.0.1", master.port)
     nodes[1].call("CONFIG", "SET", "maxmemory", "100mb")
     nodes[1].call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     agent = agents(**on(nodes)).spawn()
-    wait_for(lambda: says(agent, str(nodes[0].port), "down", "replica"), "the replica to be named")
-    wait_for(lambda: says(agent, str(nodes[1].port), "unfit", "evict"), "the eviction to be named")
+    clock.wait_for(lambda: says(agent, str(nodes[0].port), "down", "replica"), "the replica to be named")
+    clock.wait_for(lambda: says(agent, str(nodes[1].port), "unfit", "evict"), "the eviction to be named")
     assert not agent.ready()
 
 
-def test_one_server_under_two_names_is_one_node(agents, servers):
+def test_one_server_under_two_names_is_one_node(agents, servers, clock):
     nodes = servers(2)
-    agent = agents(**on([nodes[0], f"redis://localhost:{nodes[0].port}", nodes[1]])).start()
-    wait_for(lambda: says(agent, "is the same server as", "duplicate node"), "the complaint")
+    agent = agents(**on([nodes[0], f"redis://localhost:{nodes[0].port}", nodes[1]])).start(clock=clock)
+    clock.wait_for(lambda: says(agent, "is the same server as", "duplicate node"), "the complaint")
     walk_through(agent)
     nodes[1].kill()
-    wait_for(lambda: not agent.ready(), "readiness to go: the server that is left is no majority")
-    assert campaign(agent, "next", "a")[0] == 412
+    clock.wait_for(lambda: not agent.ready(), "readiness to go: the server that is left is no majority")
+    assert clock.call(campaign, agent, "next", "a")[0] == 412
 
 
-def test_what_is_no_redis_is_named(agents, servers):
+def test_what_is_no_redis_is_named(agents, servers, clock):
     listener = socket.create_server(("127.0.0.1", 0))
 
     def serve():
@@ -566,20 +429,10 @@ def test_what_is_no_redis_is_named(agents, servers):
             connection.close()
 
     threading.Thread(target=serve, daemon=True).start()
-    agent = agents(**on([f"redis://127.0.0.1:{listener.getsockname()[1]}", *servers(2)])).start()
-    wait_for(lambda: says(agent, "protocol error"), "the complaint")
+    agent = agents(**on([f"redis://127.0.0.1:{listener.getsockname()[1]}", *servers(2)])).start(clock=clock)
+    clock.wait_for(lambda: says(agent, "protocol error"), "the complaint")
     walk_through(agent)
     listener.close()
-
-
-def test_a_flushed_script_cache_costs_one_answer_at_most(agents, servers):
-    nodes = servers(3)
-    agent = agents(**on(nodes)).start()
-    campaign(agent, "job", "a", 50000)
-    for node in nodes:
-        node.call("SCRIPT", "FLUSH")
-    statuses = [extend(agent, "job", "a", 50000)[0] for _ in range(5)]
-    assert statuses[1:] == [200] * 4, statuses
 
 
 @pytest.mark.parametrize("urls, words", [
@@ -622,53 +475,24 @@ def test_a_foreign_agent_and_we_respect_each_other_in_layout_kind(agents, server
     assert [row["name"] for row in names_of(agent)["leaders"]] == ["ours"]
 
 
-# --- all promises, under faults ---
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("threads", [1, 2])
-def test_every_promise_holds_for_two_agents_while_nodes_fail(agents, servers, tmp_path, threads):
-    nodes = servers(3)
-    settings = on(nodes, LEASE_MAX_TERM="2s", THREADS=threads)
-    two = [agents("one", **settings).start(), agents("two", **settings).start()]
-    chance = random.Random(threads)
-    with Crowd(two, tmp_path, 6, term=1500) as crowd:
-        wait_for(crowd.began, "the first operations")
-        for fault in range(4):
-            # The moment of a fault is chance on purpose: the judge decides, whatever it hits.
-            node = nodes[fault % 3]
-            if fault % 2 == 0:
-                node.kill()
-                time.sleep(0.2 + chance.random() / 2)
-                node.start()
-                # A node with an empty memory belongs to the minority that may fail until it is taken back.
-                wait_for(lambda: all(ready_at_last(agent, node) for agent in two), "the empty node to be taken back", 20)
-            else:
-                node.pause()
-                time.sleep(0.5 + chance.random())
-                node.go_on()
-        wait_for(crowd.competed, "the crowd to compete", 30)
-        operations = crowd.finish()
-    assert history.judge(operations, bound=2.5 * SLOW) == []
-
-
 # --- a server is replaced ---
 
-def test_a_server_is_replaced_by_another_one_while_its_elections_go_on(agents, servers):
+def test_a_server_is_replaced_by_another_one_while_its_elections_go_on(agents, servers, clock):
     """As docs/stores/redis.md describes it: the old server first, then agent by agent."""
     old, spare = servers(3), servers(1)[0]
     fresh = [old[0], old[1], spare]
-    running = {name: agents(name, **on(old, LEASE_MAX_TERM="2s")).start() for name in ("one", "two")}
-    won = lead_everywhere(running["one"], old, "job", "a", 2000)
+    running = {name: agents(name, **on(old)).start() for name in ("one", "two")}
+    won = lead_everywhere(running["one"], old, "job", "a", 30000)
 
     def still_led(agent):
-        status, answer = extend(agent, "job", "a", 2000, token=won["token"])
+        status, answer = extend(agent, "job", "a", 30000, token=won["token"])
         assert status == 200, answer
 
     old[2].kill()
     for name in ("one", "two"):
         running[name].stop()
         still_led(running["two" if name == "one" else "one"])
-        running[name] = agents(f"{name}-again", **on(fresh, LEASE_MAX_TERM="2s")).start()
+        running[name] = agents(f"{name}-again", **on(fresh)).start()
         still_led(running[name])
 
     def all_up():
@@ -676,21 +500,22 @@ def test_a_server_is_replaced_by_another_one_while_its_elections_go_on(agents, s
         return all(agent.metric("election_agent_store_node_state", node=f"127.0.0.1:{node.port}", state="up") == 1
                    for agent in running.values() for node in fresh)
 
-    wait_for(all_up, "the new server to count", 20)
+    clock.wait_for(all_up, "the new server to count", 120)
     still_led(running["two"])
     old[0].kill()
     still_led(running["one"])
-    assert campaign(running["two"], "next", "b", 2000)[1]["elected"]
+    assert campaign(running["two"], "next", "b", 30000)[1]["elected"]
 
 
-def test_an_operation_may_take_as_long_as_is_set(agents, servers):
+def test_an_operation_may_take_as_long_as_is_set(agents, servers, clock):
     [node] = servers(1)
-    agent = agents(**on([node], REDIS_OPERATION_TIMEOUT="4s")).start()
+    agent = agents(**on([node], REDIS_OPERATION_TIMEOUT="20s")).start()
     node.pause()
-    began = time.monotonic()
-    threading.Timer(3.2, node.go_on).start()
-    assert campaign(agent, "job", "a", 20000)[1]["elected"]
-    assert time.monotonic() - began > 3
+    response = clock.background(campaign, agent, "job", "a", 60000)
+    clock.advance(6)
+    assert not response.done()
+    node.go_on()
+    assert response.result()[1]["elected"]
 
 
 # --- lists ---
@@ -707,7 +532,7 @@ def listed(agent):
 
 
 @pytest.mark.parametrize("mode", ["single", "cluster"])
-def test_a_list_has_what_any_agent_granted_before_it_was_asked_for(agents, servers, mode):
+def test_a_list_has_what_any_agent_granted_before_it_was_asked_for(agents, servers, mode, clock):
     nodes = servers(3) if mode == "single" else make_cluster(servers)[:1]
     here, there = (agents(name, **on(nodes, REDIS_MODE=mode)).start() for name in ("here", "there"))
     names = []

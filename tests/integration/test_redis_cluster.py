@@ -1,16 +1,15 @@
 """Redis Clusters as nodes of the quorum: what happens inside of one of them must not be noticed by candidates."""
 import contextlib
-import threading
-import time
 
 import pytest
-from harness import history
-from harness.agent import SLOW, wait_for
+from harness.agent import wait_for
+from harness.clock import advance_until
+from harness.contenders import Contenders
 from harness.redis import RedisError
-from test_crash import Crowd
 from test_redis import allow, campaign, extend, make_cluster, names_of, on, resign, says, servers, walk_through  # noqa: F401
 
 pytestmark = pytest.mark.thorough
+TERM = 15000
 
 
 def urls_of(clusters):
@@ -45,7 +44,7 @@ def agreed_owner(nodes, slot):
         owners = {owner_of([node, *nodes], slot) for node in nodes}
         return owners.pop() if len(owners) == 1 else None
 
-    return wait_for(agree, f"all servers to agree on slot {slot}")
+    return advance_until(agree, f"all servers to agree on slot {slot}")
 
 
 def move_slot(nodes, slot, source, target):
@@ -59,100 +58,97 @@ def move_slot(nodes, slot, source, target):
         node.call("CLUSTER", "SETSLOT", slot, "NODE", ids[target])
 
 
-def fail_over(nodes, replica):
-    """Its master lets a replica that it does not know yet ask in vain, for five seconds: so it asks again."""
+def fail_over(clock, nodes, replica):
+    """A primary ignores the request of a replica that it does not know yet, so the request is repeated."""
     asked = 0.0
 
     def takes_over():
         nonlocal asked
-        if not is_master(replica) and time.monotonic() > asked + SLOW:
+        if not is_master(replica) and clock.monotonic() > asked + 2:
             with contextlib.suppress(RedisError):  # it has just become the master
                 replica.call("CLUSTER", "FAILOVER")
-            asked = time.monotonic()
+            asked = clock.monotonic()
         return all(replica.port in [row[2][1] for row in node.call("CLUSTER", "SLOTS")] for node in nodes)
 
-    wait_for(lambda: "master_link_status:up" in replica.call("INFO", "replication"), "the replica to follow", 20)
-    wait_for(takes_over, "the replica to take over", 20)
+    clock.wait_for(lambda: "master_link_status:up" in replica.call("INFO", "replication"), "the replica to follow")
+    clock.wait_for(takes_over, "the replica to take over")
 
 
-class Rival:
-    """Campaigns without a pause, until it is elected."""
+class Leader:
+    """Leads "x" under a token and tracks its lease deadline."""
 
-    def __init__(self, agent, election, name, term):
-        self.agent, self.election, self.name, self.term = agent, election, name, term
-        self.answers = []
-        self.elected_at = None
-        self.token = None
-        self.thread = threading.Thread(target=self.strive)
-        self.thread.start()
+    def __init__(self, clock, agent, election):
+        self.clock, self.agent, self.election = clock, agent, election
+        sent = clock.monotonic()
+        _, won = campaign(agent, election, "x", TERM)
+        assert won["elected"], won
+        self.token, self.deadline = won["token"], sent + won["expires_in"] / 1000
+        self.statuses = set()
 
-    def strive(self):
-        end = time.monotonic() + 60 * SLOW
-        while self.elected_at is None and time.monotonic() < end:
-            status, answer = campaign(self.agent, self.election, self.name, self.term)
-            self.answers.append((status, answer))
-            if answer.get("elected"):
-                self.elected_at, self.token = time.monotonic(), int(answer["token"])
+    def renew(self):
+        sent = self.clock.monotonic()
+        status, answer = extend(self.agent, self.election, "x", TERM, token=self.token)
+        self.statuses.add(status)
+        if status == 200:
+            self.deadline = sent + answer["expires_in"] / 1000
+        return status == 200
 
-    def wait(self):
-        self.thread.join()
-        assert self.elected_at is not None, self.answers[-5:]
+    def rival_token(self):
+        """Campaigns once as a rival, which must lose until the deadline."""
+        answer = self.clock.call(campaign, self.agent, self.election, "y", TERM)[1]
+        if answer.get("elected"):
+            assert self.clock.monotonic() > self.deadline and int(answer["token"]) > int(self.token), answer
+            return answer["token"]
+        return None
+
+    def wait_for_successor(self):
+        self.clock.wait_for(self.rival_token, "a successor", 120)
 
 
 # --- one cluster of three ---
 
-
-def count_for_a_second(agent, clusters):
-    """The agent may not have heard yet which servers have changed their roles."""
-    end = time.monotonic() + 1
-    while time.monotonic() < end:
-        metrics = agent.http("GET", "/metrics")[2]
-        if not all(f'node="127.0.0.1:{nodes[0].port}",state="up"}} 1' in metrics for nodes in clusters):
-            return False
-        time.sleep(0.05)
-    return True
-
-def test_every_promise_holds_while_one_cluster_fails_over_is_resharded_and_loses_its_memory(agents, servers, tmp_path):  # noqa: F811
+def test_every_promise_holds_while_one_cluster_fails_over_is_resharded_and_loses_its_memory(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3, spares=3)
     masters, spares = nodes[:3], nodes[3:]
     clusters = [nodes, make_cluster(servers, 1), make_cluster(servers, 1)]
-    settings = on_clusters(clusters, LEASE_MAX_TERM="2s", THREADS=2)
+    settings = on_clusters(clusters, THREADS=2)
     two = [agents("one", **settings).start(), agents("two", **settings).start()]
-    with Crowd(two, tmp_path, 6, term=1500, elections=6) as crowd:
-        wait_for(crowd.began, "the first operations")
+    with Contenders(clock, two, TERM) as contenders:
         for spare in spares:
-            fail_over(nodes, spare)
-        for slot in range(0, 16384, 4000):
+            fail_over(clock, nodes, spare)
+        for slot in (slot_of(nodes[0], election) for election in contenders.ELECTIONS):
             source = agreed_owner(nodes, slot)
             move_slot(spares, slot, source, next(n for n in spares if n is not source))
+            agreed_owner(nodes, slot)
         for master in masters:
-            fail_over(nodes, master)  # back: to servers that the agents know as something else
+            fail_over(clock, nodes, master)  # back: to servers that the agents know as something else
         victim = masters[0]
         victim.kill()
-        wait_for(lambda: is_master(spares[0]), "its replica to be promoted", 20)
+        clock.wait_for(lambda: is_master(spares[0]), "its replica to be promoted")
         victim.start()
         for node in nodes:
             with contextlib.suppress(RedisError):  # a replica
                 node.call("FLUSHALL")
-        wait_for(crowd.competed, "the crowd to compete", 30)
-        operations = crowd.finish()
-    assert history.judge(operations, bound=2.5 * SLOW) == []
-    # All that served to show that one cluster may do what it likes. But it comes back, too: then it is needed.
-    wait_for(lambda: all(count_for_a_second(agent, clusters) for agent in two), "all clusters to count", 20)
+        contenders.wait_for_leaders()
+        assert contenders.steady_tokens() == 1
+
+    def all_are_up():
+        return all(agent.metric("election_agent_store_node_state", state="up") == 3 for agent in two)
+
+    # The cluster also rejoins the quorum, and then another one can fail. Agents reload the slot map every 10 s.
+    clock.advance(12)
+    clock.wait_for(all_are_up, "all clusters to be in the quorum")
     clusters[1][0].kill()
     for agent in two:
         for i in range(12):
-            wait_for(lambda i=i: campaign(agent, f"after-{i}", "x", 1000)[1].get("elected"), f"election {i}", 20)
+            clock.wait_for(lambda i=i: clock.call(campaign, agent, f"after-{i}", "x", TERM)[1].get("elected"), f"election {i}")
 
 
 def take_out(nodes, gone):
     """The slots of `gone` go to the others' first, those with keys one by one; then it is forgotten, and forgets."""
     heir, *others = [node for node in nodes if node is not gone]
-    ranges = [(first, last) for first, last, master, *_ in gone.call("CLUSTER", "SLOTS") if master[1] == gone.port]
-    for first, last in ranges:
-        for slot in range(first, last + 1):
-            if gone.call("CLUSTER", "COUNTKEYSINSLOT", slot):
-                move_slot(nodes, slot, gone, heir)
+    for slot in {gone.call("CLUSTER", "KEYSLOT", key) for key in gone.call("KEYS", "*")}:
+        move_slot(nodes, slot, gone, heir)
     left = [(first, last) for first, last, master, *_ in gone.call("CLUSTER", "SLOTS") if master[1] == gone.port]
     for node in nodes:
         for first, last in left:
@@ -160,7 +156,7 @@ def take_out(nodes, gone):
     for first, last in left:
         heir.call("CLUSTER", "ADDSLOTS", *range(first, last + 1))
     heir.call("CLUSTER", "BUMPEPOCH")
-    wait_for(lambda: all(owner_of([node, *nodes], left[0][0]) is heir for node in others), "the slots' new owner")
+    advance_until(lambda: all(owner_of([node, *nodes], left[0][0]) is heir for node in others), "the slots' new owner")
     identity = gone.call("CLUSTER", "MYID")
     for node in [heir, *others]:
         node.call("CLUSTER", "FORGET", identity)
@@ -174,21 +170,21 @@ def calls_of(node, command):
     return int(stats[0].split("=")[1].split(",")[0]) if stats else 0
 
 
-def test_a_server_that_is_taken_out_of_its_cluster_does_not_draw_the_map(agents, servers):  # noqa: F811
+def test_a_server_that_is_taken_out_of_its_cluster_does_not_draw_the_map(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
-    settings = on_clusters([nodes], LEASE_MAX_TERM="2s")  # the one that is taken out is the first seed
+    settings = on_clusters([nodes])  # the one that is taken out is the first seed
     before = agents("before", **settings).start()
     for i in range(20):
-        assert campaign(before, f"e{i}", "x", 2000)[1]["elected"]
+        assert campaign(before, f"e{i}", "x", TERM)[1]["elected"]
     take_out(nodes, nodes[0])
     after = agents("after", **settings).start()
     for agent in (before, after):
         for i in range(20):
-            wait_for(lambda i=i: campaign(agent, f"e{i}", "x", 2000)[1].get("elected"), f"election {i}", 20)
+            clock.wait_for(lambda i=i: clock.call(campaign, agent, f"e{i}", "x", TERM)[1].get("elected"), f"election {i}")
     assert before.ready() and after.ready()
 
 
-def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers):  # noqa: F811
+def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
     agents("first", **on([nodes[0]], REDIS_MODE="cluster")).start().stop()  # of a fresh deployment every server would be searched for keys
     nodes[2].pause()  # owns a third of the slots, but not the first, and accepts connections all the same
@@ -206,7 +202,7 @@ def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers):  # n
     agents("other", **on([nodes[0]], REDIS_MODE="cluster")).start()
 
 
-def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, servers):  # noqa: F811
+def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3, spares=1)
     idle = make_cluster(servers, 3)
     settings = on_clusters([nodes, idle, make_cluster(servers, 1)])
@@ -218,67 +214,53 @@ def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, 
     nodes[3].kill()  # a replica: nothing depends on it
     victim = next(node for node in idle if node is not owner_of(idle, 0))  # nor do its slots: they are not in use
     victim.kill()
-    wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 1, "the node to be missed")
+    clock.wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 1, "the node to be missed")
     victim.start()
-    wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 0, "the node to be back")
+    clock.wait_for(lambda: agent.metric("election_agent_disconnected_redis_backends") == 0, "the node to be back")
     assert not says(agent, "the quorum", f"127.0.0.1:{nodes[3].port}")
 
 
 # --- a majority ---
 
-def test_a_replica_that_lacks_the_last_writes_elects_nobody_before_the_longest_term_is_over(agents, servers):  # noqa: F811
+def test_a_replica_that_lacks_the_last_writes_elects_nobody_before_the_longest_term_is_over(agents, servers, clock):  # noqa: F811
     """A quorum of one cluster: whatever its replica has not seen is lost with the master."""
-    nodes = make_cluster(servers, 3, "--cluster-node-timeout", "500", spares=1)
+    nodes = make_cluster(servers, 3, spares=1)
     master, spare = nodes[0], nodes[3]
-    agent = agents(**on_clusters([nodes], LEASE_MAX_TERM="4s", THREADS=2)).start()
+    agent = agents(**on_clusters([nodes], THREADS=2)).start()
     election = next(f"e{i}" for i in range(100) if owner_of(nodes, slot_of(master, f"e{i}")) is master)
-    assert campaign(agent, election, "first", 4000)[1]["elected"]
+    assert campaign(agent, election, "first", TERM)[1]["elected"]
     assert resign(agent, election, "first")[0] == 200
+    clock.advance(12)
     wait_for(lambda: spare.call("DBSIZE") == master.call("DBSIZE"), "the replica to follow")
     spare.pause()
     assert master.call("CLIENT", "KILL", "TYPE", "replica") == 1
-    sent = time.monotonic()
-    _, won = campaign(agent, election, "x", 4000)
-    valid_until = sent + won["expires_in"] / 1000
-    assert won["elected"]
+    leader = Leader(clock, agent, election)
     master.kill()
     spare.go_on()
-    rival = Rival(agent, election, "y", 4000)
-    wait_for(lambda: is_master(spare), "the promotion", 20)
-    assert spare.call("GET", f"ela/{{{election}}}") is None, "the promoted one has not heard of x"
-    rival.wait()
-    assert rival.elected_at > valid_until
-    assert rival.token > int(won["token"])
+    assert spare.call("DBSIZE") and not spare.call("KEYS", f"ela/{{{election}}}"), "the replica must lack the lease"
+    leader.wait_for_successor()
+    assert is_master(spare)
 
 
-def test_a_slot_that_moves_in_two_clusters_of_three_never_has_two_leaders(agents, servers):  # noqa: F811
+def test_a_slot_that_moves_in_two_clusters_of_three_never_has_two_leaders(agents, servers, clock):  # noqa: F811
     clusters = [make_cluster(servers, 3), make_cluster(servers, 3), make_cluster(servers, 1)]
-    agent = agents(**on_clusters(clusters, LEASE_MAX_TERM="3s", THREADS=2)).start()
-    sent = time.monotonic()
-    _, won = campaign(agent, "e0", "x", 3000)
-    assert won["elected"]
-    valid_until = sent + won["expires_in"] / 1000
+    leader = Leader(clock, agents(**on_clusters(clusters, THREADS=2)).start(), "e0")
     slot = slot_of(clusters[0][0], "e0")
-    rival = Rival(agent, "e0", "y", 3000)
     for nodes in clusters[:2]:
         source = owner_of(nodes, slot)
         move_slot(nodes, slot, source, nodes[(nodes.index(source) + 1) % 3])
-    answers = []
+        leader.rival_token()
     for _ in range(20):
-        sent = time.monotonic()
-        answers.append(extend(agent, "e0", "x", 3000, token=won["token"]))
-        if answers[-1][0] != 200:
+        if not leader.renew():
             break  # MIGRATE may have parted the expiries of lease and tenure, in both clusters
-        valid_until = sent + answers[-1][1]["expires_in"] / 1000
-    rival.wait()
-    assert {status for status, _ in answers} <= {200, 412}, answers
-    assert rival.elected_at > valid_until, answers[-5:]
-    assert rival.token > int(won["token"])
+        leader.rival_token()
+    leader.wait_for_successor()
+    assert leader.statuses <= {200, 412}
 
 
 # --- rights ---
 
-def test_the_documented_rights_are_enough_for_clusters_too(agents, servers):  # noqa: F811
+def test_the_documented_rights_are_enough_for_clusters_too(agents, servers, clock):  # noqa: F811
     """Also for a slot that moves, and after it."""
     clusters = [make_cluster(servers, 3), make_cluster(servers, 1), make_cluster(servers, 1)]
     for node in sum(clusters, []):

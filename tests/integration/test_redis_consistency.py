@@ -20,7 +20,7 @@ def deployment(make, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("stored, configured", [("flat", "kind"), ("kind", "flat")])
-def test_another_key_layout_is_rejected(agents, servers, mode, stored, configured):  # noqa: F811
+def test_another_key_layout_is_rejected(agents, servers, mode, stored, configured, clock):  # noqa: F811
     node = deployment(servers, mode)
     elect(agents("first", **on([node], REDIS_MODE=mode, REDIS_KEY_LAYOUT=stored)).start(), "alice")
     other = agents("other", **on([node], REDIS_MODE=mode, REDIS_KEY_LAYOUT=configured))
@@ -30,16 +30,16 @@ def test_another_key_layout_is_rejected(agents, servers, mode, stored, configure
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_the_library_and_the_agent_agree_on_layout_kind(agents, servers, mode):  # noqa: F811
+def test_the_library_and_the_agent_agree_on_layout_kind(agents, servers, mode, clock):  # noqa: F811
     node = deployment(servers, mode)
     agent = agents(**on([node], REDIS_MODE=mode, REDIS_KEY_LAYOUT="kind")).start()
     code, out, err = Electctl().run("run", "--redis", node.url, "--redis-mode", mode, "--redis-layout", "kind",
-                                    "--candidate", "bob", "job", "--", "curl", "-s", f"{agent.url}/election/job")
+                                    "--candidate", "bob", "job", "--", "curl", "-s", f"{agent.url}/election/job", **clock.environment())
     assert code == 0 and '"leader":"bob"' in out, (out, err)
 
 
 @pytest.mark.thorough
-def test_an_older_version_with_another_layout_cannot_win_in_a_cluster(agents, servers):  # noqa: F811
+def test_an_older_version_with_another_layout_cannot_win_in_a_cluster(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
     old = agents("old", **on(nodes[:1], REDIS_MODE="cluster", REDIS_KEY_LAYOUT="flat"))
     old.program = previous_agent()
@@ -59,15 +59,15 @@ def test_metadata_of_a_failed_claim_with_the_leaders_token_is_ignored(agents, se
         assert reader.json("GET", f"/election/{author}")[1].get("metadata") == shown
 
 
-def test_an_outage_is_reported_with_its_cause(agents, servers):  # noqa: F811
+def test_an_outage_is_reported_with_its_cause(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes)).start()
     elect(agent, "alice")
     all_count(agent, nodes)
     for node in nodes[1:]:
         node.kill()
-    wait_for(lambda: not agent.ready(), "the outage")
-    for status, answer in campaign(agent, "other", "bob"), extend(agent, "job", "alice"), resign(agent, "job", "alice"):
+    clock.wait_for(lambda: not agent.ready(), "the outage")
+    for status, answer in clock.call(campaign, agent, "other", "bob"), clock.call(extend, agent, "job", "alice"), clock.call(resign, agent, "job", "alice"):
         assert status == 412 and "1 of 3 Redis nodes ready, 2 required" in answer["message"], answer
         assert f"{nodes[1].port} down" in answer["message"]
 

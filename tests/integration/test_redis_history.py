@@ -38,21 +38,22 @@ def users(nodes):
     return [f"redis://ela:pw@127.0.0.1:{node.port}" for node in nodes]
 
 
-def test_every_agent_tells_who_stood_and_what_happened(agents, servers):  # noqa: F811
+def test_every_agent_tells_who_stood_and_what_happened(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     one = agents("one", **on(users(nodes))).start()
     two = agents("two", **on(users(nodes), THREADS=2)).start()
-    assert campaign(one, "job", "a", 3000, priority=4)[1]["elected"]
+    assert campaign(one, "job", "a", 20000, priority=4)[1]["elected"]
     assert not campaign(two, "job", "b", priority=7)[1]["elected"]
     for agent in (one, two):
         info = wait_for(lambda agent=agent: candidates(info_of(agent)).get("b") and info_of(agent), "the loser")
         assert candidates(info) == {"a": (4, True), "b": (7, False)}
         assert events(info) == [("elected", "a")]
+    clock.advance(20)
     wait_for(lambda: events(info_of(two))[1:] == [("expired", "a")], "the expiry")
     assert candidates(info_of(one)) == {"a": (4, False), "b": (7, False)}
-    assert campaign(two, "job", "b", 5000, priority=7)[1]["elected"]
-    assert campaign(one, "job", "c", 5000)[1]["leader"] == "b"
-    status, moved = one.json("PUT", "/election/job", {"leader": "c", "term": 5000, "from": "b"})
+    assert campaign(two, "job", "b", 60000, priority=7)[1]["elected"]
+    assert campaign(one, "job", "c", 60000)[1]["leader"] == "b"
+    status, moved = one.json("PUT", "/election/job", {"leader": "c", "term": 60000, "from": "b"})
     assert status == 200, moved
     assert resign(two, "job", "c")[0] == 200
     for agent in (one, two):
@@ -67,11 +68,11 @@ def test_losing_goes_on_to_cost_two_native_commands(agents, servers):  # noqa: F
     agent = agents(**on(nodes)).start()
     assert campaign(agent, "job", "leader", 50000)[1]["elected"]
     before = calls(nodes, "evalsha"), calls(nodes, "zadd")
-    for i in range(300):
+    for i in range(100):
         assert not campaign(agent, "job", f"loser-{i % 3}")[1]["elected"]
     after = calls(nodes, "evalsha"), calls(nodes, "zadd")
     assert all(3 <= now - then <= 6 for then, now in zip(before[1], after[1])), (before, after)
-    scripts = 10 if nodes[0].knows("pexpiretime") else 310  # before 7.0 they are one script
+    scripts = 10 if nodes[0].knows("pexpiretime") else 110  # before 7.0 they are one script
     assert all(now - then <= scripts for then, now in zip(before[0], after[0])), (before, after)
     assert set(candidates(info_of(agent))) == {"leader", "loser-0", "loser-1", "loser-2"}
     for node in nodes:

@@ -9,19 +9,12 @@ from harness.agent import wait_for
 from harness.electctl import Electctl
 from harness.previous import previous_agent
 from harness.replicated import FAST_SYNC, Endpoint, Sentinel, sentinel_url, synchronize
-from test_redis import campaign, extend, on, resign, says, servers  # noqa: F401
+from harness.rest_calls import campaign, extend, resign, says
+from harness.clock import advance_until, environment
+from harness.redis_setup import managed, on, servers  # noqa: F401
 
 LONG = 60000
 VOLATILE = ("--maxmemory", "20mb", "--maxmemory-policy", "volatile-lru")
-
-
-@pytest.fixture
-def managed(request):
-    """Stops its argument at the end of the test."""
-    def manage(thing):
-        request.addfinalizer(thing.stop)
-        return thing
-    return manage
 
 
 @pytest.fixture
@@ -38,7 +31,7 @@ def elect(agent, candidate, term=LONG, election="job"):
     def token():
         answer = campaign(agent, election, candidate, term)[1]
         return answer.get("elected") and answer["token"]
-    return wait_for(token, f"{candidate} to be elected", 40)
+    return advance_until(token, f"{candidate} to be elected")
 
 
 def holdoff(agent, candidate, term=LONG, election="job"):
@@ -55,32 +48,33 @@ def renews(agent, leader, token):
         status, answer = extend(agent, "job", leader, LONG, token=token)
         assert status in (200, 412), answer
         return answer.get("token") == token
-    wait_for(renewed, f"{leader} to renew")
+    advance_until(renewed, f"{leader} to renew")
 
 
 def doctor(url):
-    code, out, err = Electctl().run("doctor", "--redis", url)
+    code, out, err = Electctl().run("doctor", "--redis", url, **environment())
     return code, " ".join((out + err).split())
 
 
 @pytest.mark.thorough
-def test_elections_resume_when_the_endpoint_follows_a_failover_late(agents, pair, managed):
+def test_elections_resume_when_the_endpoint_follows_a_failover_late(agents, pair, managed, clock):
     primary, replica, _ = pair
     endpoint = managed(Endpoint(primary))
     agent = agents(**on([endpoint])).start()
-    before = elect(agent, "alice", 1000)
+    before = elect(agent, "alice", 15000)
     primary.call("FAILOVER")
-    wait_for(lambda: says(agent, "server is a replica"), "the agent to reach the demoted primary")
+    clock.wait_for(lambda: says(agent, "server is a replica"), "the agent to reach the demoted primary")
     endpoint.target = replica
-    assert int(elect(agent, "bob", 1000)) > int(before)
+    assert int(elect(agent, "bob", 15000)) > int(before)
     assert agent.metric("election_agent_store_node_state", state="up") == 1
 
 
 @pytest.mark.thorough
-def test_a_failover_that_loses_writes_keeps_the_leader_and_elects_no_other(agents, pair, managed):
+def test_a_failover_that_loses_writes_keeps_the_leader_and_elects_no_other(agents, pair, managed, clock):
     primary, replica, link = pair
     near, far = managed(Endpoint(primary)), managed(Endpoint(primary))
     hers, his = agents("hers", **on([near], THREADS=2)).start(), agents("his", **on([far])).start()
+    clock.advance(12)
     alice = elect(hers, "alice")
     synchronize(primary, replica)
     link.flowing.clear()
@@ -88,13 +82,14 @@ def test_a_failover_that_loses_writes_keeps_the_leader_and_elects_no_other(agent
     bob = elect(his, "bob")
     replica.call("REPLICAOF", "NO", "ONE")
     near.target = replica  # the former primary still accepts writes, and keeps its connections
+    clock.wait_for(lambda: "name=election-agent" in replica.call("CLIENT", "LIST") and hers.metric("election_agent_store_wait_seconds"), "the move", 10)
     assert 60 < holdoff(hers, "alice") <= 122
     assert holdoff(hers, "carol") > 60
-    wait_for(hers.ready, "readiness during the hold-off")
+    clock.wait_for(hers.ready, "readiness during the hold-off")
     assert hers.metric("election_agent_store_wait_seconds") > 60
-    wait_for(lambda: says(hers, "hold-off in effect", "remaining_ms"), "the log line")
+    clock.wait_for(lambda: says(hers, "hold-off in effect", "remaining_ms"), "the log line")
     far.target = replica
-    wait_for(lambda: replica.call("GET", "ela/job") == "bob", "the lease to be restored")
+    clock.wait_for(lambda: replica.call("GET", "ela/job") == "bob", "the lease to be restored")
     renews(hers, "bob", bob)
     assert not says(hers, "several Redis servers")
     assert "hold-off for another" in doctor(replica.url)[1]
@@ -150,15 +145,15 @@ def test_the_holdoff_covers_a_long_term_that_was_evicted_with_its_lease(agents, 
 
 
 @pytest.mark.thorough
-def test_one_of_three_servers_rejoins_after_an_eviction(agents, servers):  # noqa: F811
+def test_one_of_three_servers_rejoins_after_an_eviction(agents, servers, clock):  # noqa: F811
     nodes = servers(3, *VOLATILE)
     agent = agents(**on(nodes)).start()
     token = elect(agent, "alice")
     wait_for(lambda: nodes[0].call("GET", "ela/tenure/default/job"), "the lease on the first server")
     nodes[0].call("SETRANGE", "large", 30000000, "x")
     nodes[0].call("DEL", "large")
-    wait_for(lambda: says(agent, "evicted keys"), "the eviction to be detected")
-    wait_for(lambda: agent.metric("election_agent_store_node_state", state="up") == 3, "the server to rejoin", 40)
+    clock.wait_for(lambda: says(agent, "evicted keys"), "the eviction to be detected")
+    clock.wait_for(lambda: agent.metric("election_agent_store_node_state", state="up") == 3, "the server to rejoin", 40)
     nodes[1].kill()
     renews(agent, "alice", token)
 
@@ -218,7 +213,7 @@ def test_doctor_reports_a_server_that_awaits_readmission(agents, servers):  # no
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("count", [1, 3])
-def test_the_previous_version_works_beside_this_one(agents, servers, count):  # noqa: F811
+def test_the_previous_version_works_beside_this_one(agents, servers, count, clock):  # noqa: F811
     nodes = servers(count)
     old = agents("old", **on(nodes))
     old.program = previous_agent()
@@ -238,18 +233,18 @@ def test_the_previous_version_works_beside_this_one(agents, servers, count):  # 
 
 
 @pytest.mark.thorough
-def test_a_command_keeps_running_when_the_only_server_restarts_empty(servers, tmp_path):  # noqa: F811
+def test_a_command_keeps_running_when_the_only_server_restarts_empty(servers, tmp_path, clock):  # noqa: F811
     [node] = servers()
     finish = tmp_path / "finish"
     with ThreadPoolExecutor() as pool:
         job = pool.submit(Electctl().run, "run", "--redis", node.url, "--term", "30s", "job", "--", "sh", "-c",
-                          'touch "$0.started"; until [ -e "$0" ]; do sleep 0.1; done; echo $ELECTION_TOKEN', finish)
+                          'touch "$0.started"; until [ -e "$0" ]; do sleep 0.1; done; echo $ELECTION_TOKEN', finish, **clock.environment())
         try:
             wait_for(finish.with_suffix(".started").exists, "the command to start")
             node.kill()
             node.start()
             restored = wait_for(lambda: node.call("GET", "ela/tenure/default/job"), "the lease to be restored")
-            wait_for(lambda: node.call("GET", "ela/tenure/default/job") != restored, "a renewal", 20)
+            clock.wait_for(lambda: node.call("GET", "ela/tenure/default/job") != restored, "a renewal", 20)
         finally:
             finish.touch()
     assert job.result()[:2] == (0, restored.split()[0] + "\n")

@@ -81,26 +81,26 @@ def test_who_is_not_trusted_is_named_with_the_reason(agents, secure, pki, change
     assert not says(agent, "pass-word")
 
 
-def test_a_plain_server_and_a_plain_url_are_told_apart(agents, secure, pki):
+def test_a_plain_server_and_a_plain_url_are_told_apart(agents, secure, pki, clock):
     [node] = secure(1)
     plain = agents("plain", **on([f"redis://127.0.0.1:{node.tls_port}"])).spawn()
-    wait_for(lambda: says(plain, str(node.tls_port), "use rediss://"), "the refusal")
+    clock.wait_for(lambda: says(plain, str(node.tls_port), "use rediss://"), "the refusal")
     assert not plain.ready()
     tls = agents("tls", **on([f"rediss://127.0.0.1:{node.port}"]), **trusting(pki)).spawn()
-    wait_for(lambda: says(tls, str(node.port), "with TLS enabled"), "the refusal")
+    clock.wait_for(lambda: says(tls, str(node.port), "with TLS enabled"), "the refusal")
     assert not tls.ready()
 
 
-def test_a_majority_over_tls_serves_while_one_node_shows_a_wrong_certificate_and_takes_it_back_when_mended(agents, secure, pki):
+def test_a_majority_over_tls_serves_while_one_node_shows_a_wrong_certificate_and_takes_it_back_when_mended(agents, secure, pki, clock):
     nodes = secure(3)
     right = nodes[2].client()
     right.call("CONFIG", "SET", "tls-cert-file", str(pki / "false-server.crt"))
-    agent = agents(**on([node.secure_url() for node in nodes]), **trusting(pki)).start()
-    wait_for(lambda: says(agent, str(nodes[2].tls_port), "TLS"), "the refusal")
+    agent = agents(**on([node.secure_url() for node in nodes]), **trusting(pki)).start(clock=clock)
+    clock.wait_for(lambda: says(agent, str(nodes[2].tls_port), "TLS"), "the refusal")
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     right.call("CONFIG", "SET", "tls-cert-file", str(pki / "server.crt"))
     right.close()
-    wait_for(lambda: any(str(nodes[2].tls_port) in line and "recovering" in line for line in list(agent.log)) or
+    clock.wait_for(lambda: any(str(nodes[2].tls_port) in line and "recovering" in line for line in list(agent.log)) or
              ready_at_last(agent, type("Node", (), {"port": nodes[2].tls_port})), "the node to be looked at")
 
 
@@ -117,7 +117,7 @@ def test_files_that_are_of_no_use_end_the_start(agents, pki, change, words):
     agent.process = None
 
 
-def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_path):
+def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_path, clock):
     [node] = secure(1)
 
     def install(name):
@@ -129,14 +129,14 @@ def test_renewed_files_are_used_by_the_next_connection(agents, secure, pki, tmp_
     agent = agents(**on([node.secure_url()]), **trusting(pki, REDIS_TLS_CERT=tmp_path / "id.crt", REDIS_TLS_KEY=tmp_path / "id.key")).start()
     install("stranger")
     agent.process.send_signal(signal.SIGHUP)
-    wait_for(lambda: says(agent, "TLS files reloaded"), "the word about them")
+    clock.wait_for(lambda: says(agent, "TLS files reloaded"), "the word about them")
     assert leader_of(agent, "job") is None and agent.http("GET", "/readyz")[0] == 200, "connections stay as they are"
     node.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
-    wait_for(lambda: says(agent, "the quorum", "TLS:"), "the stranger to be refused")
+    clock.wait_for(lambda: says(agent, "the quorum", "TLS:"), "the stranger to be refused")
     (tmp_path / "id.crt").write_text("half of a cert")
-    wait_for(lambda: says(agent, "cannot reload", "id.crt"), "the complaint")
+    clock.wait_for(lambda: says(agent, "cannot reload", "id.crt"), "the complaint")
     install("client")
-    wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the connection to come back by itself")
+    clock.wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the connection to come back by itself")
 
 
 def test_skip_verify_accepts_an_untrusted_certificate_with_a_warning(agents, secure, pki):

@@ -1,7 +1,6 @@
 """Agents and libelection on servers of other versions than the system's: on each alone, on all at once, and while servers are upgraded."""
 import functools
 import itertools
-import time
 
 import pytest
 from harness import servers as installed
@@ -9,7 +8,7 @@ from harness.agent import wait_for
 from harness.election import Node
 from harness.redis import Server
 from test_redis import ACL, all_count, allow, campaign, extend, lead_everywhere, make_cluster, names_of, on, ready_at_last, says, walk_through
-from test_redis_cluster import Rival, agreed_owner, on_clusters, slot_of
+from test_redis_cluster import Leader, agreed_owner, on_clusters, slot_of
 
 pytestmark = pytest.mark.thorough
 OLD, NEW, VALKEY = ("redis-server=6.2", "redis-server"), ("redis-server=8", "redis-server"), ("valkey-server=9", "valkey-server")
@@ -63,13 +62,15 @@ RIGHTS_OF_6 = ["--user", "ela", "on", ">pw", "~ela/*", "resetchannels", "&ela/ev
 
 
 @pytest.mark.parametrize("to, keeps", [(NEW, ("--appendonly", "yes")), (VALKEY, ("--save", "3600", "1"))], ids=["redis 8, AOF", "valkey 9, RDB"])
-def test_servers_are_upgraded_with_their_data_while_leaders_lead(agents, versions, to, keeps):
+def test_servers_are_upgraded_with_their_data_while_leaders_lead(agents, versions, to, keeps, clock, monkeypatch):
     """One after the other, as docs/stores/redis.md wants it, with the rights that they had. Nobody loses what it leads, and nobody gets it besides."""
     program = installed.program(*to)
     nodes = versions([OLD], 3, *keeps, *RIGHTS_OF_6)
     two = [agents(name, **on(urls(nodes))).start() for name in ("one", "two")]
     tokens = {f"e{i}": lead_everywhere(two[0], nodes, f"e{i}", "a", 20000)["token"] for i in range(5)}
-    library = [Node(",".join(urls(nodes)), name, prefix="ela", project="library", ttl=4000) for name in ("first", "second")]
+    for variable in clock.environment().items():
+        monkeypatch.setenv(*variable)
+    library = [Node(",".join(urls(nodes)), name, prefix="ela", project="library", ttl=30000) for name in ("first", "second")]
     try:
         leader = wait_for(lambda: next((one for one in library if one.leads()), None), "a leader")
 
@@ -91,7 +92,7 @@ def test_servers_are_upgraded_with_their_data_while_leaders_lead(agents, version
             wait_for(lambda: "\r\nloading:0" in node.call("INFO", "persistence"), "its data")
             assert f"executable:{program}" in node.call("INFO", "server")
             assert node.call("GET", "ela/tenure/default/e0"), "its data"
-            wait_for(lambda: all_lead() and all(len(agent.log) > n and ready_at_last(agent, node) for agent, n in zip(two, before)), "it to count again")
+            clock.wait_for(lambda: all_lead() and all(len(agent.log) > n and ready_at_last(agent, node) for agent, n in zip(two, before)), "it to count again")
         assert all(not one.find("over") for one in library)
         fresh = lead_everywhere(two[1], nodes, "fresh", "a", 20000)
         assert int(fresh["token"]) > max(int(token) for token in tokens.values())
@@ -124,37 +125,23 @@ def redis_moves(slot, source, target):
 
 
 @pytest.mark.parametrize("of, move", [(VALKEY, valkey_moves), (NEW, redis_moves)], ids=["valkey 9", "redis 8"])
-@pytest.mark.parametrize("moves", [1, 2])
-def test_a_slot_that_moves_all_at_once_has_one_leader(agents, versions, of, move, moves):
+def test_a_slot_that_moves_all_at_once_has_one_leader(agents, versions, clock, of, move):
     """Atomic slot migration: in one cluster of three the leader does not notice; in two it may end, and nobody leads beside it."""
     clusters = [make_cluster(functools.partial(versions, [of]), count) for count in (2, 2, 1)]
-    agent = agents(**on_clusters(clusters, LEASE_MAX_TERM="3s", THREADS=2)).start()
+    leader = Leader(clock, agents(**on_clusters(clusters, THREADS=2)).start(), "e0")
     slot = slot_of(clusters[0][0], "e0")
-    sent = time.monotonic()
-    _, won = campaign(agent, "e0", "x", 3000)
-    assert won["elected"]
-    valid_until = sent + won["expires_in"] / 1000
-    rival = Rival(agent, "e0", "y", 3000)
-    answers = []
 
-    def lead():
-        nonlocal valid_until
-        sent = time.monotonic()
-        status, answer = extend(agent, "e0", "x", 3000, token=won["token"])
-        answers.append(status)
-        if status == 200:
-            valid_until = sent + answer["expires_in"] / 1000
-        return status == 200
+    def compete():
+        leader.renew()
+        leader.rival_token()
 
-    for nodes in clusters[:moves]:
+    for nodes, statuses in zip(clusters, ({200}, {200, 412})):
         source = agreed_owner(nodes, slot)
         target = next(node for node in nodes if node is not source)
         move(slot, source, target)
-        wait_for(lambda: lead() is not None and agreed_owner(nodes, slot) is target, "the slot to move")
+        clock.wait_for(lambda: compete() or agreed_owner(nodes, slot) is target, "the slot to move")
         assert target.call("CLUSTER", "COUNTKEYSINSLOT", slot) > 0
-    for _ in range(50):
-        lead()
-    assert set(answers) == {200} if moves == 1 else set(answers) <= {200, 412}, answers
-    rival.wait()
-    assert rival.elected_at > valid_until
-    assert rival.token > int(won["token"])
+        for _ in range(10):
+            compete()
+        assert leader.statuses <= statuses
+    leader.wait_for_successor()

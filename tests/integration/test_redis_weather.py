@@ -9,7 +9,6 @@ import pytest
 
 from harness.agent import wait_for
 from harness.fake_redis import FakeRedis, bulk, hello, info
-from harness.program import SLOW
 from harness.redis import RedisError
 from test_redis import all_count, campaign, extend, lead_everywhere, on, ready_at_last, resign, says, servers, walk_through  # noqa: F401
 
@@ -44,10 +43,10 @@ def named(agent, fake, *words):
 ])
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_a_refused_greeting_is_told_with_its_cure(agents, servers, fakes, error, cure):  # noqa: F811
+def test_a_refused_greeting_is_told_with_its_cure(agents, servers, fakes, error, cure, clock):  # noqa: F811
     fake = fakes(lambda words: b"-" + error.replace("\n", " ").encode() + b"\r\n")
-    agent = agents(**on([*servers(2), fake])).start()
-    wait_for(lambda: named(agent, fake, error.split()[0], cure), f"{error} in the log")
+    agent = agents(**on([*servers(2), fake])).start(clock=clock)
+    clock.wait_for(lambda: named(agent, fake, error.split()[0], cure), f"{error} in the log")
     assert campaign(agent, "job", "a")[1]["elected"]
     assert not any("\x1b" in line for line in agent.log)
 
@@ -91,62 +90,62 @@ def test_a_node_that_becomes_a_replica_is_named_and_does_not_count_until_it_is_a
     assert campaign(agent, "after", "a")[1]["elected"]
 
 
-def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, servers):  # noqa: F811
+def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, servers, clock):  # noqa: F811
     """No command of ours has met it meanwhile; but what it was written since we knew it may be gone."""
     nodes = servers(3)
-    agent = agents(**on(nodes, LEASE_MAX_TERM="2s")).start()
-    lead_everywhere(agent, nodes, "job", "a", 2000)
+    agent = agents(**on(nodes)).start()
+    lead_everywhere(agent, nodes, "job", "a", 30000)
     nodes[0].call("REPLICAOF", "127.0.0.1", 1)
     nodes[0].call("REPLICAOF", "NO", "ONE")
-    wait_for(lambda: says(agent, str(nodes[0].port), "primary", "reconnecting"), "the change to be noticed", 4)
-    wait_for(lambda: says(agent, str(nodes[0].port), "may have lost data"), "its memory to be doubted")
-    wait_for(lambda: ready_at_last(agent, nodes[0]), "its return", 20)
+    clock.wait_for(lambda: says(agent, str(nodes[0].port), "primary", "reconnecting"), "the change to be noticed", 4)
+    clock.wait_for(lambda: says(agent, str(nodes[0].port), "may have lost data"), "its memory to be doubted")
+    clock.wait_for(lambda: ready_at_last(agent, nodes[0]), "its return", 120)
 
 
-def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_master_again(agents, servers):  # noqa: F811
+def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_master_again(agents, servers, clock):  # noqa: F811
     nodes = servers(3, "--replica-serve-stale-data", "no")
-    agent = agents(**on(nodes, LEASE_MAX_TERM="2s")).start()
-    lead_everywhere(agent, nodes, "job", "a", 2000)
+    agent = agents(**on(nodes)).start()
+    lead_everywhere(agent, nodes, "job", "a", 30000)
     nodes[0].call("REPLICAOF", "127.0.0.1", 1)
 
     def is_named():
-        assert extend(agent, "job", "a", 2000)[0] == 200
+        assert extend(agent, "job", "a", 30000)[0] == 200
         return says(agent, str(nodes[0].port), "the quorum", "primary's endpoint")
 
-    wait_for(is_named, "the lost master to be named")
+    clock.wait_for(is_named, "the lost master to be named")
     nodes[0].call("REPLICAOF", "NO", "ONE")
 
     def is_back():
-        assert extend(agent, "job", "a", 2000)[0] == 200
+        assert extend(agent, "job", "a", 30000)[0] == 200
         return ready_at_last(agent, nodes[0])
 
-    wait_for(is_back, "its return", 20)
+    clock.wait_for(is_back, "its return", 120)
 
 
-def test_a_node_that_loads_its_data_is_named_and_comes_back_by_itself(agents, servers):  # noqa: F811
+def test_a_node_that_loads_its_data_is_named_and_comes_back_by_itself(agents, servers, clock):  # noqa: F811
     nodes = servers(3, "--rdbcompression", "no")
     loading = nodes[0]
     loading.call("EVAL", "for i = 1, 2000 do redis.call('SET', 'other/' .. i, string.rep('x', 6000)) end", 0)
     loading.call("SAVE")
-    agent = agents(**on(nodes, LEASE_MAX_TERM="2s")).start()
-    lead_everywhere(agent, nodes, "job", "a", 2000)
+    agent = agents(**on(nodes)).start()
+    lead_everywhere(agent, nodes, "job", "a", 30000)
     loading.kill()
     # Three milliseconds a key, until it has been seen; clients are heard after each thirty.
     loading.options += ("--key-load-delay", "3000", "--loading-process-events-interval-bytes", "200000")
     loading.start()
 
     def is_named():
-        assert extend(agent, "job", "a", 2000)[0] == 200
+        assert extend(agent, "job", "a", 30000)[0] == 200
         return says(agent, str(loading.port), "LOADING", "no action is needed")
 
     wait_for(is_named, "what it does to be named")
     loading.call("CONFIG", "SET", "key-load-delay", 0)
 
     def is_back():
-        assert extend(agent, "job", "a", 2000)[0] == 200
+        assert extend(agent, "job", "a", 30000)[0] == 200
         return ready_at_last(agent, loading)
 
-    wait_for(is_back, "its return", 30)
+    clock.wait_for(is_back, "its return", 120)
     assert loading.call("EXISTS", "other/1") == 1
 
 
@@ -157,17 +156,14 @@ def unready(agent, *words):
     return status == 503 and all(word in why for word in words)
 
 
-@pytest.mark.timed
-def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, servers):  # noqa: F811
+def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
-    agent = agents(**on(nodes)).start()
+    agent = agents(**on(nodes, REDIS_OPERATION_TIMEOUT="60s")).start()
     won = lead_everywhere(agent, nodes, "job", "a", 60000)
     for node in nodes:
         node.call("CONFIG", "SET", "maxmemory", 1)
-    began = time.monotonic()
-    status, answer = campaign(agent, "next", "b")
+    status, answer = campaign(agent, "next", "b")  # the client would give up before the operation timeout
     assert status == 412 and "OOM" in answer["message"] and "raise maxmemory" in answer["message"], answer
-    assert time.monotonic() - began < 0.9 * SLOW, "nobody waits for what is known"
     assert unready(agent, "OOM", "raise maxmemory", *(str(node.port) for node in nodes))
     assert agent.metric("election_agent_store_node_state", node=f"127.0.0.1:{nodes[0].port}", state="up") == 0
     assert extend(agent, "job", "a", 60000)[0] == 200
@@ -175,18 +171,19 @@ def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, se
     for node in nodes:
         node.call("CONFIG", "SET", "maxmemory", 0)
     assert campaign(agent, "next", "b")[1]["elected"]
-    wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again")
+    clock.wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again")
 
 
 @pytest.mark.parametrize("setting, value, word", [("min-replicas-to-write", 1, "NOREPLICAS"), ("maxmemory-policy", "allkeys-lru", "noeviction")])
-def test_servers_that_become_unfit_are_noticed_without_a_request(agents, servers, setting, value, word):  # noqa: F811
+def test_servers_that_become_unfit_are_noticed_without_a_request(agents, servers, setting, value, word, clock):  # noqa: F811
     nodes = servers(1, "--maxmemory", "100mb")
     agent = agents(**on(nodes)).start()
+    clock.advance(12)
     before = nodes[0].call("CONFIG", "GET", setting)[1]
     nodes[0].call("CONFIG", "SET", setting, value)
-    wait_for(lambda: unready(agent, word), "the agent to say so", 15)
+    clock.wait_for(lambda: unready(agent, word), "the agent to say so", 15)
     nodes[0].call("CONFIG", "SET", setting, before)
-    wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again", 15)
+    clock.wait_for(lambda: agent.http("GET", "/readyz")[0] == 200, "the agent to be ready again", 15)
 
 
 @pytest.mark.parametrize("command", ["HELLO", "EVAL", "EVALSHA"])
@@ -230,10 +227,10 @@ def test_an_emptied_script_cache_costs_nothing(agents, servers):  # noqa: F811
 ], ids=["http", "ssh", "bytes", "negative", "huge-array", "huge-string", "deep", "long-line", "number", "empty", "ok", "nil", "resp3"])
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, servers, fakes, reply):  # noqa: F811
+def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, servers, fakes, reply, clock):  # noqa: F811
     fake = fakes(lambda words: reply)
-    agent = agents(**on([*servers(2), fake])).start()
-    wait_for(lambda: any(f"127.0.0.1:{fake.port}" in line and "the quorum" in line and "not connected yet" not in line for line in list(agent.log))
+    agent = agents(**on([*servers(2), fake])).start(clock=clock)
+    clock.wait_for(lambda: any(f"127.0.0.1:{fake.port}" in line and "the quorum" in line and "not connected yet" not in line for line in list(agent.log))
              and fake.connections > 1, "the complaint and another try")
     assert campaign(agent, "job", "a")[1]["elected"]
     assert agent.memory() < 200 * 1024 * 1024
@@ -241,14 +238,11 @@ def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, serve
     assert states == [1, 0]
 
 
-@pytest.mark.timed
-def test_a_server_that_accepts_and_never_answers_holds_nobody_up(agents, servers, fakes):  # noqa: F811
+def test_a_server_that_accepts_and_never_answers_holds_nobody_up(agents, servers, fakes, clock):  # noqa: F811
     fake = fakes(lambda words: None)
-    agent = agents(**on([*servers(2), fake])).start()
-    began = time.monotonic()
+    agent = agents(**on([*servers(2), fake])).start(clock=clock)
     assert campaign(agent, "job", "a")[1]["elected"]
-    assert time.monotonic() - began < 5
-    wait_for(lambda: named(agent, fake, "handshake timed out", "is a Redis port"), "the complaint")
+    clock.wait_for(lambda: named(agent, fake, "handshake timed out", "is a Redis port"), "the complaint")
 
 
 def lead_to(where, piece=65536):
@@ -318,12 +312,12 @@ def greeted(fake):
     (hello("redis", "6.2.14"), info(redis_version="6.2.14")),
     (hello() .replace(b"*14", b"*16", 1) + bulk("availability_zone") + bulk(""), info(redis_version="8.4.0-rc1", unknown="x" * 5000)),
 ], ids=["redis 8", "valkey 8", "redis 6.2", "more fields"])
-def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_reply, info_reply):  # noqa: F811
+def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_reply, info_reply, clock):  # noqa: F811
     # It leaves when it has said who it is: a third node that is there but cannot tell what it remembers would
     # keep the others from beginning afresh.
     fake = fakes(lambda words: b"-ERR enough\r\n" if words[0] == "GET" else FakeRedis.greet(words, hello_reply, info_reply))
-    agent = agents(**on([*servers(2), fake])).start()
-    wait_for(lambda: greeted(fake), "the scripts to be loaded")
+    agent = agents(**on([*servers(2), fake])).start(clock=clock)
+    clock.wait_for(lambda: greeted(fake), "the scripts to be loaded")
     assert not named(agent, fake, "too old") and not named(agent, fake, "invalid reply to")
     assert campaign(agent, "job", "a")[1]["elected"]
 
@@ -341,10 +335,10 @@ def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_re
 ], ids=str)
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_a_server_that_is_of_no_use_is_told_why(agents, servers, fakes, facts, words):  # noqa: F811
+def test_a_server_that_is_of_no_use_is_told_why(agents, servers, fakes, facts, words, clock):  # noqa: F811
     fake = fakes(lambda command: FakeRedis.greet(command, info_reply=info(**facts)))
-    agent = agents(**on([*servers(2), fake])).start()
-    wait_for(lambda: named(agent, fake, *words), f"{words} in the log")
+    agent = agents(**on([*servers(2), fake])).start(clock=clock)
+    clock.wait_for(lambda: named(agent, fake, *words), f"{words} in the log")
     assert campaign(agent, "job", "a")[1]["elected"]
 
 

@@ -1,53 +1,54 @@
 """Redis in an ordinary week: servers restart, hang, are backed up and get replicas. With the default lease.max_term of an hour, nobody
 waits for it, and who extends in time leads on."""
 import pytest
-from harness.agent import wait_for
 from test_redis import campaign, extend, on, servers  # noqa: F401
 
 
 @pytest.mark.parametrize("kept", [True, False])
-def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kept):  # noqa: F811
+def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kept, clock):  # noqa: F811
     nodes = servers(1)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
-    assert campaign(agent, "job", "alice", 2000)[1]["elected"]
+    assert campaign(agent, "job", "alice", 15000)[1]["elected"]
+    clock.advance(5)
     if kept:
         nodes[0].call("SAVE")
     nodes[0].kill()
     nodes[0].start()
-    wait_for(lambda: agent.metric("election_agent_store_wait_seconds") > 0, "the server to be looked at")
-    assert extend(agent, "job", "alice", 2000)[0] in (200, 412)  # never told that she has lost
-    wait_for(lambda: campaign(agent, "job", "bob", 2000)[1].get("elected"), "another leader", 15)
-    wait_for(lambda: agent.metric("election_agent_store_wait_seconds") == 0, "the server to count")
+    clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") > 0, "the server to be looked at")
+    assert extend(agent, "job", "alice", 15000)[0] in (200, 412)  # never told that she has lost
+    clock.wait_for(lambda: campaign(agent, "job", "bob", 15000)[1].get("elected"), "another leader", 30)
+    clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") == 0, "the server to count")
 
 
 @pytest.mark.parametrize("kept", [True, False])
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_two_servers_elect_again_that_come_back_one_by_one_without_the_third(agents, servers, kept):  # noqa: F811
+def test_two_servers_elect_again_that_come_back_one_by_one_without_the_third(agents, servers, kept, clock):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
-    token = int(campaign(agent, "job", "alice", 2000)[1]["token"])
+    token = int(campaign(agent, "job", "alice", 15000)[1]["token"])
     for node in nodes:
         if kept:
             node.call("SAVE")
         node.kill()
     nodes[0].start()
     for _ in range(2):  # each takes redis.operation_timeout
-        assert campaign(agent, "job", "bob", 2000)[0] == 412
-    wait_for(lambda: agent.metric("election_agent_store_node_state", state="recovering") == 1, "the first server to be looked at")
+        assert clock.call(campaign, agent, "job", "bob", 15000)[0] == 412
+    clock.wait_for(lambda: agent.metric("election_agent_store_node_state", state="recovering") == 1, "the first server to be looked at")
     nodes[1].start()
-    wait_for(lambda: campaign(agent, "job", "bob", 2000)[1].get("elected"), "another leader", 15)
+    clock.wait_for(lambda: clock.call(campaign, agent, "job", "bob", 15000)[1].get("elected"), "another leader", 30)
     assert int(agent.json("GET", "/election/job")[1]["token"]) > token
 
 
-def test_who_extends_in_time_leads_over_one_server_after_the_other(agents, servers):  # noqa: F811
+def test_who_extends_in_time_leads_over_one_server_after_the_other(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
-    token = campaign(agent, "job", "alice", 3000)[1]["token"]
+    token = campaign(agent, "job", "alice", 30000)[1]["token"]
 
     def leads_on():
-        status, answer = extend(agent, "job", "alice", 3000)
+        status, answer = extend(agent, "job", "alice", 30000)
         assert status == 200 and answer["token"] == token, answer
+        assert not campaign(agent, "job", "bob", 30000)[1].get("elected")
 
     def counts():
         leads_on()
@@ -70,7 +71,7 @@ def test_who_extends_in_time_leads_over_one_server_after_the_other(agents, serve
         else:
             spare = servers(1)[0]
             spare.call("REPLICAOF", "127.0.0.1", str(node.port))
-            wait_for(lambda: "connected_slaves:1" in node.call("INFO", "replication"), "the replica", 20)
+            clock.wait_for(lambda: "connected_slaves:1" in node.call("INFO", "replication"), "the replica", 20)
         leads_on()
         # What it forgot is put back before the next one fails.
-        wait_for(counts, f"all servers to count after a {fault}", 20)
+        clock.wait_for(counts, f"all servers to count after a {fault}", 20)

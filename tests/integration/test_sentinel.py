@@ -1,5 +1,6 @@
 """Finding the primary through Sentinels or one endpoint: stale and unavailable Sentinels, credentials, TLS, errors and doctor."""
 import itertools
+import os
 import re
 import socket
 import subprocess
@@ -8,6 +9,7 @@ import types
 import pytest
 
 from harness.agent import wait_for
+from harness.clock import environment
 from harness.electctl import NO, YES, Electctl
 from harness.previous import released
 from harness.replicated import FAST_SYNC, Sentinel, sentinel_url, synchronize
@@ -33,26 +35,27 @@ def sentinels(managed, tmp_path):  # noqa: F811
 
 def run_once(url, election="job", wait="0", **env):
     """The exit status and all output of a command that cron starts."""
-    code, out, err = Electctl().run("run", "--store", url, "--wait", wait, election, "--", "echo", "ran", **env)
+    code, out, err = Electctl().run("run", "--store", url, "--wait", wait, election, "--", "echo", "ran", **environment(), **env)
     return code, out + err
 
 
-def test_a_stale_sentinel_neither_stops_the_leader_nor_elects_another(agents, servers, sentinels):  # noqa: F811
+def test_a_stale_sentinel_neither_stops_the_leader_nor_elects_another(agents, servers, sentinels, clock):  # noqa: F811
     primary, lone = servers(2)
     group = sentinels(primary, primary, primary)
     url = sentinel_url(*group)
     agent = agents(**on([url], THREADS=2, **PATIENT)).start()
+    clock.advance(12)
     token = elect(agent, "alice")
     group[0].monitor(lone)
     assert run_once(url)[0] == HELD
     group[1].kill()  # now the warning proves that the agent has seen the stale answer
-    wait_for(lambda: says(agent, "Sentinel majority lost"), "the warning")
+    clock.wait_for(lambda: says(agent, "Sentinel majority lost"), "the warning")
     renews(agent, "alice", token)
     assert lone.call("DBSIZE") == 0 and not says(agent, "node is excluded")
 
 
 @pytest.mark.thorough
-def test_without_a_majority_only_connected_processes_use_the_primary(agents, servers, sentinels):  # noqa: F811
+def test_without_a_majority_only_connected_processes_use_the_primary(agents, servers, sentinels, clock):  # noqa: F811
     [primary] = servers()
     group = sentinels(primary, primary, primary)
     url = sentinel_url(*group)
@@ -60,25 +63,26 @@ def test_without_a_majority_only_connected_processes_use_the_primary(agents, ser
     token = elect(agent, "alice")
     group[0].pause()
     group[1].kill()
-    wait_for(lambda: says(agent, "Sentinel majority lost"), "the warning")
+    clock.wait_for(lambda: says(agent, "Sentinel majority lost"), "the warning")
     primary.call("CLIENT", "KILL", "TYPE", "normal")
     renews(agent, "alice", token)
-    code, output = run_once(url, "other")
+    code, output = clock.call(run_once, url, "other")
     assert code == UNAVAILABLE and "no Sentinel majority: 1 of 3 agree" in output and f"Sentinel {address(group[0])}" in output, output
     group[0].go_on()
-    wait_for(lambda: says(agent, "Sentinel majority restored"), "the recovery")
+    clock.wait_for(lambda: says(agent, "Sentinel majority restored"), "the recovery")
     assert run_once(url, "other") == (0, "ran\n")
 
 
-def test_all_connections_follow_the_majority(agents, servers, sentinels):  # noqa: F811
+def test_all_connections_follow_the_majority(agents, servers, sentinels, clock):  # noqa: F811
     old, new = servers(2)
     group = sentinels(old, old, old)
     agent = agents(**on([sentinel_url(*group)], THREADS=2)).start()
+    clock.advance(12)
     token = elect(agent, "alice")
-    assert wait_for(lambda: agent.http("GET", "/elections")[0] == 200, "a list")  # adds a subscription
+    assert clock.wait_for(lambda: agent.http("GET", "/elections")[0] == 200, "a list")  # adds a subscription
     for sentinel in group[1:]:
         sentinel.monitor(new)
-    wait_for(lambda: "election-agent" not in old.call("CLIENT", "LIST"), "the connections to leave")
+    clock.wait_for(lambda: "election-agent" not in old.call("CLIENT", "LIST"), "the connections to leave")
     renews(agent, "alice", token)
     assert new.call("GET", "ela/job") == "alice"
 
@@ -96,33 +100,34 @@ def test_hung_sentinels_at_the_front_do_not_use_up_the_wait(servers, sentinels, 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("replicas", [0, 1])
-def test_a_former_primary_that_returns_behind_an_endpoint_does_not_stop_the_leader(agents, servers, request, replicas):  # noqa: F811
+def test_a_former_primary_that_returns_behind_an_endpoint_does_not_stop_the_leader(agents, servers, request, replicas, clock):  # noqa: F811
     [old] = servers(1, *FAST_SYNC)
     new, *others = servers(1 + replicas, *FAST_SYNC, "--replicaof", "127.0.0.1", str(old.port))
     synchronize(old, new, *others)
-    wait_for(lambda: "rdb_bgsave_in_progress:0" in old.call("INFO", "persistence"), "the end of the synchronization")
+    clock.wait_for(lambda: "rdb_bgsave_in_progress:0" in old.call("INFO", "persistence"), "the end of the synchronization")
     old.call("SAVE")
     old.kill()
     new.call("REPLICAOF", "NO", "ONE")
     for other in others:
         other.call("REPLICAOF", "127.0.0.1", new.port)
     synchronize(new, *others)
-    wait_for(lambda: int(re.search(r"uptime_in_seconds:(\d+)", new.call("INFO", "server"))[1]) > 2, "a measurable uptime")
+    clock.wait_for(lambda: int(re.search(r"uptime_in_seconds:(\d+)", new.call("INFO", "server"))[1]) > 2, "a measurable uptime")
     backends = itertools.repeat(new.port)
     balancer = lead_to(lambda: next(backends))
     request.addfinalizer(balancer.close)
     agent = agents(**on([f"redis://127.0.0.1:{balancer.getsockname()[1]}"], **PATIENT)).start()
     token = elect(agent, "alice")
+    clock.advance(5)
     old.start()
     turns = []
     backends = (turns.append(port) or port for port in itertools.cycle([old.port, new.port]))
-    wait_for(lambda: len(turns) > 4, "test connections to both servers")
+    clock.wait_for(lambda: len(turns) > 4, "test connections to both servers")
     renews(agent, "alice", token)
     assert not says(agent, "node is excluded") and not old.call("KEYS", "ela/*")
     agent.stop()
 
 
-def test_errors_name_the_peer_and_its_role(agents, servers, sentinels):  # noqa: F811
+def test_errors_name_the_peer_and_its_role(agents, servers, sentinels, clock):  # noqa: F811
     [primary] = servers(1, "--requirepass", "data-pw")
     [sentinel] = sentinels(primary, settings=["requirepass sentinel-pw"])
     url = sentinel_url(sentinel).replace("//", "//:sentinel-pw@")
@@ -133,11 +138,11 @@ def test_errors_name_the_peer_and_its_role(agents, servers, sentinels):  # noqa:
     agent = agents(**on([url + "&password=data-pw"])).start()
     primary.password = "data-pw"
     primary.call("CONFIG", "SET", "maxmemory", 1)
-    wait_for(lambda: says(agent, "node rejects commands", f"primary {address(primary)}: OOM"), "the rejection")
+    clock.wait_for(lambda: says(agent, "node rejects commands", f"primary {address(primary)}: OOM"), "the rejection")
     sentinel.kill()
-    wait_for(lambda: says(agent, "Sentinel majority lost", "no Sentinel is available"), "the warning")
+    clock.wait_for(lambda: says(agent, "Sentinel majority lost", "no Sentinel is available"), "the warning")
     primary.kill()
-    wait_for(lambda: says(agent, f"primary: cannot connect to {address(primary)}", "no Sentinel is available"), "both causes")
+    clock.wait_for(lambda: says(agent, f"primary: cannot connect to {address(primary)}", "no Sentinel is available"), "both causes")
 
 
 def test_sentinels_and_data_servers_can_have_different_acl_users(agents, servers, sentinels):  # noqa: F811
@@ -209,9 +214,10 @@ def test_doctor_reports_a_min_replicas_setting_that_disables_failover(servers): 
 
 
 @pytest.mark.thorough
-def test_the_previous_release_works_beside_this_one_through_sentinel(agents, servers, sentinels):  # noqa: F811
+def test_the_previous_release_works_beside_this_one_through_sentinel(agents, servers, sentinels, clock):  # noqa: F811
     def run_previous(election):
-        return subprocess.run([released("electctl"), "run", "--store", url, "--wait", "0", election, "--", "true"], timeout=60).returncode
+        return subprocess.run([released("electctl"), "run", "--store", url, "--wait", "0", election, "--", "true"], timeout=60,
+                              env={**os.environ, **environment()}).returncode
 
     [primary] = servers(1, *FAST_SYNC)
     [replica] = servers(1, "--replicaof", "127.0.0.1", str(primary.port))
@@ -228,9 +234,9 @@ def test_the_previous_release_works_beside_this_one_through_sentinel(agents, ser
     assert resign(old, "job", "alice", token=alice)[0] == 200
     bob = elect(new, "bob")
     assert int(bob) > int(alice) and (run_previous("job"), run_previous("other")) == (HELD, 0)
-    wait_for(lambda: group[0].healthy("replicas") == 1 and all(s.healthy("sentinels") == 2 for s in group), "healthy Sentinels")
+    clock.wait_for(lambda: group[0].healthy("replicas") == 1 and all(s.healthy("sentinels") == 2 for s in group), "healthy Sentinels")
     group[0].call("SENTINEL", "FAILOVER", "main")
-    wait_for(lambda: all(sentinel.primary_port() == replica.port for sentinel in group), "the failover")
+    clock.wait_for(lambda: all(sentinel.primary_port() == replica.port for sentinel in group), "the failover")
     primary.kill()
     for agent in old, new:
         renews(agent, "bob", bob)

@@ -51,7 +51,7 @@ def test_what_was_said_outlives_a_restart(agents):
     assert extend(agent, "job", "a")[0] == 200
 
 
-def test_agents_of_one_name_change_together(agents, servers):  # noqa: F811
+def test_agents_of_one_name_change_together(agents, servers, clock):  # noqa: F811
     """As two zones on the same Redis servers: a and b are of one, c of the other."""
     nodes = servers(3)
     a, b = (agents(name, **on(nodes), NAME="zone-1", THREADS=2).start() for name in "ab")
@@ -59,13 +59,13 @@ def test_agents_of_one_name_change_together(agents, servers):  # noqa: F811
     assert (state_of(a), state_of(b), state_of(c)) == ("active", "active", "standby")
     assert tell(a, "standby")[0] == 200
     assert not campaign(a, "job", "x")[1]["elected"]
-    wait_for(lambda: state_of(b) == "standby", "the other agent to follow")
+    clock.wait_for(lambda: state_of(b) == "standby", "the other agent to follow")
     assert tell(c, "active")[0] == 200
     assert campaign(c, "job", "y")[1]["elected"] and state_of(a) == "standby"
     # One server has forgotten, another is down: a new agent learns it all the same.
     nodes[0].kill()
     nodes[0].start()
-    wait_for(lambda: nodes[0].call("HGET", "ela/info/node", "status zone-1"), "the agents to tell the empty server")
+    clock.wait_for(lambda: nodes[0].call("HGET", "ela/info/node", "status zone-1"), "the agents to tell the empty server")
     nodes[1].kill()
     late = agents("late", **on(nodes), NAME="zone-1").spawn()
-    wait_for(lambda: says(late, "agent in standby"), "the state")
+    clock.wait_for(lambda: says(late, "agent in standby"), "the state")
