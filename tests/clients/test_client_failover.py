@@ -1,11 +1,9 @@
 """One faulty agent has no effect on a client that can reach another."""
 import contextlib
 import itertools
-import os
-import random
 import shutil
 import socket
-import time
+import threading
 import urllib.parse
 
 import pytest
@@ -91,10 +89,9 @@ def test_a_renewal_survives_five_silent_connections_behind_one_address(rig):
     """Without overlapping attempts, only three fit between the renewal and the cancellation."""
     relay = rig.relay(rig.agent.http_port, rig.agent.http_port)
     relay.choices = itertools.repeat(0)
-    leader = rig.leader(relay, term=9000)
+    leader = rig.leader(relay, term=18000)
     relay.choices = itertools.chain([0] * 4, itertools.repeat(1))
     relay.silent.add(0)
-    wait_for(lambda: leader.query()["remaining"] < 6500, "the renewal to be due")
     rig.keeps_leading(leader)
 
 
@@ -107,20 +104,30 @@ def test_a_slow_renewal_still_counts_while_later_attempts_are_pending(rig):
     assert len(rig.proxy.sent("POST")) == 1 and "request to agent failed" not in leader.output
 
 
-@pytest.mark.skipif("EA_TEST_LEADERS" not in os.environ, reason="a measurement of one minute; set EA_TEST_LEADERS=1000")
-def test_many_leaders_with_one_of_three_agents_silent(rig):
-    count = int(os.environ["EA_TEST_LEADERS"])
-    relay = rig.relay(*(agent.http_port for agent in rig.cluster(3)))
-    relay.choices = iter(lambda: random.randrange(3), None)
-    # Leaders in one process share connections, which makes their faults depend on each other.
-    processes = [rig.candidate(relay, election=f"job-{number}", mode="none", term=None) for number in range(10)]
-    for process in processes:
-        ask(process, f"many {count // 10}", "census")
-        wait_for(lambda: ask(process, "census")["leading"] == count // 10, "every election to lead")
-    before = relay.accepted
-    relay.silent.add(0)
-    time.sleep(30)
-    census = [ask(process, "census") for process in processes]
-    lost = sum(process.output.count("stepping down") for process in processes)
-    print(f"RESULT: {lost} of {count} leases lost, {relay.accepted - before} new connections")
-    assert lost == 0 and sum(one["leading"] for one in census) == sum(one["calls"] for one in census) == count
+def test_a_silent_connection_does_not_close_the_connections_of_other_elections(rig):
+    """Some of their replacements would be silent too, so a process with many elections would never stop connecting."""
+    count, opened = 8, set()
+    together = threading.Barrier(count)
+
+    def open_a_connection_each(exchange):
+        opened.add(exchange.connection)
+        together.wait(60)
+        forward(exchange)
+
+    rig.proxy.faults.update(POST=[open_a_connection_each] * count, PATCH=[hang])
+    leaders = rig.candidate(mode="none", term=60000)
+    ask(leaders, f"many {count}", "census")
+    wait_for(lambda: ask(leaders, "census")["leading"] == count, "every election to lead")
+    assert len(opened & rig.proxy.connections) > count / 2
+
+
+def test_leases_that_began_together_are_not_renewed_together(rig):
+    """Each simultaneous renewal would need a connection of its own."""
+    count, term = 24, 3600000
+    leaders = rig.candidate(mode="none", term=term)
+    ask(leaders, f"many {count}", "census")
+    wait_for(lambda: ask(leaders, "census")["leading"] == count, "every election to lead")
+    rig.proxy.requests.clear()
+    leaders.advance(term * 19 // 60)  # each lease is now due with a probability of one half
+    wait_for(lambda: rig.proxy.sent("PATCH"), "an early renewal")
+    assert len(rig.proxy.sent("PATCH")) < count

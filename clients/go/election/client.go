@@ -111,7 +111,7 @@ func (c *client) roundLength() int {
 // skip moves on from the given endpoint, unless a concurrent request has already done so.
 // It drops the idle connections, because a new one may reach a healthier agent.
 func (c *client) skip(index int64) {
-	c.pool.transport(c.endpoints[index].key).CloseIdleConnections()
+	c.pool.discard(c.endpoints[index].key)
 	c.current.CompareAndSwap(index, (index+1)%int64(len(c.endpoints)))
 }
 
@@ -130,13 +130,11 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 	ctx, cancel := context.WithTimeout(parent, timeout)
 	defer cancel()
 	results, pending := make(chan result), 0
-	start := func(index int64, reuse bool) {
-		transport := c.pool.transport(c.endpoints[index].key)
-		if pending++; !reuse {
-			transport.CloseIdleConnections()
-		}
+	start := func(index int64, transport *http.Transport) {
+		pending++
 		go func() {
 			r, err := c.attempt(ctx, transport, c.endpoints[index], method, body)
+			c.pool.put(c.endpoints[index].key, transport, err == nil || errors.Is(err, ErrLost))
 			select {
 			case results <- result{index, r, err}:
 			case <-ctx.Done():
@@ -144,7 +142,7 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 		}()
 	}
 	first := c.current.Load()
-	start(first, true)
+	start(first, c.pool.take(c.endpoints[first].key))
 	var repeat <-chan time.Time
 	if method != http.MethodPost {
 		ticker := time.NewTicker(max(timeout/attemptsPerCall, minAttemptInterval))
@@ -162,7 +160,7 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 				failure = r.err
 			}
 		case <-repeat:
-			start(next%int64(len(c.endpoints)), false)
+			start(next%int64(len(c.endpoints)), newTransport())
 			next++
 		case <-ctx.Done():
 		}
@@ -202,7 +200,9 @@ func (c *client) attempt(ctx context.Context, transport *http.Transport, e endpo
 func (c *client) events(ctx context.Context, arrived chan<- struct{}) error {
 	e := c.endpoints[c.current.Load()]
 	e.url += "/events"
-	resp, err := send(ctx, unpooled, e, http.MethodGet, "text/event-stream", *c.bearer.Load(), nil)
+	transport := newTransport()
+	defer transport.CloseIdleConnections()
+	resp, err := send(ctx, transport, e, http.MethodGet, "text/event-stream", *c.bearer.Load(), nil)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrUnavailable, e.url, err)
 	}

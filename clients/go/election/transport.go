@@ -16,11 +16,13 @@ const (
 	maxIdle        = 32 // for each endpoint
 )
 
-// A pool holds idle connections, separately for each endpoint and TLS configuration.
+// A pool holds idle connections, separately for each endpoint and TLS configuration. Each has a
+// transport of its own, because a shared transport opens a new connection on demand only after
+// all of its idle ones have been closed.
 type pool struct {
-	mu         sync.Mutex
-	users      int
-	transports map[poolKey]*http.Transport
+	mu    sync.Mutex
+	users int
+	idle  map[poolKey][]*http.Transport
 }
 
 type poolKey struct {
@@ -32,13 +34,6 @@ type poolKey struct {
 // shared serves the campaigns, renewals and resignations of all elections in the process.
 var shared pool
 
-// unpooled opens a new connection for each request.
-var unpooled = func() *http.Transport {
-	transport := newTransport()
-	transport.DisableKeepAlives = true
-	return transport
-}()
-
 // newTransport returns a transport that connects with the dialer in each request's context.
 // Custom dial functions also disable HTTP/2, which would keep using a dead connection.
 func newTransport() *http.Transport {
@@ -49,8 +44,7 @@ func newTransport() *http.Transport {
 		DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 			return ctx.Value(dialerKey{}).(*dialer).dialTLS(ctx, address)
 		},
-		IdleConnTimeout:     time.Minute,
-		MaxIdleConnsPerHost: maxIdle,
+		IdleConnTimeout: time.Minute,
 	}
 }
 
@@ -65,26 +59,49 @@ func (p *pool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.users--; p.users <= 0 {
-		for _, transport := range p.transports {
-			transport.CloseIdleConnections()
+		for key := range p.idle {
+			p.discardLocked(key)
 		}
-		p.transports = nil
 	}
 }
 
-func (p *pool) transport(key poolKey) *http.Transport {
+// take returns the most recently used connection, or a new transport if there is none.
+func (p *pool) take(key poolKey) *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.users <= 0 {
-		return unpooled
+	idle := p.idle[key]
+	if len(idle) == 0 {
+		return newTransport()
 	}
-	if p.transports == nil {
-		p.transports = map[poolKey]*http.Transport{}
+	p.idle[key] = idle[:len(idle)-1]
+	return idle[len(idle)-1]
+}
+
+// put keeps a healthy connection for another request, and closes any other.
+func (p *pool) put(key poolKey, transport *http.Transport, healthy bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !healthy || p.users <= 0 || len(p.idle[key]) >= maxIdle {
+		transport.CloseIdleConnections()
+		return
 	}
-	if p.transports[key] == nil {
-		p.transports[key] = newTransport()
+	if p.idle == nil {
+		p.idle = map[poolKey][]*http.Transport{}
 	}
-	return p.transports[key]
+	p.idle[key] = append(p.idle[key], transport)
+}
+
+func (p *pool) discard(key poolKey) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.discardLocked(key)
+}
+
+func (p *pool) discardLocked(key poolKey) {
+	for _, transport := range p.idle[key] {
+		transport.CloseIdleConnections()
+	}
+	delete(p.idle, key)
 }
 
 type dialerKey struct{}

@@ -46,6 +46,7 @@ export class Client {
   /** Moves on from the given endpoint, unless a concurrent request has already done so. */
   skip(index: number): void {
     this.#suspect = true
+    this.#endpoints[index].closeIdle()
     if (this.index === index) this.index = (index + 1) % this.#endpoints.length
   }
 

@@ -9,6 +9,9 @@ import type { Config } from './options.js'
 import { Pool } from './pool.js'
 import { onAbort } from './timing.js'
 
+// After any other status, a new connection may reach a healthier agent.
+const HEALTHY_STATUSES = [200, 404, 409]
+
 export interface Exchange {
   method: string
   /** Appended to the path of the election. */
@@ -43,6 +46,10 @@ export class Endpoint {
     this.#pool = undefined
   }
 
+  closeIdle(): void {
+    this.#pool?.closeIdle()
+  }
+
   /** Resolves to the HTTP status once the response has ended. */
   async send({ method, suffix = '', headers, payload = '', ...exchange }: Exchange) {
     const { url, config } = this
@@ -57,15 +64,16 @@ export class Endpoint {
     }
     if (!this.#closed) this.#pool ??= this.#acquire()
     const pool = this.#acquire()
-    if (exchange.fresh) pool.closeIdle()
+    const agent = pool.take(exchange.fresh)
+    let status = 0
     let request: http.ClientRequest | undefined
     let unsubscribe
     try {
-      const { agent } = pool
       request = (secure ? https : http).request(url, { lookup: this.#lookup, ...options, agent })
       const response = receive(request.end(payload), exchange.onData)
       unsubscribe = onAbort(exchange.signal, () => request?.destroy(new Error('canceled')))
-      return await response
+      status = await response
+      return status
     } catch (cause) {
       const message = `${url.origin}: ${messageOf(cause)}`
       const untrusted = request?.socket instanceof TLSSocket && request.socket.authorizationError
@@ -74,6 +82,7 @@ export class Endpoint {
       throw new (untrusted || rejected ? AuthError : UnavailableError)(message, { cause })
     } finally {
       unsubscribe?.()
+      pool.put(agent, HEALTHY_STATUSES.includes(status))
       pool.release()
     }
   }

@@ -1,5 +1,5 @@
 import { ElectionError } from './errors.js'
-import { sleep, startStopwatch, type Stopwatch, TICK_MS } from './timing.js'
+import { sleepAcrossSuspend, startStopwatch, type Stopwatch } from './timing.js'
 
 /** The function that only the leader runs. It must settle once `lease.signal` is aborted. */
 export type Work<T> = (lease: Lease) => T | PromiseLike<T>
@@ -29,6 +29,7 @@ export class LeaseCanceledError extends ElectionError {
  */
 export class Lease {
   readonly #controller = new AbortController()
+  #changed = new AbortController() // aborted by each renewal and by the cancellation
   #sent = startStopwatch()
   #validityMs = Infinity
   #graceMs = 0
@@ -51,6 +52,7 @@ export class Lease {
   /** Signals the work to stop. A running election then resigns and campaigns again. */
   readonly cancel = (reason: CancelReason = 'closed'): void => {
     if (!this.signal.aborted) this.#controller.abort(new LeaseCanceledError(reason))
+    this.#changed.abort()
   }
 
   /** @internal */
@@ -65,6 +67,8 @@ export class Lease {
       this.#sent = sent
       this.#validityMs = validityMs
       this.#graceMs = graceMs
+      this.#changed.abort()
+      this.#changed = new AbortController()
     }
   }
 
@@ -77,7 +81,7 @@ export class Lease {
   /** @internal */
   async canceled(): Promise<CancelReason> {
     while (this.isValid()) {
-      await sleep(Math.min(TICK_MS, this.remaining() - this.#graceMs), this.signal)
+      await sleepAcrossSuspend(() => this.remaining() - this.#graceMs, this.#changed.signal)
     }
     return (this.signal.reason as LeaseCanceledError).reason
   }

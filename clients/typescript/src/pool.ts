@@ -1,13 +1,19 @@
 import http from 'node:http'
 import https from 'node:https'
 
-/** The connections to one endpoint, shared by the elections of this process. */
+const MAX_IDLE = 32
+
+/**
+ * The idle connections to one endpoint, shared by the elections of this process. Each has an agent
+ * of its own, because a shared agent opens a new connection only if it has no idle one.
+ */
 export class Pool {
   static readonly #pools = new Map<object | undefined, Map<string, Pool>>()
+  readonly #idle: http.Agent[] = []
   #users = 0
 
   private constructor(
-    readonly agent: http.Agent,
+    private readonly Agent: typeof http.Agent,
     private readonly forget: () => void,
   ) {}
 
@@ -20,7 +26,7 @@ export class Pool {
     const pools = this.#pools.get(identity) ?? new Map<string, Pool>()
     const pool =
       pools.get(key) ??
-      new Pool(new (url.protocol === 'https:' ? https : http).Agent({ keepAlive: true }), () => {
+      new Pool(url.protocol === 'https:' ? https.Agent : http.Agent, () => {
         pools.delete(key)
         if (pools.size === 0) this.#pools.delete(identity)
       })
@@ -31,12 +37,22 @@ export class Pool {
 
   release(): void {
     if (--this.#users > 0) return
-    this.agent.destroy()
+    this.closeIdle()
     this.forget()
   }
 
-  /** Makes the next request open a new connection. */
+  /** Returns the most recently used connection, or a new agent. */
+  take(fresh: boolean): http.Agent {
+    return (fresh ? undefined : this.#idle.pop()) ?? new this.Agent({ keepAlive: true })
+  }
+
+  /** Keeps a healthy connection for another request, and closes any other. */
+  put(agent: http.Agent, healthy: boolean): void {
+    if (healthy && this.#idle.length < MAX_IDLE) this.#idle.push(agent)
+    else agent.destroy()
+  }
+
   closeIdle(): void {
-    for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy()
+    for (const agent of this.#idle.splice(0)) agent.destroy()
   }
 }

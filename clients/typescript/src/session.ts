@@ -6,7 +6,7 @@ import { Lease } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import type { Reply } from './reply.js'
-import { between, clamp, sleep, startStopwatch, TICK_MS } from './timing.js'
+import { between, clamp, sleep, sleepAcrossSuspend, startStopwatch } from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MAX_MARGIN_MS = 5000
@@ -57,19 +57,21 @@ export class Session {
 
   /** Renews until `done` is aborted or the lease has ended. */
   async keepRenewing(lease: Lease, done: AbortSignal): Promise<void> {
+    // Leases that began together drift apart, so that a few connections serve them all.
+    const intervalMs = between(this.config.termMs * 0.3, this.config.termMs / 3)
+    const dueMs = () => intervalMs - lease.age()
     // Renewals alone do not keep the process alive: canceled work may never settle.
-    const pause = (ms: number) => sleep(ms, done, { ref: false })
+    const options = { ref: false }
     while (!done.aborted && lease.remaining() > 0) {
-      const dueMs = this.config.termMs / 3 - lease.age()
       try {
-        if (dueMs > 0) await pause(Math.min(dueMs, TICK_MS))
+        if (dueMs() > 0) await sleepAcrossSuspend(dueMs, done, options)
         else await this.#renew(lease, done)
       } catch (error) {
         if (error instanceof NotLeaderError) {
           this.monitor.record(error)
           lease.revoke('lost')
         } else if (!done.aborted) {
-          await pause(this.#failed(error))
+          await sleep(this.#failed(error), done, options)
         }
       }
     }

@@ -1,8 +1,8 @@
 import os from 'node:os'
-import { setTimeout } from 'node:timers/promises'
+import timers from 'node:timers/promises'
 
 // Timers stop during suspend, so the clocks are read at least this often.
-export const TICK_MS = 250
+const TICK_MS = 250
 const MAX_TIMER_MS = 2 ** 31 - 1 // a longer timer would fire immediately
 
 /** Returns the milliseconds that have elapsed since it was started. */
@@ -17,10 +17,16 @@ function bootTime(): number {
 }
 
 /** Reads two clocks, because one can stop during suspend and the other can be set back. */
+const readClocks = () => ({ monotonic: performance.now(), boot: bootTime() })
+
+type Reading = ReturnType<typeof readClocks>
+
+const elapsed = (from: Reading, to: Reading) =>
+  Math.max(to.monotonic - from.monotonic, to.boot - from.boot)
+
 export function startStopwatch(): Stopwatch {
-  const monotonic = performance.now()
-  const boot = bootTime()
-  return () => Math.max(performance.now() - monotonic, bootTime() - boot)
+  const start = readClocks()
+  return () => elapsed(start, readClocks())
 }
 
 /** Calls the listener once the signal is aborted. Returns a function that unsubscribes. */
@@ -32,7 +38,43 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 
 /** Resolves to true after the delay, or to false as soon as the signal is aborted. */
 export function sleep(ms: number, signal: AbortSignal, { ref = true } = {}): Promise<boolean> {
-  return setTimeout(clamp(ms, 0, MAX_TIMER_MS), true, { signal, ref }).catch(() => false)
+  return timers.setTimeout(clamp(ms, 0, MAX_TIMER_MS), true, { signal, ref }).catch(() => false)
+}
+
+const sleepers = new Set<(now: Reading) => void>()
+let ticker: NodeJS.Timeout | undefined
+
+// Reading the boot time opens a file, so all sleepers share one reading.
+function tick(): void {
+  const now = readClocks()
+  for (const check of sleepers) check(now)
+}
+
+/**
+ * Resolves once `left` returns no more than 0, even if the system was suspended meanwhile, or as
+ * soon as the signal is aborted. It may also resolve a little early.
+ *
+ * @param left Returns the milliseconds to sleep.
+ */
+export function sleepAcrossSuspend(left: () => number, signal: AbortSignal, { ref = true } = {}) {
+  const start = readClocks() // first, so that a suspend after the call of `left` is counted
+  const ms = left()
+  return new Promise<void>((resolve) => {
+    if (signal.aborted) return resolve()
+    const check = (now: Reading) => elapsed(start, now) >= ms && wake()
+    const wake = () => {
+      clearTimeout(timer)
+      unsubscribe()
+      sleepers.delete(check)
+      if (sleepers.size === 0) clearInterval(ticker)
+      resolve()
+    }
+    const timer = setTimeout(wake, clamp(ms, 0, MAX_TIMER_MS))
+    const unsubscribe = onAbort(signal, wake)
+    if (!ref) timer.unref()
+    if (sleepers.size === 0) ticker = setInterval(tick, TICK_MS).unref()
+    sleepers.add(check)
+  })
 }
 
 export const clamp = (n: number, min: number, max: number) => Math.min(Math.max(n, min), max)

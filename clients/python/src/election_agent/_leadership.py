@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
+import random
 import threading
 from collections.abc import Callable
 
@@ -75,9 +76,11 @@ class Leadership:
             self._jobs_changed.notify_all()
 
     def _renew(self) -> None:
+        # Leases that began together drift apart, so that a few connections serve them all.
+        interval = random.uniform(self._config.term * 0.3, self._config.term / 3)
         failure, backoff = Stopwatch(), 0.0
         while not self._done.is_set:
-            due = max(self._config.term / 3 - self.lease.age(), backoff - failure.elapsed())
+            due = max(interval - self.lease.age(), backoff - failure.elapsed())
             if due <= 0 and self.lease.remaining() > 0 and self._may_renew():
                 try:
                     self._session.renew(self.lease, self._done, self._check)

@@ -30,10 +30,19 @@ final class Call implements AutoCloseable {
   private final String body;
   private final long timeoutMillis;
   private final long hedgeMillis;
-  private final boolean longPoll;
   private final List<Attempt> pending = new ArrayList<>();
   private final BlockingQueue<Attempt> completed = new LinkedBlockingQueue<>();
   private ElectionException failure; // of the first attempt that failed
+  private boolean timedOut;
+
+  /** The reason, if any, why an attempt avoids the idle connections. */
+  enum Suspicion {
+    NONE,
+    /** A connection was silent. Canceling its request closes it, so the others can stay. */
+    SILENCE,
+    /** A request failed. Its connection may be idle again, and cannot be closed alone. */
+    FAILURE
+  }
 
   private record Attempt(
       Endpoint endpoint,
@@ -48,17 +57,12 @@ final class Call implements AutoCloseable {
     this.body = body.isEmpty() ? "" : Json.write(body);
     this.timeoutMillis = timeoutMillis;
     hedgeMillis = Math.max(timeoutMillis / MAX_ATTEMPTS, MIN_HEDGE_MILLIS);
-    longPoll = body.get("wait") instanceof Long wait && wait > 0;
-    resources.congestion.callStarted();
   }
 
   /** Returns the first reply, or throws the first definite rejection or the first failure. */
-  Reply run(int first, boolean fresh) throws InterruptedException {
-    // New connections are expensive, and do not help an overloaded process.
-    boolean congested = resources.congestion.patienceMillis() > timeoutMillis;
-    start(client.endpoint(first), fresh && !congested, timeoutMillis, hedgeMillis);
-    long began = now();
-    long deadline = began + timeoutMillis;
+  Reply run(int first, Suspicion suspicion) throws InterruptedException {
+    start(client.endpoint(first), suspicion, timeoutMillis, hedgeMillis);
+    long deadline = now() + timeoutMillis;
     long nextHedge = method.equals("POST") ? deadline : now() + hedgeMillis;
     for (int started = 1; !pending.isEmpty(); ) {
       Attempt attempt = completed.poll(Math.min(nextHedge, deadline) - now(), MILLISECONDS);
@@ -68,36 +72,42 @@ final class Call implements AutoCloseable {
           return reply;
         }
       } else if (nextHedge < deadline && now() < deadline) {
-        if (now() - began >= resources.congestion.patienceMillis()) {
-          start(client.endpoint(first + started++), true, hedgeMillis, 0);
-        }
+        start(client.endpoint(first + started++), Suspicion.SILENCE, hedgeMillis, 0);
         nextHedge = started < MAX_ATTEMPTS ? now() + hedgeMillis : deadline;
       } else {
         String cause = ": no response within " + timeoutMillis + " ms";
         failed(new UnavailableException(client.endpoint(first).url + cause));
+        timedOut = true;
         break;
       }
     }
     throw failure;
   }
 
+  boolean timedOut() {
+    return timedOut;
+  }
+
   @Override
   public void close() {
     pending.forEach(attempt -> attempt.exchange().close());
-    resources.congestion.callEnded();
     resources.close();
   }
 
-  private void start(Endpoint endpoint, boolean fresh, long resolveMillis, long probeMillis)
+  private void start(Endpoint endpoint, Suspicion suspicion, long resolveMillis, long probeMillis)
       throws InterruptedException {
     try {
-      send(endpoint, endpoint.route(resources.resolver, fresh, resolveMillis, probeMillis), fresh);
+      boolean fresh = suspicion != Suspicion.NONE;
+      Route route = endpoint.route(resources.resolver, fresh, resolveMillis, probeMillis);
+      send(endpoint, route, suspicion);
     } catch (UnknownHostException | RuntimeException e) {
       failed(Exchange.classify(endpoint, e));
     }
   }
 
-  private void send(Endpoint endpoint, Route route, boolean fresh) {
+  private void send(Endpoint endpoint, Route route, Suspicion suspicion) {
+    boolean fresh = suspicion != Suspicion.NONE;
+    Pool.Key key = client.poolKey(endpoint, route, fresh);
     String bearer = client.bearer();
     var request =
         Client.authorize(endpoint.request(route, ""), bearer)
@@ -109,16 +119,12 @@ final class Call implements AutoCloseable {
     var exchange =
         new Exchange(
             resources,
-            resources.borrow(client.poolKey(endpoint, route, fresh), fresh),
+            resources.borrow(suspicion == Suspicion.SILENCE ? key.spare() : key, fresh),
             request,
             (chunk, status) ->
                 data.write(chunk, 0, Math.min(chunk.length, MAX_RESPONSE_BYTES - data.size())));
     var attempt = new Attempt(endpoint, route, bearer, exchange, data);
     pending.add(attempt);
-    if (!longPoll) {
-      long sent = now();
-      exchange.status.thenRun(() -> resources.congestion.responded(now() - sent));
-    }
     exchange.status.whenComplete((status, error) -> completed.add(attempt));
   }
 
@@ -129,7 +135,7 @@ final class Call implements AutoCloseable {
     try (Exchange exchange = attempt.exchange()) {
       int status = exchange.result(endpoint);
       if (status == 401 && !client.reloadBearer().equals(attempt.bearer())) {
-        send(endpoint, attempt.route(), false);
+        send(endpoint, attempt.route(), Suspicion.NONE);
         return null;
       }
       Reply reply = Reply.decode(endpoint.url, method, status, attempt.data().toString(UTF_8));

@@ -1,5 +1,6 @@
 package electionagent.client;
 
+import electionagent.client.Call.Suspicion;
 import electionagent.client.Endpoint.Route;
 import java.net.UnknownHostException;
 import java.net.http.HttpRequest;
@@ -15,7 +16,7 @@ final class Client {
   private final String purpose;
   private final List<Endpoint> endpoints;
   private final AtomicInteger current = new AtomicInteger();
-  private volatile boolean suspect; // the last call failed
+  private volatile Suspicion suspicion = Suspicion.NONE; // after the last call
   private volatile String bearer;
 
   /** Clients with the same purpose share their connections. */
@@ -42,11 +43,12 @@ final class Client {
    */
   Reply call(String method, Map<String, ?> body, long timeoutMillis) throws InterruptedException {
     int first = index();
-    try (var call = new Call(this, method, body, timeoutMillis)) {
-      return call.run(first, suspect);
+    var call = new Call(this, method, body, timeoutMillis);
+    try (call) {
+      return call.run(first, suspicion);
     } catch (ElectionException e) {
       if (!(e instanceof NotLeaderException)) {
-        skip(first);
+        skip(first, call.timedOut() ? Suspicion.SILENCE : Suspicion.FAILURE);
       }
       throw e;
     }
@@ -87,15 +89,15 @@ final class Client {
   }
 
   /** Moves on from the given endpoint, unless a concurrent request has already done so. */
-  void skip(int index) {
-    suspect = true;
+  void skip(int index, Suspicion reason) {
+    suspicion = reason;
     current.compareAndSet(index, (index + 1) % endpoints.size());
   }
 
   void succeeded(Endpoint endpoint, Route route) {
     endpoint.succeeded(route);
     current.set(endpoints.indexOf(endpoint));
-    suspect = false;
+    suspicion = Suspicion.NONE;
   }
 
   Pool.Key poolKey(Endpoint endpoint, Route route, boolean reloadCa) {

@@ -8,6 +8,9 @@ import electionagent.client.Clocks.Stopwatch;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Everything that runs under one lease: the work and onStop on a thread of their own, jobs on their
@@ -20,6 +23,8 @@ final class Leadership {
   private final Candidate.Task task;
   private final Thread renewer = Thread.currentThread();
   private final List<Thread> busy = new ArrayList<>(); // the lease is held until this is empty
+  private final Semaphore wakeUps = new Semaphore(0); // for the renewer
+  private final long intervalMillis;
   private volatile boolean cleanupDue;
   private Future<?> deadlineCheck;
   private boolean waiting; // the renewer may be interrupted
@@ -36,15 +41,19 @@ final class Leadership {
     this.monitor = monitor;
     this.task = task;
     this.lease = lease;
+    // Leases that began together drift apart, so that a few connections serve them all.
+    double share = ThreadLocalRandom.current().nextDouble(0.3, 1.0 / 3);
+    intervalMillis = (long) (config.termMillis * share);
   }
 
   /** Starts the work, and renews until the lease is canceled and nothing runs under it. */
   void run(Session session, Resources resources) {
     try {
+      lease.onCancel(wakeUps::release);
       checkDeadline(resources);
       spawn(this::perform);
       while (lease.isValid()) {
-        maintain(session);
+        maintain(session, Long.MAX_VALUE);
       }
       awaitStop(session);
     } finally {
@@ -95,21 +104,32 @@ final class Leadership {
                 : "no other candidate can lead until it returns";
         config.log(ERROR, "work did not stop within one term; " + consequence);
       }
-      maintain(session);
+      maintain(session, Lease.TICK_MILLIS);
     }
   }
 
-  /** Renews if that is due, and sleeps. Returns early when the last thread leaves. */
-  private void maintain(Session session) {
+  /**
+   * Renews if that is due, and otherwise waits. Returns early when the last thread leaves.
+   */
+  private void maintain(Session session, long maxWaitMillis) {
     try {
       if (setWaiting(true)) {
-        Thread.sleep(session.maintain(lease));
+        long dueMillis = lease.remaining().isZero() ? Lease.TICK_MILLIS : dueMillis();
+        if (dueMillis <= 0) {
+          Thread.sleep(session.maintain(lease));
+        } else if (wakeUps.tryAcquire(Math.min(dueMillis, maxWaitMillis), TimeUnit.MILLISECONDS)) {
+          wakeUps.drainPermits();
+        }
       }
     } catch (InterruptedException expected) {
       // From leave().
     } finally {
       setWaiting(false);
     }
+  }
+
+  private long dueMillis() {
+    return intervalMillis - lease.ageMillis();
   }
 
   /** Returns whether a thread is still busy. */
@@ -119,13 +139,19 @@ final class Leadership {
     return !busy.isEmpty();
   }
 
-  /** Runs on the timer, because a request can block the candidate's thread beyond the deadline. */
+  /**
+   * Runs on the timer, because a request can block the renewer beyond the deadline, and a suspend
+   * stops its sleep. All leases use the same ticks, so that the timer's thread rarely wakes up.
+   */
   private synchronized void checkDeadline(Resources resources) {
     if (lease.isValid()) {
+      if (dueMillis() <= 0) {
+        wakeUps.release();
+      }
       long leftMillis = lease.remaining().toMillis() - config.graceMillis;
+      long tickMillis = Lease.TICK_MILLIS - Math.floorMod(Clocks.now(), Lease.TICK_MILLIS);
       deadlineCheck =
-          resources.schedule(
-              () -> checkDeadline(resources), Math.min(leftMillis, Lease.TICK_MILLIS));
+          resources.schedule(() -> checkDeadline(resources), Math.min(leftMillis, tickMillis));
     }
   }
 

@@ -68,6 +68,10 @@ public final class Lease {
     this.worker = worker;
   }
 
+  void onCancel(Runnable action) {
+    canceled.thenRun(action);
+  }
+
   /** Ignores interrupts. The timer of a running election cancels an overdue lease. */
   CancelReason awaitCancellation() {
     return canceled.join();

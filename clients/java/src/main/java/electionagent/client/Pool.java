@@ -20,7 +20,12 @@ final class Pool {
    * @param trust null for the runtime's defaults
    * @param serverName the name to verify if URLs contain one of its addresses, otherwise empty
    */
-  record Key(String purpose, Trust trust, String serverName) {}
+  record Key(String purpose, Trust trust, String serverName) {
+    /** Returns the key of a second pool, which can be replaced without disturbing this one. */
+    Key spare() {
+      return new Key(purpose + " spare", trust, serverName);
+    }
+  }
 
   final Key key;
   final HttpClient http;

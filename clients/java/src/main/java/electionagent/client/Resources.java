@@ -25,7 +25,6 @@ final class Resources implements AutoCloseable {
   private final ScheduledThreadPoolExecutor timer = newExecutor("election-timer", 1);
   private final ScheduledThreadPoolExecutor lookups = newExecutor("election-resolver", 4);
   final Resolver resolver = new Resolver(lookups);
-  final Congestion congestion = new Congestion();
 
   private Resources() {}
 

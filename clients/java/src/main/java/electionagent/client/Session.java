@@ -68,15 +68,8 @@ final class Session {
     return false;
   }
 
-  /** Renews the lease if that is due. Returns the time to wait before the next call. */
+  /** Tries to renew the lease. Returns the time to wait before the next attempt. */
   long maintain(Lease lease) throws InterruptedException {
-    if (lease.remaining().isZero()) {
-      return Lease.TICK_MILLIS;
-    }
-    long dueMillis = config.termMillis / 3 - lease.ageMillis();
-    if (dueMillis > 0) {
-      return Math.min(dueMillis, Lease.TICK_MILLIS);
-    }
     try {
       renew(lease);
     } catch (NotLeaderException e) {
@@ -157,7 +150,7 @@ final class Session {
     Stopwatch sent = config.clocks.start();
     Reply reply = client.call("POST", body, wait + margin);
     if (!reply.elected() && sent.elapsedMillis() < wait / 2) {
-      client.skip(index);
+      client.skip(index, Call.Suspicion.FAILURE);
       throw new UnavailableException("campaign returned early; the agent may be in standby");
     }
     return reply;
