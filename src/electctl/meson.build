@@ -40,6 +40,7 @@ electctl_lib = static_library(
     'run/wait.c',
     'run/zone.c',
     'schema.c',
+    'shards.c',
     'target.c',
     'watch.c',
   ),

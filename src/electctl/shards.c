@@ -1,0 +1,199 @@
+/*
+ * electctl elect shards: lists the members of a shard group with the shards that they lead. It runs on the main
+ * thread. The rows and the plan point into the JSON array of leaders, which outlives them.
+ */
+#include <stdio.h>
+
+#include "core/shards/plan.h"
+#include "electctl/elect.h"
+
+#define PAGE_SIZE 600 /* the largest group fits on one page */
+
+static struct str text_of(const json_t *object, const char *name)
+{
+    return str_of(json_string_value(json_object_get(object, name)));
+}
+
+/* ListLeaders accepts an election name as a page token, so the list can start at the group. */
+static enum outcome list_group(struct inquiry *inquiry, struct str group, json_t *leaders,
+                               struct arena *arena)
+{
+    struct str after = shard_group_next_page(group, STR(""), arena);
+    while (after.n > 0) {
+        struct buf path = BUF_EMPTY;
+        remote_encode_path(&path, "elections", str_of(inquiry->kind), STR(""));
+        buf_format(&path, "?page_size=%d&page_token=", PAGE_SIZE);
+        http_escape(&path, after);
+        buf_add(&path, "", 1);
+        enum outcome outcome = inquiry_ask(inquiry, "GET", path.p, NULL);
+        buf_fini(&path);
+        if (outcome != OUTCOME_YES) {
+            return outcome;
+        }
+        json_t *page = json_object_get(inquiry->answer.json, "leaders");
+        struct str last = text_of(json_array_get(page, json_array_size(page) - 1), "election");
+        if (str_cmp(last, after) <= 0) {
+            break; /* an empty page, or one from a cache that ignores the query */
+        }
+        (void)json_array_extend(leaders, page);
+        bool more = response_text(&inquiry->answer, "next_page_token")[0] != '\0';
+        after = more ? shard_group_next_page(group, last, arena) : STR("");
+    }
+    return OUTCOME_YES;
+}
+
+static const struct shard_plan *read_plan(struct str group, const json_t *leaders, struct arena *arena)
+{
+    size_t n = json_array_size(leaders);
+    struct election_leader *rows = arena_alloc(arena, (n + 1) * sizeof *rows);
+    for (size_t i = 0; i < n; i++) {
+        const json_t *row = json_array_get(leaders, i);
+        rows[i] = (struct election_leader){.election = text_of(row, "election"),
+                                           .leader = text_of(row, "name"),
+                                           .metadata = text_of(row, "metadata")};
+    }
+    struct shard_plan *plan = arena_alloc(arena, sizeof *plan);
+    shard_plan_compute(plan, group, rows, n);
+    return plan;
+}
+
+/* The shards of a member or, with NO_MEMBER, those of `leader`. An empty leader selects the vacant shards. */
+static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str leader)
+{
+    json_t *list = json_array();
+    for (int i = 0; i < plan->n_shards; i++) {
+        const struct plan_shard *shard = &plan->shards[i];
+        if (shard->owner == member && (member != NO_MEMBER || str_eq(shard->leader, leader))) {
+            (void)json_array_append_new(list, json_integer(i));
+        }
+    }
+    return list;
+}
+
+static void add_owner(json_t *owners, struct str name, struct str slot, json_t *shards)
+{
+    (void)json_array_append_new(owners, json_pack("{s:o,s:o,s:o}", "name", output_json_string(name), "slot",
+                                                  output_json_string(slot), "shards", shards));
+}
+
+/* Leaders without a slot follow the members. They are shutting down, have crashed, or received a handover. */
+static json_t *new_owners(const struct shard_plan *plan, struct str group, struct arena *arena)
+{
+    json_t *owners = json_array();
+    for (int i = 0; i < plan->n_members; i++) {
+        const struct shard_name slot = {.group = group, .is_slot = true, .index = plan->members[i]};
+        add_owner(owners, plan->slots[slot.index].leader, shard_name_format(&slot, arena),
+                  new_shard_list(plan, slot.index, STR("")));
+    }
+    for (int i = 0; i < plan->n_shards; i++) {
+        const struct plan_shard *shard = &plan->shards[i];
+        if (shard->owner != NO_MEMBER || shard->leader.n == 0) {
+            continue;
+        }
+        json_t *shards = new_shard_list(plan, NO_MEMBER, shard->leader);
+        if (json_integer_value(json_array_get(shards, 0)) == i) {
+            add_owner(owners, shard->leader, STR(""), shards);
+        } else {
+            json_decref(shards); /* already listed with its lowest shard */
+        }
+    }
+    return owners;
+}
+
+/* Adds the count, and the shards as ranges such as "0-3,7". */
+static void add_shard_cells(struct output_table *table, enum shade shade, const json_t *shards)
+{
+    struct buf text = BUF_EMPTY;
+    size_t n = json_array_size(shards);
+    for (size_t i = 0; i < n; i++) {
+        json_int_t first = json_integer_value(json_array_get(shards, i));
+        json_int_t last = first;
+        for (; i + 1 < n && json_integer_value(json_array_get(shards, i + 1)) == last + 1; i++) {
+            last++;
+        }
+        buf_format(&text, "%s%" JSON_INTEGER_FORMAT, text.n > 0 ? "," : "", first);
+        if (last > first) {
+            buf_format(&text, "-%" JSON_INTEGER_FORMAT, last);
+        }
+    }
+    buf_add(&text, "", 1);
+    output_table_format(table, shade, "%zu", n);
+    output_table_add(table, shade, n > 0 ? text.p : "-");
+    buf_fini(&text);
+}
+
+static void print_owners(const json_t *owners, const json_t *vacant)
+{
+    struct output_table table = {.columns = 4};
+    output_table_heads(&table, (const char *const[]){"MEMBER", "SLOT", "COUNT", "SHARDS"});
+    for (size_t i = 0; i < json_array_size(owners); i++) {
+        const json_t *owner = json_array_get(owners, i);
+        struct str slot = text_of(owner, "slot");
+        output_table_add(&table, SHADE_PLAIN, text_of(owner, "name").p);
+        output_table_add(&table, SHADE_PLAIN, slot.n > 0 ? slot.p : "-");
+        add_shard_cells(&table, SHADE_PLAIN, json_object_get(owner, "shards"));
+    }
+    if (json_array_size(vacant) > 0) {
+        output_table_add(&table, SHADE_BAD, "(vacant)");
+        output_table_add(&table, SHADE_BAD, "-");
+        add_shard_cells(&table, SHADE_BAD, vacant);
+    }
+    output_table_print(&table, stdout);
+}
+
+static enum outcome fail_not_found(const struct inquiry *inquiry, struct str group, struct arena *arena)
+{
+    struct str message = arena_format(arena, "group \"%.*s\" of kind %s has no members and no shard leaders",
+                                      STR_ARG(group), inquiry->kind);
+    struct response answer = {.result = EA_NOT_FOUND,
+                              .json = json_pack("{s:s,s:o}", "code", err_name(EA_NOT_FOUND), "message",
+                                                output_json_string(message))};
+    enum outcome outcome = output_failure(&answer, inquiry->call->shared->output);
+    response_fini(&answer);
+    return outcome;
+}
+
+static enum outcome show(const struct inquiry *inquiry, struct str group, const json_t *leaders,
+                         struct arena *arena)
+{
+    const struct shard_plan *plan = read_plan(group, leaders, arena);
+    if (plan->n_shards == 0) {
+        return fail_not_found(inquiry, group, arena);
+    }
+    json_t *owners = new_owners(plan, group, arena);
+    json_t *vacant = new_shard_list(plan, NO_MEMBER, STR(""));
+    enum outcome outcome = json_array_size(vacant) > 0 ? OUTCOME_NO : OUTCOME_YES;
+    json_t *value =
+        json_pack("{s:o,s:o,s:i,s:O,s:O}", "kind", output_json_string(str_of(inquiry->kind)), "group",
+                  output_json_string(group), "shards", plan->n_shards, "members", owners, "vacant", vacant);
+    if (inquiry->call->shared->output == OUTPUT_JSON) {
+        output_json(value);
+    } else {
+        print_owners(owners, vacant);
+    }
+    json_decref(value);
+    json_decref(vacant);
+    json_decref(owners);
+    return outcome;
+}
+
+int command_shards(const struct call *call)
+{
+    struct str group = str_of(call->words[0]);
+    struct error error = ERROR_NONE;
+    if (shard_group_check(group, &error) != EA_OK) {
+        return command_fail(&error);
+    }
+    struct inquiry inquiry;
+    struct arena arena;
+    json_t *leaders = json_array();
+    arena_init(&arena, NULL, 0);
+    inquiry_begin_reading(&inquiry, call);
+    enum outcome outcome = list_group(&inquiry, group, leaders, &arena);
+    if (outcome == OUTCOME_YES) {
+        outcome = show(&inquiry, group, leaders, &arena);
+    }
+    json_decref(leaders);
+    arena_reset(&arena);
+    return inquiry_end(&inquiry, outcome);
+}
