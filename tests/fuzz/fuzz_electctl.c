@@ -33,6 +33,7 @@ static const char *const lines[][WORDS_MAX] = {
     {"control", "set-status", "standby"},
     {"control", "active-zone", "http://zones/"},
     {"doctor"},
+    {"elect", "shards", "g"},
 };
 
 /* --- in the place of http/client.c: see meson.build --- */

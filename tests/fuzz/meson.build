@@ -23,6 +23,7 @@ fuzz_targets = [
   ['redis_reply', [store_redis_dep, core_dep, base_dep]],
   ['redis_url', [store_redis_dep, core_dep, base_dep]],
   ['sample', [electctl_dep]],
+  ['shard_group', [core_dep]],
 ]
 
 foreach target : fuzz_targets

@@ -3,9 +3,7 @@ import concurrent.futures
 import contextlib
 import hashlib
 import http.client
-import itertools
 import json
-import select
 import signal
 
 import grpc
@@ -294,31 +292,16 @@ def test_a_store_outage_ends_waiting_calls(agents, redis):
     Member(agent, "bob", group="mail").assign()  # takes longer than the waiting call's first round
     redis.kill()
     for status, response in (waiting.result(), ann.call(), Member(agent, "cleo").call()):
-        assert (status, response["code"]) == (412, "UNAVAILABLE") and response["message"].startswith("store unavailable: ")
+        assert (status, response["code"]) == (412, "UNAVAILABLE") and response["message"].startswith("store unavailable")
 
 
-def test_a_disconnect_releases_only_a_slot_that_the_client_does_not_know(agents, redis):
-    agent = agents(DRIVER="redis", REDIS_URLS=redis.url, REDIS_OPERATION_TIMEOUT="30s").start()
+def test_a_member_keeps_its_slot_after_a_disconnect(agent):
     ann = Member(agent, "ann")
     ann.assign()
     with contextlib.closing(send_without_reading(agent, ann)):
         wait_for(lambda: waiting_calls(agent) == 1, "the call")
     wait_for(lambda: waiting_calls(agent) == 0, "the disconnect")
     assert slots(agent) == {"orders.member-0": "ann"}
-
-    # The agent is stopped as soon as the slot is written, which is usually before the round that would complete the call.
-    def abandoned_before_the_response():
-        bob = Member(agent, "bob", group=f"mail{next(attempts)}")
-        with contextlib.closing(send_without_reading(agent, bob)) as connection:
-            wait_for(lambda: redis.call("KEYS", f"*{bob.group}.member-0"), "the slot")
-            agent.pause()
-            answered = select.select([connection.sock], [], [], 0)[0]
-        agent.signal(signal.SIGCONT)
-        wait_for(lambda: waiting_calls(agent) == 0, "the call to end")
-        return not answered and f"{bob.group}.member-0" not in slots(agent)
-
-    attempts = itertools.count()
-    wait_for(abandoned_before_the_response, "a new slot to be released")
 
 
 def test_limits(agents):

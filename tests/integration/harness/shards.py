@@ -119,7 +119,7 @@ def owners(agent, member):
 
 
 def join_leave_and_change_the_count(here, there):
-    ann, bob, cleo = Member(here, "ann"), Member(there, "bob"), Member(here, "cleo")
+    ann, bob, cleo = (Member(agent, name, term=5 * TERM_MS) for agent, name in [(here, "ann"), (there, "bob"), (here, "cleo")])
     assert settle([ann]) == 8
 
     waiting = ann.start_waiting()
