@@ -407,6 +407,7 @@ static void end_all(struct supervisor *k, struct mono now)
         return;
     }
     if (signal_command(k, late ? SIGKILL : 0) == 0 && k->command == 0) {
+        on_children(k); /* a job under setsid may have exited during the scan, and its status counts */
         atomic_store(&k->run->bond->group, 0);
         run_send(k->link, RUN_ENDED, 0, NULL);
         k->stage = RESTING;
