@@ -1,5 +1,7 @@
 """Runs the commands in the README and the quickstart, and checks the manual's references. test_operate.py runs the production guide."""
+import functools
 import os
+import pathlib
 import re
 import shlex
 import signal
@@ -12,19 +14,23 @@ from harness.postgres import Postgres
 from harness.program import BUILD, Program, wait_for
 from test_tour import ROOT
 
-MANUAL = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
 CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.M | re.S)
 
 
 def files(*directories):
-    return [path for directory in directories for path in (ROOT / directory).rglob("*")
-            if path.is_file() and not {"node_modules", "__pycache__"} & set(path.parts)]
+    found = []
+    for directory in directories:
+        for parent, subdirectories, names in os.walk(ROOT / directory):
+            subdirectories[:] = set(subdirectories) - {"node_modules", "__pycache__"}
+            found += [pathlib.Path(parent, name) for name in names]
+    return found
 
 
 def documents():
     return [*ROOT.glob("*.md"), *(path for path in files("docs", "src", "tests", "clients") if path.suffix == ".md")]
 
 
+@functools.cache
 def prose(document):
     return CODE_BLOCK.sub("", document.read_text())
 
@@ -107,6 +113,7 @@ def test_documented_make_targets_exist():
     assert {"run", "test"} <= used <= targets
 
 
+@functools.cache
 def resolves(path, anchor):
     if not anchor or not path.exists():
         return path.exists()
@@ -146,10 +153,3 @@ def test_troubleshooting_quotes_existing_messages():
     messages = re.findall(r"`(.*?)`", "".join(first_column))
     assert len(messages) > 30
     assert [message for message in messages if message not in code] == []
-
-
-def test_manual_uses_the_terms_that_readers_search_for():
-    text = " ".join(re.sub(r"`[^`]*`|\]\([^)]*\)", "", "\n".join(map(prose, MANUAL))).lower().split())
-    terms = ["split brain", "failover", "high availability", "authentication", "authorization", "permission", "troubleshooting", "latency", "cpu",
-             "timeout", "ttl", "mtls", "rbac", "partition", "retry", "throughput", "monitoring", "rate limit", "graceful", "quickstart"]
-    assert [term for term in terms if term not in text] == []

@@ -12,12 +12,12 @@ import pytest
 
 from harness import certificates
 from harness.agent import free_port, wait_for
+from harness.callers import Callers
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
 from harness.program import BUILD, SANITIZER, Program
 from harness.proxy import Proxy
+from harness.secure import pki, secure  # noqa: F401
 from harness.terminal import Terminal
-from test_callers import Callers
-from test_secure import pki, secure  # noqa: F401
 
 
 @pytest.fixture

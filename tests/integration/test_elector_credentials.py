@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.program import BUILD, Program, wait_for
-from test_secure import pki, secure  # noqa: F401
+from harness.secure import pki, secure  # noqa: F401
 
 ELECTOR = [BUILD / "elector", "--backend=agent", "--election=job", "--pod-name=pod", "--http=127.0.0.1:0", "--probe-address=0", "--metrics-address=0"]
 

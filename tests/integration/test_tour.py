@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import shutil
-import signal
 import subprocess
 
 import pytest
@@ -110,9 +109,9 @@ def only_leader():
 
 def test_the_shell_example_runs_its_command_on_one_machine_only(agent, only_leader, tmp_path):
     script = f"echo token=$ELECTION_TOKEN; until [ -e {tmp_path}/end ]; do sleep 0.1; done; exit 3"
-    first = only_leader(agent, "nightly", 5000, "bash", "-c", script, CANDIDATE="one")
+    first = only_leader(agent, "nightly", 600000, "bash", "-c", script, CANDIDATE="one")
     wait_for(lambda: agent.json("GET", "/election/nightly")[0] == 200, "the first to lead")
-    second = only_leader(agent, "nightly", 5000, "echo", "must not run", CANDIDATE="two")
+    second = only_leader(agent, "nightly", 600000, "echo", "must not run", CANDIDATE="two")
     out, words = second.communicate(timeout=20 * SLOW)
     assert (second.returncode, out) == (0, "")
     assert re.fullmatch(r"one\.[0-9a-f]{8} is the leader of nightly\n", words)
@@ -141,33 +140,25 @@ def test_the_shell_example_ends_all_of_its_command_when_somebody_else_leads(agen
     assert agent.json("GET", "/election/job")[1]["leader"] == "two"
 
 
-@pytest.mark.parametrize("what", ["its agent hangs", "it is killed"])
-def test_under_the_shell_example_no_command_works_beside_the_next_leaders(agents, redis, only_leader, tmp_path, what):
-    first, second = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("first", "second"))
-    # Who doesn't listen to SIGTERM is ended all the same.
-    job = only_leader(first, "job", 5000, "sh", "-c", f"trap '' TERM; while sleep 0.05; do date +%s.%N >>{tmp_path}/one; done")
-    wait_for(lambda: times(tmp_path / "one"), "the command to run")
-    if what == "it is killed":
-        job.kill()
-    else:
-        os.kill(first.pid, signal.SIGSTOP)
+def test_under_the_shell_example_no_command_outlives_its_lease(agents, redis, only_leader, tmp_path):
+    """The script of one election is killed, and the agent of another hangs. Both commands ignore SIGTERM."""
+    healthy, hung = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("healthy", "hung"))
+    jobs = {name: only_leader(agent, name, 5000, "bash", "-c", f"trap '' TERM; while sleep 0.05; do echo $EPOCHREALTIME >>{tmp_path}/{name}; done",
+                              LC_ALL="C") for name, agent in (("killed", healthy), ("isolated", hung))}
+    wait_for(lambda: all(times(tmp_path / name) for name in jobs), "the commands to run")
+    jobs["killed"].kill()
+    hung.pause()
     with contextlib.closing(redis.client()) as client:
-        expiry = client.expiry("ela/job") / 1000
-
-    def next_one():
-        process = only_leader(second, "job", 5000, "sh", "-c", f"date +%s.%N >{tmp_path}/two")
-        process.communicate(timeout=20 * SLOW)
-        return times(tmp_path / "two")
-
-    began = wait_for(next_one, "the next leader", 20)[0]
-    first.kill()
-    assert times(tmp_path / "one")[-1] < began
-    assert times(tmp_path / "one")[-1] < expiry - 0.1, "SIGKILL leaves no time for scheduling delays"
+        expiry = {name: client.expiry(f"ela/{name}") / 1000 for name in jobs}
+    for name, job in jobs.items():
+        job.communicate(timeout=60)  # returns when the last process of the command has exited
+        assert times(tmp_path / name)[-1] < expiry[name] - 0.1, "SIGKILL leaves no time for scheduling delays"
+    hung.kill()
 
 
 def test_the_shell_example_does_not_start_its_command_after_the_deadline(agent, only_leader, tmp_path):
     slow_curl = tmp_path / "curl"
-    slow_curl.write_text(f'#!/bin/sh\n{shutil.which("curl")} "$@"\ncase $* in *POST*) sleep 1.1; esac\n')
+    slow_curl.write_text(f'#!/bin/sh\n{shutil.which("curl")} "$@"\ncase $* in *POST*) sleep 0.8; esac\n')
     slow_curl.chmod(0o755)
     job = only_leader(agent, "job", 1000, "echo", "must not run", PATH=f"{tmp_path}:{os.environ['PATH']}")
     out, errors = job.communicate(timeout=20 * SLOW)

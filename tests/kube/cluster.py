@@ -1,9 +1,11 @@
 """A real kube-apiserver on a real etcd, and where a test needs them the controllers: on loopback ports of their own, with their own
 certificates, accounts and RBAC; no node, no kubelet. The first names (url, put, get, remove) are those of KubeApi."""
+import contextlib
 import http.client
 import json
 import pathlib
 import ssl
+import time
 
 import yaml
 
@@ -54,7 +56,8 @@ class Cluster:
         etcd = f"http://127.0.0.1:{self.etcd_port}"
         self.etcd = Part(
             "etcd", "etcd", "--data-dir", self.home / "etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
-            "--listen-peer-urls", f"http://127.0.0.1:{free_port()}", "--log-level=warn")
+            "--listen-peer-urls", f"http://127.0.0.1:{free_port()}", "--log-level=warn", "--heartbeat-interval=20",
+            "--election-timeout=100")
         self.api = Part(
             "kube-apiserver", program(PACKAGE, "kube-apiserver"), f"--etcd-servers={etcd}", "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1", f"--secure-port={self.port}", f"--cert-dir={self.home}",
@@ -71,7 +74,8 @@ class Cluster:
 
     def listen(self):
         self.api.start()
-        wait_for(lambda: self.ready() or not (self.api.running() and self.etcd.running()), "the API server to be ready", 60)
+        # Each check costs both sides a TLS handshake.
+        wait_for(lambda: self.ready() or not (self.api.running() and self.etcd.running()) or time.sleep(0.2), "the API server to be ready", 60)
         assert self.api.running() and self.etcd.running(), self.etcd.output[-2000:] + self.api.output[-4000:]
         return self
 
@@ -143,6 +147,16 @@ class Cluster:
         if "status" in obj:
             made = self.done("PUT", f"{path}/{meta['name']}/status", {**made, "status": obj["status"]})
         return made
+
+    def create_namespaces(self, names):
+        """Uses one connection, because a TLS handshake costs more than a request."""
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.port, timeout=30, context=self.context)) as connection:
+            for name in names:
+                connection.request("POST", "/api/v1/namespaces", json.dumps({"metadata": {"name": name}}),
+                                   {"Content-Type": "application/json", "Authorization": f"Bearer {ADMIN}"})
+                response = connection.getresponse()
+                text = response.read()
+                assert response.status == 201, text
 
     def get(self, kind, name, namespace="default"):
         status, found = self.ask("GET", f"{self.path(kind, namespace)}/{name}")

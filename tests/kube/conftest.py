@@ -9,14 +9,17 @@ sys.path[:0] = [str(HERE), str(HERE.parent / "integration")]
 
 from harness import certificates  # noqa: E402
 from harness.agent import free_port  # noqa: E402
+from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401
 from kubeapi import KubeApi  # noqa: E402
 
 
-def pytest_ignore_collect(collection_path, config):
-    """A real cluster is for one process: workers that share a run take its tests as one, the others one by one. Either may have to be run
-    once more."""
-    other = "test_real_cluster.py" if "PYTEST_XDIST_WORKER" in os.environ else "test_real_cluster_at_once.py"
-    return (collection_path.name == other and not config.getoption("lf", False)) or None
+@pytest.fixture(autouse=True)
+def outside_a_cluster(monkeypatch):
+    """Keeps the programs from finding a cluster or a proxy of the machine that runs the tests."""
+    for name in list(os.environ):
+        if name.startswith("KUBERNETES_") or name.upper().endswith("_PROXY"):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("KUBECONFIG", "/nonexistent")
 
 
 @pytest.fixture
@@ -32,6 +35,7 @@ def kube_servers():
     yield make
     for api in made:
         api.close()
+    assert [violation for api in made for violation in api.violations] == []
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ import time
 import urllib.error
 import urllib.request
 
+from harness import clock
 from harness.program import BUILD, SLOW, Program, wait_for
 
 NAMESPACE = "default"
@@ -33,7 +34,7 @@ class Elector(Program):
     def start(self):
         command = [str(self.program)] + [f"--{k.replace('_', '-')}={v}" for k, v in self.flags.items() if v is not None]
         env = {k: v for k, v in os.environ.items() if not k.startswith(("ELECTOR_", "KUBECONFIG"))}
-        self.run(*command, cwd=self.directory, env=env)
+        self.run(*command, cwd=self.directory, env={**env, "HOME": str(self.directory), **clock.environment()})
         wait_for(lambda: len(self.ports) == 3 or self.process.poll() is not None, "the elector listens")
         assert self.process.poll() is None, self.log
         return self
@@ -120,3 +121,20 @@ class Subscriber:
             pass
         self.thread.join(5)
         self.connection.close()
+
+
+def one_leads(electors):
+    """Waits until all electors name the same one of them, and returns it."""
+    def agreed():
+        names = {e.leader for e in electors}
+        leaders = [e for e in electors if e.name in names]
+        return leaders[0] if len(names) == 1 and len(leaders) == 1 else None
+    return wait_for(agreed, "one leader that all know")
+
+
+def leading(electors):
+    """The electors that claim leadership. Fails if two do. Pass it to each step of the clock."""
+    found = [e for e in electors if e.running() and e.leads()]
+    # Leadership may have moved between two requests. Then the first no longer claims it.
+    assert len(found) < 2 or not found[0].leads(), f"split brain: {[e.name for e in found]}"
+    return found[-1:]

@@ -1,4 +1,5 @@
 """Reads the manifests as Helm and kustomize would: the part of both that ours use, and nothing silently else."""
+import copy
 import functools
 import json
 import pathlib
@@ -9,6 +10,19 @@ import yaml
 
 DEPLOY = pathlib.Path(__file__).resolve().parents[2] / "deploy"
 CHART = DEPLOY / "helm/election-agent"
+
+
+@functools.cache
+def parsed(text):
+    return list(yaml.load_all(text, yaml.CSafeLoader))
+
+
+def load_all(text):
+    return copy.deepcopy(parsed(text))
+
+
+def load(text):
+    return next(iter(load_all(text)), None)
 
 
 # --- Helm's templates: if, range, with, define, include, variables and the functions below. There is no cluster to look up. ---
@@ -108,8 +122,8 @@ FUNCTIONS = {
     "default": lambda fallback, value: value or fallback,
     "dict": lambda *pairs: dict(zip(pairs[::2], pairs[1::2])),
     "dig": dig,
-    "fromYaml": yaml.safe_load,
-    "fromYamlArray": yaml.safe_load,
+    "fromYaml": load,
+    "fromYamlArray": load,
     "has": lambda item, items: item in items,
     "hasKey": lambda table, key: key in table,
     "int": int,
@@ -130,14 +144,14 @@ FUNCTIONS = {
     "nindent": lambda n, text: "\n" + "\n".join(" " * n + line for line in text.splitlines()),
     "quote": lambda value: json.dumps(go_text(value)),
     "toJson": json_text,
-    "toYaml": lambda value: yaml.safe_dump(value).rstrip("\n"),
+    "toYaml": lambda value: yaml.dump(value, Dumper=yaml.CSafeDumper).rstrip("\n"),
 }
 
 
 class Renderer:
     def __init__(self, values, release):
         self.root = {"Values": {**values, "AsMap": values}, "Release": {"Name": release, "Namespace": "default", "IsUpgrade": False},
-                     "Chart": {"AppVersion": yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]}}
+                     "Chart": {"AppVersion": load((CHART / "Chart.yaml").read_text())["appVersion"]}}
         self.defined = {}
 
     def atom(self, text, scope):
@@ -210,15 +224,20 @@ class Renderer:
         return "".join(out)
 
 
-def chart(values=None, release="elections"):
-    """The chart's objects with these values over its own."""
-    renderer = Renderer(merged(yaml.safe_load((CHART / "values.yaml").read_text()), values or {}), release)
-    objects = []
+@functools.cache
+def templates():
+    result = []
     for template in sorted((CHART / "templates").glob("[_a-z]*")):  # _*.tpl first: they define
         nodes, ended = parse(tokens(template.read_text()))
         assert ended is None, f"{template.name}: {ended} without a beginning"
-        objects += [o for o in yaml.safe_load_all(renderer.render(nodes, {".": renderer.root})) if o]
-    return objects
+        result.append(nodes)
+    return result
+
+
+def chart(values=None, release="elections"):
+    """The chart's objects with these values over its own."""
+    renderer = Renderer(merged(load((CHART / "values.yaml").read_text()), values or {}), release)
+    return [o for nodes in templates() for o in load_all(renderer.render(nodes, {".": renderer.root})) if o]
 
 
 # --- kustomize: resources, and strategic merge patches of lists that are keyed by name ---
@@ -246,15 +265,15 @@ def patched(base, patch):
 
 
 def kustomized(directory):
-    spec = yaml.safe_load((directory / "kustomization.yaml").read_text())
+    spec = load((directory / "kustomization.yaml").read_text())
     unknown = set(spec) - {"apiVersion", "kind", "resources", "patches", "images"}
     assert spec["kind"] == "Kustomization" and not unknown, unknown
     objects = []
     for name in spec.get("resources", []):
         path = (directory / name).resolve()
-        objects += kustomized(path) if path.is_dir() else list(yaml.safe_load_all(path.read_text()))
+        objects += kustomized(path) if path.is_dir() else load_all(path.read_text())
     for patch in spec.get("patches", []):
-        change = yaml.safe_load((directory / patch["path"]).read_text())
+        change = load((directory / patch["path"]).read_text())
         found = [i for i, o in enumerate(objects) if (o["kind"], o["metadata"]["name"]) == (change["kind"], change["metadata"]["name"])]
         assert len(found) == 1, f"{patch['path']} meets {len(found)} objects"
         objects[found[0]] = patched(objects[found[0]], change)
@@ -280,7 +299,7 @@ def guide_files():
 
 
 def guide_objects(name):
-    return list(yaml.safe_load_all(guide_files()[name]))
+    return load_all(guide_files()[name])
 
 
 def write_kustomization(directory, routing=False):

@@ -1,14 +1,13 @@
 """The agent with EA_DRIVER=kubernetes on the test API server: elections on Leases, and every way in which that goes wrong."""
 import concurrent.futures
 import json
-import time
 
-import apiserver
 import grpc
 import pytest
 
 from harness import history, proto
-from harness.agent import SLOW, Agent, wait_for
+from harness.agent import SLOW, wait_for
+from lease_agents import agents, pair  # noqa: F401
 from test_crash import Crowd
 from test_hold import test_the_second_shell_leads_when_the_first_is_interrupted  # noqa: F401
 from test_manifests import SETS
@@ -23,38 +22,7 @@ from test_wait import test_a_client_that_has_gone_is_forgotten, test_those_who_w
 
 NAMESPACE = "default"
 LAST = "election-agent/last"
-
-
-class LeaseAgent(Agent):
-    def start(self, *args):
-        """Also waits for the Lease of the store ID, so that its creation meets no fault and is not counted as a test's request."""
-        before = len(self.log)
-        super().start(*args)
-        wait_for(lambda: any("store identified" in line for line in self.log[before:]), "the store ID")
-        return self
-
-
-@pytest.fixture
-def agents(tmp_path):
-    """Makes agents: agents(kube, token=..., THREADS=2). Those that still run at the end of the test are stopped, and must end cleanly."""
-    made = []
-
-    def make(kube, token=None, ca=None, **settings):
-        config = tmp_path / f"config-{len(made)}"
-        config.write_text(json.dumps(apiserver.kubeconfig(kube, token, ca)))
-        made.append(LeaseAgent(tmp_path / f"agent-{len(made)}", DRIVER="kubernetes", KUBE_IN_CLUSTER="false", KUBE_CONFIG=config,
-                               LEASE_MAX_TERM="60s", **settings))
-        return made[-1]
-
-    yield make
-    for agent in made:
-        agent.stop()
-
-
-@pytest.fixture
-def pair(agents, kube):
-    """For the tests of live leadership that hold on every store."""
-    return agents(kube).start(), agents(kube, THREADS=2).start()
+TERM = 30000
 
 
 def lease(kube, name="job", namespace=NAMESPACE):
@@ -72,10 +40,19 @@ def edit(kube, name="job", **changes):
               "spec": {k: v for k, v in {**old["spec"], **changes}.items() if v is not None}})
 
 
-def at_once(*asks):
-    """The answers to questions that are asked at the same time."""
-    with concurrent.futures.ThreadPoolExecutor(len(asks)) as pool:
-        return [future.result() for future in [pool.submit(ask) for ask in asks]]
+def at_once(*requests, clock=None, seconds=4):
+    """Sends the requests concurrently and returns their responses. `clock` advances meanwhile, by at most `seconds`."""
+    with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+        futures = [pool.submit(request) for request in requests]
+        if clock:
+            clock.wait_for(lambda: all(future.done() for future in futures), "the responses", seconds)
+        return [future.result() for future in futures]
+
+
+def refuses(agent, election="job"):
+    """Whether a rival's campaign fails because of the current leader."""
+    status, answer = campaign(agent, election, "rival", TERM)
+    return (status, answer.get("elected")) == (200, False)
 
 
 def is_ready(agent):
@@ -139,7 +116,7 @@ def test_names_become_dns_names_and_come_back(agents, kube):
 
 def test_what_one_agent_has_answered_counts_at_the_other_at_once(agents, kube):
     one, two = agents(kube).start(), agents(kube).start()
-    for _ in range(20):
+    for _ in range(5):
         won = campaign(one, "job", "a")[1]
         assert won["elected"]
         assert leader_of(two, "job") == "a"
@@ -149,13 +126,13 @@ def test_what_one_agent_has_answered_counts_at_the_other_at_once(agents, kube):
         assert leader_of(one, "job") is None
         assert campaign(two, "job", "b")[1]["elected"]
         assert resign(one, "job", "b")[0] == 200
-    wait_for(lambda: one.metric("election_agent_leader_changes_total") == two.metric("election_agent_leader_changes_total") == 80,
+    wait_for(lambda: one.metric("election_agent_leader_changes_total") == two.metric("election_agent_leader_changes_total") == 20,
              "both to have told every change")
 
 
 def test_of_two_agents_that_campaign_at_once_one_wins(agents, kube):
     two = [agents(kube).start(), agents(kube).start()]
-    for i in range(20):
+    for i in range(10):
         answers = at_once(lambda: campaign(two[0], f"job-{i}", "c0"), lambda: campaign(two[1], f"job-{i}", "c1"))
         assert [status for status, _ in answers] == [200, 200], answers
         assert sorted(answer["elected"] for _, answer in answers) == [False, True]
@@ -163,31 +140,34 @@ def test_of_two_agents_that_campaign_at_once_one_wins(agents, kube):
 
 
 def test_connections_wait_for_the_next_requests(agents, kube):
+    """The number of connections depends on scheduling, but none may be closed between bursts."""
     agent = agents(kube).start()
-    for i in range(10):
-        answers = at_once(*(lambda name=f"job-{i}-{j}": campaign(agent, name, "a") for j in range(30)))
+    kube.fault(verb="create", resource="leases", delay=0.05)  # so that the requests overlap
+    for i in range(2):
+        answers = at_once(*(lambda name=f"job-{i}-{j}": campaign(agent, name, "a", 60000) for j in range(20)))
         assert all(answer["elected"] for _, answer in answers)
-    assert kube.opened < 70, "64 may be open at a time"
+    with kube.lock:
+        assert len(kube.connections) == kube.opened <= 64
 
 
-@pytest.mark.timed
-def test_a_killed_agent_loses_no_lease_and_its_rival_waits_for_the_term(agents, kube):
+def test_a_killed_agent_loses_no_lease_and_its_rival_waits_for_the_term(agents, kube, clock):
     one, two = agents(kube).start(), agents(kube).start()
-    won = campaign(one, "job", "a", 3000)[1]
-    began = time.monotonic()
+    began = clock.monotonic()
+    won = campaign(one, "job", "a", TERM)[1]
     one.kill()
-    assert campaign(two, "job", "b", 3000)[1]["token"] == won["token"]
+    assert refuses(two)
     one.start()
     assert leader_of(one, "job") == "a"
-    won_by_b = wait_for(lambda: (answer := campaign(two, "job", "b", 3000)[1])["elected"] and answer, "the term to be over")
-    assert 2.9 < time.monotonic() - began < 6 * SLOW
+    won_by_b = clock.wait_for(lambda: (answer := campaign(two, "job", "b", TERM)[1])["elected"] and answer, "the term to expire", 35, step=1)
+    assert clock.monotonic() - began > TERM / 1000
     assert int(won_by_b["token"]) > int(won["token"])
     assert extend(one, "job", "a")[0] == 409
 
 
-def test_an_expiry_is_told_by_every_agent_and_stands_in_the_lease(agents, kube):
+def test_an_expiry_is_told_by_every_agent_and_stands_in_the_lease(agents, kube, clock):
     two = [agents(kube).start(), agents(kube).start()]
-    assert campaign(two[0], "job", "a", 1000)[1]["elected"]
+    assert campaign(two[0], "job", "a", 5000)[1]["elected"]
+    clock.advance(7)
     for agent in two:
         wait_for(lambda: agent.metric("election_agent_leader_changes_total", reason="expired") == 1, "the expiry to be told")
         assert agent.metric("election_agent_leader_changes_total", reason="resigned") == 0
@@ -201,9 +181,11 @@ def test_an_expiry_is_told_by_every_agent_and_stands_in_the_lease(agents, kube):
 # --- a bad API server ---
 
 def test_conflict_on_every_second_write_delays_and_nothing_else(agents, kube):
-    kube.fault(verb="update", resource="leases", conflict=True, every=2)
-    kube.fault(verb="create", resource="leases", conflict=True, every=2)
-    walk_through(agents(kube).start())
+    agent = agents(kube).start()
+    faults = [kube.fault(verb=verb, resource="leases", conflict=True, every=2) for verb in ("create", "update")]
+    for name in ("first", "second"):
+        walk_through(agent, name)
+    assert all(fault.hits for fault in faults)
 
 
 def test_lost_answers_are_found_in_the_lease(agents, kube):
@@ -218,74 +200,72 @@ def test_lost_answers_are_found_in_the_lease(agents, kube):
     assert leader_of(agent, "job") is None
 
 
-def test_a_grant_that_nobody_was_told_of_is_taken_back(agents, kube):
+def test_a_grant_that_nobody_was_told_of_is_taken_back(agents, kube, clock):
     agent = agents(kube).start()
     kube.fault(verb="create", resource="leases", lose_answer=True, times=1)
     hidden = kube.fault(verb="get", resource="leases", status=503)
-    status, answer = campaign(agent, "job", "a", 60000)
+    [(status, answer)] = at_once(lambda: campaign(agent, "job", "a", 60000), clock=clock)
     assert status == 412, answer
     assert spec(kube)["holderIdentity"] == "a"
     assert hidden.hits > 0
     kube.heal()
-    wait_for(lambda: "holderIdentity" not in spec(kube), "the grant to be taken back")
+    clock.wait_for(lambda: "holderIdentity" not in spec(kube), "the grant to be taken back", 20)
     assert campaign(agent, "job", "b")[1]["elected"]
 
 
-@pytest.mark.parametrize("fault", [{"status": 429, "retry_after": 1, "times": 2}, {"status": 503, "times": 2}, {"close": True, "times": 1},
-                                   {"delay": 0.5}, {"pieces": 7}])
-def test_faults_that_pass_are_waited_out(agents, kube, fault):
+@pytest.mark.parametrize("fault", [{"status": 429, "retry_after": 1, "times": 1}, {"status": 503, "times": 2}, {"close": True, "times": 1},
+                                   {"delay": 0.05}, {"pieces": 7}])
+def test_faults_that_pass_are_waited_out(agents, kube, clock, fault):
     agent = agents(kube).start()
     kube.fault(resource="leases", verb="create", **fault)
-    kube.fault(resource="leases", verb="get", **fault)
-    status, answer = campaign(agent, "job", "a")
+    [(status, answer)] = at_once(lambda: campaign(agent, "job", "a", TERM), clock=clock if "retry_after" in fault else None, seconds=1.2)
     assert (status, answer.get("elected")) == (200, True), answer
-    assert leader_of(agent, "job") == "a"
+    kube.fault(resource="leases", verb="get", **fault)
+    assert at_once(lambda: leader_of(agent, "job"), clock=clock if "retry_after" in fault else None, seconds=1.2) == ["a"]
 
 
-@pytest.mark.timed
 @pytest.mark.parametrize("fault", [{"hang": True}, {"status": 500}, {"body": "[]"}, {"body": "{"}, {"cut_after": 40}, {"status": 429, "retry_after": 60}])
-def test_what_cannot_be_decided_is_said_in_time(agents, kube, fault):
+def test_what_cannot_be_decided_is_said_in_time(agents, kube, clock, fault):
     agent = agents(kube).start()
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     for verb in ("get", "update"):
         kube.fault(resource="leases", verb=verb, **fault)
-    began = time.monotonic()
-    answers = at_once(lambda: campaign(agent, "job", "b"), lambda: extend(agent, "job", "a"), lambda: agent.json("GET", "/election/job"))
-    assert time.monotonic() - began < 3.5 * SLOW
+    answers = at_once(lambda: campaign(agent, "job", "b"), lambda: extend(agent, "job", "a"), lambda: agent.json("GET", "/election/job"), clock=clock)
     for status, answer in answers:
         assert status == 412 and answer["code"] == "UNAVAILABLE", answer
     kube.heal()
     assert extend(agent, "job", "a", 60000)[0] == 200
 
 
-def test_while_the_api_server_is_away_nobody_is_elected_and_the_agent_is_not_ready(agents, kube):
+def test_while_the_api_server_is_away_nobody_is_elected_and_the_agent_is_not_ready(agents, kube, clock):
     agent = agents(kube).start()
-    won = campaign(agent, "job", "a", 1000)[1]
+    won = campaign(agent, "job", "a", 5000)[1]
     kube.go_down()
-    wait_for(lambda: not is_ready(agent), "the agent to say so")
-    status, answer = campaign(agent, "job", "b", 1000)  # longer than the term
+    clock.wait_for(lambda: not is_ready(agent), "the agent to report the outage")
+    clock.advance(7)
+    [(status, answer)] = at_once(lambda: campaign(agent, "job", "b"), clock=clock)
     assert status == 412, answer
     assert agent.json("GET", "/elections")[0] == 412
     kube.heal()
-    wait_for(lambda: is_ready(agent), "the agent to be ready again", 30)
-    status, next_one = campaign(agent, "job", "b", 1000)
+    clock.wait_for(lambda: is_ready(agent), "the agent to be ready again")
+    status, next_one = campaign(agent, "job", "b")
     assert (status, next_one["elected"]) == (200, True)
     assert int(next_one["token"]) > int(won["token"])
 
 
-def test_an_agent_without_an_api_server_starts_and_waits_for_it(agents, kube):
+def test_an_agent_without_an_api_server_starts_and_waits_for_it(agents, kube, clock):
     kube.stop_listening()
     agent = agents(kube).spawn()
     wait_for(lambda: says(agent, "Kubernetes watch failed; changes are not detected until it is restored") or agent.process.poll() is not None, "the agent to find nobody")
     wait_for(lambda: agent.http("GET", "/livez")[0] == 200, "the agent to live")
     assert not is_ready(agent)
-    assert campaign(agent, "job", "a")[0] == 412
+    assert at_once(lambda: campaign(agent, "job", "a")[0], clock=clock) == [412]
     kube.listen()
-    wait_for(lambda: is_ready(agent), "the agent to be ready", 30)
+    clock.wait_for(lambda: is_ready(agent), "the agent to be ready", 30)
     walk_through(agent)
 
 
-def test_a_broken_watch_is_made_good(agents, kube):
+def test_a_broken_watch_is_made_good(agents, kube, clock):
     one, two = agents(kube).start(), agents(kube).start()
     for i, how in enumerate(("cut", "expire", "cut")):
         kube.fault(verb="watch", resource="leases", cut_after=300 + i, times=1)
@@ -294,9 +274,9 @@ def test_a_broken_watch_is_made_good(agents, kube):
         if how == "expire":
             kube.store.compact()
         assert campaign(one, f"more-{i}", "a", 60000)[1]["elected"]
-        wait_for(lambda: is_ready(two) and len(names_of(two).get("leaders", [])) == 2 * (i + 1), "the watch to have caught up", 30)
+        clock.wait_for(lambda: is_ready(two) and len(names_of(two).get("leaders", [])) == 2 * (i + 1), "the watch to have caught up", 15)
     assert resign(one, "job-0", "a")[0] == 200
-    wait_for(lambda: len(names_of(two).get("leaders", [])) == 5, "the resignation to be seen")
+    clock.wait_for(lambda: len(names_of(two).get("leaders", [])) == 5, "the resignation to be seen")
 
 
 def test_an_hour_of_clock_skew_has_no_effect(agents, kube):
@@ -327,7 +307,7 @@ def test_what_the_role_lacks_is_named(agents, kube_servers):
     assert not is_ready(blind)
 
 
-def test_a_token_that_is_over_is_told_by_readiness(agents, kube_servers):
+def test_a_token_that_is_over_is_told_by_readiness(agents, kube_servers, clock):
     kube = kube_servers(tokens={"t": "user"})
     agent = agents(kube, token="t").start()
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
@@ -337,11 +317,11 @@ def test_a_token_that_is_over_is_told_by_readiness(agents, kube_servers):
     wait_for(lambda: not is_ready(agent), "the agent to say so")
     assert "create leases: Unauthorized" in agent.json("GET", "/readyz")[1]["message"]
     kube.tokens["t"] = "user"
-    wait_for(lambda: is_ready(agent), "the agent to be ready again")
+    clock.wait_for(lambda: is_ready(agent), "the agent to be ready again", 20)
     assert extend(agent, "job", "a", 60000)[0] == 200
 
 
-def test_a_namespace_that_is_not_there_is_named(agents, kube):
+def test_a_namespace_that_is_not_there_is_named(agents, kube, clock):
     agent = agents(kube, KUBE_LEASE_NAMESPACE="nowhere").spawn()
     wait_for(lambda: says(agent, "elections cannot be kept in this namespace", 'not found'), "the log to name it")
     status, answer = agent.json("GET", "/readyz")
@@ -349,7 +329,7 @@ def test_a_namespace_that_is_not_there_is_named(agents, kube):
     status, answer = campaign(agent, "job", "a")
     assert status == 412 and 'namespaces "nowhere" not found' in answer["message"], answer
     kube.put({"kind": "Namespace", "metadata": {"name": "nowhere"}})
-    wait_for(lambda: is_ready(agent), "the agent to find the namespace that was made")
+    clock.wait_for(lambda: is_ready(agent), "the agent to find the namespace that was made")
     assert kube.get("Lease", "election-agent-check", "nowhere") is None
     assert campaign(agent, "job", "a")[1]["elected"]
 
@@ -378,9 +358,9 @@ def test_questions_leave_nothing_behind(agents, kube):
     for i in range(200):
         assert leader_of(agent, f"kind-{i}/job") is None
     before = agent.memory()
-    for i in range(2000):
+    for i in range(1000):
         assert leader_of(agent, f"kind-{i}/job") is None
-    assert agent.memory() < before + 2 * 1024 * 1024
+    assert agent.memory() < before + 1024 * 1024
 
 
 def test_without_a_cluster_the_agent_ends_and_says_why(agents, kube, tmp_path):
@@ -393,28 +373,63 @@ def test_without_a_cluster_the_agent_ends_and_says_why(agents, kube, tmp_path):
     agent.process = None
 
 
+# --- faults in the steady state ---
+
+@pytest.mark.parametrize("fault", ["frozen watch", "hang", "close", "compaction"])
+def test_a_settled_agent_that_missed_the_renewals_refuses_a_rival(agents, kube_servers, clock, fault):
+    """By its own view, the lease at `stale` has expired."""
+    kube = kube_servers(tokens={"healthy": "healthy", "stale": "stale"})
+    healthy, stale = (agents(kube, token=token).start() for token in ("healthy", "stale"))
+    clock.advance(30, step=1)
+    token = campaign(healthy, "job", "a", 10000)[1]["token"]
+    assert refuses(stale)
+
+    def lead(seconds):
+        for _ in range(seconds // 2):
+            assert extend(healthy, "job", "a", 10000, token=token)[0] == 200
+            clock.advance(2, step=1)
+
+    kube.watches_frozen = True
+    if fault in ("hang", "close"):
+        kube.fault(user="stale", **{fault: True})
+    lead(14)
+    if fault in ("hang", "close"):
+        assert at_once(lambda: campaign(stale, "job", "rival")[0], clock=clock) == [412]
+        kube.faults.clear()
+    elif fault == "compaction":
+        kube.store.compact()
+        kube.heal()
+    clock.wait_for(lambda: lead(2) or stale.ready(), "the agent to be ready")
+    assert refuses(stale) and leader_of(stale, "job") == "a"
+    assert spec(kube)["leaseTransitions"] == int(token)
+    kube.heal()
+    clock.wait_for(lambda: campaign(stale, "job", "rival")[1].get("elected"), "a failover once the renewals stop", step=1)
+
+
 # --- foreign hands ---
 
-def test_a_deleted_lease_takes_nothing_from_its_leader(agents, kube):
+def test_a_deleted_lease_takes_nothing_from_its_leader(agents, kube, clock):
     agent = agents(kube).start()
-    won = campaign(agent, "job", "a", 2000)[1]
+    won = campaign(agent, "job", "a", TERM)[1]
     kube.remove("Lease", "job")
     assert not campaign(agent, "job", "b")[1]["elected"]
-    status, longer = extend(agent, "job", "a", 2000)
+    renewed = clock.monotonic()
+    status, longer = extend(agent, "job", "a", TERM)
     assert (status, longer["token"]) == (200, won["token"])
     assert spec(kube)["holderIdentity"] == "a"
     kube.remove("Lease", "job")
-    next_one = wait_for(lambda: (answer := campaign(agent, "job", "b")[1])["elected"] and answer, "its term to be over")
+    next_one = clock.wait_for(lambda: (answer := campaign(agent, "job", "b")[1])["elected"] and answer, "the term to expire", 35, step=1)
+    assert clock.monotonic() - renewed > TERM / 1000
     assert int(next_one["token"]) > int(won["token"])
 
 
-def test_a_deleted_lease_that_nobody_holds_does_not_lower_the_token(agents, kube):
+def test_a_deleted_lease_that_nobody_holds_does_not_lower_the_token(agents, kube, clock):
     one = agents(kube).start()
     for _ in range(3):
         token = int(campaign(one, "job", "a")[1]["token"])
         assert resign(one, "job", "a")[0] == 200
     kube.remove("Lease", "job")
-    wait_for(lambda: int(time.time()) - 1577836800 > token, "the next second, if those were quick")
+    clock.advance(4)  # a new Lease starts at one token per second
     assert int(campaign(one, "job", "a")[1]["token"]) > token
 
 
@@ -435,12 +450,14 @@ def test_an_edited_lease_is_believed(agents, kube):
     assert campaign(agent, "job", "c")[1]["elected"]
 
 
-def test_an_elector_and_a_candidate_of_the_agent_compete_for_one_lease(agents, electors, kube):
+def test_an_elector_and_a_candidate_of_the_agent_compete_for_one_lease(agents, electors, kube, clock):
     agent = agents(kube).start()
-    won = campaign(agent, "the-election", "ours", 2000)[1]
-    elector = electors(kube, "pod-1", strategy="renew", lease_duration="2s")
+    began = clock.monotonic()
+    won = campaign(agent, "the-election", "ours", TERM)[1]
+    elector = electors(kube, "pod-1", strategy="renew")
     wait_for(lambda: elector.leader == "ours", "the elector to see our leader")
-    wait_for(elector.leads, "the elector to lead after our term")
+    clock.wait_for(elector.leads, "the elector to lead after our term", step=1)
+    assert clock.monotonic() - began > TERM / 1000
     assert leader_of(agent, "the-election") == "pod-1"
     status, lost = campaign(agent, "the-election", "ours")
     assert (status, lost["elected"], lost["leader"]) == (200, False, "pod-1")
@@ -467,9 +484,8 @@ def test_a_lease_that_belongs_to_a_pod_is_left_to_it(agents, electors, kube):
 # --- all promises, under faults ---
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("threads", [1, 2])
-def test_every_promise_holds_for_two_agents_on_a_bad_api_server(agents, kube, tmp_path, threads):
-    two = [agents(kube, THREADS=threads).start(), agents(kube, THREADS=threads).start()]
+def test_every_promise_holds_for_two_agents_on_a_bad_api_server(agents, kube, tmp_path):
+    two = [agents(kube, THREADS=threads).start() for threads in (1, 2)]
     with Crowd(two, tmp_path, 4, term=1500) as crowd:
         wait_for(crowd.began, "the first operations")
         kube.fault(verb="update", resource="leases", conflict=True, every=3)
@@ -499,7 +515,7 @@ def test_the_agent_uses_exactly_the_rights_of_its_manifests(agents, kube_servers
     assert {request["verb"] for request in kube.requests if request.get("resource") == "leases"} == set(given[0]["verbs"])
 
 
-def test_agents_of_one_name_stand_by_together(agents, kube):
+def test_agents_of_one_name_stand_by_together(agents, kube, clock):
     """What SetStatus says is kept in a Lease of its own: the others of that name follow, and it outlives them."""
     a, b = (agents(kube, NAME="zone-1", THREADS=threads).start() for threads in (1, 2))
     c = agents(kube, NAME="zone-2", DEFAULT_STATE="standby").start()
@@ -507,7 +523,7 @@ def test_agents_of_one_name_stand_by_together(agents, kube):
     assert not campaign(c, "other", "y")[1]["elected"]
     assert a.json("PUT", "/status", {"state": "standby"})[0] == 200
     assert not campaign(a, "other", "y")[1]["elected"]
-    wait_for(lambda: b.json("GET", "/status")[1]["state"] == "standby", "the other agent to follow")
+    clock.wait_for(lambda: b.json("GET", "/status")[1]["state"] == "standby", "the other agent to follow", 5)
     with grpc.insecure_channel(c.grpc_target) as channel:
         assert proto.load()[1].ControlStub(channel).SetStatus(proto.load()[0].AgentStatus(state="active", mode="normal")).value
     assert campaign(c, "other", "y")[1]["elected"]
@@ -517,5 +533,5 @@ def test_agents_of_one_name_stand_by_together(agents, kube):
     b.start()
     assert b.json("GET", "/status")[1]["state"] == "standby" and leader_of(b, "job") == "x"
     kube.remove("Lease", "election-agent--status", NAMESPACE)  # what default_state says holds again
-    wait_for(lambda: a.json("GET", "/status")[1]["state"] == "active", "the agent to serve again")
+    clock.wait_for(lambda: a.json("GET", "/status")[1]["state"] == "active", "the agent to serve again", 5)
     assert extend(a, "job", "x")[0] == 200

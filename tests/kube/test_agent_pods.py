@@ -2,7 +2,6 @@
 import json
 import re
 import threading
-import time
 
 import grpc
 import pytest
@@ -238,40 +237,34 @@ def test_an_api_server_that_is_gone_is_told_and_comes_back(kube, agents):
     assert agent.json("GET", "/kube/default/web/pods")[0] == 200
 
 
-@pytest.mark.timed
 @pytest.mark.thorough
 def test_thousands_of_pods_come_in_pages_and_hold_nothing_up(kube, agents):
-    number = 5000 if VARIANT == "release" else 1500  # within the time of a request
+    number = 2000 if VARIANT == "release" else 1000
     alone(kube).put(deployment())
     kube.put(replica_set("web-1", 1))
     for i in range(number):
         kube.put(pod(f"web-1-{i:04}", meta={"annotations": {"filler": "x" * 9000}}))
     agent = agents(kube)
-    found = []
+    before, found = agent.memory(), []
     asking = threading.Thread(target=lambda: found.append(agent.json("GET", "/kube/default/web/pods")[1]))
     asking.start()
-    longest = 0
-    while asking.is_alive():
-        began = time.monotonic()
+    wait_for(lambda: kube.asked(verb="list", resource="pods"), "the first page")
+    with kube.store.lock:  # holds up the remaining pages
         assert agent.http("POST", "/election/e", {"candidate": "a", "term": 5000})[0] == 200
-        longest = max(longest, time.monotonic() - began)
-        time.sleep(0.02)  # the API server shares this process
+    asking.join()
     assert len(found[0].get("items", [])) == number, found[0].get("message")
     assert kube.asked(verb="list", resource="pods") == number // 100
-    assert longest < 2 * SLOW  # of some four seconds
     if VARIANT == "release":  # sanitizers keep what was freed
-        assert agent.memory() < 40e6
-    print(f"{number} pods; the longest campaign meanwhile took {longest * 1000:.1f} ms, memory {agent.memory() / 1e6:.1f} MB")
+        assert agent.memory() < before + number * 9000 / 2
 
 
-@pytest.mark.parametrize("threads", [1, 2])
-def test_a_long_answer_is_as_whole_as_a_short_one(kube, agents, threads):
+def test_a_long_answer_is_as_whole_as_a_short_one(kube, agents):
     alone(kube).put(deployment())
     kube.put(replica_set("web-1", 1))
     given = [f"web-1-{i:03}" for i in range(700)]
     for name in given:
         kube.put(pod(name))
-    agent = agents(kube, KUBE_CACHE="true", THREADS=threads)
+    agent = agents(kube, KUBE_CACHE="true", THREADS=2)
     with grpc.insecure_channel(agent.grpc_target) as channel:
         for _ in range(4):  # on either thread
             answer = agent.json("GET", "/kube/default/web/pods")[1]

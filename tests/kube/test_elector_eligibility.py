@@ -1,9 +1,9 @@
 """Only a pod whose application can work leads. The sidecars have the permissions of the 833ce96 example unless a test says otherwise."""
 import pytest
 
-from elector import Subscriber, pod, wait_for
+from elector import Subscriber, leading, pod, wait_for
 from harness.previous import released
-from test_elector import Witness, holder, lease
+from test_elector import holder, lease
 
 USER = "system:serviceaccount:default:my-app"
 LEASES = {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get", "list", "watch", "create", "update"]}
@@ -59,26 +59,24 @@ def test_a_follower_that_failed_after_its_start_does_not_take_over(kube, sidecar
     assert lease(kube) is None
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("strategy, release", [pytest.param("owner", None, marks=pytest.mark.sanitized), ("renew", None), ("owner", "833ce96")])
-def test_a_leader_in_a_crash_loop_steps_down_and_campaigns_again_after_recovery(kube, sidecar, strategy, release):
+@pytest.mark.parametrize("strategy, release", [("owner", None), ("renew", None), pytest.param("owner", "833ce96", marks=pytest.mark.thorough)])
+def test_a_leader_in_a_crash_loop_steps_down_and_campaigns_again_after_recovery(kube, sidecar, clock, strategy, release):
     successor = {"program": released("elector", release)} if release else {}
     first = sidecar("first", {"app": None}, strategy=strategy)
     wait_for(first.leads, "the first pod to lead")
     second = sidecar("second", {"app": None}, strategy=strategy, **successor)
-    subscriber, witness = Subscriber(first), Witness([first, second])
+    subscriber = Subscriber(first)
     wait_for(lambda: subscriber.names, "the subscription")
     set_state(kube, "first", app="CrashLoopBackOff")
-    wait_for(lambda: second.leads() and subscriber.names[-1:] == ["second"], "the failover", 20)
+    clock.wait_for(lambda: leading([first, second]) == [second] and subscriber.names[-1:] == ["second"], "the failover", step=1)
     assert subscriber.names[:2] == ["first", ""] and FAILING in first.output
     subscriber.close()
     set_state(kube, "first", app=None)
-    wait_for(lambda: first.metric("elector_is_eligible"), "the recovery")
+    clock.wait_for(lambda: first.metric("elector_is_eligible"), "the recovery")
     assert holder(kube) == "second"
-    witness.end()
     second.stop()
     kube.remove("Pod", "second")
-    wait_for(first.leads, "the recovered pod to lead")
+    clock.wait_for(first.leads, "the recovered pod to lead")
     assert not any(request["code"] == 403 for request in kube.requests)
 
 
@@ -94,10 +92,8 @@ def test_renew_leads_without_permission_on_pods_and_names_the_fix(kube, sidecar)
     wait_for(lambda: elector.leads() and "grant the service account get on pods" in elector.output, "leadership and a warning")
 
 
-@pytest.mark.thorough
-@pytest.mark.timed
-def test_a_hanging_read_of_the_pod_does_not_delay_renewals(kube, sidecar):
+def test_a_hanging_read_of_the_pod_does_not_delay_renewals(kube, sidecar, clock):
     kube.fault(resource="pods", hang=True)
     elector = sidecar("pod-0", {"app": None}, strategy="renew", lease_duration="4s")
-    wait_for(lambda: kube.asked(verb="update", resource="leases") >= 6, "renewals during the first poll", 20)
+    clock.wait_for(lambda: kube.asked(verb="update", resource="leases") >= 6, "renewals during the first poll", step=0.2)
     assert elector.leads() and elector.metric("elector_elections_lost") == 0

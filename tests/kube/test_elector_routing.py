@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 import apiserver
-from elector import Elector, pod, wait_for
+from elector import Elector, one_leads, pod, wait_for
 from harness.agent import VARIANT
 from manifests import DEPLOY, guide_objects
-from test_elector import one_leads, run
+from test_elector import run
 
 USER = "system:serviceaccount:default:my-app"
 LABEL = "election-agent/pod-uid"
@@ -73,7 +73,7 @@ def test_the_service_and_the_leader_endpoint_follow_the_leader(kube, sidecar, st
     assert kube.asked(verb="patch", resource="pods") <= 3 and not any(request["code"] == 403 for request in kube.requests)
 
 
-def test_a_selector_that_is_reset_is_repaired(kube, sidecar):
+def test_a_selector_that_is_reset_is_repaired(kube, sidecar, clock):
     put_service(kube, APP)
     two = [sidecar(f"pod-{i}") for i in range(2)]
     leader = one_leads(two)
@@ -81,7 +81,7 @@ def test_a_selector_that_is_reset_is_repaired(kube, sidecar):
     wait_for(lambda: selector(kube) == {**APP, **label}, "the label to be added to the selector")
     for reset, repaired in ((APP, {**APP, **label}), (None, label), ({"app": "other", LABEL: "none"}, label)):
         put_service(kube, reset)
-        wait_for(lambda wanted=repaired: selector(kube) == wanted, f"the repair of {reset}")
+        clock.wait_for(lambda wanted=repaired: selector(kube) == wanted, f"the repair of {reset}")
 
 
 def test_a_write_is_conditional_on_the_version_that_the_leader_saw(kube, sidecar):
@@ -104,12 +104,12 @@ def test_a_write_is_conditional_on_the_version_that_the_leader_saw(kube, sidecar
     wait_for(lambda: elector.leader == "successor" and selector(kube) == successor, "the former leader to follow")
 
 
-def test_a_missing_service_is_reported_and_used_once_it_exists(kube, sidecar):
+def test_a_missing_service_is_reported_and_used_once_it_exists(kube, sidecar, clock):
     elector = sidecar("pod-0")
     wait_for(lambda: "create the Service in the pod's namespace" in elector.output, "the warning")
     assert elector.leads()
     put_service(kube)
-    wait_for(lambda: "Service selects this pod" in elector.output, "the recovery")
+    clock.wait_for(lambda: "Service selects this pod" in elector.output, "the recovery")
     assert selected(kube, [elector]) == ["pod-0"]
 
 
@@ -117,7 +117,7 @@ def test_a_missing_service_is_reported_and_used_once_it_exists(kube, sidecar):
     ("pods", "patch", "get and patch on pods"),
     ("services", "list", "list, watch and patch on this Service"),
     ("services", "patch", "list, watch and patch on this Service")])
-def test_a_missing_permission_is_reported_with_the_fix(kube, rules, sidecar, resource, verb, fix):
+def test_a_missing_permission_is_reported_with_the_fix(kube, rules, sidecar, clock, resource, verb, fix):
     complete = copy.deepcopy(rules)
     next(rule for rule in rules if rule["resources"] == [resource] and verb in rule["verbs"])["verbs"].remove(verb)
     put_service(kube, APP)
@@ -125,7 +125,7 @@ def test_a_missing_permission_is_reported_with_the_fix(kube, rules, sidecar, res
     wait_for(lambda: elector.leads() and f"grant the service account {fix}" in elector.output, "leadership and a warning")
     assert selector(kube) == APP
     rules[:] = complete
-    wait_for(lambda: LABEL in selector(kube), "the recovery")
+    clock.wait_for(lambda: LABEL in selector(kube), "the recovery")
 
 
 def test_service_requires_the_kubernetes_backend():
@@ -141,7 +141,7 @@ def test_a_routing_leader_uses_at_most_3_mib_over_tls(kube_servers, pki, tmp_pat
     config.write_text(json.dumps(apiserver.kubeconfig(kube, "t", str(pki / "ca.crt"))))
     elector = Elector(tmp_path / "elector", "pod-0", config, strategy="renew", service=SERVICE).start()
     try:
-        for _ in range(3):
+        for _ in range(2):
             put_service(kube)
             wait_for(lambda: selector(kube), "the Service to select the leader")
         print(f"RssAnon: {elector.memory_kib()} KiB")

@@ -11,7 +11,7 @@ import yaml
 
 from harness.agent import BUILD, SLOW, Agent, free_port, wait_for
 from harness.servers import program
-from manifests import DEPLOY, Refused, chart, containers, kustomized
+from manifests import DEPLOY, Refused, chart, containers, kustomized, load_all
 
 ROOT = DEPLOY.parent
 CHARTS = {  # by values
@@ -34,8 +34,8 @@ SETS = {
     "production": lambda: kustomized(DEPLOY / "kustomize/overlays/production"),
     "leases": lambda: kustomized(DEPLOY / "kustomize/overlays/leases"),
     "secure": lambda: kustomized(DEPLOY / "kustomize/overlays/secure"),
-    "sidecar": lambda: list(yaml.safe_load_all((DEPLOY / "examples/elector-sidecar.yaml").read_text())),
-    "redis": lambda: list(yaml.safe_load_all((DEPLOY / "examples/agent-with-redis.yaml").read_text())),
+    "sidecar": lambda: load_all((DEPLOY / "examples/elector-sidecar.yaml").read_text()),
+    "redis": lambda: load_all((DEPLOY / "examples/agent-with-redis.yaml").read_text()),
     **{name: functools.partial(chart, values) for name, values in CHARTS.items()},
 }
 
@@ -108,16 +108,11 @@ def check_object(obj):
     check({k: v for k, v in obj.items() if k not in ("apiVersion", "kind", "metadata")}, KINDS[kind], where)
 
 
-@pytest.fixture(params=sorted(SETS))
-def objects(request):
-    return SETS[request.param]()
-
-
 def of_kind(objects, *kinds):
     return [o for o in objects if o["kind"] in kinds]
 
 
-def test_fields_exist_and_have_their_types(objects):
+def check_fields(objects):
     assert objects
     for obj in objects:
         check_object(obj)
@@ -132,7 +127,7 @@ def test_the_check_bites(broken):
         check_object({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "x"}, "spec": broken})
 
 
-def test_selectors_meet_their_pods_and_ports_their_names(objects):
+def check_selectors(objects):
     workloads = of_kind(objects, "Deployment", "StatefulSet")
     for workload in workloads:
         labels = workload["spec"]["template"]["metadata"]["labels"]
@@ -151,7 +146,7 @@ def test_selectors_meet_their_pods_and_ports_their_names(objects):
         assert all(e["port"] in ports for e in monitor["spec"]["endpoints"])
 
 
-def test_references_are_kept(objects):
+def check_references(objects):
     names = {(o["kind"], o["metadata"]["name"]) for o in objects}
     for binding in of_kind(objects, "RoleBinding"):
         assert ("Role", binding["roleRef"]["name"]) in names
@@ -162,7 +157,7 @@ def test_references_are_kept(objects):
         assert ("Deployment", scaler["spec"]["scaleTargetRef"]["name"]) in names
 
 
-def test_probes_name_ports_of_their_container(objects):
+def check_probes(objects):
     for container in (c for o in objects for c in containers(o)):
         numbers = {p["containerPort"] for p in container.get("ports", [])}
         names = {p["name"] for p in container.get("ports", [])}
@@ -171,7 +166,7 @@ def test_probes_name_ports_of_their_container(objects):
             assert port in numbers | names
 
 
-def test_everything_of_ours_runs_without_root_and_rights(objects):
+def check_privileges(objects):
     for obj in of_kind(objects, "Deployment", "StatefulSet"):
         pod = obj["spec"]["template"]["spec"]
         for container in containers(obj):
@@ -288,7 +283,7 @@ def test_agents_that_elect_by_themselves_are_never_two():
     assert development["replicas"] == 1 and development["strategy"] == {"type": "Recreate"}
 
 
-def test_where_there_is_an_autoscaler_the_number_of_agents_is_its_own(objects):
+def check_replicas(objects):
     if of_kind(objects, "HorizontalPodAutoscaler"):
         assert "replicas" not in of_kind(objects, "Deployment")[0]["spec"]
 
@@ -301,6 +296,7 @@ def test_the_chart_writes_numbers_as_they_were_typed():
         chart({"image": {"tag": 1.10}})
 
 
+@pytest.mark.thorough
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 @pytest.mark.parametrize("overlay", ["base", "overlays/development", "overlays/production", "overlays/leases", "overlays/secure"])
 def test_kustomize_itself_makes_the_same_of_it(overlay):
@@ -311,7 +307,7 @@ def test_kustomize_itself_makes_the_same_of_it(overlay):
             for container in containers(obj):
                 container["env"].sort(key=lambda entry: entry["name"])
         return sorted(objects, key=lambda o: (o["kind"], o["metadata"]["name"]))
-    assert in_order(list(yaml.safe_load_all(made))) == in_order(kustomized(DEPLOY / "kustomize" / overlay))
+    assert in_order(load_all(made)) == in_order(kustomized(DEPLOY / "kustomize" / overlay))
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
@@ -320,7 +316,7 @@ def test_the_document_names_an_image_in_a_way_that_works(tmp_path):
     shutil.copytree(DEPLOY, tmp_path / "deploy")
     subprocess.run(["sh", "-c", script], cwd=tmp_path, check=True)
     made = subprocess.run(["kubectl", "kustomize", "mine"], cwd=tmp_path, capture_output=True, text=True, check=True, timeout=60 * SLOW).stdout
-    assert the_agent(list(yaml.safe_load_all(made)))[1]["image"] == "registry.example/election-agent:0.1.0"
+    assert the_agent(load_all(made))[1]["image"] == "registry.example/election-agent:0.1.0"
 
 
 def test_kubernetes_gives_a_redis_that_forgot_its_leases_time_before_it_restarts_the_next():
@@ -348,7 +344,7 @@ def known_variables():
     return agent | elector | {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL", "ELECTOR_PATH", "POD_NAME"}
 
 
-def test_variables_that_are_named_exist(objects):
+def check_variables(objects):
     known = known_variables()
     assert {"EA_REDIS_URLS", "ELECTOR_ELECTION"} <= known
     for container in (c for o in objects for c in containers(o)):
@@ -356,6 +352,13 @@ def test_variables_that_are_named_exist(objects):
         assert set(names) <= known and len(names) == len(set(names))
         for entry in container.get("env", []):
             assert len(set(entry) & {"value", "valueFrom"}) == 1
+
+
+@pytest.mark.parametrize("which", sorted(SETS))
+def test_the_manifests_are_consistent(which):
+    objects = SETS[which]()
+    for rule in (check_fields, check_selectors, check_references, check_probes, check_privileges, check_replicas, check_variables):
+        rule(objects)
 
 
 def test_the_autoscaler_and_the_monitor_name_a_metric_and_a_page_that_exist():
@@ -377,21 +380,20 @@ def test_the_agent_has_exactly_the_rights_it_needs():
 
 
 @pytest.mark.parametrize("strategy", ["owner", "renew"])
-def test_the_elector_needs_exactly_the_rights_of_its_example(kube_servers, electors, strategy):
-    from elector import wait_for
+def test_the_elector_needs_exactly_the_rights_of_its_example(kube_servers, electors, clock, strategy):
     user = "system:serviceaccount:default:my-app"
     kube = kube_servers(tokens={"t": user})
     role = of_kind(SETS["sidecar"](), "Role")[0]
     wanted = {(r, v) for (_, r), verbs in rules(SETS["sidecar"]()).items() for v in verbs}
     kube.rbac.bind(user, role["rules"], "default")
     kube.put({"kind": "Lease", "metadata": {"name": "the-election", "namespace": "default"}, "spec": {}})  # it is there, and taken
-    elector = electors(kube, "pod-0", token="t", strategy=strategy, lease_duration="2s")
+    elector = electors(kube, "pod-0", token="t", strategy=strategy)
     wait_for(elector.leads, "it leads")
     kube.remove("Lease", "the-election")  # and made anew
 
     def used():
         return {(r["resource"], r["verb"]) for r in kube.requests if r["resource"]}
-    wait_for(lambda: used() == wanted, "all rights used")
+    clock.wait_for(lambda: used() == wanted, "all rights used")
     assert not any(r["code"] == 403 for r in kube.requests)
 
 
@@ -411,7 +413,7 @@ def test_helm_itself_makes_the_same_of_the_chart(values, tmp_path):
     def in_order(objects):
         return sorted((o for o in objects if o), key=lambda o: (o["kind"], o["metadata"]["name"]))
     ours = chart(yaml.safe_load(values) if isinstance(values, str) else values)
-    assert in_order(yaml.safe_load_all(made.stdout)) == in_order(ours)
+    assert in_order(load_all(made.stdout)) == in_order(ours)
 
 
 @pytest.mark.thorough

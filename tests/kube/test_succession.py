@@ -6,7 +6,7 @@ import succession
 from harness.agent import VARIANT
 
 
-@pytest.mark.skipif(VARIANT != "release", reason="what is slow here is Python, and it decides nothing in our programs")
+@pytest.mark.skipif(VARIANT != "release", reason="mostly Python; runs in the release build")
 def test_nobody_leads_while_another_one_does(tmp_path):
     assert succession.run(changes=6, elections=3, seed=6, folder=tmp_path) == []
 

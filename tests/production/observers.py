@@ -6,8 +6,8 @@ import threading
 import grpc
 
 from harness import history, proto
+from harness.browser import Page
 from harness.program import BUILD, SANITIZER, Program
-from test_page import Page
 
 pb, stubs = proto.load()
 

@@ -1,4 +1,4 @@
-"""The stores of the production scenario. To add one, add a row to STORES.
+"""The stores of the production scenario. To add one, add a row to STORES, and one to STEPS in test_production.py.
 
 A row takes a directory and an ExitStack, and returns one route per agent. A route has `url` (the value of EA_STORE), `partition()` and `heal()`.
 """

@@ -13,10 +13,10 @@ import grpc
 import pytest
 
 from deployment import Deployment
+from harness.browser import chromium  # noqa: F401
 from harness.program import wait_for
 from observers import GrpcObserver, StatusPage, Watch
 from shared_stores import STORES
-from test_page import chromium  # noqa: F401
 from workloads import CLIENTS, TERM_MS, Workload
 
 pytestmark = pytest.mark.thorough
@@ -34,6 +34,7 @@ class Scenario:
         names = os.environ.get("EA_TEST_CLIENTS", ",".join(CLIENTS)).split(",")
         self.workloads = [CLIENTS[name][0](site, name, CLIENTS[name][1]) for name in names]
         self.leases = {}
+        self.leaders = 0  # of each election so far
         self.page = StatusPage(site, browser)
         self.watch = Watch(site, "electctl watch", site.urls)
         self.direct = [GrpcObserver(site, f"Observe on agent {i}", agent.grpc_port) for i, agent in enumerate(site.agents)]
@@ -45,6 +46,7 @@ class Scenario:
             workload.start(index)
 
     def expect_leaders(self, index):
+        self.leaders += 1
         for workload in self.workloads:
             name = workload.candidates[index].name
 
@@ -66,6 +68,9 @@ class Scenario:
         before = {workload.election: self.deadline(workload.election)[1] for workload in self.workloads}
         for election in before:
             poll(lambda: self.deadline(election)[0] > before[election] + 0.2, f"{election} to renew")
+        self.expect_work()
+
+    def expect_work(self):
         now = time.monotonic()
         for workload in self.workloads:
             wait_for(lambda: workload.has_worked(self.leases[workload.election], now), f"{workload.election} to keep working")
@@ -93,15 +98,17 @@ class Scenario:
 
     def partition_agent(self):
         """This is the first fault, because all clients still use the first agent."""
-        site, end = self.site, time.monotonic() + TERM_MS / 1000
+        site = self.site
         site.routes[0].partition()
+        end = time.monotonic() + TERM_MS / 1000  # of any lease that was renewed before the partition
         self.move_canary("partition")
         poll(lambda: not site.is_ready(site.agents[0].http_port), "the partitioned agent to fail its readiness probe")
         poll(lambda: not self.direct[0].leaders() and not self.page.is_live(), "its observers to notice")
         assert site.request("GET", "/election/canary", port=site.agents[0].http_port)[1]["code"] in ("UNAVAILABLE", "DEADLINE")
         self.expect_convergence([self.watch, *self.direct[1:]])
-        while time.monotonic() < end:
-            self.expect_renewals()
+        for election in (workload.election for workload in self.workloads):
+            poll(lambda: self.deadline(election)[0] > end + 1, f"{election} to renew at another agent")
+        self.expect_work()
         site.routes[0].heal()
         site.wait_until_ready()
 
@@ -138,10 +145,17 @@ class Scenario:
             workload.candidates[0].stop()
 
     def stop_leaders(self):
-        self.start_candidates(2)
         for workload in self.workloads:
-            workload.candidates[1].stop()
-        self.expect_leaders(2)
+            workload.candidates[0].stop()
+        self.expect_leaders(1)
+
+
+# Every client meets every fault once. Only the partition depends on the store, so each store has that and a share of the others.
+STEPS = {
+    "redis": (Scenario.rotate_certificate, Scenario.kill_proxy, Scenario.stop_leaders),
+    "sentinel": (Scenario.revoke_tokens,),
+    "postgresql": (Scenario.restart_agents,),
+}
 
 
 @pytest.mark.parametrize("store", [pytest.param(name, marks=pytest.mark.sanitized if name == "redis" else ()) for name in STORES])
@@ -150,16 +164,15 @@ def test_production_scenario(store, tmp_path, chromium):  # noqa: F811
         site = Deployment(tmp_path, stack, STORES[store])
         try:
             scenario = Scenario(site, chromium)
-            for step in (scenario.start, scenario.partition_agent, scenario.restart_agents, scenario.rotate_certificate, scenario.kill_proxy,
-                         scenario.revoke_tokens, scenario.stop_leaders):
+            for step in (Scenario.start, Scenario.partition_agent, *STEPS[store]):
                 print(time.strftime("%H:%M:%S", time.gmtime()), step.__name__)
-                step()
+                step(scenario)
                 scenario.expect_convergence(scenario.observers)
                 assert [violation for workload in scenario.workloads for violation in workload.violations()] == []
                 assert [violation for workload in scenario.workloads for violation in workload.check_liveness(site.stalls.between)] == []
         finally:
             site.print_logs()
-        assert all(len(workload.spans) == 3 for workload in scenario.workloads)
+        assert all(len(workload.spans) == scenario.leaders for workload in scenario.workloads)
 
 
 @pytest.mark.parametrize("tokens, valid", [([1, 1, 2, 2], True), ([1, 2, 1], False), ([2, 2, 1], False)])

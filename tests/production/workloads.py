@@ -1,6 +1,6 @@
 """The clients of the production scenario. To add one, add a row to CLIENTS.
 
-Each row gets its own election with several candidates, so that every client goes through every fault as a leader and as a follower.
+Each row gets its own election with two candidates, so that every client goes through every fault as a leader and as a follower.
 While it leads, a candidate must print "token N" to standard output at least once a second, with one write per line.
 """
 import json
@@ -55,7 +55,7 @@ class Workload:
         self.work = []  # the time of every report
         self.output, self.input = os.pipe()
         site.stack.callback(os.close, self.input)
-        self.candidates = [Candidate(site, election, f"{election}-{letter}") for letter in "abc"]
+        self.candidates = [Candidate(site, election, f"{election}-{letter}") for letter in "ab"]
         self.commands = [command(candidate) for candidate in self.candidates]  # may compile, so before any lease runs
         for candidate in self.candidates:
             site.programs[candidate.name] = candidate

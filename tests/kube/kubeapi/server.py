@@ -4,6 +4,7 @@ KubeApi runs in threads of the process that makes it. Methods of it (put, remove
 things can be asked for over POST /_control by tests that started it as a program.
 """
 import base64
+import contextlib
 import email.utils
 import http.server
 import json
@@ -14,6 +15,7 @@ import threading
 import time
 import urllib.parse
 
+from . import contract
 from .faults import Faults
 from .objects import (BY_KIND, BY_PLURAL, RESOURCES, ApiError, Resource, bad_request, details, expired, failed, field_selector, forbidden,
                       label_selector, unknown_path)
@@ -158,6 +160,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         user, groups = self.authenticate()
         self.facts["user"] = user
         route = self.route(path)
+        self.api.violations += contract.problems(self.facts, self.headers, self.query, self.body)
         self.strike()
         if route is None:
             self.simple(path)
@@ -452,7 +455,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         next_bookmark = time.monotonic() + api.bookmark_seconds
         while True:
             try:
-                events, seen = store.events_after(version, resource, namespace, matches)
+                events, seen = ([], version) if api.watches_frozen else store.events_after(version, resource, namespace, matches)
             except ApiError as error:
                 return error
             for kind, obj in events:
@@ -473,7 +476,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if api.closed or self.client_gone():
                 raise Cut
             with store.lock:
-                if store.version == version and api.watch_epoch == epoch and not store.closed:
+                if (store.version == version or api.watches_frozen) and api.watch_epoch == epoch and not store.closed:
                     store.changed.wait(min(0.1, end - now, max(0.001, next_bookmark - now) if bookmarks else 0.1))
 
     # --- the door for tests ---
@@ -516,8 +519,10 @@ class KubeApi:
         self.connections = set()
         self.opened = 0  # of all times
         self.requests = []  # what was asked, in order
+        self.violations = []  # of contract.py
         self.watch_epoch, self.watch_end = 0, None
         self.down = self.closed = False
+        self.watches_frozen = False  # watches stay open and deliver nothing
         self.server = None
         self.port = port
         self.listen()
@@ -532,7 +537,7 @@ class KubeApi:
                 self.server.tls.load_verify_locations(self.client_ca)
                 self.server.tls.verify_mode = ssl.CERT_OPTIONAL
         self.port = self.server.server_address[1]
-        self.thread = threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True)
+        self.thread = threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.5}, daemon=True)
         self.thread.start()
 
     @property
@@ -541,6 +546,8 @@ class KubeApi:
 
     def stop_listening(self):
         """From now on connections are refused; those there are end. listen() brings it back on the same port."""
+        with contextlib.suppress(OSError):  # already stopped
+            self.server.socket.shutdown(socket.SHUT_RDWR)  # ends the poll of serve_forever()
         self.server.shutdown()
         self.server.server_close()
         self.thread.join()
@@ -605,9 +612,11 @@ class KubeApi:
         return self.faults.add(spec)
 
     def heal(self):
-        """Ends all faults, also `down` and the paused garbage collector."""
+        """Ends all faults, also `down`, frozen watches and the paused garbage collector."""
         self.faults.clear()
-        self.down = False
+        self.down = self.watches_frozen = False
+        with self.store.lock:
+            self.store.changed.notify_all()
         self.store.pause_gc(False)
 
     def go_down(self):
