@@ -5,14 +5,15 @@
  *     election_rig URLS PROJECT NODE [name=value ...]     ttl, drift, tick, priority, back, tenure, close, mode, layout,
  *                                                         prefix, ca, cert, key, host (in certificates),
  *                                                         by=agent (URLS are agents), token (for them),
- *                                                         start (what on_start returns at once), ignore (on_start
- *                                                         goes on for so long after the end), stop (on_stop's time),
+ *                                                         start (what on_start returns at once), start_gate and
+ *                                                         stop_gate (the callback returns once this file exists),
  *                                                         poll (how often on_start checks that it leads),
  *                                                         inside=1 (calls close and free in callbacks), loop=1,
  *                                                         stall (the logger stands still once at a line with this word)
- *     leader?  stats  html  events  down  close  quit  fork
+ *     leader?  stats  html  events  down  hand NODE  close  quit  fork
  *     idle (dispatches no more)  go (ends idle and stall)  lost (waits until it does not lead)
  */
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -29,8 +30,8 @@
 
 static struct election *election;
 static long start_returns = -1;
-static long ignore_ms;
-static long stop_ms;
+static char start_gate[PATH_MAX];
+static char stop_gate[PATH_MAX];
 static int poll_ms = 1000;
 static bool inside;
 static bool idle;
@@ -63,6 +64,27 @@ static void wait_ms(long ms)
     (void)nanosleep(&t, NULL);
 }
 
+static void pass_gate(const char *path)
+{
+    while (path[0] != '\0' && access(path, F_OK) != 0) {
+        wait_ms(10);
+    }
+}
+
+/* The movable clock makes the descriptor readable early. Without the pause, the caller would spin. */
+static bool has_ended(struct election_context *context)
+{
+    struct pollfd fd = {.fd = election_context_fd(context), .events = POLLIN};
+    if (poll(&fd, 1, poll_ms) <= 0) {
+        return false;
+    }
+    if (election_context_is_over(context)) {
+        return true;
+    }
+    wait_ms(5);
+    return false;
+}
+
 static int on_start(void *user, struct election_context *context)
 {
     unsigned long long token = election_context_token(context);
@@ -74,17 +96,16 @@ static int on_start(void *user, struct election_context *context)
     if (start_returns >= 0) {
         return (int)start_returns;
     }
-    struct pollfd fd = {.fd = election_context_fd(context), .events = POLLIN};
     /* The clock is read before each check, so that a scheduling delay cannot make the leadership look longer. */
     long long led_at = 0;
     long long checked_at = now_us();
-    while (poll(&fd, 1, poll_ms) <= 0 || !election_context_is_over(context)) {
+    while (!has_ended(context)) {
         led_at = checked_at;
         checked_at = now_us();
     }
     say("over %llu %d", token, election_context_wait(context, 0));
     say("led_at %lld", led_at);
-    wait_ms(ignore_ms);
+    pass_gate(start_gate);
     say("returns %llu", token);
     return 0;
 }
@@ -96,7 +117,7 @@ static void on_stop(void *user, uint64_t token)
         say("inside %d %d %d", election_close(election), election_free(election),
             election_wait(election, ELECTION_UNTIL_LEADING, -1));
     }
-    wait_ms(stop_ms);
+    pass_gate(stop_gate);
     say("stopped %llu", (unsigned long long)token);
 }
 
@@ -171,10 +192,10 @@ static void set(struct election_config *config, const char *name, const char *va
         config->redis_tls_server_name = config->agent_tls_server_name = value;
     } else if (strcmp(name, "start") == 0) {
         start_returns = number;
-    } else if (strcmp(name, "ignore") == 0) {
-        ignore_ms = number;
-    } else if (strcmp(name, "stop") == 0) {
-        stop_ms = number;
+    } else if (strcmp(name, "start_gate") == 0) {
+        (void)snprintf(start_gate, sizeof start_gate, "%s", value);
+    } else if (strcmp(name, "stop_gate") == 0) {
+        (void)snprintf(stop_gate, sizeof stop_gate, "%s", value);
     } else if (strcmp(name, "poll") == 0) {
         poll_ms = (int)number;
     } else if (strcmp(name, "inside") == 0) {
@@ -279,10 +300,13 @@ static bool obey(const char *command)
         say("lost %d", (int)error);
     } else if (strcmp(command, "down") == 0) {
         say("down %d", (int)election_step_down(election));
+    } else if (strncmp(command, "hand ", 5) == 0) {
+        say("hand %d", (int)election_hand_over(election, command + 5));
     } else if (strcmp(command, "fork") == 0) {
         show_fork();
     } else if (strcmp(command, "close") == 0) {
         enum election_error first = election_close(election);
+        idle = true; /* the descriptor can stay readable */
         say("closed %d %d leader %d", (int)first, (int)election_close(election),
             election_is_leader(election));
     } else if (strcmp(command, "quit") == 0) {

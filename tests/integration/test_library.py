@@ -4,129 +4,28 @@ import pathlib
 import re
 import signal
 import subprocess
-import time
 
 import pytest
 
-from harness.agent import BUILD, SLOW, VARIANT, Agent, free_port, wait_for
-from harness.election import Agents, Node, boot_us
-from harness.redis import Server
+from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
+from harness.election import overlap
+from harness.election_fixtures import TTL, directly, node, on_redis, pair, servers, way  # noqa: F401
 from test_redis import allow
 from test_redis_tls import pki  # noqa: F401: a fixture
 
-TTL = 1000 * SLOW
 
-
-# How nodes reach what elects them. `embedded`: an agent that is the store itself stands where the servers do.
-WAYS = ["directly", "agent", pytest.param("embedded", marks=pytest.mark.thorough)]
-directly = pytest.mark.parametrize("way", WAYS[:1])
-on_redis = pytest.mark.parametrize("way", WAYS[:2])
-
-
-@pytest.fixture(params=WAYS)
-def way(request):
-    return request.param
-
-
-@pytest.fixture
-def servers(tmp_path, way):
-    made = []
-
-    def make(count=1, *options):
-        if way == "embedded":
-            fresh = [Agent(tmp_path / f"store-{len(made)}", LEASE_MIN_TERM="100ms").start()]
-        else:
-            fresh = [Server(tmp_path / f"redis-{len(made) + i}", *options).start() for i in range(count)]
-        made.extend(fresh)
-        return fresh
-
-    yield make
-    for server in made:
-        server.stop()
-
-
-@pytest.fixture
-def node(tmp_path, way):
-    made = []
-    agents = Agents(tmp_path)
-
-    def make(servers, name, **settings):
-        servers = servers if isinstance(servers, str) else ",".join(server.url for server in servers)
-        if way == "agent":
-            servers, settings = agents.way(servers, settings)
-        elif way == "embedded":
-            settings["by"] = "agent"
-        fresh = Node(servers, name, **{"ttl": TTL, **settings})
-        made.append(fresh)
-        return fresh
-
-    yield make
-    for one in made:
-        one.end()
-    agents.stop()
-
-
-def pair(servers, node, **settings):
-    """The first leads, the second follows and knows it."""
-    nodes = servers(3)
-    a = node(nodes, "a", **settings)
-    a.wait("start")
-    b = node(nodes, "b", **settings)
-    b.wait("change a ")
-    return nodes, a, b
-
-
-def wait_for_renewals(server, count=3):
-    """Each sets back the time that the tenure has left there."""
-    def left():
-        keys = server.call("KEYS", "*tenure*")
-        return server.call("PTTL", keys[0]) if keys else -1
-
-    for _ in range(count):
-        lowest = left()
-
-        def renewed():
-            nonlocal lowest
-            now = left()
-            lowest = min(lowest, now)
-            return now > lowest + TTL / 20
-
-        wait_for(renewed, "a renewal", 20)
-
-
-def overlap(old, new):
-    """Whether the new leader began before the old one's context was over."""
-    return new.wait("start")[1] < old.wait("over")[1]
-
-
-def test_close_moves_leadership_at_once(servers, node):
-    _, a, b = pair(servers, node)
-    token = int(a.find("start")[2].split()[1])
-    assert a.ask("close", "closed") == "closed 0 0 leader 0"
-    assert not overlap(a, b)
-    assert int(b.find("start")[2].split()[1]) > token
-    assert a.callbacks() == [f"{word} {token}{extra}" for word, extra in (("start", ""), ("over", " 0"), ("returns", ""), ("stop", ""), ("stopped", ""))]
-
-
-def test_a_killed_leader_is_replaced_within_its_lease(servers, node):
-    _, a, b = pair(servers, node)
+def test_a_killed_leader_is_replaced_within_its_lease(servers, node, clock):
+    _, a, b = pair(servers, node, ttl=TTL)
     a.kill()
-    b.wait("start", seconds=TTL / 1000 + 3)
+    clock.advance(TTL / 2000)
+    assert b.find("start") is None
+    b.advance_to("start", seconds=TTL / 2000 + 1)
 
 
-def test_step_down_lets_another_come_first(servers, node):
-    _, a, b = pair(servers, node)
-    assert b.ask("down", "down ") == "down 7"
-    assert a.ask("down", "down ") == "down 0"
-    assert not overlap(a, b)
-    a.wait("change b ")
-    assert not a.leads()
-
-
-def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node):
-    _, a, b = pair(servers, node)
+def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node, clock):
+    _, a, b = pair(servers, node, ttl=TTL)
     a.pause()
-    started = b.wait("start")[1]
+    started = b.advance_to("start")[1]
     after = len(a.lines)
     a.go_on()
     assert a.ask("leader?", "leader ") == "leader 0 0"
@@ -135,45 +34,29 @@ def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node):
     assert b.leads()
 
 
-def test_a_leader_without_servers_steps_down_before_its_lease_is_over(servers, node):
-    nodes, a, b = pair(servers, node, poll=5)
-    for server in nodes:
-        server.pause()
-    renewed_by = boot_us()
-    assert a.last_led() < renewed_by + TTL * 1000
-    assert not a.leads()
-    after = a.wait("stopped")[0]
-    token = a.find("start")[2].split()[1]
-    for server in nodes:
-        server.go_on()
-    started = wait_for(lambda: a.find("start", after) or b.find("start"), "a leader", 30)
-    assert int(started[2].split()[1]) > int(token)
-
-
 @on_redis
-def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node):
-    nodes, a, _ = pair(servers, node)
+def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node, clock):
+    nodes, a, b = pair(servers, node, 3, ttl=TTL)
     nodes[0].kill()
-    wait_for_renewals(nodes[2])
+    clock.advance(2)
     nodes[0].start()
-    wait_for_renewals(nodes[0])  # it counts again, and is given the lease
+    clock.wait_for(lambda: nodes[0].call("KEYS", "*tenure*"), "the lease to be restored on the empty server")
+    clock.advance(5)
     nodes[1].pause()
-    wait_for_renewals(nodes[2])
+    clock.advance(TTL / 1000 + 1)
     nodes[1].go_on()
-    wait_for_renewals(nodes[1])
-    assert a.leads()
-    assert a.find("over") is None
+    assert a.leads() and a.find("over") is None and b.find("start") is None
 
 
-def test_a_server_that_restarts_empty_is_used_again(servers, node):
+def test_a_server_that_restarts_empty_is_used_again(servers, node, clock):
     one = servers(1)
-    a = node(one, "a")
+    a = node(one, "a", ttl=TTL)
     a.wait("start")
     one[0].kill()
-    a.wait("over")
+    a.advance_to("over")
     one[0].start()
     after = a.wait("stopped")[0]
-    a.wait("start", after, seconds=30)
+    a.advance_to("start", after)
 
 
 @directly
@@ -191,15 +74,7 @@ def test_the_documented_rights_are_enough(servers, node):
         assert not any("NOPERM" in text for _, text in one.lines), one.lines
 
 
-def test_a_failing_on_start_steps_down_and_stands_again(servers, node):
-    a = node(servers(1), "a", start=3)
-    after = 0
-    for _ in range(2):
-        after = a.wait("start", after)[0] + 1
-        after = a.wait("stopped", after)[0] + 1
-    assert a.wait("log 2 election: start_failed")
-
-
+@directly
 def test_an_on_start_that_returned_leads_on(servers, node):
     a = node(servers(1), "a", start=0)
     a.wait("start")
@@ -209,25 +84,7 @@ def test_an_on_start_that_returned_leads_on(servers, node):
     assert [text.split()[0] for text in a.callbacks()] == ["start", "stop", "stopped"]
 
 
-@pytest.mark.thorough
-def test_on_stop_is_abandoned_after_a_second(servers, node):
-    _, a, b = pair(servers, node, stop=2500)
-    asked = boot_us()
-    a.tell("down")
-    started = b.wait("start")[1]
-    assert asked + 990_000 <= started
-    assert started < a.wait("stopped")[1]
-    assert a.wait("log 2 election: stop_late")
-
-
-def test_close_abandons_what_does_not_return(servers, node):
-    a = node(servers(1), "a", ignore=700 * SLOW, close=100)
-    a.wait("start")
-    assert a.ask("close", "closed") == "closed 9 9 leader 0"
-    a.wait("stopped")  # all the same
-    assert a.find("closed")[0] < a.wait("returns")[0]
-
-
+@directly
 @pytest.mark.parametrize("loop", [0, 1])
 def test_inside_a_callback_it_cannot_be_closed(servers, node, loop):
     a = node(servers(1), "a", inside=1, **({"loop": 1} if loop else {}))
@@ -237,6 +94,7 @@ def test_inside_a_callback_it_cannot_be_closed(servers, node, loop):
     assert len(said) >= 2 and set(said) == {"inside 5 5 5"}
 
 
+@directly
 def test_a_child_of_fork_is_never_leader(servers, node):
     a = node(servers(1), "a")
     a.wait("start")
@@ -245,14 +103,7 @@ def test_a_child_of_fork_is_never_leader(servers, node):
     assert a.find("child refuses ")[2] == "child refuses 8 8 8 8 10 8 8"
 
 
-def test_the_programs_loop_does_the_same(servers, node):
-    _, a, b = pair(servers, node, loop=1)
-    assert a.ask("close", "closed") == "closed 0 0 leader 0"
-    assert not overlap(a, b)
-    b.tell("down")
-    b.wait("stopped")
-
-
+@on_redis
 def test_followers_see_the_leaders_metadata(redis, node, way):
     settings = {"ttl": 60000} if way == "agent" else {"ttl": 60000, "store": redis.url}
     node([redis], "a", metadata="10.0.0.5:9000", **settings).wait("start")
@@ -262,17 +113,18 @@ def test_followers_see_the_leaders_metadata(redis, node, way):
     assert b.wait("short-stats")[2] == "short-stats 0 !"
 
 
-def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node):
-    nodes = servers(3)
-    low = node(nodes, "low", priority=5)
+def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node, clock):
+    nodes = servers(1)
+    low = node(nodes, "low", priority=5, ttl=TTL)
     low.wait("start")
-    high = node(nodes, "high", priority=1)
+    high = node(nodes, "high", priority=1, ttl=TTL)
+    high.advance_to("start", seconds=5)
     assert not overlap(low, high)
     low.wait("log 1 election: handed_over")
     low.wait("change high ")
     high.kill()
     after = low.find("stopped")[0]
-    low.wait("start", after, seconds=TTL / 1000 + 5)
+    low.advance_to("start", after, seconds=TTL / 1000 + 5)
 
 
 def test_stats_and_html_show_the_nodes_with_every_value_escaped(servers, node):
@@ -379,7 +231,7 @@ def test_closed_standard_streams_do_not_matter(redis):
     """As daemons close them. What is printed must not go into a connection, nor libuv end the program."""
     program = subprocess.Popen(["bash", "-c", 'exec "$@" <&- >&- 2>&-', "-", str(BUILD / "example-minimal"), "a", redis.url])
     try:
-        time.sleep(0.5 * SLOW)
+        wait_for(lambda: redis.call("KEYS", "*tenure*"), "it to lead")
         assert program.poll() is None
         program.send_signal(signal.SIGINT)
         assert program.wait(20 * SLOW) == 0

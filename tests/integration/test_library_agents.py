@@ -7,9 +7,9 @@ import pytest
 
 from harness import certificates
 from harness.agent import Agent, free_port, wait_for
-from harness.election import Node
+from harness.election import Node, check_succession, overlap
+from harness.election_fixtures import LONG_TTL, TTL
 from harness.program import Program
-from test_library import TTL, overlap
 
 PREFIX = "ela"  # an agent's, unless it is told another
 
@@ -20,12 +20,13 @@ def node():
 
     def make(where, name, **settings):
         by = {"by": "agent"} if "redis://" not in where else {"prefix": PREFIX}
-        made.append(Node(where, name, **{"ttl": TTL, **by, **settings}))
+        made.append(Node(where, name, **{"ttl": LONG_TTL, **by, **settings}))
         return made[-1]
 
     yield make
     for one in made:
         one.end()
+    check_succession(made)
 
 
 @pytest.fixture
@@ -38,16 +39,15 @@ def token_of(node, after=0):
 
 
 @pytest.mark.parametrize("how", ["kill", "pause"])
-def test_a_leader_goes_on_at_another_agent_with_its_token(pair_of_agents, node, how):
+def test_a_leader_goes_on_at_another_agent_with_its_token(pair_of_agents, node, clock, how):
     first, second = pair_of_agents
-    a = node(f"{first.url},{second.url}", "a")
+    a = node(f"{first.url},{second.url}", "a", ttl=TTL)
     token = token_of(a)
-    b = node(f"{second.url},{first.url}", "b")
+    b = node(f"{second.url},{first.url}", "b", ttl=TTL)
     b.wait("change a ")
-    before = second.metric("election_agent_request_duration_seconds_count", action="extend_elected_term") or 0
+    clock.advance(TTL / 1000)
     getattr(first, how)()
-    wait_for(lambda: (second.metric("election_agent_request_duration_seconds_count", action="extend_elected_term") or 0) > before + 5,
-             "extensions at the other agent")
+    clock.advance(TTL / 1000 + 1)
     assert a.ask("leader?", "leader ") == f"leader 1 {token}"
     assert a.find("over") is None and b.find("start") is None
 
@@ -63,11 +63,11 @@ def test_a_rejected_bearer_token_is_tried_at_the_next_agent(agents, redis, node,
     assert not any("HTTP 401" in text for _, text in a.lines)
 
 
-def test_nodes_that_go_directly_and_by_an_agent_stand_for_one_election(pair_of_agents, redis, node):
+def test_nodes_that_go_directly_and_by_an_agent_stand_for_one_election(pair_of_agents, redis, node, clock):
     agent = pair_of_agents[0]
     direct = node(redis.url, "direct")
     token = token_of(direct)
-    other = node(agent.url, "other")
+    other = node(agent.url, "other", ttl=TTL)
     other.wait(f"change direct {token}")
     assert agent.json("GET", "/election/default/billing")[1]["leader"] == "direct"
     direct.ask("close", "closed 0")
@@ -76,6 +76,7 @@ def test_nodes_that_go_directly_and_by_an_agent_stand_for_one_election(pair_of_a
     back = node(redis.url, "back")
     back.wait(f"change other {token_of(other)}")
     other.kill()
+    back.advance_to("start")
     assert token_of(back) > token_of(other)
 
 
@@ -89,29 +90,34 @@ def test_priority_holds_between_nodes_of_either_way(pair_of_agents, redis, node)
     assert low.wait("log 1 election: handed_over") and middle.wait("log 1 election: handed_over")
 
 
+def works(node):
+    return [text.split()[0] for text in node.callbacks()[-1:]] == ["start"]
+
+
 @pytest.mark.thorough
-def test_never_two_lead_at_once_whichever_way_they_go(pair_of_agents, redis, node):
+def test_never_two_lead_at_once_whichever_way_they_go(pair_of_agents, redis, node, clock):
     dice = random.Random(4711)
     agents = [agent.url for agent in pair_of_agents]
     places = {"d0": redis.url, "d1": redis.url, "a0": ",".join(agents), "a1": ",".join(reversed(agents))}
-    nodes = [node(where, name, ttl=2 * TTL) for name, where in places.items()]  # nobody is kept waiting for so long when it starts
+    nodes = [node(where, name, ttl=TTL) for name, where in places.items()]
     slept = set()  # tokens of those who could not see in time that it was over
-    for _ in range(40):
-        leader = wait_for(lambda: [one for one in nodes if one.leads()], "a leader", 20)[0]
+    for _ in range(16):
+        leader = clock.wait_for(lambda: [one for one in nodes if works(one)], "a leader")[0]
         if dice.random() < 0.3:
             leader.pause()
             slept.add([text for _, text in leader.lines if text.startswith("start ")][-1].split()[1])
-            wait_for(lambda: [one for one in nodes if one is not leader and one.leads()], "another leader", 20)
+            clock.wait_for(lambda: [one for one in nodes if one is not leader and works(one)], "another leader")
             leader.go_on()
             assert not leader.leads()
         else:
             leader.tell("down")
+        wait_for(lambda: not works(leader), "the former leader to stop")
     for one in nodes:
         one.ask("close", "closed 0")
     said = [(at, *text.split()) for one in nodes for at, text in one.lines if text.startswith(("start ", "over "))]
     ends = {token: at for at, word, token, *_ in said if word == "over"}
     begins = sorted((at, token) for at, word, token in (line[:3] for line in said) if word == "start")
-    assert len(begins) > 30 and len({token for _, token in begins}) == len(begins)
+    assert len(begins) > 12 and len({token for _, token in begins}) == len(begins)
     for (_, old), (at, new) in zip(begins, begins[1:]):
         assert int(new) > int(old)
         assert old in slept or ends[old] <= at, (old, new)

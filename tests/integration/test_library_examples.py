@@ -5,7 +5,6 @@ import re
 import signal
 import socket
 import subprocess
-import time
 
 import pytest
 
@@ -13,9 +12,6 @@ from harness.agent import BUILD, SLOW, free_port, wait_for
 from harness.terminal import Terminal
 from test_tour import ROOT
 
-LEASE_TTL = 3.0  # seconds; the library's defaults, which the minimal example leaves alone
-TICK = 0.5 * 1.2
-MACHINE = 1.5  # what a busy machine may add
 LEADING = r"leading with token (\d+)"
 REFUSED = r"token (\d+): rejected, a newer leader has written"
 
@@ -50,24 +46,20 @@ def the_leader(terminals):
     return found[0]
 
 
-@pytest.mark.timed
-def test_leadership_moves_at_once_on_ctrl_c_and_within_the_lease_on_kill_9(redis, start):
-    nodes = [start("minimal", name, redis.url) for name in ("a", "b", "c")]
+def test_ctrl_c_resigns_and_the_lease_expires_after_kill_9(redis, start, clock):
+    nodes = [start("minimal", name, redis.url) for name in "abc"]
     first = the_leader(nodes)
     first_token = token(first)
-    began = time.monotonic()
+    [key] = redis.call("KEYS", "*/tenure/*")
+    assert str(first_token) in redis.call("GET", key)
     assert first.ctrl_c() == 0, first.output
-    assert first.output.endswith("stopped leading\n")
+    assert first.output.endswith("stopped leading\n") and str(first_token) not in (redis.call("GET", key) or "")
     second = the_leader(nodes)
-    assert time.monotonic() - began < (LEASE_TTL - TICK) * SLOW  # it did not wait for the lease to lapse
     second_token = token(second)
     assert second_token > first_token
-
-    began = time.monotonic()
     second.kill()
-    third = the_leader(nodes)
-    assert time.monotonic() - began < (LEASE_TTL + TICK + MACHINE) * SLOW
-    assert token(third) > second_token
+    clock.advance(3)
+    assert token(the_leader(nodes)) > second_token
 
 
 def test_a_wrong_setting_is_named():
@@ -91,7 +83,7 @@ def test_the_manual_shows_the_minimal_example_and_it_is_short():
     assert len(re.findall(r"[;{](?= *$)", re.sub(r"#.*", "", body), re.M)) <= 27
 
 
-def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start):
+def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start, clock):
     spare = start("priority", "spare", 2, redis.url)
     tokens = [int(spare.says(LEADING)[1])]
     main = start("priority", "main", 1, redis.url)
@@ -100,6 +92,7 @@ def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start):
     spare.says("leader: main")
     after = len(spare.output)
     main.kill()
+    clock.advance(4)
     tokens.append(int(spare.says(LEADING, after)[1]))
     main = start("priority", "main", 1, redis.url)
     tokens.append(int(main.says(LEADING)[1]))
@@ -119,7 +112,7 @@ def test_one_program_goes_either_way_to_the_same_election(redis, agents, start):
     assert subprocess.run([BUILD / "example-either", "a", "--file", "x"], capture_output=True, timeout=10 * SLOW).returncode == 2
 
 
-def test_a_fenced_file_refuses_a_leader_that_was_stopped_in_the_middle_of_a_write(redis, start, tmp_path):
+def test_a_fenced_file_refuses_a_leader_that_was_stopped_in_the_middle_of_a_write(redis, start, clock, tmp_path):
     file = tmp_path / "file"
     nodes = {name: start("fenced", name, file, redis.url) for name in ("a", "b")}
     first, first_token = next(iter(wait_for(lambda: written(file), "a line").items()))
@@ -128,6 +121,7 @@ def test_a_fenced_file_refuses_a_leader_that_was_stopped_in_the_middle_of_a_writ
         fcntl.flock(held, fcntl.LOCK_EX)
         wait_for(lambda: waits_for_a_lock(nodes[first].process.pid), "the leader to be in the middle of its write")
         nodes[first].pause()
+    clock.advance(4)
     wait_for(lambda: written(file).get(second), "the other's line", 20)
     nodes[first].signal(signal.SIGCONT)
     assert int(nodes[first].says(REFUSED)[1]) == first_token
@@ -179,7 +173,7 @@ class Manager:
 
 
 @pytest.mark.parametrize("name_space", ["path", "abstract"])
-def test_a_service_tells_systemd_when_it_is_ready_and_who_leads(redis, start, tmp_path, name_space):
+def test_a_service_tells_systemd_when_it_is_ready_and_who_leads(redis, start, clock, tmp_path, name_space):
     a, b = Manager(str(tmp_path / "a")), Manager(f"\0{tmp_path}/b" if name_space == "abstract" else str(tmp_path / "b"))
     first = start("service", "alpha", redis.url, NOTIFY_SOCKET=str(tmp_path / "a"))
     a.hears("STATUS=standing by, leader unknown", "READY=1")
@@ -192,6 +186,7 @@ def test_a_service_tells_systemd_when_it_is_ready_and_who_leads(redis, start, tm
     assert first.ended() == 0
     b.hears(r"STATUS=leading with token \d+")
     redis.kill()
+    clock.advance(2)
     b.hears("STATUS=standing by, leader: none")
     assert second.running()
 

@@ -4,27 +4,14 @@ import subprocess
 
 import pytest
 
-from harness.agent import BUILD, SLOW
-from harness.election import boot_us
-from test_library import TTL, node, on_redis, overlap, pair, servers, way  # noqa: F401: fixtures
+from harness.agent import BUILD, SLOW, wait_for
+from harness.election import boot_us, overlap
+from harness.election_fixtures import TTL, directly, node, on_redis, servers, way  # noqa: F401
 
 
-@pytest.mark.parametrize("how", ["the library's thread stands still", "the program does not dispatch"])
-def test_a_leader_whose_loop_alone_stands_still_leads_no_more_at_its_deadline(servers, node, how):
-    nodes = servers(1)
-    stalls = "library" in how
-    a = node(nodes, "a", ttl=TTL / 2, poll=5, **({"stall": "joined node=b"} if stalls else {"loop": 1}))
-    a.wait("start")
-    assert a.leads()
-    b = node(nodes, "b", ttl=TTL / 2)
-    if stalls:
-        still = a.wait("stalls")[1]
-    else:
-        b.wait("change a ")
-        a.ask("idle", "idles")
-        still = a.find("idles")[1]
-    assert a.ask("lost", "lost ") == "lost 0"  # by the clock alone: nobody was there to tell
-    assert a.last_led() < still + TTL / 2 * 1000
+def check_expiry_without_the_loop(a, b, stalled_at, ttl):
+    assert a.ask("lost", "lost ") == "lost 0"
+    assert a.last_led() < stalled_at + ttl * 1000
     assert a.ask("leader?", "leader ") == "leader 0 0"
     assert a.ask("down", "down ") == "down 7"
     assert b.wait("start")[1] > a.last_led()
@@ -35,17 +22,40 @@ def test_a_leader_whose_loop_alone_stands_still_leads_no_more_at_its_deadline(se
     assert a.leads() is False and b.leads()
 
 
-@pytest.mark.parametrize("setting", ["back", "tenure"])
-def test_a_leader_hands_over_no_sooner_than_it_was_told(servers, node, setting):
+@directly
+@pytest.mark.timed
+def test_a_leader_whose_thread_is_stalled_leads_no_more_at_its_deadline(servers, node):
+    """On real time, because the kernel's timer has to wake on_start and election_wait()."""
+    nodes, ttl = servers(1), 1500 * SLOW
+    a = node(nodes, "a", ttl=ttl, poll=5, stall="joined node=b")
+    a.wait("start")
+    b = node(nodes, "b", ttl=ttl)
+    check_expiry_without_the_loop(a, b, a.wait("stalls")[1], ttl)
+
+
+def test_a_leader_whose_program_does_not_dispatch_leads_no_more_at_its_deadline(servers, node, clock):
     nodes = servers(1)
-    wait_ms = 600 * SLOW
+    a = node(nodes, "a", ttl=TTL, poll=5, loop=1)
+    a.wait("start")
+    b = node(nodes, "b", ttl=TTL)
+    b.wait("change a ")
+    a.ask("idle", "idles")
+    b.advance_to("start")
+    check_expiry_without_the_loop(a, b, a.find("idles")[1], TTL)
+
+
+@pytest.mark.parametrize("setting", ["back", "tenure"])
+def test_a_leader_hands_over_no_sooner_than_it_was_told(servers, node, clock, setting):
+    nodes = servers(1)
+    wait_ms = 10000
     before_low = boot_us()
     low = node(nodes, "low", priority=5, **{setting: wait_ms})
     low.wait("start")
     before_high = boot_us()
     high = node(nodes, "high", priority=1)
     since = {"back": before_high, "tenure": before_low}[setting]
-    assert high.wait("start")[1] >= since + wait_ms * 1000
+    high.wait("change low ")
+    assert high.advance_to("start")[1] >= since + wait_ms * 1000
     assert low.wait("log 1 election: handed_over")
 
 
@@ -84,17 +94,17 @@ def test_the_token_told_is_that_of_the_work(servers, node):
     assert a.ask("stats", "stats 0").startswith("stats 0 leader= token=0 self=0 state=over up=0 ")
 
 
+@directly
 def test_the_last_hundred_events_are_kept(servers, node):
     """One that fails to start makes four of them each time."""
-    a = node(servers(1), "a", ttl=100, tick=10, start=1)
+    a = node(servers(1), "a", tick=10, start=1)
 
     def events():
         before = len(a.lines)
         a.ask("events", "events-end")
         return [text.split() for _, text in a.lines[before:] if text.startswith("event ")]
 
-    while len(rows := events()) < 100:
-        pass
+    rows = wait_for(lambda: len(found := events()) >= 100 and found, "a hundred events")
     times = [int(row[1]) for row in rows]
     assert len(rows) == 100 and times == sorted(times)
     round = ["elected", "start_failed", "stepped_down", "resigned"]

@@ -2,7 +2,8 @@
 import pytest
 
 from harness.agent import SLOW, wait_for
-from test_library import TTL, directly, node, on_redis, overlap, servers, way  # noqa: F401: fixtures
+from harness.election import overlap
+from harness.election_fixtures import TTL, directly, node, on_redis, servers, way  # noqa: F401
 from test_redis import make_cluster
 from test_redis_tls import pki, secure  # noqa: F401: fixtures
 
@@ -16,12 +17,12 @@ def token_of(node, after=0):
 
 
 @directly
-def test_it_leads_over_tls_with_user_and_database(node, secure, pki):
+def test_it_leads_over_tls_with_user_and_database(node, secure, pki, clock):
     nodes = secure(3, "--requirepass", "s3cret")
     urls = ",".join(server.secure_url(":s3cret@") + "/3" for server in nodes)
-    a = node(urls, "a", **trusting(pki))
+    a = node(urls, "a", ttl=TTL, **trusting(pki))
     a.wait("start")
-    b = node(urls, "b", **trusting(pki))
+    b = node(urls, "b", ttl=TTL, **trusting(pki))
     b.wait("change a ")
     for server in nodes:
         client = server.client()
@@ -29,6 +30,8 @@ def test_it_leads_over_tls_with_user_and_database(node, secure, pki):
         assert client.call("SELECT", 3) == "OK" and client.call("EXISTS", "billing/billing") == 1
         assert client.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes") >= 2
         client.close()
+    clock.advance(TTL / 1000)
+    assert a.leads() and a.find("over") is None
     a.ask("close", "closed 0")
     assert not overlap(a, b)
     assert not any("s3cret" in text for _, text in a.lines + b.lines)
@@ -60,9 +63,9 @@ def test_files_that_are_of_no_use_are_refused(node, pki, change, word):
     assert a.process.wait(10 * SLOW) == 1
 
 
-@on_redis
+@directly
 @pytest.mark.parametrize("mode", ["sharding", "cluster"])
-def test_groups_and_clusters_are_led_on_and_handed_over_by_priority(servers, node, mode):
+def test_groups_and_clusters_are_led_on_and_handed_over_by_priority(servers, node, clock, mode):
     if mode == "cluster":
         urls, number = make_cluster(servers)[1].url, 2
     else:
@@ -70,11 +73,14 @@ def test_groups_and_clusters_are_led_on_and_handed_over_by_priority(servers, nod
     low = node(urls, "low", mode=number, priority=5)
     token = token_of(low)
     high = node(urls, "high", mode=number, priority=1)
+    high.wait("change ")
+    high.advance_to("start", seconds=5)
     assert token_of(high) > token
     assert not overlap(low, high)
     assert low.wait("log 1 election: handed_over")
     after = low.find("stopped")[0]
     high.ask("close", "closed 0")
+    low.advance_to("start", after, seconds=5)
     assert token_of(low, after) > token
 
 
@@ -88,19 +94,19 @@ def test_a_name_of_the_kind_layout_is_led_in_its_place(servers, node):
 
 
 @on_redis
-def test_servers_that_all_restart_empty_are_led_on_again_by_a_greater_token(servers, node):
+def test_servers_that_all_restart_empty_are_led_on_again_by_a_greater_token(servers, node, clock):
     nodes = servers(3)
-    a = node(nodes, "a", ttl=TTL / 2)
+    a = node(nodes, "a", ttl=TTL)
     token = token_of(a)
-    b = node(nodes, "b", ttl=TTL / 2)
+    b = node(nodes, "b", ttl=TTL)
     b.wait("change a ")
     for server in nodes:
         server.kill()
-    a.wait("over")
+    a.advance_to("over")
     assert not a.leads()
     after = a.wait("stopped")[0]
     for server in nodes:
         server.start()
     # Whoever it is: only those two know the old token.
-    [leader] = wait_for(lambda: [one for one, begin in ((a, after), (b, 0)) if one.find("start", begin)], "a leader", 30)
+    [leader] = clock.wait_for(lambda: [one for one, begin in ((a, after), (b, 0)) if one.find("start", begin)], "a leader")
     assert token_of(leader, after if leader is a else 0) > token

@@ -1,8 +1,11 @@
 """A program that uses libelection (election_rig.c): its events as lines, its commands on its standard input."""
+import contextlib
+import os
 import subprocess
 import threading
 import time
 
+from harness import clock
 from harness.agent import Agent
 from harness.program import BUILD, SANITIZER, Program, wait_for
 
@@ -15,7 +18,7 @@ class Node(Program):
         self.lines = []  # (microseconds of CLOCK_BOOTTIME, text)
         self.errors = ""
         self.run(BUILD / "tests/unit/client/election_rig", urls, project, name, *(f"{k}={v}" for k, v in settings.items()),
-                 stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+                 stdin=subprocess.PIPE, stderr=subprocess.PIPE, env={**os.environ, **clock.environment()})
         self.complaints = threading.Thread(target=self.read_errors, daemon=True)
         self.complaints.start()
 
@@ -38,6 +41,16 @@ class Node(Program):
             return wait_for(lambda: self.find(begins, after), f"{self.name} to say: {begins}", seconds)
         except AssertionError:
             raise AssertionError("\n".join(f"{at} {text}" for at, text in self.lines) + f"\n{self.errors}\nwaited for: {begins}") from None
+
+    def advance_to(self, begins, after=0, seconds=60):
+        """Like wait(), but advances the test's clock meanwhile."""
+        with contextlib.suppress(AssertionError):
+            return clock.current.wait_for(lambda: self.find(begins, after), begins, seconds)
+        return self.wait(begins, after, 0)
+
+    def token(self, after=0):
+        """The fencing token of its next leadership."""
+        return int(self.wait("start", after)[2].split()[1])
 
     def tell(self, command):
         self.process.stdin.write(command + "\n")
@@ -111,5 +124,21 @@ def check_alternation(node):
                 running = None
 
 
+def check_succession(nodes):
+    """In one election, tokens increase and no node starts while its predecessor still leads."""
+    starts = [(at, int(text.split()[1]), one.lines[number:]) for one in nodes for number, (at, text) in enumerate(one.lines)
+              if text.startswith("start ")]
+    starts.sort(key=lambda start: start[1])
+    for (_, old, lines), (at, new, _) in zip(starts, starts[1:]):
+        led_at = next((int(text.split()[1]) for _, text in lines if text.startswith("led_at ")), 0)
+        assert old < new and led_at < at, f"token {new} started at {at}, while {old} led until {led_at}"
+
+
+def overlap(old, new):
+    """Whether the new leader began before the old one's context was over."""
+    return new.wait("start")[1] < old.wait("over")[1]
+
+
 def boot_us():
-    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1000
+    """The time of the nodes' lines."""
+    return int(1e6 * (clock.current.monotonic() if clock.current else time.clock_gettime(time.CLOCK_BOOTTIME)))

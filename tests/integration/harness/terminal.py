@@ -4,6 +4,7 @@ import pty
 import re
 import shutil
 
+from harness import clock
 from harness.program import SANITIZER, Program, wait_for
 
 
@@ -13,7 +14,7 @@ class Terminal(Program):
     def __init__(self, *command, **env):
         super().__init__()
         self.master, slave = pty.openpty()
-        self.run(shutil.which("setsid"), "--ctty", *command, stdin=slave, stdout=slave, stderr=slave, env={**os.environ, **env})
+        self.run(shutil.which("setsid"), "--ctty", *command, stdin=slave, stdout=slave, stderr=slave, env={**os.environ, **clock.environment(), **env})
         os.close(slave)
 
     def read(self, process):
