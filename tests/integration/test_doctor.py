@@ -3,6 +3,7 @@ import itertools
 
 import pytest
 
+import harness.clock
 from harness.agent import free_port, wait_for
 from harness.electctl import NO, WRONG_USE, YES, Electctl
 from harness.proxy import Proxy
@@ -12,7 +13,7 @@ from test_redis_weather import lead_to
 
 def findings(ctl, *words, host=None):
     """What is wrong or could be better, by what it is about."""
-    code, answer = ctl.json("doctor", *words, *(["-h", host] if host else []))
+    code, answer = ctl.json("doctor", *words, *(["-h", host] if host else []), advance=60 if harness.clock.current else 0)
     assert answer["healthy"] == (code == YES) == all(f["grade"] != "wrong" for f in answer["findings"]), answer
     found = {}
     for f in answer["findings"]:
@@ -41,7 +42,7 @@ def is_new(node):
     return node.knows("pexpiretime")
 
 
-def test_a_deployment_that_is_well_stays_as_it_is(agents, servers):  # noqa: F811
+def test_a_deployment_that_is_well_stays_as_it_is(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     fresh = [node.call("DBSIZE") for node in nodes]
     nobody = Electctl()
@@ -50,11 +51,11 @@ def test_a_deployment_that_is_well_stays_as_it_is(agents, servers):  # noqa: F81
     ctl = Electctl(agents("a", **on(nodes)).start(), agents("b", **on(nodes)).start())
     code, found = findings(ctl, "--redis", urls(nodes))
     assert code == YES and (found == {} if is_new(nodes[0]) else "before Redis 7.0" in found.pop(("redis", "note")) and found == {}), found
-    code, out, _ = ctl.run("doctor", "--redis", urls(nodes))
+    code, out, _ = ctl.run("doctor", "--redis", urls(nodes), advance=60)
     assert code == YES and out.count("ok ") == 6 and "key layout flat" in out
 
 
-def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa: F811
+def test_a_command_that_agents_do_without_is_no_fault(agents, servers, clock):  # noqa: F811
     [node] = servers(1)
     if is_new(node):
         node.call("ACL", "SETUSER", "default", "-pexpiretime")
@@ -62,7 +63,7 @@ def test_a_command_that_agents_do_without_is_no_fault(agents, servers):  # noqa:
         assert code == YES and "PEXPIRETIME is denied" in found[(address(node), "note")], found
 
 
-def test_each_ill_server_is_told_with_its_cure(agents, servers):  # noqa: F811
+def test_each_ill_server_is_told_with_its_cure(agents, servers, clock):  # noqa: F811
     nodes = servers(5)
     ctl = Electctl(agents(**on(nodes)).start())
     nodes[0].call("CONFIG", "SET", "maxmemory", "1gb")
@@ -81,7 +82,7 @@ def test_each_ill_server_is_told_with_its_cure(agents, servers):  # noqa: F811
 
 
 @pytest.mark.thorough
-def test_addresses_must_be_as_many_servers(agent, servers):  # noqa: F811
+def test_addresses_must_be_as_many_servers(agent, servers, clock):  # noqa: F811
     nodes = servers(3)
     turns = itertools.cycle([node.port for node in nodes[:2]])
     listener = lead_to(lambda: next(turns))
@@ -93,7 +94,7 @@ def test_addresses_must_be_as_many_servers(agent, servers):  # noqa: F811
 
 
 @pytest.mark.thorough
-def test_layouts_and_places_that_do_not_fit(agent, servers):  # noqa: F811
+def test_layouts_and_places_that_do_not_fit(agent, servers, clock):  # noqa: F811
     nodes = servers(3)
     for node, layout in zip(nodes, ("flat", "flat", "kind")):
         node.call("HSET", "ela/info/node", "layout", layout)
@@ -118,7 +119,7 @@ def test_a_proxy_that_holds_events_back_is_found(agent, tmp_path):
             proxy.stop()
 
 
-def test_agents_that_are_none_not_ready_or_stand_by(agents, servers):  # noqa: F811
+def test_agents_that_are_none_not_ready_or_stand_by(agents, servers, clock):  # noqa: F811
     [node] = servers(1)
     waiting = agents("waiting", REDIS_URLS=f"redis://127.0.0.1:{free_port()}", DRIVER="redis").spawn()
     standing = agents("standing", DEFAULT_STATE="standby").start()

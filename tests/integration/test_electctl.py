@@ -151,7 +151,7 @@ class Cache(http.server.BaseHTTPRequestHandler):
 @pytest.fixture
 def cache():
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Cache)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
     yield f"127.0.0.1:{server.server_port}"
     server.shutdown()
     server.server_close()

@@ -1,54 +1,23 @@
 """electctl run as a job scheduler: mutual exclusion, --once-per, bounded waiting and operator control."""
-import concurrent.futures
 import datetime
+import itertools
 import os
 import signal
 import socket
+import subprocess
 import time
 
 import pytest
 
 from harness.agent import free_port
 from harness.electctl import NO, WRONG_USE, YES, Electctl
-from harness.program import SLOW, wait_for
-from harness.run import ABORTED, HELD, MISCONFIGURED, TIMED_OUT, UNAVAILABLE, Run, is_alive
+from harness.program import wait_for
+from harness.run import ABORTED, ELECTCTL, HELD, MISCONFIGURED, TIMED_OUT, UNAVAILABLE, address, environment, is_alive, run_once
+from harness.run_fixtures import at_noon, both_ways, job, read, shell, store  # noqa: F401
 from test_redis import on, servers  # noqa: F401
-from test_run import both_ways, run_once, shell, store  # noqa: F401
-
-
-@pytest.fixture(autouse=True)
-def at_noon(monkeypatch, tmp_path):
-    """Runs in a scratch directory, in a time zone where the day does not end during the test."""
-    monkeypatch.setenv("TZ", f"TEST{time.gmtime().tm_hour - 12:+}")
-    monkeypatch.chdir(tmp_path)
-
-
-@pytest.fixture
-def job(store):  # noqa: F811
-    """Starts `electctl run` with a term that never expires during a test."""
-    made = []
-
-    def make(*words, at=store, term="10m", **options):
-        made.append(Run(at, *words, term=term, **options))
-        return made[-1]
-
-    yield make
-    for run in reversed(made):
-        run.end()
-
-
-def address(server):
-    return ("--store" if server.url.startswith("redis:") else "--host", server.url)
-
-
-def read(name):
-    with open(name, "a+") as file:
-        file.seek(0)
-        return file.read()
-
 
 # Stops slowly, so that a successor that starts too early shows up as "++".
-WORKER = "trap 'sleep 0.3; printf - >>work; exit 0' TERM; printf + >>work; echo started; while :; do sleep 0.05; done"
+WORKER = "trap 'sleep 0.1; printf - >>work; exit 0' TERM; printf + >>work; echo started; while :; do sleep 0.05; done"
 
 
 # --- mutual exclusion ---
@@ -76,18 +45,28 @@ def test_daemon_of_a_successful_command_keeps_running(redis):
     os.kill(int(output), signal.SIGKILL)
 
 
-@pytest.mark.parametrize("seconds", [0, 1.2])
-def test_job_that_fails_under_setsid_runs_again(redis, seconds):
-    for status in (3, 0):
-        assert run_once(redis, "job", "--once-per=1d", "--", "setsid", "sh", "-c", f"sleep {seconds}; printf + >>work; exit {status}")[0] == status
+def test_job_that_fails_under_setsid_runs_again(redis, clock):
+    for command, status in (("sleep 1.2; printf + >>work; exit 3", 3), ("printf + >>work", 0)):
+        assert run_once(redis, "job", "--once-per=1d", "--", "setsid", "sh", "-c", command)[0] == status
+        clock.jump(2)  # the backoff
     assert read("work") == "++"
 
 
+def test_failure_under_setsid_is_reported_whenever_the_job_exits(redis):
+    """Each signal makes the supervisor scan for remaining processes, so the job is likely to exit during a scan."""
+    script = "sleep 0.02; read _ _ _ parent _ </proc/$$/stat; for i in {1..3000}; do kill -CHLD $parent; done; exit 3"
+    # The batch policy keeps the supervisor from taking real-time priority, with which it would finish each scan first.
+    command = ["chrt", "--batch", "0", ELECTCTL, "run", "job", "--", "setsid", "bash", "-c", script]
+    assert [subprocess.run(command, env=environment(redis), timeout=60).returncode for _ in range(4)] == [3] * 4
+
+
 @both_ways
-def test_invocation_that_will_not_wait_does_not_preempt(job):
+def test_invocation_that_will_not_wait_does_not_preempt(job, clock):
     leader = job("--priority=2", command=WORKER)
     leader.says("started")
-    assert job("--priority=1", "--wait=2s", command="true").ended(30) == HELD
+    waiter = job("-v", "--priority=1", "--wait=10s", "--kill-after=20s", command="true")
+    waiter.says("waiting,")
+    assert waiter.ended_within(11) == HELD
     assert leader.running() and read("work") == "+"
 
 
@@ -96,7 +75,7 @@ def test_invocation_that_will_not_wait_does_not_preempt(job):
 def test_waiters_with_one_name_take_turns(job, store, handover):  # noqa: F811
     first = job(command=WORKER)
     first.says("started")
-    waiters = [job("-v", "--candidate=b", command="printf + >>work; sleep 0.3; printf - >>work") for _ in range(3)]
+    waiters = [job("-v", "--candidate=b", command="printf + >>work; sleep 0.1; printf - >>work") for _ in range(3)]
     for waiter in waiters:
         waiter.says("waiting,")
     if handover:
@@ -111,12 +90,13 @@ def test_waiters_with_one_name_take_turns(job, store, handover):  # noqa: F811
 
 
 @both_ways
-def test_once_per_retries_a_failure_and_skips_after_a_success(store):  # noqa: F811
+def test_once_per_retries_a_failure_and_skips_after_a_success(store, clock):  # noqa: F811
     def daily(*words):
         return run_once(store, "job", "--once-per", "1d", "--candidate=alice", *words)
 
     assert daily("--", "sh", "-c", "exit 4") == (4, 'electctl: attempt 1 of job "job" failed with status 4\n')
     assert "last_success" not in Electctl().json("elect", "info", "job", *address(store))[1]
+    clock.jump(2)  # the backoff
     assert daily("--", "echo", "done") == (0, "done\n")
     assert daily("--", "echo", "again") == (0, "")
     assert f"skipped: already succeeded in this period, on {socket.gethostname()}" in daily("-v", "--", "false")[1]
@@ -127,34 +107,36 @@ def test_once_per_retries_a_failure_and_skips_after_a_success(store):  # noqa: F
     assert "last success" in Electctl().run("elect", "info", "job", *address(store))[1]
 
 
-def test_interrupted_job_is_not_a_success(job):
+def test_interrupted_job_is_not_a_success(job, clock):
     first = job("--once-per=1d", command=WORKER)
     first.says("started")
     second = job("--once-per=1d", command="echo retried")
     first.signal(signal.SIGTERM)
     assert first.ended() == 128 + signal.SIGTERM
-    assert (second.ended(), second.output) == (0, "retried\n")
+    assert (second.ended_within(5), second.output) == (0, "retried\n")
 
 
-@pytest.mark.thorough
-@pytest.mark.timed
-def test_three_hosts_succeed_exactly_once_in_each_of_30_periods(job, redis, agents):
-    """Host 1 uses an agent. In turn, the first attempt of a period succeeds, fails, or dies with its host."""
-    period = 2 if SLOW == 1 else 6
+def test_three_hosts_succeed_exactly_once_in_each_period(job, redis, agents, clock):
+    """Host 1 uses an agent. On each host in turn, the first attempt of a period succeeds, fails, or dies with its host."""
     targets = [redis, agents(**on([redis], LEASE_MAX_TERM="1h")).start(), redis]
-    crash = "kill -KILL $(ps -o ppid= $PPID) $PPID; sleep 1000"
-    first = (time.time() // period + 1) * period
-    runs = []
-    for n in range(30):
-        fault = ["true", "exit 1", crash][n % 3]
-        for turn in range(3):
-            time.sleep(max(0, first + n * period + 0.02 + turn * [0, 0.3][n % 2] - time.time()))
-            command = f"exec 9>lock; flock -n 9 || echo overlap >>log; if mkdir {n} 2>&-; then {fault}; fi; sleep 0.1; echo {n} >>log"
-            runs.append(job(f"--once-per={period}s", at=targets[(n // 3 + turn) % 3], term=f"{period // 2}s", command=command))
-        assert not any(run.running() for run in runs[:-6]), "invocations pile up"
-    codes = [run.ended() for run in runs]
-    assert read("log").split() == [str(n) for n in range(30)], [run.output for run in runs if run.output]
-    assert (codes.count(1), codes.count(-signal.SIGKILL)) == (10, 10)
+    for n, (host, status) in enumerate(itertools.product(range(2), (0, 1, -signal.SIGKILL))):
+        clock.jump(600 - clock.time() % 600 + 1)
+        command = f"exec 9>lock; flock -n 9 || echo overlap >>log; if mkdir {n} 2>&-; then read line; [ {status} = 0 ] || exit 1; fi; echo {n} >>log"
+
+        def start(turn, *words):
+            return job("--once-per=10m", *words, at=targets[(host + turn) % 3], term="10s", command=command, stdin=subprocess.PIPE)
+
+        first = start(0)
+        wait_for(lambda: os.path.exists(str(n)), "the first attempt")
+        waiters = [start(turn, "-v") for turn in (1, 2)]
+        for waiter in waiters:
+            waiter.says("waiting,")
+        if status < 0:
+            first.crash()
+        first.process.stdin.close()
+        assert first.ended() == status
+        assert [waiter.ended_within(20) for waiter in waiters] == [0, 0] and start(0).ended() == 0
+        assert read("log").split() == [str(period) for period in range(n + 1)]
 
 
 # --- bounded waiting ---
@@ -171,13 +153,11 @@ def test_waiter_gives_up_while_the_lease_is_held(job, store):  # noqa: F811
     assert run_once(store, "other", "--wait=0", "--", "echo", "ran") == (0, "ran\n")
 
 
-@pytest.mark.thorough
-def test_unavailable_store_has_its_own_status_and_a_complete_reason():
+def test_unavailable_store_has_its_own_status_and_a_complete_reason(clock):
     ports = [free_port() for _ in range(5)]
-    targets = [("--store", ",".join(f"redis://127.0.0.1:{port}" for port in ports)), ("--host", f"127.0.0.1:{ports[-1]}")]
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        for code, _, err in pool.map(lambda target: Electctl().run("run", "job", "--wait=0", *target, "--", "true"), targets):
-            assert code == UNAVAILABLE and f":{ports[-1]}" in err and err.lower().rstrip().rstrip(")").endswith("refused"), err
+    for target in (("--store", ",".join(f"redis://127.0.0.1:{port}" for port in ports)), ("--host", f"127.0.0.1:{ports[-1]}")):
+        code, _, err = Electctl().run("run", "job", "--wait=0", *target, "--", "true", advance=10)
+        assert code == UNAVAILABLE and f":{ports[-1]}" in err and err.lower().rstrip().rstrip(")").endswith("refused"), err
 
 
 def test_permanent_errors_end_the_wait(redis, agent):
@@ -188,18 +168,19 @@ def test_permanent_errors_end_the_wait(redis, agent):
     assert code == MISCONFIGURED and "--store" in output and "outdated" not in output
 
 
-def test_timeout_sends_the_stop_signal(job):
-    run = job("--timeout=1s", "--stop-signal=USR1", command="trap 'echo stopping; exit 0' USR1; sleep 1000 & wait")
+def test_timeout_sends_the_stop_signal(job, clock):
+    run = job("--timeout=1m", "--stop-signal=USR1", command="trap 'echo stopping; exit 0' USR1; echo started; sleep 1000 & wait")
+    run.says("started")
+    clock.jump(60)
     assert run.ended() == TIMED_OUT and "stopping\n" in run.output
 
 
-@pytest.mark.thorough
-def test_job_that_lost_its_lease_never_exits_0(job, redis):
-    run = job("--once", command=WORKER, term="5s")
+def test_job_that_lost_its_lease_never_exits_0(job, redis, clock):
+    run = job("--once", command=WORKER, term="20s")
     run.says("started")
     redis.pause()
     try:
-        assert run.ended(30) == ABORTED and "lease lost" in run.output
+        assert run.ended_within(20) == ABORTED and "lease lost" in run.output
     finally:
         redis.go_on()
 
@@ -240,25 +221,28 @@ def test_waiting_api_client_preempts_a_command(job, redis, agents, way):
 
 @pytest.mark.thorough
 @both_ways
-def test_failing_preferred_host_backs_off(job):
-    standby = job("--restart", "--priority=2", command=WORKER)
+def test_failing_preferred_host_backs_off(job, clock):
+    standby = job("--restart", "--priority=2", command=WORKER, term="20s")
     standby.says("started")
-    preferred = job("-v", "--restart", "--priority=1", command="echo attempt; exit 1")
+    preferred = job("-v", "--restart", "--priority=1", command="echo attempt; exit 1", term="20s")
     preferred.says("not preempting other hosts for 30 s")
-    wait_for(lambda: read("work") == "+-+", "the standby to take over again", 30)
-    time.sleep(4)  # several heartbeats
+    clock.wait_for(lambda: read("work") == "+-+", "the standby to take over again", 5)
+    clock.advance(10)
     assert read("work") == "+-+"
     attempts = preferred.output.count("attempt")
     standby.end()
-    wait_for(lambda: preferred.output.count("attempt") > attempts, "the demoted host to fill the vacancy")
+    clock.wait_for(lambda: preferred.output.count("attempt") > attempts, "the demoted host to fill the vacancy")
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("option", ["--once", "--once-per=1d", "--min-tenure=1h", "--fail-back-delay=1h"])
-def test_option_prevents_preemption(job, redis, option):
-    job(option, "--priority=2", command=WORKER).says("started")
-    assert run_once(redis, "job", option, "--priority=1", "--wait=2500ms", "--", "true")[0] == HELD
-    assert read("work") == "+"
+def test_option_prevents_preemption(job, redis, clock, option):
+    job(option, "--priority=2", command="printf + >>work; echo started; exec sleep 1000").says("started")
+    preferred = job("-v", option, "--priority=1", command="true")
+    preferred.says("waiting,")
+    clock.advance(10)
+    assert run_once(redis, "job", "--wait=0", "--", "true")[0] == HELD
+    assert preferred.running() and read("work") == "+"
 
 
 @both_ways
@@ -278,11 +262,11 @@ def test_options_are_changed_one_at_a_time(store):  # noqa: F811
 
 
 @pytest.mark.thorough
-def test_short_jobs_readmit_a_restarted_server(servers):  # noqa: F811
+def test_short_jobs_readmit_a_restarted_server(servers, clock):  # noqa: F811
     nodes = servers(3)
 
     def short_job():
-        return Electctl().run("run", "job", "--store", ",".join(node.url for node in nodes), "--wait=20s", "--", "sleep", "0.2")[0]
+        return Electctl().run("run", "job", "--store", ",".join(node.url for node in nodes), "--wait=20s", "--", "true", advance=40)[0]
 
     assert short_job() == 0
     nodes[0].kill()

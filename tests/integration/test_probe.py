@@ -8,6 +8,8 @@ import pytest
 
 from harness import certificates
 from harness.agent import BUILD, SLOW, free_port, wait_for
+from harness.electctl import advance_until_exit
+from harness.program import Program
 
 
 def probe(agent, *args, **env):
@@ -87,9 +89,11 @@ def test_it_speaks_tls_where_the_agent_does(agents, certs, settings, ready):
         assert "set admin.port" in probe(agent)
 
 
-def test_an_agent_that_hangs_is_not_waited_for_without_end(agent):
+def test_an_agent_that_hangs_is_not_waited_for_without_end(agent, clock):
     agent.pause()
-    assert probe(agent) == f"election-agent: not ready: 127.0.0.1:{agent.http_port}: request timed out\n"
+    waiting = Program().run(BUILD / "election-agent", "--probe", env=agent.environment(), cwd=agent.directory)
+    advance_until_exit(waiting.process, 10)
+    assert (waiting.ended(), waiting.output) == (1, f"election-agent: not ready: 127.0.0.1:{agent.http_port}: request timed out\n")
     agent.go_on()
     assert probe(agent) is True
 

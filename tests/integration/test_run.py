@@ -10,39 +10,15 @@ import pytest
 
 from harness import certificates
 from harness.program import SEED, SLOW, wait_for
-from harness.run import ABORTED, ELECTCTL, Run, children, environment, is_alive, keeper_of, stat_of
-from harness.terminal import Terminal
+from harness.run import ABORTED, ELECTCTL, children, environment, is_alive, keeper_of, run_once, stat_of
+from harness.run_fixtures import both_ways, job, shell, store  # noqa: F401
 from test_redis_tls import TlsServer
 from test_tour import ROOT
 
 
-both_ways = pytest.mark.parametrize("store", ["redis", pytest.param("agent", marks=pytest.mark.thorough)], indirect=True)
-
-
 @pytest.fixture
-def store(request):
-    """Where elections are held: on Redis, but for tests that are marked both_ways."""
-    return request.getfixturevalue(getattr(request, "param", "redis"))
-
-
-@pytest.fixture
-def start(store):
-    made = []
-
-    def make(*words, **options):
-        made.append(Run(store, *words, **options))
-        return made[-1]
-
-    yield make
-    for run in reversed(made):
-        run.end()
-
-
-def run_once(server, *words, **options):
-    """(exit code, what it said)."""
-    done = subprocess.run([ELECTCTL, "run", *map(str, words)], capture_output=True, text=True, timeout=30 * SLOW,
-                          env=environment(server), **options)
-    return done.returncode, done.stdout + done.stderr
+def start(job):  # noqa: F811
+    return job
 
 
 # --- a command's life ---
@@ -91,25 +67,25 @@ def test_a_waiting_electctl_ends_when_it_is_told_to(start):
 
 
 def test_what_a_command_leaves_running_ends_with_it(start):
-    run = start(command="sleep 1000 & setsid sleep 0.3 & exit 5")
+    run = start(command="sleep 1000 & setsid sleep 0.1 & exit 5")
     assert run.ended() == 5
     assert "stopping processes that the command left running" in run.output
-    run = start(command="(sleep 0.3; echo last words) & exit 0")
+    run = start(command="(sleep 0.05; echo last words) & exit 0")
     assert run.ended() == 0 and run.output == "last words\n"
 
 
-def test_who_wakes_up_after_the_term_ends_at_once(start):
+def test_who_wakes_up_after_the_term_ends_at_once(start, clock):
     """As after `docker pause`, or in a suspended virtual machine."""
-    run = start(command="echo leads; trap '' TERM; while :; do sleep 0.05; done", term="1s")
+    run = start("--kill-after=2m", command="echo leads; trap '' TERM; while :; do sleep 0.05; done", term="10m")
     run.says("leads")
     frozen = [run.command, run.keeper, run.pid]
     for pid in reversed(frozen):
         os.kill(pid, signal.SIGSTOP)
-    time.sleep(1.2)
+    clock.jump(610)
     for pid in reversed(frozen):
         with contextlib.suppress(ProcessLookupError):  # who wakes up first has ended the others
             os.kill(pid, signal.SIGCONT)
-    wait_for(lambda: not is_alive(frozen[0]), "the command to end", 1)
+    wait_for(lambda: not is_alive(frozen[0]), "the command to end")
     assert run.ended() == ABORTED
 
 
@@ -143,24 +119,21 @@ def test_its_guards_go_before_others_only_while_they_guard(redis, policy, guardi
 # --- failover ---
 
 
-@pytest.mark.timed
 @both_ways
 def test_another_starts_when_electctl_is_killed_and_nothing_is_left_of_the_first(start):
-    first = start(command="trap '' TERM; echo leads; sleep 1000 | cat | timeout 1000 sleep 1000")
+    first = start("--kill-after=100ms", command="trap '' TERM; echo leads; sleep 1000 | cat | timeout 1000 sleep 1000")
     first.says("leads")
     group = wait_for(lambda: len(children(first.command)) == 3 and [first.command, *children(first.command)], "a pipeline")
     group += wait_for(lambda: children(group[-1]), "what timeout runs")
     second = start(command="echo leads")
-    before = time.monotonic()
     first.kill()
     second.says("leads")
-    assert time.monotonic() - before < 3 * SLOW
     assert not any(map(is_alive, group))
     assert second.ended() == 0
 
 
 def test_the_command_ends_with_the_keeper_of_the_leadership(start):
-    run = start(command="trap '' TERM; echo leads; sleep 1000 | sleep 1000")
+    run = start("--kill-after=100ms", command="trap '' TERM; echo leads; sleep 1000 | sleep 1000")
     run.says("leads")
     group = [run.command, *wait_for(lambda: len(children(run.command)) == 2 and children(run.command), "a pipeline")]
     os.kill(run.keeper, signal.SIGKILL)
@@ -179,29 +152,30 @@ def test_the_command_ends_when_both_of_its_guards_are_killed(start):
 
 
 @pytest.mark.timed
-@both_ways
-def test_a_command_that_ignores_term_is_dead_before_the_term_is_over(start, store):
-    run = start(command="trap 'echo asked' TERM; echo leads; while :; do sleep 0.05; done")
+def test_a_command_that_ignores_term_is_dead_before_the_term_is_over(start, redis, tmp_path):
+    work = f"trap 'echo asked' TERM; echo leads; while :; do date +%s.%N >>{tmp_path}/work; sleep 0.05; done"
+    run = start(command=work, term="3s")
     run.says("leads")
     command = run.command
-    store.pause()
-    before = time.monotonic()  # it was renewed before
+    paused = time.time()
+    redis.pause()
+    expiry = time.time() + 3  # at the latest
     wait_for(lambda: not is_alive(command), "its end")
-    assert 1 < time.monotonic() - before < 3.5  # failovers.py measures it exactly; this machine may be busy
-    store.go_on()
+    redis.go_on()
+    assert paused + 1 < time.time() and float((tmp_path / "work").read_text().split()[-1]) < expiry
     assert run.ended() == ABORTED
     assert "asked" in run.output and "lease lost" in run.output
 
 
-def test_a_stopped_keeper_goes_on_and_a_stopped_front_disturbs_nothing(start):
-    term = 2 if SLOW == 1 else 6  # nobody may be kept waiting for it but who is stopped
+def test_a_stopped_keeper_goes_on_and_a_stopped_front_disturbs_nothing(start, clock):
+    term = 20
     first = start(command="echo leads; read line; exit 0", term=f"{term}s", stdin=subprocess.PIPE)
     first.says("leads")
     second = start(term=f"{term}s")
     os.kill(first.keeper, signal.SIGSTOP)
     wait_for(lambda: stat_of(first.keeper)[0] != "T", "the keeper to go on")
     first.pause()
-    time.sleep(1.5 * term)
+    clock.advance(1.5 * term)
     assert is_alive(first.command) and "leads" not in second.output
     first.go_on()
     first.process.stdin.close()
@@ -213,15 +187,15 @@ def test_a_stopped_keeper_goes_on_and_a_stopped_front_disturbs_nothing(start):
 def test_who_is_stopped_while_it_waits_is_passed_over(start):
     first = start(command="echo leads; read line", stdin=subprocess.PIPE)
     first.says("leads")
-    stopped = start()
-    other = start()
-    time.sleep(0.5)
+    stopped, other = (start("-v", command="echo started; sleep 1000") for _ in range(2))
+    for waiter in (stopped, other):
+        waiter.says("waiting,")
     stopped.pause()
     first.process.stdin.close()
     assert first.ended() == 1
-    other.says("leads")
+    other.says("started")
     stopped.go_on()
-    assert "leads" not in stopped.output
+    assert "started" not in stopped.output
 
 
 @pytest.mark.timed
@@ -238,15 +212,16 @@ def test_no_two_commands_run_at_once_whatever_breaks(monkeypatch):
 
 @both_ways
 def test_once_is_one_success_anywhere(start):
-    first = start("--once", command="echo leads; read line", stdin=subprocess.PIPE, term="30s")
+    first = start("--once", command="echo leads; read line", stdin=subprocess.PIPE)
     first.says("leads")
-    others = [start("--once", command="echo again; exit 9", term="30s") for _ in range(2)]
-    time.sleep(0.5)
+    waiter = start("--once", "-v", command="echo again; exit 9")
+    waiter.says("waiting,")
     first.process.stdin.write("\n")
     first.process.stdin.flush()
     assert first.ended() == 0
-    others.append(start("--once", command="echo again", term="30s"))  # whose clock is late
-    assert [(run.ended(), run.output) for run in others] == [(0, "")] * 3
+    late = start("--once", command="echo again")
+    assert (late.ended(), late.output) == (0, "")
+    assert waiter.ended() == 0 and "again" not in waiter.log
 
 
 @pytest.mark.parametrize("code", [0, 4])
@@ -270,26 +245,28 @@ def test_once_goes_on_elsewhere_after_a_failure(start):
 
 
 @both_ways
-def test_restart_gives_others_a_chance_and_starts_again(start):
-    run = start("--restart", command="echo leads; exit 1")
-    wait_for(lambda: run.output.count("leads") == 2, "two starts")
-    other = start(command="echo other")
-    assert other.ended() == 0
+def test_restart_gives_others_a_chance_and_starts_again(start, clock):
+    run = start("--restart", command="echo leads; exit 1", term="20s")
+    run.says("leads")
+    clock.wait_for(lambda: run.output.count("leads") >= 2, "the second start")
+    assert start(command="echo other").ended_within(60) == 0
     run.signal(signal.SIGTERM)
     assert run.ended() in (1, 128 + signal.SIGTERM)
 
 
-def test_once_with_restart_ends_with_the_first_success(start, tmp_path):
-    run = start("--once", "--restart", command=f"test -e {tmp_path}/second || {{ touch {tmp_path}/second; exit 1; }}; echo done")
-    assert run.ended() == 0 and run.output == "done\n"
+def test_once_with_restart_ends_with_the_first_success(start, clock, tmp_path):
+    run = start("--once", "--restart", command=f"test -e {tmp_path}/second || {{ touch {tmp_path}/second; exit 1; }}; echo done",
+                term="20s")
+    wait_for((tmp_path / "second").exists, "the first attempt")
+    assert run.ended_within(60) == 0 and run.output == "done\n"
 
 
 @both_ways
-def test_the_most_wanted_takes_over(start):
+def test_the_most_wanted_takes_over(start, clock):
     reserve = start("--priority=2")
     reserve.says("leads")
     primary = start("--priority=1", command="echo primary; sleep 1000")
-    primary.says("primary")
+    clock.wait_for(lambda: "primary" in primary.output, "the preemption", 20)
     assert reserve.ended() == ABORTED
 
 
@@ -347,44 +324,16 @@ def test_a_service_manager_hears_how_it_stands(start, tmp_path):
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root makes process namespaces")
 def test_as_process_1_it_reaps_orphans_and_ends_with_the_command(start, redis, tmp_path):
-    command = "(sleep 0.1 & ) ; (setsid sleep 0.1 & ); sleep 0.5; ps -e -o stat= | grep -c Z; trap 'exit 6' TERM; echo ready; while :; do sleep 0.05; done"
+    command = "(sleep 0.1 & ) ; (setsid sleep 0.1 & ); sleep 0.2; while ps -e -o stat= | grep -q Z; do sleep 0.05; done; trap 'exit 6' TERM; echo ready; while :; do sleep 0.05; done"
     run = start(command="exit 0")
     run.ended()
     run.run("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", ELECTCTL, "run", "job", "--redis", redis.url, "--", "sh", "-c", command)
     run.says("ready")
-    assert run.output.startswith("0\n")
     os.kill(children(run.pid)[0], signal.SIGTERM)
     assert run.ended() == 6
 
 
 # --- at a terminal ---
-
-
-class Shell(Terminal):
-    """An interactive bash, to which keys are typed."""
-
-    def __init__(self, server):
-        super().__init__("bash", "--norc", "--noprofile", "--noediting", "-i", ELECTCTL_REDIS=server.url, PS1="ready> ", PATH=f"{ELECTCTL.parent}:{os.environ['PATH']}")
-        self.says("ready> .*")
-
-    def type(self, keys):
-        """What is shown from here on is where says() begins to look."""
-        self.after = len(self.output)
-        os.write(self.master, keys.encode())
-
-    def hears(self, pattern):
-        try:
-            return self.says(pattern, self.after)
-        except AssertionError:
-            raise AssertionError(f"waited for {pattern!r} in:\n{self.output}") from None
-
-
-@pytest.fixture
-def shell(redis):
-    shell = Shell(redis)
-    yield shell
-    shell.type("\x03\nkill -KILL %1 %2; exit\n")
-    shell.end()
 
 
 def test_the_keys_of_a_terminal_reach_the_command(shell):

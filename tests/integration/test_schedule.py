@@ -1,11 +1,10 @@
 """electctl run --schedule and --once-per: scheduled times, retries, missed runs, and electctl jobs."""
 import concurrent.futures
+import contextlib
 import datetime
 import json
 import os
-import pathlib
 import random
-import signal
 import socket
 import subprocess
 import time
@@ -13,14 +12,13 @@ import time
 import pytest
 
 from harness.agent import free_port
-from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
+from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl, advance_until_exit
 from harness.postgres import Postgres
 from harness.previous import released
-from harness.program import BUILD, SEED, wait_for
-from harness.run import ATTEMPTS_USED, HELD, TIMED_OUT
-from test_jobs import address, at_noon, job, read  # noqa: F401
+from harness.program import BUILD, SEED, Program, wait_for
+from harness.run import ATTEMPTS_USED, HELD, TIMED_OUT, address, run_once
+from harness.run_fixtures import at_noon, both_ways, job, read, store  # noqa: F401
 from test_redis import on
-from test_run import both_ways, run_once, store  # noqa: F401
 
 NOON = "--schedule=0 12 * * *"  # at_noon makes this the nearest time for the whole test
 WORK = ("--", "sh", "-c", "printf x >>work")
@@ -43,14 +41,11 @@ def state(server, name="job"):
 
 
 @pytest.fixture
-def run_at(agent):
-    """Runs a job through an agent, on a host whose clock shows the given UTC time."""
-    library = next(pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None) or pytest.skip("libfaketime is not installed")
-
+def run_at(agent, clock):
+    """Runs a job through an agent, after setting the time of day to the given UTC time."""
     def run(at, *words):
-        offset = at.replace(tzinfo=datetime.timezone.utc).timestamp() - time.time()
-        code, out, err = Electctl(agent).run("run", "job", *words, TZ="UTC0", LD_PRELOAD=str(library), FAKETIME=f"{offset:+.0f}",
-                                             FAKETIME_DONT_FAKE_MONOTONIC="1")
+        clock.step_wall(at.replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
+        code, out, err = Electctl(agent).run("run", "job", *words, TZ="UTC0")
         return code, out + err
 
     return run
@@ -75,7 +70,6 @@ def test_thirty_nights_with_jitter_have_thirty_successes(run_at):
         assert read("work") == "x" * (night + 1)
 
 
-@pytest.mark.thorough
 def test_doubled_missed_and_future_runs_are_reported(run_at):
     def daily(*at):
         code, output = run_at(datetime.datetime(*at), "--once-per=1d", *WORK)
@@ -160,21 +154,24 @@ def test_scheduled_times_match_croniter():
 # --- retries and missed runs ---
 
 
-@pytest.mark.thorough
-@pytest.mark.timed
-def test_failure_after_midnight_is_retried(job, monkeypatch):  # noqa: F811
-    monkeypatch.setenv("TZ", zone_at(23, 59, 55))
-    midnight = time.monotonic() + 5
-    hosts = [job("--once-per=1d", command="until [ -e fail ]; do sleep 0.1; done; ! mkdir first 2>&-") for _ in range(2)]
-    time.sleep(max(0, midnight + 1 - time.monotonic()))
-    pathlib.Path("fail").touch()
-    assert sorted(host.ended() for host in hosts) == [0, 1]
+def test_failure_after_midnight_is_retried(job, clock, monkeypatch):  # noqa: F811
+    monkeypatch.setenv("TZ", zone_at(23, 55))
+    first = job("--once-per=1d", command="echo started; read line; exit 1", stdin=subprocess.PIPE, term="1h")
+    first.says("started")
+    second = job("-v", "--once-per=1d", command="echo retried", term="1h")
+    second.says("waiting,")
+    clock.jump(301)
+    clock.advance(2)
+    first.process.stdin.close()
+    assert first.ended() == 1
+    assert second.ended_within(10) == 0 and "retried" in second.log
 
 
 @both_ways
-def test_attempts_are_limited_across_hosts_and_back_off(job, store):  # noqa: F811
+def test_attempts_are_limited_across_hosts_and_back_off(job, store, clock):  # noqa: F811
     hosts = [job(NOON, "--restart", "--attempts=3", command="date +%s.%N >>work; exit 42") for _ in range(2)]
-    assert {host.ended(60) for host in hosts} <= {42, ATTEMPTS_USED}
+    wait_for(lambda: read("work"), "the first attempt")
+    assert {host.ended_within(60) for host in hosts} <= {42, ATTEMPTS_USED}
     first, second, third = map(float, read("work").split())
     assert second - first > 0.9 and third - second > 1.9
     assert all("--attempts 3 is used up" in host.output for host in hosts)
@@ -184,53 +181,54 @@ def test_attempts_are_limited_across_hosts_and_back_off(job, store):  # noqa: F8
 
 
 @pytest.mark.thorough
-def test_attempt_whose_host_died_counts_and_shows_as_failed(job, redis):  # noqa: F811
-    run = job(NOON, "--attempts=1", term="3s")
+def test_attempt_whose_host_died_counts_and_shows_as_failed(job, redis, clock):  # noqa: F811
+    run = job(NOON, "--attempts=1", term="1m")
     run.says("leads")
-    keeper = run.keeper
-    run.signal(signal.SIGSTOP)  # so that neither process reacts to the death of the other
-    os.kill(keeper, signal.SIGKILL)
-    run.kill()
+    run.crash()
+    clock.jump(61)
     wait_for(lambda: state(redis) == "failed", "the lease to expire")
     assert jobs(*address(redis))[1]["job"]["last_attempt"]["result"] == "lost"
     assert run_once(redis, "job", NOON, "--attempts=1", *WORK)[0] == ATTEMPTS_USED and read("work") == ""
 
 
-@pytest.mark.thorough
-def test_hung_job_is_reported_and_becomes_overdue(job, redis):  # noqa: F811
-    job("--once-per=2s").says("leads")
-    code, output = run_once(redis, "job", "--once-per=2s", *WORK)
-    assert code == HELD and 'no success of job "job"' in output and "when the period ended" in output
-    wait_for(lambda: state(redis) == "overdue", "the due time")
-    assert jobs(*address(redis))[0] == NO
+def test_hung_job_is_reported_and_becomes_overdue(job, redis, clock):  # noqa: F811
+    clock.jump(600 - clock.time() % 600 + 1)
+    job("--once-per=10m", term="1h").says("leads")
+    waiter = job("-v", "--once-per=10m", term="1h")
+    waiter.says("waiting,")
+    clock.jump(600)
+    assert waiter.ended_within(60) == HELD and 'no success of job "job"' in waiter.output and "when the period ended" in waiter.output
+    clock.jump(120)
+    assert state(redis) == "overdue" and jobs(*address(redis))[0] == NO
 
 
 # --- hold-offs ---
 
 
-@pytest.mark.thorough
-@pytest.mark.timed
-@pytest.mark.parametrize("way", ["redis", "postgres", "agent"])
-def test_hold_off_does_not_count_against_wait(way, redis, agents):
+@pytest.mark.parametrize("way", ["redis", *(pytest.param(way, marks=pytest.mark.thorough) for way in ("postgres", "agent"))])
+def test_hold_off_does_not_count_against_wait(way, redis, agents, clock):
     """The hold-off lasts for one term, which is longer than the time that --wait 0 allows to reach the store."""
-    def runs(*target):
-        assert Electctl().run("run", "job", "--term=7s", "--wait=0", *target, "--", "echo", "ran") == (0, "ran\n", "")
-
-    if way == "postgres":
-        with Postgres() as server:
-            runs("--store", server.start().url())
-            restarted = time.monotonic()
+    with contextlib.ExitStack() as stack:
+        if way == "postgres":
+            server = stack.enter_context(Postgres()).start()
+            target = ("--store", server.url())
+        else:
+            target = address(redis if way == "redis" else agents(**on([redis], LEASE_MAX_TERM="1h")).start())
+        words = ("run", "job", "--term=30s", "--wait=0", *target)
+        assert Electctl().run(*words, "--", "echo", "ran") == (0, "ran\n", "")
+        if way == "postgres":
             server.crash()
-            runs("--store", server.url())
-    else:
-        target = address(redis if way == "redis" else agents(**on([redis])).start())
-        runs(*target)
-        redis.call("SAVE")
-        restarted = time.monotonic()
-        redis.kill()
-        redis.start()
-        runs(*target)
-    assert time.monotonic() - restarted > 6, "there was no hold-off"
+        else:
+            redis.call("SAVE")
+            redis.kill()
+            redis.start()
+        run = Program().run(BUILD / "electctl", *words, "-v", "--", "echo", "ran", env={**os.environ, **clock.environment()})
+        stack.callback(run.kill)
+        wait_for(lambda: "blocked by a hold-off" in run.output, "the hold-off")
+        clock.advance(10)
+        assert run.running() and "ran" not in run.log
+        advance_until_exit(run.process, 30)
+        assert run.ended() == 0 and "ran" in run.log
 
 
 # --- electctl jobs ---

@@ -4,11 +4,9 @@ import itertools
 import json
 import os
 import threading
-import time
 
 import pytest
 
-from harness.agent import wait_for
 from harness.electctl import NO, YES, Electctl
 from harness.program import BUILD, Program
 from test_redis import on, servers  # noqa: F401
@@ -16,34 +14,37 @@ from test_redis import on, servers  # noqa: F401
 QUICK = ("-n", 4, "-c", 3, "-e", 3, "-t", "1s", "-f", 50)
 
 
-def test_candidates_to_whom_things_happen_are_never_two_leaders(agent):
-    code, result = Electctl(agent).run("simulate", *QUICK, "-d", "2s", "-o", "json")[:2]
+def test_candidates_to_whom_things_happen_are_never_two_leaders(agent, clock):
+    code, result = Electctl(agent).run("simulate", *QUICK, "-d", "6s", "-o", "json", advance=10)[:2]
     result = json.loads(result)
     assert code == YES and result["violations"] == 0 and result["tenures"] > 3, result
     assert sum(result["injected"].values()) > 0 and result["requests"] > result["tenures"]
     # Who led has resigned, and what a crashed one held ends by itself.
-    wait_for(lambda: Electctl(agent).json("elect", "leaders")[1]["leaders"] == [], "the elections to end")
+    clock.wait_for(lambda: Electctl(agent).json("elect", "leaders")[1]["leaders"] == [], "the elections to end")
 
 
 @pytest.mark.thorough
-def test_agents_and_servers_may_fail_meanwhile(agents, servers):  # noqa: F811
+def test_agents_and_servers_may_fail_meanwhile(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     fleet = [agents(name, **on(nodes)).start() for name in ("a", "b")]
-    running = Program().run(BUILD / "electctl", "simulate", *QUICK, "-d", "12s", "-o", "json", env={**os.environ, "ELECTCTL_HOST": Electctl(*fleet).host})
-    wait_for(lambda: any(" of 3 led" in line and " 0 of 3" not in line for line in running.log), "leaders")
+    running = Program().run(BUILD / "electctl", "simulate", *QUICK, "-d", "20s", "-o", "json",
+                            env={**os.environ, **clock.environment(), "ELECTCTL_HOST": Electctl(*fleet).host})
+    clock.watch(running.pid)
+    clock.wait_for(lambda: any(" of 3 led" in line and " 0 of 3" not in line for line in running.log), "leaders", 10, step=0.1)
     fleet[0].kill()
     fleet[0].start()
     nodes[1].pause()
-    time.sleep(1)
+    clock.advance(1, step=0.1)
     nodes[1].go_on()
-    assert running.ended(30) == YES, running.output
+    clock.wait_for(lambda: not running.running(), "the end", 40, step=0.1)
+    assert running.ended() == YES, running.output
     result = json.loads(running.log[-1])
     assert result["violations"] == 0 and result["tenures"] > 6, result
 
 
-def test_agents_without_a_shared_store_fail_simulate_and_doctor(agents):
+def test_agents_without_a_shared_store_fail_simulate_and_doctor(agents, clock):
     ctl = Electctl(agents("a").start(), agents("b").start())
-    code, out, _ = ctl.run("simulate", "-d", "2s", "-t", "1m")
+    code, out, _ = ctl.run("simulate", "-d", "2s", "-t", "1m", advance=4)
     assert code == NO and "two leaders: " in out
     code, out, _ = ctl.run("doctor")
     assert code == NO and "split brain" in out
@@ -71,11 +72,11 @@ class Careless(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.mark.parametrize("tokens, words", [(itertools.count(1), "two leaders: "), (itertools.count(10**9, -1), "fencing token decreased: ")])
-def test_agents_that_elect_two_are_found_out(tokens, words):
+def test_agents_that_elect_two_are_found_out(tokens, words, clock):
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (Careless,), {"tokens": tokens}))
-    threading.Thread(target=server.serve_forever, daemon=True).start()
+    threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
     try:
-        code, out, _ = Electctl().run("simulate", *QUICK, "-d", "1s", host=f"127.0.0.1:{server.server_port}")
+        code, out, _ = Electctl().run("simulate", *QUICK, "-d", "3s", advance=6, host=f"127.0.0.1:{server.server_port}")
         assert code == NO and words in out and " violations" in out, out
     finally:
         server.shutdown()

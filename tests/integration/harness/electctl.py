@@ -3,23 +3,37 @@ import json
 import os
 import subprocess
 
+from harness import clock
 from harness.program import BUILD, SANITIZER, SLOW
 
 YES, NO, WRONG_USE, UNREACHABLE = range(4)
+
+
+def advance_until_exit(process, seconds):
+    if seconds:
+        clock.current.watch(process.pid)  # it may not have registered itself yet
+        end = clock.current.monotonic() + seconds
+        while process.poll() is None and clock.current.monotonic() < end:
+            clock.current.advance(clock.STEP_S)
 
 
 class Electctl:
     def __init__(self, *agents):
         self.host = ",".join(f"127.0.0.1:{agent.http_port}" for agent in agents)
 
-    def run(self, *words, host=None, **env):
-        """(exit code, standard output, standard error)."""
-        done = subprocess.run([BUILD / "electctl", *map(str, words)], capture_output=True, text=True, timeout=30 * SLOW,
-                              env={**os.environ, "ELECTCTL_HOST": host or self.host, **env})
-        assert not SANITIZER.search(done.stderr), done.stderr
-        return done.returncode, done.stdout, done.stderr
+    def run(self, *words, host=None, advance=0, **env):
+        """(exit code, standard output, standard error). The test's clock advances while it runs, by at most `advance` seconds."""
+        with subprocess.Popen([BUILD / "electctl", *map(str, words)], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                              env={**os.environ, **clock.environment(), "ELECTCTL_HOST": host or self.host, **env}) as process:
+            try:
+                advance_until_exit(process, advance)
+                out, err = process.communicate(timeout=30 * SLOW)
+            finally:
+                process.kill()
+        assert not SANITIZER.search(err), err
+        return process.returncode, out, err
 
-    def json(self, *words):
-        code, out, err = self.run(*words, "-o", "json")
+    def json(self, *words, **options):
+        code, out, err = self.run(*words, "-o", "json", **options)
         assert err == "" and out.count("\n") == 1, (out, err)
         return code, json.loads(out)

@@ -1,10 +1,13 @@
 """`electctl run` as its users start it, and the processes below it."""
+import contextlib
 import os
 import pathlib
 import signal
-import time
+import subprocess
 
-from harness.program import BUILD, SANITIZER, Program, wait_for
+from harness import clock
+from harness.electctl import advance_until_exit
+from harness.program import BUILD, SANITIZER, SLOW, Program, exits, wait_for
 
 ELECTCTL = BUILD / "electctl"
 UNAVAILABLE, HELD, ABORTED, ATTEMPTS_USED, MISCONFIGURED, TIMED_OUT = 69, 73, 75, 76, 78, 124
@@ -21,12 +24,11 @@ def stat_of(pid):
 
 def children(pid):
     found = []
-    for entry in os.listdir("/proc"):
-        if entry.isdigit():
-            stat = stat_of(int(entry))
-            if stat and stat[1] == pid:
-                found.append(int(entry))
-    return found
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        for task in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                found += map(int, pathlib.Path(f"/proc/{pid}/task/{task}/children").read_text().split())
+    return sorted(filter(is_alive, found))
 
 
 def keeper_of(pid):
@@ -46,7 +48,18 @@ def is_alive(pid):
 def environment(server):
     """Where it elects: on a redis-server, or at an agent."""
     is_redis = server.url.startswith("redis:")
-    return {**os.environ, "ELECTCTL_REDIS" if is_redis else "ELECTCTL_HOST": server.url.partition("//")[2] if not is_redis else server.url}
+    return {**os.environ, **clock.environment(), **({"ELECTCTL_REDIS": server.url} if is_redis else {"ELECTCTL_HOST": server.url.partition("//")[2]})}
+
+
+def address(server):
+    return ("--store" if server.url.startswith("redis:") else "--host", server.url)
+
+
+def run_once(server, *words, **options):
+    """(exit code, both output streams)."""
+    done = subprocess.run([ELECTCTL, "run", *map(str, words)], capture_output=True, text=True, timeout=30 * SLOW,
+                          env=environment(server), **options)
+    return done.returncode, done.stdout + done.stderr
 
 
 class Run(Program):
@@ -62,6 +75,18 @@ class Run(Program):
     def says(self, text, seconds=15):
         return wait_for(lambda: text in self.output, f"{text!r} in:\n{self.output}", seconds)
 
+    def crash(self):
+        """As when its host fails: neither process reacts to the death of the other, so the lease is left to expire."""
+        keeper = self.keeper
+        self.pause()
+        os.kill(keeper, signal.SIGKILL)
+        self.kill()
+
+    def ended_within(self, seconds):
+        """Advances the test's clock by at most that time, and returns the exit code."""
+        advance_until_exit(self.process, seconds)
+        return self.ended()
+
     @property
     def keeper(self):
         return wait_for(lambda: keeper_of(self.pid), "a keeper")
@@ -76,10 +101,7 @@ class Run(Program):
         if self.running():
             self.go_on()
             self.signal(signal.SIGTERM)
-            end = time.monotonic() + 5
-            while self.running() and time.monotonic() < end:
-                time.sleep(0.01)
-            if self.running():
+            if not exits(self.process, 5):
                 self.kill()  # its keeper ends the rest
         self.reader.join(20)
         assert not self.reader.is_alive(), f"something of it still runs:\n{self.output}"

@@ -1,0 +1,70 @@
+"""Fixtures for tests of `electctl run`."""
+import os
+import time
+
+import pytest
+
+from harness.run import ELECTCTL, Run
+from harness.terminal import Terminal
+
+both_ways = pytest.mark.parametrize("store", ["redis", pytest.param("agent", marks=pytest.mark.thorough)], indirect=True)
+
+
+@pytest.fixture
+def store(request):
+    """Where elections are held: on Redis, but for tests that are marked both_ways."""
+    return request.getfixturevalue(getattr(request, "param", "redis"))
+
+
+@pytest.fixture
+def job(store):
+    """Starts `electctl run` with a term that never expires during a test."""
+    made = []
+
+    def make(*words, at=store, term="10m", **options):
+        made.append(Run(at, *words, term=term, **options))
+        return made[-1]
+
+    yield make
+    for run in reversed(made):
+        run.end()
+
+
+@pytest.fixture(autouse=True)
+def at_noon(monkeypatch, tmp_path):
+    """Runs in a scratch directory, in a time zone where the day does not end during the test."""
+    monkeypatch.setenv("TZ", f"TEST{time.gmtime().tm_hour - 12:+}")
+    monkeypatch.chdir(tmp_path)
+
+
+def read(name):
+    with open(name, "a+") as file:
+        file.seek(0)
+        return file.read()
+
+
+class Shell(Terminal):
+    """An interactive bash, to which keys are typed."""
+
+    def __init__(self, server):
+        super().__init__("bash", "--norc", "--noprofile", "--noediting", "-i", ELECTCTL_REDIS=server.url, PS1="ready> ", PATH=f"{ELECTCTL.parent}:{os.environ['PATH']}")
+        self.says("ready> .*")
+
+    def type(self, keys):
+        """What is shown from here on is where says() begins to look."""
+        self.after = len(self.output)
+        os.write(self.master, keys.encode())
+
+    def hears(self, pattern):
+        try:
+            return self.says(pattern, self.after)
+        except AssertionError:
+            raise AssertionError(f"waited for {pattern!r} in:\n{self.output}") from None
+
+
+@pytest.fixture
+def shell(redis):
+    shell = Shell(redis)
+    yield shell
+    shell.type("\x03\nkill -KILL %1 %2; exit\n")
+    shell.end()
