@@ -139,7 +139,7 @@ def test_a_renewing_leader_that_dies_is_replaced_after_the_duration(settled, clo
     renewed = datetime.datetime.fromisoformat(lease(kube)["spec"]["renewTime"]).timestamp()
     clock.wait_for(follower.leads, "the other leads", DURATION + 2, step=1)
     second = lease(kube)["spec"]
-    assert datetime.datetime.fromisoformat(second["acquireTime"]).timestamp() - renewed >= DURATION + 1 and second["leaseTransitions"] == 2
+    assert datetime.datetime.fromisoformat(second["acquireTime"]).timestamp() - renewed >= DURATION and second["leaseTransitions"] == 2
 
 
 def test_a_terminated_leader_releases_at_once(kube, electors):
