@@ -169,6 +169,7 @@ static void a_lock_delay_that_runs_holds_at_the_next_agent(void **state)
     bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
     (void)bench_campaign(b, "f", "A", 1000); /* a write after the expiry, so that it is durable too */
     bench_restart(b, b->lanes);
+    bench_advance_ms(b, first_named.lock_delay_ms / 2);
     struct answer early = campaign(b, "B", NULL);
     expect_locked(b, &early, first_named.lock_delay_ms);
     bench_advance_ms(b, first_named.lock_delay_ms + 1);

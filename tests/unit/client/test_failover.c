@@ -164,6 +164,19 @@ static void validity_counts_from_before_the_question_was_sent(void **state)
     assert_string_equal(s.leader, "me");
 }
 
+static void a_slow_renewal_counts_from_when_it_was_sent(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    elect(&s, 11);
+    failover_started(&s.f, 0, s.now);
+    assert_int_equal(until_question(&s), FAILOVER_EXTEND);
+    struct mono sent = s.now;
+    s.now = mono_add_ms(s.now, 400);
+    answer(&s, FAILOVER_OK, "me", 11);
+    assert_int_equal(s.until.us, lease_valid_until(sent, 3000).us);
+}
+
 static void an_election_that_comes_too_late_is_given_back(void **state)
 {
     struct scene s;
@@ -693,6 +706,7 @@ int main(void)
         cmocka_unit_test(grant_after_a_long_poll_is_confirmed_before_work_starts),
         cmocka_unit_test(successor_or_rejected_renewal_releases_the_lease_after_the_work),
         cmocka_unit_test(validity_counts_from_before_the_question_was_sent),
+        cmocka_unit_test(a_slow_renewal_counts_from_when_it_was_sent),
         cmocka_unit_test(an_election_that_comes_too_late_is_given_back),
         cmocka_unit_test(ticks_are_up_to_a_fifth_shorter_or_longer),
         cmocka_unit_test(without_a_renewal_for_max_drift_it_steps_down),

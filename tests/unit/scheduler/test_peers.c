@@ -267,6 +267,18 @@ static void the_options_delay_the_successor(void **state)
     assert_true(successor_is("best", (struct strategy){.fail_back_delay_ms = 900, .min_tenure_ms = 1900}));
 }
 
+static void a_challenge_applies_only_to_the_lease_that_it_specifies(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    run_ms(1000);
+    wait_at(1, "best", 0);
+    assert_true(successor_is("best", (struct strategy){0}));
+    world.agents[1].paused = true;
+    leader_sends(OP_HANDOVER, 0);
+    run_ms(10);
+    assert_true(successor_is("", (struct strategy){0}));
+}
+
 static void a_waiter_at_a_dead_or_standby_agent_is_no_successor(void **state)
 {
     leader_sends(OP_CAMPAIGN, 0);
@@ -337,6 +349,7 @@ int main(void)
         TEST(a_dead_agent_delays_the_next_waiter_briefly),
         TEST(a_waiter_that_has_left_neither_delays_nor_preempts),
         TEST(the_options_delay_the_successor),
+        TEST(a_challenge_applies_only_to_the_lease_that_it_specifies),
         TEST(a_waiter_at_a_dead_or_standby_agent_is_no_successor),
         TEST(the_target_completes_a_handover_whose_agent_is_paused),
         TEST(a_handover_survives_a_pause_of_all_agents),

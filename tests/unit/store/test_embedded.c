@@ -411,6 +411,7 @@ static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "x")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "e", "a")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_EXTEND, "e", "a")->err, EA_UNAVAILABLE);
+    assert_int_equal(rig_op(rig, OP_HANDOVER, "f", "x")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_GET, "e", "")->err, EA_OK);
     /* Another restart in between, of the process only, or in order: the wait begins anew. */
     rig_advance_ms(rig, 50000);

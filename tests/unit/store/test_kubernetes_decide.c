@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "store/record/internal.h"
 
 #define US_PER_S INT64_C(1000000)
 #define WALL_S   INT64_C(1767225600) /* 2026-01-01 */
@@ -324,6 +325,20 @@ static void an_earlier_leader_is_not_exempt_from_the_lock_delay_of_a_missed_leas
     assert_int_equal(rig->request.blocked, BLOCK_LOCK_DELAY);
 }
 
+static void never_called(struct cas_store *store, struct cas_call *call, const char *version)
+{
+    fail();
+}
+
+static void an_evicted_record_is_kept_until_its_lock_delay_ends(void **state)
+{
+    struct rig *rig = *state;
+    miss_changes_until_an_expiry(rig, 0);
+    struct cas_store store = {.backend = &(struct cas_backend){.remove = never_called}};
+    struct entry entry = {.store = &store, .view = rig->view, .evicted = true};
+    assert_int_equal(mono_sub(retention_due(&entry), rig->now), 2 * US_PER_S);
+}
+
 #define RIG_TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -344,6 +359,7 @@ int main(void)
         RIG_TEST(a_lost_answer_is_found_in_the_lease),
         RIG_TEST(options_are_written_with_the_first_grant_that_names_any),
         RIG_TEST(after_an_expiry_only_the_lost_leader_is_elected_for_a_while),
+        RIG_TEST(an_evicted_record_is_kept_until_its_lock_delay_ends),
         RIG_TEST(the_lock_delay_includes_renewals_that_were_missed),
         RIG_TEST(an_earlier_leader_is_not_exempt_from_the_lock_delay_of_a_missed_lease),
     };

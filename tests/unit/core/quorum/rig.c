@@ -163,7 +163,7 @@ void rig_submit(struct rig *rig, struct ask *ask)
     request->kind = STR("default");
     request->election = STR("e");
     request->term_ms = request->term_ms != 0 ? request->term_ms : RIG_TERM_MS;
-    request->start = rig->now.mono;
+    request->start = request->start.us != 0 ? request->start : rig->now.mono;
     request->deadline =
         request->deadline.us != 0 ? request->deadline : mono_add_ms(rig->now.mono, RIG_TIMEOUT_MS);
     request->done = on_done;

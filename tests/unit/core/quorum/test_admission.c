@@ -586,6 +586,13 @@ static void what_a_majority_has_forgotten_without_our_noticing_is_proven_anew(vo
     rig_free(rig);
 }
 
+static void the_hold_off_outlasts_the_term_on_a_clock_that_is_one_percent_fast(void **state)
+{
+    struct quorum_holdoff holdoff = {.nonce = 1, .start_ms = 5000, .term_ms = 100000, .factor = 2};
+    assert_true(quorum_holdoff_left_ms(&holdoff, 0, 5000 + 202000) > 0);
+    assert_int_equal(quorum_holdoff_left_ms(&holdoff, 0, 5000 + 203000), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -613,6 +620,7 @@ int main(void)
         cmocka_unit_test(what_another_agent_marked_is_waited_for_from_when_we_saw_it),
         cmocka_unit_test(all_three_restarted_with_their_memory_serve_again_in_seconds),
         cmocka_unit_test(a_reconnection_while_the_nonce_stands_does_not_start_the_wait_anew),
+        cmocka_unit_test(the_hold_off_outlasts_the_term_on_a_clock_that_is_one_percent_fast),
         cmocka_unit_test(a_replica_and_a_server_that_evicts_are_unfit),
         cmocka_unit_test(a_single_node_that_is_empty_is_a_fresh_deployment),
         cmocka_unit_test(a_ceiling_is_raised_ahead_before_anything_needs_it),

@@ -532,6 +532,18 @@ static void an_answer_that_comes_too_late_for_any_validity_is_no_success(void **
     rig_free(rig);
 }
 
+static void the_deadline_counts_from_the_arrival_of_a_request_that_was_queued(void **state)
+{
+    struct rig *rig = rig_new(3);
+    struct ask a = {.request = {.term_ms = 1000, .start = rig->now.mono}};
+    rig_advance_ms(rig, 300);
+    rig_extend(rig, &a, "a", 900);
+    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = looked(rig, 0)));
+    assert_int_equal(a.request.err, EA_OK);
+    assert_in_range(runs_for_ms(rig, 900), 680, 700);
+    rig_free(rig);
+}
+
 static void a_number_beyond_the_range_of_tokens_is_not_believed(void **state)
 {
     struct rig *rig = rig_new(3);
@@ -653,6 +665,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_node_that_answers_a_mend_too_late_does_no_harm),
         cmocka_unit_test(one_token_on_a_quorum_is_success),
+        cmocka_unit_test(the_deadline_counts_from_the_arrival_of_a_request_that_was_queued),
         cmocka_unit_test(a_tenure_runs_until_its_last_extension_is_over),
         cmocka_unit_test(equal_extensions_are_asked_once),
         cmocka_unit_test(a_node_that_lacks_the_lease_is_repaired_afterwards),

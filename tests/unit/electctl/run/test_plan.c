@@ -122,6 +122,15 @@ static void thirty_nights_with_jitter_have_thirty_successes(void **state)
     }
 }
 
+static void period_includes_its_first_instant_and_not_its_end(void **state)
+{
+    time_t midnight = local(5, 4, 0, 0);
+    assert_int_equal(succeed(periodic(DAY, midnight)).action, PLAN_RUN);
+    assert_int_equal(succeed(periodic(DAY, midnight)).action, PLAN_SKIP);
+    assert_int_equal(succeed(periodic(DAY, midnight + DAY - 1)).action, PLAN_SKIP);
+    assert_int_equal(succeed(periodic(DAY, midnight + DAY)).action, PLAN_RUN);
+}
+
 static void invocation_belongs_to_the_nearest_time(void **state)
 {
     assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 9, 30) - 1).current.at, local(5, 1, 9, 0));
@@ -269,6 +278,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(thirty_nights_with_jitter_have_thirty_successes, reset),
+        cmocka_unit_test_setup(period_includes_its_first_instant_and_not_its_end, reset),
         cmocka_unit_test_setup(invocation_belongs_to_the_nearest_time, reset),
         cmocka_unit_test_setup(retries_back_off_and_count_per_period, reset),
         cmocka_unit_test_setup(hung_lost_and_missed_runs_become_overdue, reset),
