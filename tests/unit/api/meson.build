@@ -34,6 +34,7 @@ api_support_dep = declare_dependency(
 foreach path : [
   'call/test_call',
   'observe/test_observe',
+  'service/test_assign',
   'service/test_beat',
   'service/test_election',
   'service/test_health',
@@ -58,6 +59,17 @@ foreach path : [
     protocol: 'exitcode',
   )
 endforeach
+
+assign_simulation = executable(
+  'test_api_assign_simulation',
+  'service/test_assign_simulation.c',
+  dependencies: [api_support_dep],
+  link_args: ['-Wl,--wrap=shard_vacancies_update'],
+)
+test('sim-shards', assign_simulation, suite: 'sim', protocol: 'exitcode', timeout: 300)
+if get_option('b_sanitize') == 'none'
+  test('sim-shards-long', assign_simulation, args: ['500'], suite: 'long', protocol: 'exitcode', timeout: 900)
+endif
 
 # The contracts: YAML is read by the library.
 test(

@@ -1,5 +1,5 @@
 # One test program a source file; a test links only what its room may use. A source that has no test yet has no row.
-foreach name : ['alive', 'event', 'hold', 'checkpoints', 'lease', 'line', 'names', 'plea', 'request', 'standings', 'strategy']
+foreach name : ['alive', 'event', 'hold', 'checkpoints', 'lease', 'line', 'names', 'plea', 'request', 'shards', 'standings', 'strategy']
   test(
     'unit-core-' + name,
     executable('test_core_' + name, 'test_' + name + '.c', dependencies: [core_dep, base_dep, cmocka_dep]),
