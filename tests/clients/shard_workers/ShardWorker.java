@@ -81,7 +81,9 @@ public final class ShardWorker {
     shards = member;
     ShardWork work = (shard, lease) -> work(shard, lease, Long.parseLong(options.get("tick")));
     if (options.get("mode").equals("run")) {
-      new Thread(() -> run(member, work)).start();
+      var thread = new Thread(() -> run(member, work));
+      thread.setDaemon(true);
+      thread.start();
     } else {
       member.supervise(work, shard -> emit("on_stop", "shard", shard));
     }

@@ -84,3 +84,4 @@ async function execute(command, ...words) {
 for await (const line of createInterface({ input: process.stdin })) {
   emit('reply', await execute(...line.split(' ')).catch(describe))
 }
+process.exit()

@@ -85,7 +85,7 @@ def start(*words):
         options["group"], int(options["count"]), endpoints=options["endpoints"], name=options["name"], metadata=options["metadata"],
         exact_name="exact_name" in options, **durations)
     if options["mode"] == "run":
-        threading.Thread(target=run, args=[shards]).start()
+        threading.Thread(target=run, args=[shards], daemon=True).start()
     else:
         call(shards.supervise, async_work if loop else work, lambda shard: emit("on_stop", shard=shard))
 

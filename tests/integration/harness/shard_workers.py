@@ -61,7 +61,8 @@ class Worker(Program):
         super().__init__()
         self.group, self.variant, self.name, self.count = group, variant, variant, None
         self.tenures, self.events, self.replies = {}, [], queue.Queue()
-        self.run(*program, stdin=subprocess.PIPE, stderr=subprocess.PIPE, env=sdk.environment(**env))
+        # Linux shares CPU time between sessions first, so a starting JVM does not starve the other members. A worker exits when stdin ends.
+        self.run(*program, stdin=subprocess.PIPE, stderr=subprocess.PIPE, env=sdk.environment(**env), start_new_session=True)
         threading.Thread(target=lambda: self.log.extend(line.rstrip("\n") for line in self.process.stderr), daemon=True).start()
 
     def hear(self, line):

@@ -1,0 +1,102 @@
+"""Runs the programs of docs/guides/shards.md, and the examples of Shards on the language pages."""
+import json
+import re
+import signal
+
+import psycopg2
+import pytest
+
+from harness import sdk
+from harness.postgres import Postgres
+from harness.program import BUILD, wait_for
+
+pytestmark = pytest.mark.thorough
+
+KEYS = json.loads((sdk.ROOT / "tests/clients/shard_keys.json").read_text())["keys"]
+
+
+def block(name, page="guides/shards"):
+    return re.search(rf"^```\w+\n((?:#|--|//) {re.escape(name)}\n.*?)^```", (sdk.ROOT / f"docs/{page}.md").read_text(), re.M | re.S)[1]
+
+
+@pytest.mark.parametrize("language, name", [("python", "sharded.py"), ("go", "sharded.go"), ("typescript", "sharded.ts"), ("java", "Sharded.java")])
+def test_the_example_on_the_language_page_runs_and_leaves_on_sigterm(bare_rig, language, name):
+    source = BUILD / "shard-examples" / name.replace(".ts", ".mjs")  # a fixed path, so that the build is cached
+    source.parent.mkdir(exist_ok=True)
+    source.write_text(block(name, f"clients/{language}"))
+    program = bare_rig.spawn(*sdk.program(language, source), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    wait_for(lambda: "polling acme in shard 5" in program.output and "polling initech in shard 2" in program.output, "both tenants to be polled", 15)
+    program.signal(signal.SIGTERM)
+    assert program.ended(60) in (0, 128 + signal.SIGTERM), program.output  # the JVM reports the signal
+    for election in ("tenants.member-0", "tenants.5-of-8", "tenants.2-of-8"):
+        assert bare_rig.agent.json("GET", f"/election/default/{election}")[0] == 404
+
+
+def spawn(rig, source, *arguments, **variables):
+    return rig.spawn("/usr/bin/python3", "-c", source, *arguments, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url, **variables)
+
+
+def with_options(source, options):
+    assert source.count('Shards("orders", 64)') == 1
+    return source.replace('Shards("orders", 64)', f'Shards("orders", 64, {options})')
+
+
+def route(rig):
+    program = spawn(rig, block("route.py"), "order-42")
+    assert program.ended() == 0, program.output
+    return program.output.strip()
+
+
+def test_a_request_is_routed_to_the_worker_that_owns_its_key(bare_rig):
+    worker = spawn(bare_rig, with_options(block("worker.py"), 'metadata="10.0.0.7:80"'))
+    wait_for(lambda: worker.output.count("working on shard") >= 64 and route(bare_rig) == "10.0.0.7:80", "the worker to own the key")
+    worker.interrupt(signal.SIGTERM)
+    assert route(bare_rig) == "vacant"
+
+
+def published(relay):
+    return [json.loads(line) for line in list(relay.log) if line.startswith('{"id"')]
+
+
+def test_the_outbox_relay_publishes_every_message_and_respects_the_fence(bare_rig):
+    def sql(statement, *values):
+        connection = psycopg2.connect(database.url())
+        try:
+            with connection, connection.cursor() as cursor:
+                cursor.execute(statement, values or None)
+                return cursor.description and cursor.fetchall()
+        finally:
+            connection.close()
+
+    def relay_messages():
+        sql("INSERT INTO outbox (key, payload) SELECT 'order-' || n % 200, 'paid' FROM generate_series(1, 400) n")
+        wait_for(lambda: sql("SELECT count(*) FROM outbox") == [(0,)], "an empty outbox", 15)
+        return True
+
+    with Postgres() as database:
+        database.start()
+        sql(block("schema.sql"))
+        for key in KEYS.keys() - {"a\0b", "\ud83d"}:  # PostgreSQL cannot store these
+            assert sql("SELECT shard_of(%s, 64)", key) == [(int(KEYS[key], 16) % 64,)]
+
+        source = with_options(block("relay.py"), "term=3, fail_back_delay=0")
+        relays = [spawn(bare_rig, source, DATABASE=database.url()) for _ in range(2)]
+        wait_for(lambda: relay_messages() and all(map(published, relays)), "both relays to publish", 15)
+
+        # To the relays, this looks as if a successor had already published.
+        sql("UPDATE outbox_fence SET token = token + 1e15 WHERE shard = shard_of('order-42', 64)")
+        [(fenced,)] = sql("INSERT INTO outbox (key, payload) VALUES ('order-42', 'shipped') RETURNING id")
+        wait_for(lambda: any("has an owner with a newer fencing token" in relay.output for relay in relays), "the fence to reject the relay")
+        assert fenced not in [message["id"] for relay in relays for message in published(relay)]
+        sql("UPDATE outbox_fence SET token = 0 WHERE shard = shard_of('order-42', 64)")
+
+        relays[0].kill()
+        sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app' AND pid <> pg_backend_pid()")
+        relay_messages()
+        relays[1].interrupt(signal.SIGTERM)
+
+        [(last,)] = sql("SELECT last_value FROM outbox_id_seq")
+        assert {message["id"] for relay in relays for message in published(relay)} == set(range(1, last + 1))
+        for relay in relays:
+            first_deliveries = list(dict.fromkeys((message["key"], message["id"]) for message in published(relay)))
+            assert sorted(first_deliveries, key=lambda delivery: delivery[0]) == sorted(first_deliveries)
