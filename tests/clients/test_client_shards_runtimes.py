@@ -110,6 +110,32 @@ def test_python_work_can_exit_fork_and_close(bare_rig, action, status, output):
     assert_released(bare_rig)
 
 
+def test_python_threads_share_one_tick_and_all_notice_a_suspend(bare_rig):
+    program = python(bare_rig, """
+import threading, time
+from election_agent import Lease
+
+suspended, reads, clock_gettime = 0, [], time.clock_gettime
+time.clock_gettime = lambda clock: reads.append(threading.current_thread()) or clock_gettime(clock) + suspended
+leases = [Lease(1) for _ in range(20)]
+threads = [threading.Thread(target=lease.wait, args=[600], daemon=True) for lease in leases]
+for thread in threads:
+    thread.start()
+    while thread not in reads:
+        time.sleep(0.001)
+while len(set(reads)) != 1:  # until a whole second passes in which only one thread reads the clock
+    reads.clear()
+    time.sleep(1)
+leases[threads.index(reads[0])].cancel()  # another thread must take over the tick
+reads[0].join()
+suspended = 600
+for thread in threads:
+    thread.join(40)  # without the tick, a thread sleeps for 60 s
+    assert not thread.is_alive()
+""")
+    assert program.ended(60) == 0, program.output
+
+
 @pytest.mark.parametrize("language, name, text, status", [("go", "panic.go", GO, 2), ("java", "ShardExit.java", JAVA, 7)], ids=["go", "java"])
 def test_a_panic_or_exit_in_the_work(bare_rig, language, name, text, status):
     source = BUILD / "shard-examples" / name  # a fixed path, so that the build is cached

@@ -89,6 +89,8 @@ class Leadership:
                 except ElectionError as error:
                     if not self._done.is_set:
                         failure, backoff = Stopwatch(), self._session.failed(error)
+            elif self.lease.is_valid() and self.lease.age() < interval:
+                self.lease.wait_for_age(interval)
             else:
                 self._done.wait(min(due if due > 0 else TICK, self._check(), TICK))
         self._check()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._log import Log
-from ._timing import TICK, Flag, Stopwatch
+from ._timing import Flag, Stopwatch
 
 
 class CancelReason(enum.Enum):
@@ -67,12 +67,7 @@ class Lease:
     def wait(self, timeout: float | None = None) -> bool:
         """Return True as soon as the work must stop, or False after `timeout` seconds."""
         watch = Stopwatch()
-        while self.is_valid():
-            left = math.inf if timeout is None else timeout - watch.elapsed()
-            if left <= 0:
-                return False
-            self._canceled.wait(min(left, self.remaining() - self._grace, TICK))
-        return True
+        return self._wait_until(lambda: math.inf if timeout is None else timeout - watch.elapsed())
 
     def cancel(self, reason: CancelReason = CancelReason.CLOSED) -> None:
         """Signal the work to stop. A running election then resigns and campaigns again."""
@@ -91,6 +86,13 @@ class Lease:
         if not self.is_valid():
             self._notify()
 
+    def _wait_until(self, left: Callable[[], float]) -> bool:
+        while self.is_valid():
+            if left() <= 0:
+                return False
+            self._canceled.wait_until(lambda: min(left(), self.remaining() - self._grace))
+        return True
+
     def _notify(self) -> None:
         with suppress(IndexError):  # pop() is atomic, so each callback runs once
             while self._pid == os.getpid():
@@ -108,6 +110,10 @@ class RenewableLease(Lease):
         super().__init__(fencing_token)
         self._log = log
         self._grace = grace
+
+    def wait_for_age(self, seconds: float) -> None:
+        """Return once the last renewal is this old, or as soon as the work must stop."""
+        self._wait_until(lambda: seconds - self.age())
 
     def age(self) -> float:
         return self._validity[0].elapsed()
