@@ -192,6 +192,7 @@ static enum err read_agent_name(char *out, const struct source *source, struct e
 
 static enum err read_address(struct address *out, const struct source *source, struct error *error)
 {
+    assert(source->value != NULL);
     struct str text = str_of(source->value);
     struct str host;
     int32_t port;
