@@ -7,6 +7,7 @@ import faulthandler
 import json
 import os
 import pathlib
+import signal
 import subprocess
 
 import pytest
@@ -17,6 +18,9 @@ HERE = pathlib.Path(__file__).parent
 # A developer's own settings must not reach the programs under test.
 for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "ELECTOR_", "ELECTION_", "NOTIFY_SOCKET", "WATCHDOG_"))]:
     del os.environ[variable]
+# A background job ignores SIGINT, and the programs under test would inherit that.
+if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Nothing in them depends on how our programs were compiled.
 ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
