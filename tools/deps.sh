@@ -18,7 +18,7 @@ test=(
     nodejs npm nginx-light haproxy python3-requests redis-server redis-tools postgresql pgbouncer procps openssl g++ tzdata
 )
 all=(
-    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables libfaketime
+    clang llvm "libclang-rt-14-dev|libclang-rt-dev" clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
     python3-croniter python3-apscheduler python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3
 )
 

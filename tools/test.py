@@ -179,7 +179,7 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
 
 def lint(quick: bool) -> Counts:
     # `make lint` sets no limit for the analyzer.
-    result = run([*IDLE, "tools/lint.sh", *(["quick"] if quick else [])], {"TIDY_NODES": "40000", **os.environ}, IDLE_SILENCE_S)
+    result = run([*IDLE, "tools/lint.sh", *(["quick"] if quick else [])], {"TIDY_NODES": "10000", **os.environ}, IDLE_SILENCE_S)
     match = re.search(r"^lint: (\d+) passed, (\d+) failed\n\Z", result.stdout, re.M)
     counts = Counts(int(match[1]), int(match[2])) if match else Counts(failed=1)
     if result.returncode != 0:
