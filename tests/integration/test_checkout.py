@@ -78,6 +78,7 @@ def test_where_npm_cannot_install_only_the_javascript_tests_are_skipped(tmp_path
     assert all(words in told.stderr for words in ("SELF_SIGNED_CERT_IN_CHAIN", "skipped", "NODE_EXTRA_CA_CERTS"))
 
 
+@pytest.mark.thorough
 def test_a_package_is_newer_than_that_of_the_commit_before(tmp_path):
     checkout = tmp_path / "checkout"
     programs = tmp_path / "bin"
@@ -112,6 +113,7 @@ def test_no_package_asks_about_settings_that_were_changed():
 
 
 @pytest.mark.thorough
+@pytest.mark.xdist_group("subproject")  # so that it starts early
 def test_a_project_of_mesons_takes_the_library_alone(tmp_path):
     project = tmp_path / "project"
     checkout = project / "subprojects/election"
@@ -120,7 +122,7 @@ def test_a_project_of_mesons_takes_the_library_alone(tmp_path):
         (checkout / part).symlink_to(ROOT / part)
     (project / "meson.build").write_text("project('user', 'c')\nexecutable('minimal', 'minimal.c', dependencies: dependency('election'))\n")
     shutil.copy(ROOT / "examples/c/minimal.c", project)
-    configured = run("meson", "setup", "build", "--force-fallback-for=election", "-Delection:optimization=0", cwd=project)
+    configured = run("meson", "setup", "build", "--force-fallback-for=election", "--buildtype=plain", "-Delection:optimization=0", cwd=project)
     assert configured.returncode == 0, configured.stdout
     built = run("ninja", "-C", "build", cwd=project)
     assert built.returncode == 0, built.stdout

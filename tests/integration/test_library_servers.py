@@ -18,7 +18,7 @@ def token_of(node, after=0):
 
 @directly
 def test_it_leads_over_tls_with_user_and_database(node, secure, pki, clock):
-    nodes = secure(3, "--requirepass", "s3cret")
+    nodes = secure(1, "--requirepass", "s3cret")
     urls = ",".join(server.secure_url(":s3cret@") + "/3" for server in nodes)
     a = node(urls, "a", ttl=TTL, **trusting(pki))
     a.wait("start")

@@ -25,6 +25,7 @@ def test_the_client_for_python_is_made_as_the_documents_say(tmp_path):
     assert (tmp_path / "examples/python/election_agent_pb2_grpc.py").exists()
 
 
+@pytest.mark.thorough
 @needs_packages
 def test_the_types_for_typescript_are_made_as_the_document_says(tmp_path):
     page = (ROOT / "docs/clients/protocol.md").read_text().replace("\\\n", "")

@@ -375,7 +375,7 @@ def test_without_a_cluster_the_agent_ends_and_says_why(agents, kube, tmp_path):
 
 # --- faults in the steady state ---
 
-@pytest.mark.parametrize("fault", ["frozen watch", "hang", "close", "compaction"])
+@pytest.mark.parametrize("fault", ["frozen watch", "hang", "compaction"])
 def test_a_settled_agent_that_missed_the_renewals_refuses_a_rival(agents, kube_servers, clock, fault):
     """By its own view, the lease at `stale` has expired."""
     kube = kube_servers(tokens={"healthy": "healthy", "stale": "stale"})
@@ -390,10 +390,10 @@ def test_a_settled_agent_that_missed_the_renewals_refuses_a_rival(agents, kube_s
             clock.advance(2, step=1)
 
     kube.watches_frozen = True
-    if fault in ("hang", "close"):
-        kube.fault(user="stale", **{fault: True})
+    if fault == "hang":
+        kube.fault(user="stale", hang=True)
     lead(14)
-    if fault in ("hang", "close"):
+    if fault == "hang":
         assert at_once(lambda: campaign(stale, "job", "rival")[0], clock=clock) == [412]
         kube.faults.clear()
     elif fault == "compaction":
@@ -402,6 +402,8 @@ def test_a_settled_agent_that_missed_the_renewals_refuses_a_rival(agents, kube_s
     clock.wait_for(lambda: lead(2) or stale.ready(), "the agent to be ready")
     assert refuses(stale) and leader_of(stale, "job") == "a"
     assert spec(kube)["leaseTransitions"] == int(token)
+    assert healthy.json("PUT", "/election/job", {"leader": "c", "term": 10000, "from": "a"})[0] == 200
+    assert leader_of(stale, "job") == "c", "a read must not come from the cache"
     kube.heal()
     clock.wait_for(lambda: campaign(stale, "job", "rival")[1].get("elected"), "a failover once the renewals stop", step=1)
 

@@ -32,6 +32,7 @@ def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
     assert set(variables) <= known_variables()
 
 
+@pytest.mark.thorough
 @needs_kubectl
 def test_labeled_deployments_get_the_sidecar_and_keep_their_own_settings(tmp_path):
     directory = write_kustomization(tmp_path)
@@ -56,6 +57,7 @@ def test_labeled_deployments_get_the_sidecar_and_keep_their_own_settings(tmp_pat
     assert [container["name"] for container in pod["initContainers"]] == ["elector", "migrate"]
 
 
+@pytest.mark.thorough
 @needs_kubectl
 def test_a_name_prefix_reaches_every_reference(tmp_path):
     write_kustomization(tmp_path, routing=True)

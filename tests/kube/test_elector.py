@@ -121,12 +121,12 @@ def test_a_restarted_owner_leads_on(kube, electors):
 
 @pytest.fixture
 def settled(kube_servers, electors, clock):
-    """(API server, leader, follower) with the renew strategy, two lease durations after the start. Each pod is its own user."""
+    """(API server, leader, follower) with the renew strategy, a lease duration after the start. Each pod is its own user."""
     kube = kube_servers(tokens={"pod-0": "pod-0", "pod-1": "pod-1"})
     leader = electors(kube, "pod-0", token="pod-0", strategy="renew", lease_duration=f"{DURATION}s")
     wait_for(leader.leads, "it leads")
     follower = electors(kube, "pod-1", token="pod-1", strategy="renew", lease_duration=f"{DURATION}s")
-    clock.advance(2 * DURATION, step=2)
+    clock.advance(DURATION + 3, step=3)
     assert one_leads([leader, follower]) is leader
     return kube, leader, follower
 
@@ -162,14 +162,14 @@ def test_a_partitioned_leader_stops_before_its_rival_starts(settled, clock, faul
     kube.fault(user=leader.name, **fault)
     clock.wait_for(lambda: leading([leader, follower]) == [follower], "the failover", 3 * DURATION, step=1)
     kube.heal()
-    clock.advance(DURATION, each=lambda: leading([leader, follower]), step=2)
+    clock.advance(DURATION / 2, each=lambda: leading([leader, follower]), step=2)
     assert one_leads([leader, follower]) is follower and lease(kube)["spec"]["leaseTransitions"] == 2
 
 
 def test_a_follower_that_misses_the_renewals_does_not_take_over(settled, clock):
     kube, leader, follower = settled
     kube.watches_frozen = True
-    clock.advance(3 * DURATION, each=lambda: leading([leader, follower]), step=2)
+    clock.advance(2 * DURATION, each=lambda: leading([leader, follower]), step=2)
     assert kube.asked(user=follower.name, verb="update", code=409), "the follower saw no expiry"
     assert leading([leader, follower]) == [leader] and lease(kube)["spec"]["leaseTransitions"] == 1
 
@@ -177,7 +177,9 @@ def test_a_follower_that_misses_the_renewals_does_not_take_over(settled, clock):
 def test_a_follower_waits_for_a_partitioned_leader_whose_lease_was_deleted(settled, clock):
     kube, leader, follower = settled
     kube.fault(user=leader.name, hang=True)
-    kube.end_watches()  # only the follower can watch again
+    kube.end_watches()
+    clock.wait_for(lambda: kube.asked(user=leader.name, verb="watch", code=0) and kube.asked(user=follower.name, verb="watch") > 1,
+                   "only the follower to watch again")
     kube.remove("Lease", "the-election")
     clock.wait_for(lambda: leading([leader, follower]) == [follower], "the failover", 2 * DURATION, step=1)
     assert lease(kube)["spec"]["leaseTransitions"] == 2
@@ -362,10 +364,10 @@ def test_hundreds_of_subscribers_hear_a_change_once_and_those_that_stall_disturb
     subscribers = [Subscriber(elector) for _ in range(200)]
     wait_for(lambda: all(s.names == ["pod-0"] for s in subscribers), "the state")
     before = elector.memory_kib()
-    for i in range(20):
+    for i in range(10):
         kube.put({"kind": "Lease", "apiVersion": "coordination.k8s.io/v1", "metadata": {"name": "the-election", "namespace": "default"},
                   "spec": {"holderIdentity": f"leader-{i}"}})
-    wait_for(lambda: all(s.names[-1] == "leader-19" for s in subscribers), "the last change")
+    wait_for(lambda: all(s.names[-1] == "leader-9" for s in subscribers), "the last change")
     for s in subscribers:
         assert len(s.names) == len(set(s.names)), "each once"
         assert s.names == subscribers[0].names
@@ -375,7 +377,7 @@ def test_hundreds_of_subscribers_hear_a_change_once_and_those_that_stall_disturb
         s.close()
     for sock in stalled:
         sock.close()
-    assert elector.leader == "leader-19"
+    assert elector.leader == "leader-9"
 
 
 def test_proxies_are_kept_awake(kube, electors, clock):

@@ -57,18 +57,10 @@ def test_an_application_hears_that_it_leads_and_that_it_leads_no_more(kube, elec
     first.stop()
     one.says("pod-0 acquired leadership", "lost leadership")
     other.says("leader: pod-0", "pod-1 acquired leadership")
+    second.kill()  # an application that cannot reach its elector must stop, too
+    other.says("leader: pod-0", "pod-1 acquired leadership", "lost leadership")
     one.interrupt()
     other.interrupt()
-
-
-def test_an_application_that_cannot_hear_its_elector_leads_no_more(kube, electors, applications):
-    elector = electors(kube, "pod-0")
-    wait_for(elector.leads, "it leads")
-    application = applications(elector)
-    application.says("pod-0 acquired leadership")
-    elector.kill()
-    application.says("pod-0 acquired leadership", "lost leadership")
-    application.interrupt()
 
 
 def test_the_shell_example_tells_leading_from_following_and_from_not_knowing(kube, electors):

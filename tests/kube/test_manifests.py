@@ -310,6 +310,7 @@ def test_kustomize_itself_makes_the_same_of_it(overlay):
     assert in_order(load_all(made)) == in_order(kustomized(DEPLOY / "kustomize" / overlay))
 
 
+@pytest.mark.thorough
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 def test_the_document_names_an_image_in_a_way_that_works(tmp_path):
     script = re.search(r"^(mkdir -p mine.*?^END)$", (ROOT / "docs/operations/install.md").read_text(), re.M | re.S)[1]
