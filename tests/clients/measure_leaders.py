@@ -1,4 +1,4 @@
-"""Measures many leaders while one of three agents is silent. It takes over a minute per language, so pytest runs it only by name.
+"""Measures many leaders while one of three agents is silent. It needs an idle machine, so pytest runs it only by name.
 
     python3 -m pytest -s tests/clients/measure_leaders.py -k java
 
@@ -53,7 +53,7 @@ def cpu_seconds(process):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def test_many_leaders_with_one_of_three_agents_silent(rig):
+def test_many_leaders_with_one_of_three_agents_silent(rig, language):
     count, agents = int(os.environ.get("EA_TEST_LEADERS", 1000)), rig.cluster(3)
     balancer = Balancer(rig, agents)
     # Leaders in one process share connections, which makes their faults depend on each other.
@@ -63,12 +63,13 @@ def test_many_leaders_with_one_of_three_agents_silent(rig):
         processes.append(process := rig.candidate(balancer, election=f"job-{number}", mode="none", term=None, fake_clock=None))
         ask(process, f"many {share}", "census")
         wait_for(lambda: ask(process, "census")["leading"] == share, "every election to lead")
-    for phase in ("healthy", "one agent silent"):
+    for phase, seconds in (("healthy", 10), ("one agent silent", 20)):  # a lease that is not renewed ends within 12.5 s
         connections, cpu = balancer.accepted(), sum(map(cpu_seconds, processes))
-        time.sleep(30)
+        time.sleep(seconds)
         lost = sum(process.output.count("stepping down") for process in processes)
-        print(f"RESULT: {phase} for 30 s: {lost} of {count} leases lost, {balancer.accepted() - connections} new connections, "
-              f"{(sum(map(cpu_seconds, processes)) - cpu) / 30:.2f} cores")
+        print(f"\nRESULT: {language}, {phase} for {seconds} s: {lost} of {count} leases lost, {balancer.accepted() - connections} new connections, "
+              f"{(sum(map(cpu_seconds, processes)) - cpu) / seconds:.2f} cores")
         agents[0].pause()
     census = [ask(process, "census") for process in processes]
     assert lost == 0 and sum(one["leading"] for one in census) == sum(one["calls"] for one in census) == count
+    assert balancer.accepted() > connections, "no client was using the silent agent; repeat the measurement"
