@@ -143,7 +143,9 @@ def measure_hold(directory: pathlib.Path, options: argparse.Namespace) -> None:
         endpoints = redis(directory, stack)
         workers = []
         for language in ("python", "java"):
-            group = Group(endpoints, group=language, count=MAX_SHARDS, term=round(options.term * 1000), fail_back_delay=None, tick=TICK_MS)
+            term_ms = round(options.term * 1000)
+            # Frequent reports of the work would cost as much CPU as the library.
+            group = Group(endpoints, group=language, count=MAX_SHARDS, term=term_ms, fail_back_delay=None, tick=term_ms // 5)
             workers.append(stack.enter_context(group).worker(language).join())
             group.balanced(workers[-1])
         before = [common.cpu_seconds(worker.pid) for worker in workers]
