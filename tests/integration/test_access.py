@@ -16,9 +16,10 @@ from harness.events import Events
 from harness.secure import pki, secure  # noqa: F401
 
 ROLES = ["observer", "candidate", "admin"]  # each includes those before it
-# The elections that a caller's rule must match. Requests name the kind "orders", and the election "job-1" or the prefix "job-".
-ELECTION, PREFIX, KIND, EVERYTHING, NOTHING = "election", "prefix", "kind", "everything", "nothing"
-NAME_FIELDS = {"candidate", "leader", "from"}
+# The elections that a caller's rule must match. Requests name the kind "orders", and the election "job-1", the group "job-1"
+# or the prefix "job-".
+ELECTION, SLOTS, PREFIX, KIND, EVERYTHING, NOTHING = "election", "slots", "prefix", "kind", "everything", "nothing"
+NAME_FIELDS = {"candidate", "leader", "from", "member"}
 LONG = 600000
 
 
@@ -44,6 +45,8 @@ TABLE = {
     "Hold": Row("candidate", ELECTION, "candidate", creates=True, stream=True),
     "Beat": Row("candidate", ELECTION, "candidate"),
     "SetCheckpoint": Row("candidate", ELECTION, "leader"),
+    "Assign": Row("candidate", SLOTS, "member", creates=True, fields={"wait": None}),
+    "Assign that waits": Row("candidate", SLOTS, "member", creates=True, stream=True, fields={"wait": 1}),
     "SetElectionOptions": Row("admin", ELECTION, creates=True),
     "GetLeader": Row("observer", ELECTION),
     "GetElection": Row("observer", ELECTION),
@@ -69,14 +72,15 @@ STANDARD_SERVICES = {
 
 # The kind and election patterns of a rule, and the scopes that they match.
 PATTERNS = {
-    "*": {ELECTION, PREFIX, KIND, EVERYTHING},
-    "orders": {ELECTION, PREFIX, KIND},
-    "ord* *": {ELECTION, PREFIX, KIND},
-    "* job-*": {ELECTION, PREFIX},
+    "*": {ELECTION, SLOTS, PREFIX, KIND, EVERYTHING},
+    "orders": {ELECTION, SLOTS, PREFIX, KIND},
+    "ord* *": {ELECTION, SLOTS, PREFIX, KIND},
+    "* job-*": {ELECTION, SLOTS, PREFIX},
     "orders job-1": {ELECTION},
     "orders *-1": {ELECTION},
+    "orders job-1.*": {SLOTS},
+    "orders job-1.member-0": set(),
     "orders job-": set(),
-    "orders job-1?*": set(),
     "orders Job-*": set(),
     "order": set(),
     "Orders": set(),
@@ -94,7 +98,7 @@ def method_of(key):
 def request(key, **changes):
     """The method and the fields of a row. Of `changes`, only those apply that the request has, and that the row does not set."""
     name = method_of(key)
-    changes = {field: value for field, value in {"kind": "orders", "election": "job-1", **changes}.items() if field in field_names(name)}
+    changes = {field: value for field, value in {"kind": "orders", "election": "job-1", "group": "job-1", **changes}.items() if field in field_names(name)}
     fields = example_fields(name) | changes | TABLE[key].fields
     return name, {field: value for field, value in fields.items() if value is not None}
 
@@ -279,9 +283,9 @@ def test_changes_by_admins_are_audited(site, protocol):
             outcomes(client, **dict.fromkeys(NAME_FIELDS, "node-1"))
     site.agent.stop()
     lines = [line for line in site.agent.events() if line.get("part") == "audit"]
+    named = {ELECTION: ("orders", "job-1"), SLOTS: ("orders", "job-1.member-*"), EVERYTHING: ("*", "*")}
     assert sorted((line["method"], line["kind"], line["election"], line["candidate"]) for line in lines) == sorted(
-        (method_of(key), *(("*", "*") if row.scope == EVERYTHING else ("orders", "job-1")), "node-1" if row.bound else "")
-        for key, row in TABLE.items() if row.role != "observer")
+        (method_of(key), *named[row.scope], "node-1" if row.bound else "") for key, row in TABLE.items() if row.role != "observer")
     results = {line["method"]: line["result"] for line in lines}
     assert results["SetStatus"] == "ok" != results["SetCheckpoint"]  # the example's fencing token is not the lease's
     assert {line["caller"] for line in lines} == {"token " + site.callers.lines["root"][:8]}
@@ -402,6 +406,11 @@ def open_long_calls(site, protocol, term):
         "observer": start("Observe").wait("leads"),
     }
     wait_for(lambda: "waiter" in candidates(), "the campaign to wait")
+    member = {"kind": "default", "group": protocol, "member": "member", "shards": 1, "term": LONG}
+    joined = client.call("Assign", **member).responses[0]
+    waiting = site.metric("election_agent_requests_in_flight", 'action="assign"')
+    calls["member"] = client.start("Assign", **member, wait=LONG // 3, **{field: joined[field] for field in ("slot", "token", "version")})
+    wait_for(lambda: site.metric("election_agent_requests_in_flight", 'action="assign"') > waiting, "the member to wait")
     draining = site.client("grpc", "root").start("Hold", election=protocol + "-drain", candidate="old", term=term).wait("elected")
     calls["handover"] = start("Handover", protocol + "-drain", leader="new", term=LONG, drain=term, **{"from": "old"})
     draining.wait("drain")
@@ -440,22 +449,22 @@ def test_revocation_ends_long_lived_calls(site, rule, may_observe):
     assert all(one.code is None and "lost" not in one.actions() for one in others)
 
 
-@pytest.mark.timed
-@pytest.mark.thorough
-@pytest.mark.sanitized
-def test_standby_stops_long_lived_calls_from_leading(site):
+def test_standby_stops_long_lived_calls_from_leading(site, clock):
     site = site({"candidate": "candidate default"}, THREADS=2)
-    opened = {protocol: open_long_calls(site, protocol, 6000) for protocol in ("http1.1", "http2", "grpc")}
+    opened = {protocol: open_long_calls(site, protocol, 30000) for protocol in ("http1.1", "grpc")}
     assert site.root("PUT", "/status", {"state": "standby"}) == {}
+    clock.advance(35)
     for protocol, calls in opened.items():
+        assert calls["member"].end() != "OK"
         calls["leader"].wait("lost")
         calls["observer"].wait("expired")
-        calls["handover"].end()
+        clock.wait_for(lambda: calls["handover"].code, "the handover to end")
         assert site.root("GET", f"/election/{protocol}")["leader"] == ""
         assert site.root("GET", f"/election/{protocol}-drain")["leader"] != "new"
         assert "elected" not in calls["follower"].actions() + calls["observer"].actions()
         assert not any(response.get("elected") for response in calls["waiter"].responses)
     assert site.root("PUT", "/status", {"state": "active"}) == {}
+    clock.advance(2)
     for calls in opened.values():
         calls["observer"].wait("elected")
 

@@ -1,5 +1,6 @@
 """Metrics, and who reads them: dashboard, alerts and documents name those that there are, and an agent that runs writes each."""
 import json
+import pathlib
 import re
 import subprocess
 import time
@@ -7,10 +8,9 @@ import time
 import pytest
 import yaml
 
-from harness.agent import wait_for
 from harness.electctl import Electctl
-from test_tour import ROOT
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 DECLARED = re.findall(r'^(?:METRIC|NUMBER)\(\w+, \w+, "(\w+)"', (ROOT / "src/metrics/metrics.def").read_text(), re.M)
 ALERTS = ROOT / "deploy/prometheus/alerts.yaml"
 DASHBOARD = json.loads((ROOT / "deploy/grafana/election-agent.json").read_text())
@@ -24,7 +24,7 @@ def queries():
     return [target["expr"] for panel in DASHBOARD["panels"] for target in panel.get("targets", [])]
 
 
-def test_an_agent_that_runs_writes_every_metric(agents, redis):
+def test_an_agent_that_runs_writes_every_metric(agents, redis, clock):
     agent = agents(DRIVER="redis", REDIS_URLS=redis.url, ZONE_NAME="east").start()
     assert agent.json("POST", "/election/job", {"candidate": "a", "term": 5000})[1]["elected"]
     for i in range(5):
@@ -34,10 +34,11 @@ def test_an_agent_that_runs_writes_every_metric(agents, redis):
 
     def complete():
         agent.json("POST", "/election/locked", {"candidate": f"c{time.monotonic()}", "term": 1000, "lock_delay": 600000})
+        agent.json("POST", "/groups/default/orders", {"member": "a", "shards": 2, "term": 60000})
         written = re.findall(r'^(\w+)\{agent="election-agent",zone="east"', agent.http("GET", "/metrics")[2], re.M)
         return {PARTS.sub("", name) for name in written} == set(DECLARED)
     assert len(DECLARED) > 25
-    wait_for(complete, "a sample of every metric")
+    clock.wait_for(complete, "a sample of every metric")
 
 
 def test_the_dashboard_the_alerts_and_the_documents_name_metrics_that_exist():
@@ -63,7 +64,7 @@ def test_each_alert_says_what_is_wrong_and_what_to_do():
 @pytest.mark.thorough
 def test_prometheus_accepts_the_rules_and_the_queries_and_the_alerts_fire_when_they_should(tmp_path):
     def promtool(*args):
-        result = subprocess.run(["promtool", *map(str, args)], capture_output=True, text=True)
+        result = subprocess.run(["promtool", *map(str, args)], capture_output=True, text=True, timeout=300)
         assert result.returncode == 0, result.stdout + result.stderr
 
     promtool("check", "rules", ALERTS)
