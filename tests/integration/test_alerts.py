@@ -15,8 +15,7 @@ from harness.agent import free_port, wait_for
 from harness.electctl import Electctl
 from harness.postgres import Postgres
 from harness.program import Program
-from test_metrics import ALERTS, queries
-from test_tour import ROOT
+from test_metrics import ALERTS, ROOT, queries
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timed]
 WINDOW_S = 8

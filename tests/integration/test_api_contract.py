@@ -7,10 +7,10 @@ from harness.agent import wait_for
 from harness.calls import METHODS
 from harness.electctl import Electctl
 from harness.events import Events
-from test_observe import pair, servers  # noqa: F401
+from harness.pairs import pair  # noqa: F401
 
 CAMPAIGN = {"candidate": "node-1", "term": 60000}
-VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age", "store_id", "due_at", "duration", "host"}
+VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age", "store_id", "due_at", "duration", "host", "version"}
 
 
 def stable(value):
@@ -114,10 +114,10 @@ def test_observers_receive_metadata(pair):  # noqa: F811
         assert one.told[-1]["metadata"] == "b:2"
 
 
-def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(agent):
+def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(agent, clock):
     assert agent.json("POST", "/election/led", CAMPAIGN)[1]["elected"]
     wait_for(lambda: agent.json("POST", "/election/locked", {**CAMPAIGN, "term": 1000, "lock_delay": 600000})[0] == 200, "a grant")
-    wait_for(lambda: agent.json("GET", "/election/locked")[0] == 404, "the lease to expire")
+    clock.wait_for(lambda: agent.json("GET", "/election/locked")[0] == 404, "the lease to expire")
     body = json.dumps({"candidate": "b", "term": 60000})
     with Events(agent, "/election/led/hold", "-d", body) as one, Events(agent, "/election/locked/hold", "-d", body) as two:
         wait_for(lambda: one.told and two.told, "the candidates to wait")

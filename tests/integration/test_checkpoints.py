@@ -5,7 +5,8 @@ import pathlib
 import pytest
 
 from harness.agent import wait_for
-from test_redis import all_count, campaign, on, resign, servers  # noqa: F401
+from harness.redis_setup import all_count, on, servers  # noqa: F401
+from harness.rest_calls import campaign, resign
 
 PATH = "/elections/default/job/checkpoint"
 

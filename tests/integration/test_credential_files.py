@@ -61,7 +61,7 @@ def listening(agent):
     return agent
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def pki(tmp_path_factory):
     home = certificates.make(tmp_path_factory.mktemp("pki"), "DNS:localhost,IP:127.0.0.1")
     (home / "ca.cnf").write_text(CA_CONFIG)
@@ -138,11 +138,9 @@ def test_a_crl_rejects_only_revoked_clients(secure, pki, validity):  # noqa: F81
     wait_for(lambda: logged(agent, "certificate revoked"), "the reason in the log")
 
 
-@pytest.mark.thorough
-@pytest.mark.timed
-def test_an_expired_client_certificate_cannot_resume_its_session(secure, pki):  # noqa: F811
+def test_an_expired_client_certificate_cannot_resume_its_session(secure, pki, clock):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt").start()
-    expires = time.time() + 5
+    expires = clock.time() + 300
     issue(pki, "client", "short.crt", expires)
     context = ssl.create_default_context(cafile=pki / "ca.crt")
     context.load_cert_chain(pki / "short.crt", pki / "client.key")
@@ -154,7 +152,7 @@ def test_an_expired_client_certificate_cannot_resume_its_session(secure, pki):  
             return client.session
 
     session = request(request(None))
-    wait_for(lambda: time.time() > expires + 1, "the certificate to expire")
+    clock.jump(302)
     with pytest.raises(ssl.SSLError, match="(?i)certificate expired"):
         request(session)
 
@@ -175,7 +173,7 @@ def rule(token):
     return f"{hashlib.sha256(token.encode()).hexdigest()} observer *\n"
 
 
-def test_chmod_triggers_a_reload(secure, pki, tmp_path):  # noqa: F811
+def test_chmod_triggers_a_reload(secure, pki, tmp_path, clock):  # noqa: F811
     """A file that could not be read may be readable afterwards."""
     key, tokens = shutil.copy(pki / "server.key", tmp_path / "key"), tmp_path / "tokens"
     tokens.write_text(rule("a"))
@@ -183,16 +181,15 @@ def test_chmod_triggers_a_reload(secure, pki, tmp_path):  # noqa: F811
     key.chmod(0o640)
     tokens.chmod(0o640)
     served(agent)
-    wait_for(lambda: logged(agent, "TLS files reloaded") and logged(agent, "tokens file reloaded"), "both reloads")
+    clock.wait_for(lambda: logged(agent, "TLS files reloaded") and logged(agent, "tokens file reloaded"), "both reloads")
 
 
-@pytest.mark.thorough
-def test_an_empty_tokens_file_applies_only_after_a_delay(agents, tmp_path):
+def test_an_empty_tokens_file_applies_only_after_a_delay(agents, tmp_path, clock):
     """`command >tokens` empties the file first."""
     tokens = tmp_path / "tokens"
     tokens.write_text(rule("a"))
     agent = agents(AUTH_TOKENS_FILE=tokens).start()
-    start = time.monotonic()
+    start = clock.monotonic()
     tokens.write_text("")
-    wait_for(lambda: agent.http("GET", "/elections", headers={"Authorization": "Bearer a"})[0] == 401, "the revocation", 30)
-    assert time.monotonic() - start > 4
+    clock.wait_for(lambda: agent.http("GET", "/elections", headers={"Authorization": "Bearer a"})[0] == 401, "the revocation")
+    assert clock.monotonic() - start > 4

@@ -3,36 +3,45 @@
 The tests that take `pair` also run on Kubernetes, in tests/kube/test_agent_diagnosis.py.
 """
 import json
+import os
 import re
 import signal
 import uuid
 
 import pytest
 
+from harness import clock as clocks
 from harness.agent import wait_for
 from harness.callers import Callers
-from harness.electctl import NO, WRONG_USE, YES, Electctl
+from harness.electctl import NO, WRONG_USE, YES
+from harness.electctl import Electctl as RealTimeElectctl
 from harness.events import Events
+from harness.pairs import eventually, postgres_for, skip
 from harness.postgres import Postgres
 from harness.program import BUILD, Program
+from harness.rest_calls import campaign, leader_of, resign
 from harness.run import ELECTCTL
 from harness.terminal import Terminal
-from test_redis import campaign, leader_of, resign
 
 LONG = 60000
 STORE_ID = re.compile(r"[0-9a-f]{16}")
 
 
-@pytest.fixture(scope="module")
-def postgres():
-    with Postgres() as server:
-        yield server.start()
+class Electctl(RealTimeElectctl):
+    """On the clock, as every client of a Redis server on the clock must be."""
+
+    def run(self, *words, **env):
+        return super().run(*words, **clocks.environment() | env)
 
 
-@pytest.fixture(params=["redis", "postgres"])
-def url(request):
-    server = request.getfixturevalue(request.param)
-    return server.url if request.param == "redis" else server.url()
+@pytest.fixture(params=["redis", pytest.param("postgres", marks=pytest.mark.thorough)])
+def store(request, clock):
+    return request.getfixturevalue("redis") if request.param == "redis" else postgres_for(request)
+
+
+@pytest.fixture
+def url(store):
+    return store.url() if isinstance(store, Postgres) else store.url
 
 
 @pytest.fixture
@@ -59,7 +68,7 @@ def background():
     started = []
 
     def start(*command):
-        started.append(Program().run(*command))
+        started.append(Program().run(*command, env=os.environ | clocks.environment()))
         return started[-1]
 
     yield start
@@ -70,7 +79,7 @@ def background():
 
 
 def store_id(agent):
-    return wait_for(lambda: agent.json("GET", "/status")[1].get("store_id"), "the store ID")
+    return eventually(lambda: agent.json("GET", "/status")[1].get("store_id"), "the store ID")
 
 
 def info(agent, election="job"):
@@ -89,7 +98,7 @@ def hold(agent, candidate, term=LONG):
 
 def test_agents_on_one_store_report_one_id(pair):
     first, second = pair
-    wait_for(lambda: store_id(first) == store_id(second), "the agents to agree")
+    eventually(lambda: store_id(first) == store_id(second), "the agents to agree")
     known = store_id(first)
     assert STORE_ID.fullmatch(known)
     for agent in pair:
@@ -105,11 +114,10 @@ def test_an_embedded_store_keeps_its_own_id(agents):
     assert store_id(first.start()) == known
 
 
-@pytest.mark.thorough
-def test_a_running_agent_restores_the_id_that_redis_lost(on, redis, prefix):
+def test_a_running_agent_restores_the_id_that_redis_lost(on, redis, prefix, clock):
     known = store_id(on("first", redis.url))
     redis.call("HDEL", f"{prefix}/info/node", "id")
-    wait_for(lambda: known in (redis.call("HGET", f"{prefix}/info/node", "id") or ""), "the ID to return", 40)
+    clock.wait_for(lambda: known in (redis.call("HGET", f"{prefix}/info/node", "id") or ""), "the ID to return")
 
 
 def test_doctor_finds_a_store_that_the_agent_does_not_use(on, url, prefix):
@@ -203,6 +211,7 @@ def test_an_operator_is_warned_of_a_possible_overlap(agent, command, advice):
 def test_a_lock_delay_is_visible_at_every_agent(pair):
     first, second = pair
     assert campaign(first, "job", "a", 1000, lock_delay=600000)[1]["elected"]
+    skip(1.2)
     for agent in pair:
         wait_for(lambda: info(agent).get("blocked") == "lock_delay", "the lease to expire")
         assert 0 < info(agent)["blocked_for"] <= 600000
@@ -219,35 +228,36 @@ def test_standby_is_visible(agent, background):
     assert info(agent)["blocked"] == "standby" and "blocked_for" not in info(agent)
 
 
-def lose_data(request, url):
-    if url.startswith("redis"):
-        request.getfixturevalue("redis").kill()
-        request.getfixturevalue("redis").start()
+def lose_data(store):
+    if isinstance(store, Postgres):
+        store.crash()
     else:
-        request.getfixturevalue("postgres").crash()
+        store.kill()
+        store.start()
 
 
-def test_a_hold_off_and_its_candidates_are_visible_everywhere(on, url, prefix, request, background):
+def test_a_hold_off_and_its_candidates_are_visible_everywhere(on, store, url, prefix, background):
     first, second = on("first", url, STORE_HOLDOFF="5m"), on("second", url, STORE_HOLDOFF="5m")
-    store = ["--store", url, "--key-prefix", prefix, "--store-holdoff", "5m"]
-    lose_data(request, url)
-    for name, target in [("remote", ["--host", Electctl(first).host]), ("direct", store)]:
+    direct = ["--store", url, "--key-prefix", prefix, "--store-holdoff", "5m"]
+    lose_data(store)
+    skip(2)
+    for name, target in [("remote", ["--host", Electctl(first).host]), ("direct", direct)]:
         run = background(ELECTCTL, "run", "-v", *target, "--candidate", name, "job", "--", "true")
         wait_for(lambda: "blocked by a hold-off" in run.output, f"the {name} candidate to report the hold-off", 20)
     for agent in (first, second):
         wait_for(lambda: info(agent).get("blocked") == "hold_off" and candidates(info(agent)) == {"remote", "direct"}, "the candidates")
         assert info(agent)["leader"] == "" and 0 < info(agent)["blocked_for"] <= 310000
     assert first.metric("election_agent_store_wait_seconds") > 0
-    for target in ([], store):
+    for target in ([], direct):
         status, out, _ = Electctl(second).run("elect", "info", "job", *target)
         assert status == YES and re.search(r"blocked by +hold-off for ", out), out
 
 
-def test_a_hold_off_that_only_a_long_term_causes_is_visible(on, url, request):
+def test_a_hold_off_that_only_a_long_term_causes_is_visible(on, store, url):
     agent = on("agent", url)
     assert campaign(agent, "other", "a", 1000)[1]["elected"]
-    lose_data(request, url)
-    wait_for(lambda: "hold-off" in campaign(agent, "job", "probe", 300000)[1].get("message", ""), "the hold-off")
+    lose_data(store)
+    eventually(lambda: "hold-off" in campaign(agent, "job", "probe", 300000)[1].get("message", ""), "the hold-off")
     with hold(agent, "waiting", 300000):
         wait_for(lambda: info(agent).get("blocked_for", 0) > 60000, "the hold-off for the candidate's term")
         assert agent.metric("election_agent_store_wait_seconds") > 60
@@ -299,7 +309,7 @@ def test_a_caller_sees_only_the_jobs_that_it_may_observe(agents, tmp_path):
     assert (status, [job["election"] for job in page["jobs"]], page["next_page_token"]) == (200, ["mine"], "")
 
 
-@pytest.mark.parametrize("query", ["page_size=1001", "page_size=-1", "page_token=nonsense"])
-def test_an_invalid_page_of_jobs_is_rejected(agent, query):
-    status, error = agent.json("GET", f"/jobs?{query}")
-    assert status == 400 and error["message"].startswith(query.partition("=")[0])
+def test_an_invalid_page_of_jobs_is_rejected(agent):
+    for query in ["page_size=1001", "page_size=-1", "page_token=nonsense"]:
+        status, error = agent.json("GET", f"/jobs?{query}")
+        assert status == 400 and error["message"].startswith(query.partition("=")[0])

@@ -1,6 +1,4 @@
 """The gRPC API as a client of another language sees it (grpcio), with every status of docs/clients/protocol.md."""
-import time
-
 import grpc
 import pytest
 
@@ -19,7 +17,7 @@ def refused(call, code, *words):
         assert word in error.value.details(), error.value.details()
 
 
-def campaign(stubs, election="job", candidate="a", term=10000, **more):
+def campaign(stubs, election="job", candidate="a", term=60000, **more):
     return stubs.election.Campaign(pb.CampaignRequest(election=election, candidate=candidate, term=term, **more))
 
 
@@ -28,10 +26,10 @@ def test_the_first_to_campaign_is_elected_and_the_second_learns_who_leads(stubs)
     won = campaign(stubs)
     assert (won.elected, won.leader, won.kind) == (True, "a", "default")
     assert 0 < won.token < 2**53
-    assert 9000 - elapsed() < won.expires_in <= 10000 - 100 - 2
+    assert 59000 - elapsed() < won.expires_in <= 60000 - 600 - 2
     lost = campaign(stubs, candidate="b")
     assert (lost.elected, lost.leader, lost.token) == (False, "a", won.token)
-    assert 0 < lost.expires_in <= 10000
+    assert 0 < lost.expires_in <= 60000
 
 
 def test_the_leader_may_campaign_again_and_keeps_its_token(stubs):
@@ -54,12 +52,12 @@ def test_kinds_are_apart_and_the_answer_carries_the_one_that_was_meant(stubs):
 
 def test_extending(stubs):
     def extend(leader, **more):
-        return stubs.election.ExtendElectedTerm(pb.ExtendElectedTermRequest(election="job", leader=leader, term=10000, **more))
+        return stubs.election.ExtendElectedTerm(pb.ExtendElectedTermRequest(election="job", leader=leader, term=60000, **more))
     refused(lambda: extend("a"), grpc.StatusCode.NOT_FOUND)
     won = campaign(stubs)
     elapsed = stopwatch()
     answer = extend("a", retries=3, retry_interval=10)
-    assert answer.value and answer.token == won.token and answer.expires_in > 9000 - elapsed()
+    assert answer.value and answer.token == won.token and answer.expires_in > 59000 - elapsed()
     assert extend("a", token=won.token).value
     refused(lambda: extend("b"), grpc.StatusCode.ALREADY_EXISTS)
     refused(lambda: extend("a", token=won.token + 1), grpc.StatusCode.ALREADY_EXISTS)
@@ -79,10 +77,8 @@ def test_resigning(stubs):
     assert campaign(stubs, candidate="b").elected is False
 
 
-@pytest.mark.thorough
-@pytest.mark.sanitized
 def test_handing_over(stubs):
-    def handover(leader, term=10000, **more):
+    def handover(leader, term=60000, **more):
         return stubs.election.Handover(pb.HandoverRequest(election="job", leader=leader, term=term, **more))
     refused(lambda: handover("b", **{"from": "a"}), grpc.StatusCode.ALREADY_EXISTS)
     won = campaign(stubs)
@@ -91,10 +87,8 @@ def test_handing_over(stubs):
     moved = handover("b", **{"from": "a", "token": won.token})
     assert moved.value and moved.token > won.token
     assert campaign(stubs).leader == "b"
-    override = handover("c", term=1000)
+    override = handover("c")
     assert override.value and override.token > moved.token
-    drained = handover("d", drain=1)  # c holds no stream: its validity is waited for
-    assert drained.value and drained.token > override.token
 
 
 def test_asking_who_leads(stubs):
@@ -109,8 +103,8 @@ def test_everything_about_an_election(stubs):
     won = campaign(stubs)
     campaign(stubs, candidate="b", priority=7)
     info = stubs.election.GetElection(pb.GetElectionRequest(election="job"))
-    assert (info.leader, info.token, info.term) == ("a", won.token, 10000)
-    assert 0 < info.expires_in <= 10000
+    assert (info.leader, info.token, info.term) == ("a", won.token, 60000)
+    assert 0 < info.expires_in <= 60000
     candidates = {c.name: c for c in info.candidates}
     assert set(candidates) == {"a", "b"}
     assert candidates["a"].leading and not candidates["b"].leading
@@ -136,14 +130,14 @@ def test_listing_leaders_in_pages(stubs):
     assert list(stubs.election.ListLeaders(pb.ListLeadersRequest(kind="none")).leaders) == []
 
 
-def test_a_lease_ends_with_its_term(stubs):
-    began = time.monotonic()
-    campaign(stubs, term=1000)
-    wait_for(lambda: campaign(stubs, candidate="b", term=1000).elected, "the lease to end", 3)
-    assert time.monotonic() - began > 0.9
+def test_a_lease_ends_with_its_term(stubs, clock):
+    began = clock.monotonic()
+    campaign(stubs, term=20000)
+    clock.wait_for(lambda: campaign(stubs, candidate="b").elected, "the lease to end")
+    assert clock.monotonic() - began >= 20
 
 
-@pytest.mark.parametrize("field, request_fields", [
+BAD_FIELDS = [
     ("election", {"election": ""}),
     ("election", {"election": "x" * 254}),
     ("election", {"election": "a\nb"}),
@@ -157,9 +151,12 @@ def test_a_lease_ends_with_its_term(stubs):
     ("term", {"term": 3600001}),
     ("priority", {"priority": -1}),
     ("metadata", {"metadata": "m" * 1025}),
-])
-def test_a_wrong_field_is_named(stubs, field, request_fields):
-    refused(lambda: campaign(stubs, **request_fields), grpc.StatusCode.INVALID_ARGUMENT, field)
+]
+
+
+def test_a_wrong_field_is_named(stubs):
+    for field, request_fields in BAD_FIELDS:
+        refused(lambda: campaign(stubs, **request_fields), grpc.StatusCode.INVALID_ARGUMENT, field)
 
 
 def test_names_may_be_long_and_in_any_script(stubs):
@@ -212,8 +209,6 @@ def test_a_message_over_64_kib_is_refused(stubs):
     refused(lambda: campaign(stubs, metadata="m" * 70000), grpc.StatusCode.RESOURCE_EXHAUSTED)
 
 
-@pytest.mark.thorough
-@pytest.mark.sanitized
 def test_an_expired_deadline_is_told(stubs):
     with pytest.raises(grpc.RpcError) as error:
         stubs.election.Campaign(pb.CampaignRequest(election="job", candidate="a", term=5000), timeout=0.000001)

@@ -1,15 +1,17 @@
 """Leading by holding a stream: curl as in the README, and clients that beat, move, break and hang."""
 import signal
-import threading
-import time
 
 import grpc
 import pytest
 
-from harness.agent import SLOW, wait_for
+from harness.agent import wait_for
 from harness.holders import Holder, Shell
-from test_observe import pair, servers  # noqa: F401
-from test_redis import on
+from harness.pairs import LONG, duration, eventually, pair, skip  # noqa: F401
+from harness.redis_setup import on, servers  # noqa: F401
+
+
+def leader(agent):
+    return agent.json("GET", "/election/job")[1]["leader"]
 
 
 def test_who_leaves_before_it_was_told_anything_leaves_well(agents, servers):  # noqa: F811
@@ -22,41 +24,37 @@ def test_who_leaves_before_it_was_told_anything_leaves_well(agents, servers):  #
     assert (holder.stream.code(), holder.told) == (grpc.StatusCode.OK, [])
 
 
-@pytest.mark.timed
 def test_the_second_shell_leads_when_the_first_is_interrupted(pair):  # noqa: F811
     here, there = pair
-    first, second = Shell(here, "a"), None
-    try:
+    with Shell(here, "a", duration(15000, 9000)) as first:
         wait_for(first.leads, "the first to lead")
-        second = Shell(there, "a")  # under the same name, and yet somebody else
-        wait_for(lambda: second.actions() == ["standing"], "the second to stand")
-        wait_for(lambda: first.actions().count("renewed") >= 2, "renewals")
-        assert second.actions() == ["standing"]
-        first.process.send_signal(signal.SIGINT)
-        start = time.monotonic()
-        wait_for(second.leads, "the second to lead")
-        assert time.monotonic() - start < 1 * SLOW
-        assert int(second.told[-1]["token"]) > int(first.told[0]["token"])
-        assert here.metric("election_agent_streams", type="hold") == (2 if here is there else 1) - 1
-    finally:
-        first.close()
-        if second is not None:
-            second.close()
+        with Shell(there, "a") as second:  # under the same name, and yet somebody else
+            wait_for(lambda: second.actions() == ["standing"], "the second to stand")
+            skip(16)
+            wait_for(lambda: "renewed" in first.actions(), "a renewal")
+            assert second.actions() == ["standing"] and "lost" not in first.actions()
+            first.process.send_signal(signal.SIGINT)
+            wait_for(second.leads, "the second to lead")
+            wait_for(lambda: here.metric("election_agent_leader_changes_total", reason="resigned") == 1, "a resignation, not an expiry")
+            assert int(second.told[-1]["token"]) > int(first.told[0]["token"])
+            wait_for(lambda: here.metric("election_agent_streams", type="hold") == (here is there), "the first stream to end")
     wait_for(lambda: here.json("GET", "/election/demo")[0] == 404, "the end of both")
 
 
 def test_a_broken_stream_is_waited_for_and_may_go_on_elsewhere(pair):  # noqa: F811
     here, there = pair
-    first = Holder(here, term=2000)
+    first = Holder(here, term=24000)
     token = first.wait("elected").token
     heir = Holder(there, "b", 60000)
     heir.wait("standing")
     first.vanish()
-    again = Holder(there, term=2000, token=token)
+    again = Holder(there, term=24000, token=token)
     assert again.wait("renewed").token == token
-    for beat in range(1, 5):
+    for beat in range(1, 6):
         again.send(heartbeat=beat)
-        time.sleep(0.6)
+        heir.send(heartbeat=beat)
+        wait_for(lambda: again.told[-1].heartbeat == beat, "the reply")
+        skip(5)
     assert "lost" not in again.actions() and "elected" not in heir.actions()
     again.end()
     assert heir.wait("elected").token > token
@@ -74,7 +72,7 @@ def test_a_shell_goes_on_elsewhere_with_its_token(pair):  # noqa: F811
     try:
         wait_for(lambda: again.actions()[:1] == ["renewed"], "it to go on")
         assert again.told[0]["token"] == token
-        first.process.wait(10 * SLOW)  # its agent ends it, and nothing is resigned by that
+        first.process.wait(60)  # its agent ends it, and nothing is resigned by that
         wait_for(lambda: first.told[-1]["reason"] == "the lease moved to another stream", "what it said last to be read")
         assert there.json("GET", "/election/demo")[1]["token"] == token
         again.close()
@@ -92,10 +90,10 @@ def test_a_shell_goes_on_elsewhere_with_its_token(pair):  # noqa: F811
 def test_a_shell_whose_agent_has_died_keeps_its_tenure(agents, servers):  # noqa: F811
     settings = on(servers(3), THREADS=2)
     here, there = agents("one", **settings).start(), agents("two", **settings).start()
-    first = Shell(here, "a", 10000)
+    first = Shell(here, "a")
     wait_for(first.leads, "the first to lead")
     here.kill()
-    again = Shell(there, "a", 10000, token=first.told[0]["token"])
+    again = Shell(there, "a", token=first.told[0]["token"])
     wait_for(lambda: again.actions()[:1] == ["renewed"], "it to go on")
     again.close()
     first.close()
@@ -112,24 +110,30 @@ def test_a_late_drained_ends_no_newer_tenure(agent):
     a.end()
 
 
-@pytest.mark.timed
 @pytest.mark.parametrize("fast", [True, False])
-def test_a_client_that_dies_is_replaced_at_once_only_if_it_promised_to_stop(agent, fast):
-    first = Holder(agent, term=2000, fast_release=fast)
+def test_a_client_that_dies_is_replaced_at_once_only_if_it_promised_to_stop(agent, clock, fast):
+    first = Holder(agent, fast_release=fast)
     first.wait("elected")
-    heir = Holder(agent, "b", 60000)
+    heir = Holder(agent, "b", 10 * LONG)
     heir.wait("standing")
-    start = time.monotonic()
     first.vanish()
+    if not fast:
+        wait_for(lambda: agent.metric("election_agent_streams", type="hold") == 1, "the stream to end")
+        clock.advance(30)
+        assert leader(agent) == "a"
+        clock.advance(31)
     heir.wait("elected")
-    assert (time.monotonic() - start < 1) == fast or SLOW > 1
+    events = agent.json("GET", "/elections/default/job")[1]["events"]
+    assert [event["action"] for event in events] == ["elected", "resigned" if fast else "expired", "elected"]
     heir.end()
 
 
-def test_a_client_that_hangs_loses_its_leadership(agent):
-    first = Holder(agent)
-    assert first.wait("elected").expires_in <= 1000
-    heir = Holder(agent, "b", 60000)
+def test_a_client_that_hangs_loses_its_leadership(agent, clock):
+    first = Holder(agent, term=30000)
+    assert first.wait("elected").expires_in <= 30000
+    heir = Holder(agent, "b", 10 * LONG)
+    heir.wait("standing")
+    eventually(lambda: leader(agent) == "b", "the next leader")
     lost = first.wait("lost")
     assert lost.reason and lost.token == first.told[0].token
     heir.wait("elected")
@@ -143,20 +147,21 @@ def test_a_client_that_hangs_loses_its_leadership(agent):
 
     heir.send(drained=True)
     heir.wait("lost")
-    wait_for(has_moved, "the first to lead again")
+    clock.wait_for(has_moved, "the first to lead again")
     first.end()
     heir.end()
 
 
-def test_an_agent_that_stops_drains_its_leaders(agent):
-    first = Holder(agent, term=10000)
+def test_an_agent_that_stops_drains_its_leaders(agent, clock):
+    first = Holder(agent)
     first.wait("elected")
     shell = Shell(agent, "s", path="/election/default/other/hold")
     wait_for(shell.leads, "the shell to lead")
-    stopping = threading.Thread(target=agent.stop)
-    stopping.start()
+    agent.signal(signal.SIGTERM)
     assert 0 < first.wait("drain").expires_in <= 2000
-    stopping.join()
+    wait_for(lambda: "drain" in shell.actions(), "the drain of the shell")
+    clock.advance(2.4)
+    assert agent.ended() == 0
     wait_for(lambda: "lost" in shell.actions(), "the last events")
     causes = [(event["code"], event["reason"]) for event in shell.told if event["action"] in ("drain", "lost")]
     assert causes == [("SHUTDOWN", "the agent shuts down")] * 2

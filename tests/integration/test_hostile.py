@@ -1,10 +1,11 @@
 """What nobody honest sends: each ends its connection, none the agent, and others are answered all the while."""
+import contextlib
 import os
 import random
 import resource
+import select
 import socket
 import threading
-import time
 
 import pytest
 
@@ -12,9 +13,9 @@ from harness import h2
 from harness.agent import SLOW, wait_for
 
 
-def talk(agent, data, timeout=10):
+def talk(agent, data):
     """Sends bytes over a fresh connection and reads until the agent closes it."""
-    with socket.create_connection(("127.0.0.1", agent.http_port), timeout * SLOW) as s:
+    with socket.create_connection(("127.0.0.1", agent.http_port), 60) as s:
         out = b""
         try:
             s.sendall(data)
@@ -37,7 +38,7 @@ def bystander(agent):
     def ask():
         while not stop.is_set():
             try:
-                if agent.http("GET", "/livez", timeout=5)[0] != 200:
+                if agent.http("GET", "/livez")[0] != 200:
                     failures.append("not 200")
             except OSError as error:
                 failures.append(repr(error))
@@ -50,7 +51,7 @@ def bystander(agent):
     assert failures == []
 
 
-@pytest.mark.parametrize("data, status", [
+MALFORMED = [
     (b"GET /livez HTTP/1.1\r\n\r\n", b"400"),
     (b"GET  /livez HTTP/1.1\r\nHost: x\r\n\r\n", b"400"),
     (b"GET /livez HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n", b"400"),
@@ -73,42 +74,50 @@ def bystander(agent):
     (b"POST /election/e HTTP/1.1\r\nHost: x\r\nContent-Length: 70000\r\n\r\n", b"413"),
     (b"POST /election/e HTTP/1.1\r\nHost: x\r\nExpect: 200-maybe\r\nContent-Length: 1\r\n\r\n", b"417"),
     (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", b"400"),
-])
-def test_a_malformed_request_gets_its_4xx_and_a_closed_connection(agent, data, status):
-    answer = talk(agent, data)
-    assert answer.startswith(b"HTTP/1.1 " + status), answer[:300]
-    assert b'{"code":"' in answer and b"onnection: close" in answer
+]
 
 
-def test_a_client_that_sends_only_empty_lines_is_closed_like_an_idle_one(agents):
-    agent = agents(GRPC_MAX_CONNECTION_IDLE="1s").start()
-    assert talk(agent, b"\r\n" * 20000) == b""
+def test_a_malformed_request_gets_its_4xx_and_a_closed_connection(agent):
+    for data, status in MALFORMED:
+        answer = talk(agent, data)
+        assert answer.startswith(b"HTTP/1.1 " + status), (data[:100], answer[:300])
+        assert b'{"code":"' in answer and b"onnection: close" in answer
 
 
-@pytest.mark.timed
-def test_a_slow_head_is_told_408_after_two_seconds(bystander):
-    began = time.monotonic()
-    answer = talk(bystander, b"GET /livez HTTP/1.1\r\nHost: x\r\n")
-    assert b" 408 " in answer
-    assert 1.5 < time.monotonic() - began < 4 * SLOW
+def connect(agent, data):
+    s = socket.create_connection(("127.0.0.1", agent.http_port), 60)
+    s.sendall(data)
+    return s
 
 
-@pytest.mark.timed
-def test_a_head_that_drips_does_not_live_longer(bystander):
-    with socket.create_connection(("127.0.0.1", bystander.http_port), 10 * SLOW) as s:
-        began = time.monotonic()
-        s.settimeout(0.1)
-        data = b""
-        while time.monotonic() - began < 10 * SLOW:
-            try:
-                s.sendall(b"X")
-                data = s.recv(1000)
-                break
-            except TimeoutError:
-                continue
-            except ConnectionError:
-                break
-        assert time.monotonic() - began < 5 * SLOW, data
+def is_readable(s):
+    poll = select.poll()
+    poll.register(s, select.POLLIN)
+    return bool(poll.poll(0))
+
+
+def test_a_client_that_sends_only_empty_lines_is_closed_like_an_idle_one(agents, clock):
+    with connect(agents(GRPC_MAX_CONNECTION_IDLE="1s").start(), b"\r\n" * 20000) as s:
+        clock.wait_for(lambda: is_readable(s), "the agent to close the connection", 10)
+        assert reads_to_the_end(s) == b""
+
+
+def test_a_slow_head_is_told_408_after_two_seconds(agent, clock):
+    began = clock.monotonic()
+    with connect(agent, b"GET /livez HTTP/1.1\r\nHost: x\r\n") as s:
+        assert agent.ready()
+        clock.wait_for(lambda: is_readable(s), "the response", 4)
+        assert clock.monotonic() - began > 1.9 and b" 408 " in reads_to_the_end(s)
+
+
+def test_a_head_that_drips_does_not_live_longer(agent, clock):
+    def drip():
+        with contextlib.suppress(ConnectionError):
+            s.sendall(b"X")
+
+    with connect(agent, b"X") as s:
+        clock.advance(4, each=drip)
+        assert is_readable(s)
 
 
 def test_random_bytes_harm_nobody(bystander):
@@ -134,33 +143,26 @@ def test_connections_that_vanish_at_any_moment_are_forgotten(bystander):
     wait_for(lambda: bystander.metric("process_open_fds") <= before + 3, "the connections to be gone")
 
 
-@pytest.mark.timed
-def test_a_client_that_never_reads_is_cut_off_and_costs_little(bystander):
-    before = bystander.memory()
-    with socket.create_connection(("127.0.0.1", bystander.http_port), 5) as s:
+def test_a_client_that_never_reads_is_cut_off_and_costs_little(agent, clock):
+    before = agent.memory()
+    with socket.create_connection(("127.0.0.1", agent.http_port), 5) as s:
         s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        try:
+        s.setblocking(False)
+        with contextlib.suppress(BlockingIOError):
             for _ in range(3000):
                 s.sendall(b"GET /openapi.yaml HTTP/1.1\r\nHost: x\r\n\r\n" * 10)
-        except OSError:
-            pass
-        assert bystander.memory() - before < 8e6 * SLOW
+        clock.advance(2)
+        assert agent.ready() and agent.memory() - before < 8e6 * SLOW
+        clock.wait_for(lambda: agent.metric("election_agent_connections") == 1, "only the scraper's connection to remain")
 
 
-def ends_within(seconds, send):
-    """The server closes: what is sent after that fails. It may read on for a moment, so that its last words arrive."""
-    end = time.monotonic() + seconds * SLOW
-    while send():
-        assert time.monotonic() < end, "it is taken without end"
-
-
-def flood(agent, piece, times=3000, after=b""):
+def flood(agent, piece, times=3000, first=b""):
     """Sends a frame over and over; returns the code of the GOAWAY that ended it."""
-    connection = h2.Connection(agent.grpc_port, timeout=20 * SLOW)
+    connection = h2.Connection(agent.grpc_port, timeout=60)
+    connection.send(first)
     for _ in range(times):
         if not connection.send(piece() if callable(piece) else piece):
             break
-    connection.send(after)
     code = connection.goaway()
     connection.close()
     return code
@@ -184,50 +186,44 @@ def test_rapid_reset_ends_the_connection(bystander):
     assert flood(bystander, open_and_reset, 20000) in (h2.ENHANCE_YOUR_CALM, None)
 
 
-@pytest.mark.timed
 def test_an_endless_header_block_ends_the_connection(bystander):
-    connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)
-    connection.send(h2.frame(h2.HEADERS, 0, 1, h2.request()))
     before = bystander.memory()
-    ends_within(10, lambda: connection.send(h2.frame(h2.CONTINUATION, 0, 1, h2.literal(b"x-more", b"y" * 1000))))
+    more = h2.frame(h2.CONTINUATION, 0, 1, h2.literal(b"x-more", b"y" * 1000))
+    assert flood(bystander, more, 10000, first=h2.frame(h2.HEADERS, 0, 1, h2.request())) != h2.NO_ERROR
     assert bystander.memory() - before < 8e6 * SLOW
-    connection.close()
 
 
 def test_a_header_bomb_is_refused(bystander):
-    connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)
+    connection = h2.Connection(bystander.grpc_port, timeout=60)
     # One 4000-byte field goes into the dynamic table; each later byte 0xbe names it again.
     bomb = h2.request() + b"\x40" + h2.length(6, 7) + b"x-bomb" + h2.length(4000, 7) + b"y" * 4000 + b"\xbe" * 10000
     connection.send(h2.frame(h2.HEADERS, h2.END_STREAM | h2.END_HEADERS, 1, bomb[:16000]))
     kind, _, _, payload = connection.until(lambda kind, flags, stream, payload: kind in (h2.GOAWAY, h2.RST_STREAM) or kind == h2.HEADERS)
-    assert kind in (h2.GOAWAY, h2.RST_STREAM) or b"431" in payload or payload
+    assert kind in (h2.GOAWAY, h2.RST_STREAM) or b"431" in payload, payload
     connection.close()
 
 
 def test_empty_data_frames_without_end_are_cut_off(bystander):
-    connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)
-    connection.send(h2.frame(h2.HEADERS, h2.END_HEADERS, 1, h2.request(b"/grpc.election_agent.v1.Election/Campaign", b"POST", h2.GRPC)))
-    ends_within(10, lambda: connection.send(h2.frame(h2.DATA, 0, 1) * 50))
-    connection.close()
+    call = h2.frame(h2.HEADERS, h2.END_HEADERS, 1, h2.request(b"/grpc.election_agent.v1.Election/Campaign", b"POST", h2.GRPC))
+    assert flood(bystander, h2.frame(h2.DATA, 0, 1) * 50, 1000, first=call) in (h2.ENHANCE_YOUR_CALM, None)
 
 
-@pytest.mark.timed
-def test_answers_that_nobody_reads_do_not_pile_up(bystander):
+def test_answers_that_nobody_reads_do_not_pile_up(agent, clock):
     """A window of zero, and a thousand requests whose answers cannot be sent."""
-    connection = h2.Connection(bystander.grpc_port, settings=b"\0\4\0\0\0\0", timeout=20 * SLOW)
-    before = bystander.memory()
+    connection = h2.Connection(agent.grpc_port, settings=b"\0\4\0\0\0\0", timeout=60)
+    before = agent.memory()
     for i in range(1, 4000, 2):
         if not connection.send(h2.frame(h2.HEADERS, h2.END_STREAM | h2.END_HEADERS, i, h2.request(b"/openapi.yaml"))):
             break
-    assert bystander.memory() - before < 48e6 * SLOW
+    clock.advance(0.4)  # returns when the agent has read all that it will
+    assert agent.ready() and agent.memory() - before < 48e6 * SLOW
     connection.close()
 
 
-@pytest.mark.timed
 @pytest.mark.thorough
 def test_bodies_cost_no_multiple_of_what_was_sent(bystander):
     """JSON of empty lists, a value for three bytes, in requests whose answers cannot be sent."""
-    connection = h2.Connection(bystander.grpc_port, settings=b"\0\4\0\0\0\0", timeout=20 * SLOW)
+    connection = h2.Connection(bystander.grpc_port, settings=b"\0\4\0\0\0\0", timeout=60)
     before = bystander.memory()
     body = b'{"x":[' + b"[]," * 21000 + b"[]]}"
     for i in range(1, 400, 2):
@@ -242,10 +238,9 @@ def test_bodies_cost_no_multiple_of_what_was_sent(bystander):
     connection.close()
 
 
-@pytest.mark.timed
 def test_header_fields_out_of_the_table_do_not_pile_up(bystander):
     """A large field in HPACK's table, and requests that name it eight times, a byte each, and never end."""
-    connection = h2.Connection(bystander.grpc_port, timeout=20 * SLOW)
+    connection = h2.Connection(bystander.grpc_port, timeout=60)
     before = bystander.memory()
     name, value = b"authorization", b"v" * 1900
     post = h2.request(b"/election/e", b"POST")
@@ -274,34 +269,25 @@ def reads_to_the_end(s):
 
 def test_silent_connections_count_against_the_limit(agents):
     agent = agents(LIMIT_CONNECTIONS=20).start()
-    sockets = [socket.create_connection(("127.0.0.1", agent.http_port), 20 * SLOW) for _ in range(60)]
-
-    def is_over(s):
-        try:
-            return s.recv(1) == b""
-        except BlockingIOError:
-            return False
-        except ConnectionError:
-            return True
-
-    for s in sockets:
-        s.setblocking(False)
-    # Over the limit, the end comes at once; those within it have time to speak.
-    wait_for(lambda: sum(map(is_over, sockets)) >= 40, "those over the limit to be closed", 1)
+    agent.pause()  # so that no connection times out before the last one arrives
+    sockets = [connect(agent, b"") for _ in range(60)]
+    agent.go_on()
+    wait_for(lambda: is_readable(sockets[-1]), "the last one to be closed")
     for s in sockets:
         s.close()
     wait_for(agent.ready, "the silent ones to be gone")
+    assert agent.metric("election_agent_limited_total", limit="limits.connections") >= 30
 
 
-def test_a_preface_without_settings_is_closed(bystander):
-    with socket.create_connection(("127.0.0.1", bystander.grpc_port), 60 * SLOW) as s:
-        s.sendall(h2.PREFACE[:10])
-        reads_to_the_end(s)
+def test_a_preface_without_settings_is_closed(agent, clock):
+    with connect(agent, h2.PREFACE[:10]) as s:
+        clock.wait_for(lambda: is_readable(s), "the agent to close the connection", 10)
+        assert reads_to_the_end(s) == b""
 
 
 @pytest.mark.thorough
 @pytest.mark.skipif(SLOW != 1, reason="sanitizers have a heap of their own")
-def test_the_memory_of_connections_that_went_comes_back(agent):
+def test_the_memory_of_connections_that_went_comes_back(agent, clock):
     hello = h2.PREFACE + h2.frame(h2.SETTINGS) + h2.frame(h2.HEADERS, h2.END_STREAM | h2.END_HEADERS, 1, h2.request())
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4096), hard))
@@ -309,11 +295,12 @@ def test_the_memory_of_connections_that_went_comes_back(agent):
     for i in range(1500):
         sockets.append(socket.create_connection(("127.0.0.1", agent.grpc_port)))
         sockets[-1].sendall(hello)
-    time.sleep(11)  # the agent looks every ten seconds
+    assert all(s.recv(1) for s in sockets)
+    clock.advance(11)  # the agent looks every ten seconds
     most = agent.memory()
     for s in sockets:
         s.close()
-    wait_for(lambda: agent.memory() < most / 2, "the heap to shrink", seconds=20)
+    clock.wait_for(lambda: agent.memory() < most / 2, "the heap to shrink")
 
 
 def test_many_attackers_at_once(bystander):

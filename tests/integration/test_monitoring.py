@@ -7,26 +7,19 @@ import pytest
 
 from harness.agent import BUILD, wait_for
 from harness.callers import Callers
+from harness.calls import Client
 from harness.electctl import Electctl
 from harness.events import Events
-from harness.postgres import Postgres
-
-
-@pytest.fixture(scope="module")
-def postgres():
-    with Postgres().start() as server:
-        yield server
+from harness.pairs import duration, eventually, postgres_for, skip
 
 
 @pytest.fixture(params=["embedded", "redis", pytest.param("postgres", marks=pytest.mark.thorough)])
-def pair(request, agents, tmp_path):
+def pair(request, agents, clock):
     """Two agents on one store. On the embedded store, both are the same."""
     if request.param == "embedded":
         return (agents(THREADS=2).start(),) * 2
-    server = request.getfixturevalue(request.param)
-    url = server.url if request.param == "redis" else server.url()
-    settings = {"DRIVER": None, "STORE": url, "KEY_PREFIX": re.sub(r"\W", "", tmp_path.name)}
-    return agents("first", **settings, THREADS=2).start(), agents("second", **settings).start()
+    url = request.getfixturevalue("redis").url if request.param == "redis" else postgres_for(request).url()
+    return agents("first", DRIVER=None, STORE=url, THREADS=2).start(), agents("second", DRIVER=None, STORE=url).start()
 
 
 def campaign(agent, election, candidate, term=60000, **fields):
@@ -43,15 +36,17 @@ def subscribed(agent):
     return agent
 
 
-@pytest.mark.timed
 def test_every_agent_logs_each_leader_change(pair):
     first, second = map(subscribed, pair)
     assert campaign(first, "billing", "ann")["elected"]
     assert first.json("PUT", "/election/billing", {"leader": "bob", "term": 60000})[0] == 200
+    skip(0.8)  # a line waits for the request that caused it
     wait_for(lambda: len(logged(second)) == 2, "the handover")
     assert first.json("DELETE", "/election/billing", {"leader": "bob"})[0] == 200
+    skip(0.8)
     wait_for(lambda: len(logged(second)) == 3, "the resignation")
-    campaign(first, "billing", "cleo", 1000)
+    campaign(first, "billing", "cleo", duration(10000, 3000))
+    skip(11)
     for agent in pair:
         wait_for(lambda: len(logged(agent)) == 5, "the expiry")
         lines = logged(agent)
@@ -65,7 +60,6 @@ def test_every_agent_logs_each_leader_change(pair):
     assert first is second or not any("caller" in line for line in logged(second))
 
 
-@pytest.mark.timed
 def test_every_agent_reports_the_same_elections_jobs_and_store(pair):
     first, second = pair
     for election in ("a", "b", "other/c"):
@@ -73,6 +67,7 @@ def test_every_agent_reports_the_same_elections_jobs_and_store(pair):
     run = ["run", "--once-per", "168h"]
     assert Electctl(first).run(*run, "good", "--", "true")[0] == 0
     assert Electctl(first).run(*run, "--attempts", "1", 'bad "job" \\', "--", "sh", "-c", "exit 42")[0] == 42
+    skip(6)  # the interval between listings
     for agent in pair:
         wait_for(lambda: [agent.metric("election_agent_elections", kind=kind) for kind in ("default", "other")] == [2, 1], "all elections")
         wait_for(lambda: agent.metric("election_agent_jobs") == 2, "both jobs")
@@ -87,50 +82,51 @@ def test_every_agent_reports_the_same_elections_jobs_and_store(pair):
         wait_for(lambda: [line["store_id"] for line in logged(agent, "store identified")] == [store_id], "the ID in the log")
 
 
-@pytest.mark.timed
 def test_a_vacancy_with_a_waiting_candidate_is_reported_until_there_is_a_leader(pair):
     first, second = pair
     campaign(first, "locked", "ann", 1000, lock_delay=600000)
     campaign(first, "abandoned", "ann", 1000)
     with Events(second, "/election/default/locked/hold", "-d", '{"candidate":"bob","term":60000}'):
-        wait_for(lambda: second.metric("election_agent_leaderless_seconds", election="locked", reason="lock_delay"), "the vacancy")
+        wait_for(lambda: second.metric("election_agent_streams", type="hold"), "the candidate")
+        eventually(lambda: second.metric("election_agent_leaderless_seconds", election="locked", reason="lock_delay"), "the vacancy")
         assert second.metric("election_agent_leaderless_elections") == 1
         assert first.json("PUT", "/election/locked", {"leader": "cleo", "term": 60000})[0] == 200
-        wait_for(lambda: second.metric("election_agent_leaderless_seconds") is None, "its end")
+        eventually(lambda: second.metric("election_agent_leaderless_seconds") is None, "its end")
 
 
 @pytest.mark.thorough
-@pytest.mark.timed
-def test_a_hold_off_is_reported_as_the_reason_of_a_vacancy(agents):
-    with Postgres().start() as server:
-        agent = agents(DRIVER=None, STORE=server.url()).start()
-        assert campaign(agent, "other", "ann")["elected"]
-        server.crash()
+def test_a_hold_off_is_reported_as_the_reason_of_a_vacancy(agents, request, clock):
+    server = postgres_for(request)
+    agent = agents(DRIVER=None, STORE=server.url()).start()
+    assert campaign(agent, "other", "ann")["elected"]
+    server.crash()
 
-        def reported():
-            campaign(agent, "job", "bob", 300000)
-            return agent.metric("election_agent_leaderless_seconds", election="job", reason="hold_off")
-        wait_for(reported, "the vacancy")
-        agent.stop()
+    def reported():
+        campaign(agent, "job", "bob", 300000)
+        return agent.metric("election_agent_leaderless_seconds", election="job", reason="hold_off")
+    clock.wait_for(reported, "the vacancy")
 
 
-@pytest.mark.timed
-def test_requested_waiting_is_not_latency(agent):
-    assert campaign(agent, "job", "ann", 1000)["elected"]
-    campaign(agent, "other", "ann")
-    assert campaign(agent, "job", "bob", wait=50000)["elected"]
-    assert not campaign(agent, "other", "bob", wait=1100)["elected"]
-    assert campaign(agent, "drained", "ann", 1500)["elected"]
-    assert agent.json("PUT", "/election/drained", {"leader": "bob", "term": 60000, "drain": 5000})[0] == 200
-    for action in ("campaign", "handover"):
-        count = agent.metric("election_agent_request_duration_seconds_count", action=action)
-        assert count == agent.metric("election_agent_request_duration_seconds_bucket", action=action, le=1) > 0
-    assert agent.metric("election_agent_requests_in_flight") == 0
+def test_requested_waiting_is_not_latency(agent, clock):
+    for election, term in [("job", 30000), ("other", 60000), ("drained", 30000)]:
+        assert campaign(agent, election, "ann", term)["elected"]
+    with Client(agent, "http1.1") as client:
+        won, lost = (client.start("Campaign", election=election, candidate="bob", term=60000, wait=40000) for election in ("job", "other"))
+        handover = client.start("Handover", election="drained", leader="bob", term=60000, drain=30000)
+        wait_for(lambda: agent.metric("election_agent_requests_in_flight") == 3, "the requests to wait")
+        clock.wait_for(lambda: agent.metric("election_agent_requests_in_flight") == 0, "the responses")
+        assert [call.end() for call in (won, lost, handover)] == ["OK"] * 3
+    assert won.responses[0]["elected"] and not lost.responses[0]["elected"]
+    for action, count in [("campaign", 5), ("handover", 1)]:
+        assert agent.metric("election_agent_request_duration_seconds_count", action=action) == count
+        assert agent.metric("election_agent_request_duration_seconds_sum", action=action) < 20  # each request waited for 30 s or more
 
 
-def test_the_log_of_changes_is_limited_and_counts_what_it_omits(agent):
-    for i in range(200):
-        assert agent.json("PUT", "/election/flapping", {"leader": f"c{i}", "term": 60000})[0] == 200
+def test_the_log_of_changes_is_limited_and_counts_what_it_omits(agents):
+    agent = agents(EMBEDDED_PATH=":memory:").start()
+    with Client(agent, "http1.1") as client:
+        for i in range(200):
+            assert client.call("Handover", election="flapping", leader=f"c{i}", term=60000).code == "OK"
     assert campaign(agent, "quiet", "ann")["elected"]
     assert agent.metric("election_agent_new_leaders_total") == agent.metric("election_agent_new_leaders_total", election="flapping") == 200
     agent.stop()

@@ -1,11 +1,13 @@
 """Observers: what they are told over gRPC and as server-sent events, on every store, whichever agent decided."""
+import contextlib
+
 import grpc
 import pytest
 
 from harness import proto
 from harness.agent import wait_for
 from harness.events import Events
-from test_redis import make_cluster, on, servers  # noqa: F401
+from harness.pairs import LONG, duration, pair, skip  # noqa: F401
 
 
 @pytest.fixture
@@ -21,23 +23,7 @@ def events():
         one.close()
 
 
-@pytest.fixture(params=["embedded", "memory", "single", *(pytest.param(mode, marks=pytest.mark.thorough) for mode in ("sharding", "cluster"))])
-def pair(request, agents, servers):  # noqa: F811
-    """Two agents on one store, Redis in each of its modes; where only one can have it, twice the same."""
-    if request.param in ("embedded", "memory"):
-        one = agents(DRIVER=request.param, THREADS=3).start()
-        return one, one
-    if request.param == "single":
-        nodes = servers(3)
-    elif request.param == "cluster":
-        nodes = make_cluster(servers)[:1]
-    else:
-        nodes = [f"{first.url}?addr=127.0.0.1:{second.port}" for first, second in zip(*[iter(servers(6))] * 2)]
-    settings = on(nodes, REDIS_MODE=request.param, THREADS=2)
-    return agents("one", **settings).start(), agents("two", **settings).start()
-
-
-def campaign(agent, election, candidate, term=5000):
+def campaign(agent, election, candidate, term=LONG):
     status, answer = agent.json("POST", f"/election/{election}", {"candidate": candidate, "term": term})
     assert status == 200 and answer["elected"]
     return answer["token"]
@@ -45,14 +31,15 @@ def campaign(agent, election, candidate, term=5000):
 
 def tells_every_change(here, there, events):
     """Observers of `here` learn what `there` decides."""
-    campaign(there, "k/before", "x", 5000)  # for longer than it takes to begin
+    campaign(there, "k/before", "x", duration(15000, 5000))  # for longer than it takes to begin
     one = events(here, "/election/default/job/events").wait("vacant job")
     http2 = events(here, "/election/job/events", "--http2-prior-knowledge", "-H", "Accept: text/event-stream").wait("vacant job")
     kind = events(here, "/elections/default/events?prefix=j").wait("complete")
     every = events(here, "/elections/*/events").wait("leads before x", "complete")
-    token = campaign(there, "job", "a")
+    token = campaign(there, "job", "a", duration(15000, 5000))
     assert there.json("PUT", "/election/job", {"leader": "b", "term": 1000, "from": "a", "token": token})[0] == 200
     campaign(there, "other", "z", 60000)
+    skip(16)
     changes = ["elected job a", "handed_over job b", "expired job b"]
     one.wait("vacant job", *changes)
     http2.wait("vacant job", *changes)
@@ -65,8 +52,9 @@ def tells_every_change(here, there, events):
     wait_for(lambda: here.metric("election_agent_streams", type="observe") == 3, "a stream to be forgotten")
 
 
-def test_every_change_is_told_wherever_it_was_decided(pair, events):
-    tells_every_change(*pair, events)
+def test_every_change_is_told_wherever_it_was_decided(pair):  # noqa: F811
+    with contextlib.ExitStack() as stack:
+        tells_every_change(*pair, lambda *args: stack.enter_context(Events(*args)))
 
 
 def test_an_observer_that_comes_back_is_told_what_it_missed(agent, events):

@@ -5,30 +5,32 @@ import subprocess
 import pytest
 
 from harness.agent import wait_for
+from harness.redis_setup import make_cluster, on, servers  # noqa: F401
 from harness.replicated import Endpoint
-from test_observe import campaign, events, servers  # noqa: F401
-from test_redis import make_cluster, on
+from test_observe import campaign, events  # noqa: F401
 
 pytestmark = pytest.mark.thorough
+OUTAGE_S = 6  # the store's timeout and the streams' grace period
 STREAM = "/election/default/job/events"
 
 
-def test_streams_end_when_the_store_stops_responding(agents, redis, events):  # noqa: F811
+def test_streams_end_when_the_store_stops_responding(agents, redis, events, clock):  # noqa: F811
     agent = agents(**on([redis], THREADS=2)).start()
     campaign(agent, "job", "a", 60000)
     streams = [events(agent, path).wait("leads job a") for path in (STREAM, "/elections/*/events")]
     redis.process.send_signal(signal.SIGSTOP)
     try:
+        clock.advance(OUTAGE_S)
         for stream in streams:
             wait_for(lambda: stream.told[-1].get("code") == "UNAVAILABLE" and stream.process.poll() == 0, "the stream to end")
         assert agent.http("GET", STREAM)[0] == 412
     finally:
         redis.process.send_signal(signal.SIGCONT)
-    wait_for(agent.ready, "the store to recover")
+    clock.wait_for(agent.ready, "the store to recover")
     events(agent, STREAM).wait("leads job a")
 
 
-def test_a_stream_resumed_after_an_outage_reports_the_new_leader(agents, redis, events, request):  # noqa: F811
+def test_a_stream_resumed_after_an_outage_reports_the_new_leader(agents, redis, events, request, clock):  # noqa: F811
     link = Endpoint(redis)
     request.addfinalizer(link.stop)
     partitioned, other = agents("partitioned", **on([link])).start(), agents("other", **on([redis])).start()
@@ -36,16 +38,17 @@ def test_a_stream_resumed_after_an_outage_reports_the_new_leader(agents, redis, 
     before = events(partitioned, STREAM).wait("leads job a")
     link.target = None
     link.disconnect(*link.sockets)
+    clock.advance(OUTAGE_S)
     wait_for(lambda: before.process.poll() == 0, "the stream to end")
     assert other.json("PUT", "/election/job", {"leader": "b", "term": 60000})[0] == 200
     link.target = redis
-    wait_for(partitioned.ready, "the store to recover")
+    clock.wait_for(partitioned.ready, "the store to recover")
     events(partitioned, STREAM, "-H", f"Last-Event-ID: {before.ids[-1]}").wait("leads job b")
 
 
 @pytest.mark.sanitized
 @pytest.mark.parametrize("mode", ["sharding", "cluster"])
-def test_the_outage_of_one_shard_ends_only_its_own_streams(agents, servers, events, mode):  # noqa: F811
+def test_the_outage_of_one_shard_ends_only_its_own_streams(agents, servers, events, clock, mode):  # noqa: F811
     healthy, failing = servers(2) if mode == "sharding" else make_cluster(servers, 2)
     healthy.call("CONFIG", "SET", "cluster-node-timeout", 600000)
     agent = agents(**on([f"{healthy.url}?addr=127.0.0.1:{failing.port}"], REDIS_MODE=mode)).start()
@@ -61,11 +64,13 @@ def test_the_outage_of_one_shard_ends_only_its_own_streams(agents, servers, even
 
     (path, kept), (_, ended) = open_streams(healthy), open_streams(failing)
     failing.kill()
+    clock.advance(OUTAGE_S)
     wait_for(lambda: all(stream.process.poll() == 0 for stream in ended), "the failed shard's streams to end")
     kept.append(events(agent, path + "/events"))
     assert agent.json("DELETE", path, {"leader": "a"})[0] == 200
     wait_for(lambda: all(stream.told and stream.told[-1].get("leader") == "b" for stream in kept), "the next leader")
     healthy.kill()
+    clock.advance(OUTAGE_S)
     wait_for(lambda: kept[0].process.poll() == 0, "the stream to end when its own shard fails")
 
 

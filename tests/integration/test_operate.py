@@ -1,10 +1,10 @@
 """Runs the production guide's commands on three simulated hosts (harness/machines.py)."""
 import json
+import pathlib
 import re
 import shutil
 import subprocess
 import sys
-import threading
 
 import pytest
 
@@ -12,10 +12,10 @@ from harness import certificates
 from harness.machines import Site, possible
 from harness.postgres import Postgres
 from harness.program import wait_for
-from test_tour import ROOT
 
 pytestmark = pytest.mark.thorough
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
 WALK = PAGE[PAGE.index("## Three-host production setup"):PAGE.index("\n## Load balancers")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -26,6 +26,24 @@ import ssl, urllib.request
 context = ssl.create_default_context(cafile="/etc/election-agent/ca.crt")
 context.verify_flags |= ssl.VERIFY_X509_STRICT
 urllib.request.urlopen("https://10.0.0.2:8080/readyz", context=context, timeout=30)
+"""
+# Campaigns on a new connection each time until its input closes, and prints each result that differs from the last.
+STEADY_CLIENT = """
+import json, select, ssl, sys, urllib.request
+address, token = sys.argv[1:]
+context = ssl.create_default_context(cafile="/etc/election-agent/ca.crt")
+request = urllib.request.Request(f"https://{address}:8080/election/steady-{address}", b'{"candidate":"steady","term":60000}',
+                                 {"authorization": f"Bearer {token}"})
+opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+last = None
+while not select.select([sys.stdin], [], [], 0.1)[0]:
+    try:
+        with opener.open(request, timeout=60) as response:
+            result = "elected={elected} token={token}".format(**json.load(response))
+    except Exception as error:
+        result = repr(error)
+    if result != last:
+        print(last := result, flush=True)
 """
 
 
@@ -38,33 +56,19 @@ def steps(section):
         said = block.end()
 
 
-class Callers:
-    """Clients of one agent, each call on a connection of its own, without a pause: what failed."""
+class Caller:
+    """Runs STEADY_CLIENT on `machine` against the agent at `address`."""
 
     def __init__(self, machine, address, token):
-        self.over = threading.Event()
-        self.calls = 0
-        self.failures = []
-        url = f"https://{address}:8080/election/steady-{address}"
-        self.command = machine.command("curl", "-sS", "--max-time", "30", "--cacert", "/etc/election-agent/ca.crt", "--oauth2-bearer", token, url, "-d",
-                                       '{"candidate":"steady","term":30000}')
-        self.thread = threading.Thread(target=self.call)
-        self.thread.start()
-
-    def call(self):
-        tokens = set()
-        while not self.over.is_set():
-            result = subprocess.run(self.command, capture_output=True, text=True)
-            self.calls += 1
-            answer = json.loads(result.stdout) if result.returncode == 0 else {}
-            tokens.add(answer.get("token"))
-            if not answer.get("elected") or len(tokens) > 1:
-                self.failures.append(result.stdout + result.stderr)
+        self.process = subprocess.Popen(machine.command(sys.executable, "-c", STEADY_CLIENT, address, token), stdin=subprocess.PIPE,
+                                        stdout=subprocess.PIPE, text=True)
+        self.first = self.process.stdout.readline().strip()
 
     def stop(self):
-        self.over.set()
-        self.thread.join()
-        return self.failures
+        """The distinct results."""
+        self.process.stdin.close()
+        with self.process:
+            return {self.first, *self.process.stdout.read().splitlines()}
 
 
 @pytest.fixture
@@ -124,13 +128,13 @@ def test_the_page_leads_from_package_to_production(site, store, tmp_path, reques
         assert answer in said
     if store == "postgresql":  # it does not depend on the store
         prometheus(first)
-    callers = [Callers(first, address, programs) for address in ADDRESSES]
+    callers = [Caller(first, address, programs) for address in ADDRESSES]
     try:
         walk("Back up the configuration", "Restart and upgrade", "Restart the Redis quorum", "Renew the certificate")
         first.inside(sys.executable, "-c", STRICT_CLIENT)
     finally:
-        failures = [failure for caller in callers for failure in caller.stop()]
-    assert failures == [] and min(caller.calls for caller in callers) > 10
+        results = [caller.stop() for caller in callers]
+    assert all(len(seen) == 1 and min(seen).startswith("elected=True") for seen in results), results
     assert done == re.findall(r"^```sh\n(.*?)^```\n", WALK, re.M | re.S)
 
 

@@ -1,12 +1,14 @@
 """The status page in a real browser: what people see, and what they do with it."""
 import json
 import re
+import signal
 
 import pytest
 
 from harness.agent import wait_for
 from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
 from harness.callers import Callers
+from harness.calls import Client
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
@@ -24,7 +26,7 @@ def test_a_new_leader_is_seen_without_a_reload(agents, chromium):
     page = Page(chromium, agent.url + "/")
     page.shows(job="ann")
     chromium.execute_script("window.loaded = 'once'")
-    agent.json("PUT", "/election/job", {"leader": "bob", "term": 60000})
+    agent.json("PUT", "/election/job", {"leader": "bob", "term": 600000})
     campaign(agent, "other", "cleo", 600000)
     page.shows(job="bob", other="cleo")
     campaign(agent, "short", "dan", 1000)
@@ -82,8 +84,9 @@ def test_names_stay_text_and_the_policy_holds(agents, chromium):
 
 def test_five_thousand_elections_are_searched_as_quickly(agents, chromium):
     agent = agents(EMBEDDED_PATH=":memory:").start()
-    for i in range(5000):
-        campaign(agent, f"bulk/item-{i:04}", f"node-{i % 7}", 3600000)
+    with Client(agent, "http1.1") as client:
+        for i in range(5000):
+            client.call("Campaign", kind="bulk", election=f"item-{i:04}", candidate=f"node-{i % 7}", term=3600000)
     page = Page(chromium, agent.url + "/")
     page.until(lambda: page.text("#count") == "5000", "all of them")
     assert len(page.all("#rows tr")) == 100
@@ -106,7 +109,7 @@ def test_it_says_when_it_has_lost_touch_and_finds_back(agents, chromium):
     agent.kill()
     page.until(lambda: page.text("#touch").startswith("Disconnected. Last updated"), "the page to say so")
     agent.start()
-    agent.json("PUT", "/election/job", {"leader": "bob", "term": 60000})
+    agent.json("PUT", "/election/job", {"leader": "bob", "term": 600000})
     page.until(lambda: page.text("#touch") == "Live", "the page to be in touch again")
     page.shows(job="bob")
 
@@ -174,6 +177,7 @@ def test_sign_in_applies_the_role_and_scope_of_the_token(agents, chromium, tmp_p
     force_resign()
     page.until(lambda: "No leader" in page.text("#one .now"), "the resignation")
     callers.write("boss")
+    agent.signal(signal.SIGHUP)
     page.until(lambda: page.text("#touch").startswith("Not signed in") and page.all("#token")[0].is_displayed(), "the revocation")
     page.all("#sign-out")[0].click()
     page.until(lambda: page.text("#key") == "Sign in", "the sign-out")

@@ -10,35 +10,50 @@ import grpc
 import pytest
 import requests
 
-from harness import js, proto
-from harness.agent import SLOW, wait_for
+from harness import h2, js, proto
+from harness.agent import SLOW, free_port, wait_for
+from harness.calls import Client
 from harness.events import Events
-from harness.holders import Beating, Holder, Shell
+from harness.holders import Holder, Shell
 from harness.proxy import Proxy
+from harness.streams import Link
 
 pb, pb_grpc = proto.load()
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-KINDS = ["nginx", "haproxy", *(pytest.param(kind, marks=pytest.mark.thorough) for kind in ["traefik", "caddy"])]
+SLOW_TO_START = ["traefik", "caddy"]
+KINDS = ["nginx", "haproxy", *(pytest.param(kind, marks=[pytest.mark.thorough, pytest.mark.xdist_group("proxies")]) for kind in SLOW_TO_START)]
 NAMES = ["a b", "a&b", "a+b", "z", "é/è"]
 ODD = ["100%", "%2F", "a?b#c", "a;b=c", "a\\b", "a//b", "a/../b", "/a/", "*", "€", '"|']
 
 
+@pytest.fixture(scope="module")
+def ports():
+    return {"GRPC_PORT": free_port(), "HTTP_PORT": free_port()}
+
+
+@pytest.fixture
+def agent(agents, ports):
+    """Each test has a new agent, but at the same address, so that a proxy can stay."""
+    return agents(**ports).start()
+
+
+@pytest.fixture(scope="module")
+def running():
+    proxies = {}
+    yield proxies
+    for proxy in proxies.values():
+        proxy.stop()
+
+
 @pytest.fixture(params=KINDS)
-def proxy(request, tmp_path, agent):
-    made = Proxy(request.param, tmp_path / request.param, agent)
-    yield made
-    made.stop()
-
-
-@pytest.fixture(params=["direct", *KINDS])
-def way(request, tmp_path, agent):
-    """A proxy, or the agent itself."""
-    if request.param == "direct":
-        yield agent
-        return
-    made = Proxy(request.param, tmp_path / request.param, agent)
-    yield made
-    made.stop()
+def proxy(request, running, tmp_path, agent):
+    kind = request.param
+    if kind not in running:
+        running[kind] = Proxy(kind, tmp_path / kind, agent)
+    wait_for(running[kind].answers, f"{kind} to reach the agent")
+    yield running[kind]
+    if kind not in SLOW_TO_START:
+        running.pop(kind).stop()
 
 
 def campaign(election, candidate="a", **more):
@@ -48,7 +63,7 @@ def campaign(election, candidate="a", **more):
 def test_grpcio(proxy):
     with grpc.insecure_channel(proxy.grpc_target, [("grpc.enable_retries", 0)]) as channel:
         election = pb_grpc.ElectionStub(channel)
-        assert election.Campaign(campaign("job"), wait_for_ready=True, timeout=10 * SLOW).elected
+        assert election.Campaign(campaign("job"), wait_for_ready=True, timeout=60).elected
         for i in range(60):  # proxies use a connection again and again
             assert election.Campaign(campaign(f"e{i}")).elected
         assert election.Campaign(campaign("big", metadata="m" * 1000), compression=grpc.Compression.Gzip).elected
@@ -72,31 +87,31 @@ def test_grpc_js(proxy):
 
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_fetch(way):
-    result = subprocess.run(["node", str(ROOT / "tests/integration/js/fetch.mjs"), way.url], capture_output=True, text=True, timeout=60 * SLOW)
+def test_fetch(proxy):
+    result = subprocess.run(["node", str(ROOT / "tests/integration/js/fetch.mjs"), proxy.url], capture_output=True, text=True, timeout=60 * SLOW)
     assert result.returncode == 0, result.stderr
     assert json.loads(result.stdout) == {"elected": 5, "listed": NAMES, "resigned": 5}
 
 
-def test_requests(way):
+def test_requests(proxy):
     session = requests.Session()
     for name in NAMES:
         path = "/election/pg/" + requests.utils.quote(name, safe="")
-        assert session.post(way.url + path, json={"candidate": "r", "term": 60.0 * 1000}).json()["elected"]
+        assert session.post(proxy.url + path, json={"candidate": "r", "term": 60.0 * 1000}).json()["elected"]
     listed, token = [], ""
     while True:
-        page = session.get(way.url + "/elections/pg", params={"page_size": 2, "page_token": token}).json()
+        page = session.get(proxy.url + "/elections/pg", params={"page_size": 2, "page_token": token}).json()
         listed += [leader["election"] for leader in page["leaders"]]
         if not (token := page["next_page_token"]):
             break
     assert listed == NAMES
-    assert session.delete(way.url + "/election/pg/z", params={"leader": "r"}).json() == {}
+    assert session.delete(proxy.url + "/election/pg/z", params={"leader": "r"}).json() == {}
 
 
 def test_curl(proxy):
     def curl(*words):
-        return json.loads(subprocess.run(["curl", "-sS", "--max-time", str(10 * SLOW), *words], capture_output=True, check=True).stdout)
-    assert curl("-d", '{"candidate":"c","term":10000}', proxy.url + "/election/job")["elected"]
+        return json.loads(subprocess.run(["curl", "-sS", "--max-time", str(60), *words], capture_output=True, check=True).stdout)
+    assert curl("-d", '{"candidate":"c","term":60000}', proxy.url + "/election/job")["elected"]
     assert curl("-G", proxy.url + "/elections", "--data-urlencode", "page_size=1")["leaders"][0]["name"] == "c"
 
 
@@ -114,85 +129,99 @@ def test_events_come_at_once_and_who_leaves_is_forgotten(proxy, agent):
     wait_for(lambda: agent.metric("election_agent_requests_in_flight", action="campaign") == 0, "the candidate to be forgotten")
 
 
-def test_who_closes_a_held_stream_is_replaced_at_once(way):
-    first, second = Shell(way, "a", 60000), None
+def test_who_closes_a_held_stream_is_replaced_at_once(proxy):
+    first, second = Shell(proxy, "a", 60000), None
     try:
         wait_for(first.leads, "the first to lead")
-        second = Shell(way, "b", 60000)
+        second = Shell(proxy, "b", 60000)
         wait_for(lambda: second.actions() == ["standing"], "the second to stand")
         first.process.send_signal(signal.SIGINT)
-        wait_for(second.leads, "the second to lead", 5)
+        wait_for(second.leads, "the second to lead")
     finally:
         first.close()
         if second is not None:
             second.close()
 
 
-def test_held_streams_outlive_their_first_event(way):
-    """Proxies written in Go cut off answers over HTTP/1.1 that begin too soon: one of twenty."""
-    crowd = [Shell(way, "a", 60000, path=f"/election/crowd/{number}/hold") for number in range(80)]
-    try:
-        wait_for(lambda: all(shell.leads() for shell in crowd), "all to lead")
-        time.sleep(0.3)
-        assert [shell.process.poll() for shell in crowd] == [None] * 80
-    finally:
-        for shell in crowd:
-            shell.close()
+@pytest.mark.thorough
+@pytest.mark.timed
+@pytest.mark.parametrize("proxy", SLOW_TO_START, indirect=True)
+def test_held_streams_outlive_their_first_event(proxy, agent):
+    """Proxies written in Go cut off answers over HTTP/1.1 that begin too soon: one of twenty. The agent gives them 10 ms."""
+    with Client(proxy, "http1.1") as client, Client(agent, "http1.1") as direct:
+        crowd = [client.start("Hold", kind="crowd", election=str(number), candidate="a", term=60000) for number in range(60)]
+        for number, call in enumerate(crowd):
+            call.wait("elected")
+            assert direct.call("Handover", kind="crowd", election=str(number), leader="b", term=60000).code == "OK"
+        for call in crowd:
+            call.wait("lost")
 
 
-def test_odd_names_arrive_as_they_are(way):
+def test_a_held_stream_does_not_start_immediately(agents):
+    """The same delay, checked without a proxy that has to keep up."""
+    with Client(agents(EMBEDDED_PATH=":memory:").start(), "http1.1") as client:
+        for number in range(5):
+            began = time.monotonic()
+            client.start("Hold", kind="default", election=str(number), candidate="a", term=60000).first()
+            assert time.monotonic() - began > 0.009
+
+
+def test_odd_names_arrive_as_they_are(proxy):
     for name in ODD:
         path = "/election/odd/" + requests.utils.quote(name, safe="")
-        assert requests.post(way.url + path, json={"candidate": "o", "term": 60000}).json()["elected"], name
-    listed = requests.get(way.url + "/elections/odd").json()["leaders"]
+        assert requests.post(proxy.url + path, json={"candidate": "o", "term": 60000}).json()["elected"], name
+    listed = requests.get(proxy.url + "/elections/odd").json()["leaders"]
     assert [leader["election"] for leader in listed] == sorted(ODD, key=str.encode)
 
 
-def test_a_slow_request_is_waited_for_and_a_large_one_refused_with_the_reason(way):
+def test_a_slow_request_is_waited_for_and_a_large_one_refused_with_the_reason(proxy):
     body = b'{"candidate":"s","term":60000}'
-    with socket.create_connection(("127.0.0.1", way.http_port), 10 * SLOW) as s:
+    with socket.create_connection(("127.0.0.1", proxy.http_port), 60) as s:
         s.sendall(b"POST /election/slow HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %d\r\n\r\n" % len(body))
         for i in range(len(body)):
             s.sendall(body[i:i + 1])
             time.sleep(0.01)
         answer = b"".join(iter(lambda: s.recv(4096), b""))
     assert b'"elected":true' in answer, answer
-    refused = requests.post(way.url + "/election/large", json={"candidate": "s", "term": 60000, "metadata": "m" * 100_000})
+    refused = requests.post(proxy.url + "/election/large", json={"candidate": "s", "term": 60000, "metadata": "m" * 100_000})
     assert refused.status_code == 413 and "65536" in refused.json()["message"]
-    with grpc.insecure_channel(way.grpc_target) as channel, pytest.raises(grpc.RpcError) as error:
+    with grpc.insecure_channel(proxy.grpc_target) as channel, pytest.raises(grpc.RpcError) as error:
         pb_grpc.ElectionStub(channel).Campaign(campaign("large", metadata="m" * 10_000), wait_for_ready=True)
     assert error.value.code() == grpc.StatusCode.INVALID_ARGUMENT and "1024 bytes" in error.value.details()
 
 
-def test_programs_hold_and_observe_over_grpc(way, agent):
-    with grpc.insecure_channel(way.grpc_target) as channel:
+def test_programs_hold_and_observe_over_grpc(proxy, agent, clock):
+    with grpc.insecure_channel(proxy.grpc_target) as channel:
         observed = pb_grpc.ElectionStub(channel).Observe(pb.ObserveRequest(election="job"), wait_for_ready=True)
         assert next(observed).action == "vacant"
-        first = Holder(way, "a", 60000)
+        first = Holder(proxy, "a", 60000)
         token = first.wait("elected").token
         assert next(observed).leader == "a"
-        second = Holder(way, "b", 60000)
+        second = Holder(proxy, "b", 60000)
         second.wait("standing")
         first.send(heartbeat=7)
         assert first.wait("renewed").heartbeat == 7
         first.end()
         assert second.wait("elected").token > token
         second.end()
-        lost = Holder(way, "c", 2000, election="other")
+        lost = Holder(proxy, "c", 20000, election="other")
         lost.wait("elected")
         lost.vanish()  # it may have been the proxy that lost it: its term is waited for
-        heir = Holder(way, "d", 60000, election="other")
+        wait_for(lambda: agent.metric("election_agent_streams", type="hold") == 0, "the stream to end")
+        assert agent.json("GET", "/election/other")[1]["leader"] == "c"
+        clock.advance(21)
+        heir = Holder(proxy, "d", 60000, election="other")
         heir.wait("elected")
         heir.end()
         observed.cancel()
     wait_for(lambda: agent.metric("election_agent_streams") == 0, "all streams to be forgotten")
 
 
-def test_who_gives_up_waiting_over_grpc_is_forgotten(way, agent):
+def test_who_gives_up_waiting_over_grpc_is_forgotten(proxy, agent):
     def waiting():
         return agent.metric("election_agent_requests_in_flight", action="campaign")
     assert agent.json("POST", "/election/job", {"candidate": "a", "term": 60000})[1]["elected"]
-    with grpc.insecure_channel(way.grpc_target) as channel:
+    with grpc.insecure_channel(proxy.grpc_target) as channel:
         call = pb_grpc.ElectionStub(channel).Campaign.future(campaign("job", "b", wait=60000), wait_for_ready=True)
         wait_for(lambda: waiting() == 1, "the candidate to wait")
         call.cancel()
@@ -201,7 +230,7 @@ def test_who_gives_up_waiting_over_grpc_is_forgotten(way, agent):
 
 @pytest.mark.thorough
 @pytest.mark.sanitized
-def test_clients_go_on_when_the_agent_behind_the_proxy_is_started_again(proxy, agent):
+def test_clients_go_on_when_the_agent_behind_the_proxy_is_started_again(proxy, agent, clock):
     def ask():
         return requests.post(proxy.url + "/election/other", json={"candidate": "a", "term": 60000})
     with grpc.insecure_channel(proxy.grpc_target, [("grpc.enable_retries", 0)]) as channel:
@@ -209,14 +238,15 @@ def test_clients_go_on_when_the_agent_behind_the_proxy_is_started_again(proxy, a
         assert election.Campaign(campaign("other"), wait_for_ready=True).elected and ask().json()["elected"]
         held = Holder(proxy, "a", 60000)
         token = held.wait("elected").token
-        agent.stop()
+        agent.signal(signal.SIGTERM)
         assert held.wait("drain").token == token
+        clock.wait_for(lambda: not agent.running(), "the agent to exit", 10)
         assert ask().status_code in (502, 503)
         with pytest.raises(grpc.RpcError) as error:
             election.Campaign(campaign("other"))
         assert error.value.code() == grpc.StatusCode.UNAVAILABLE
         held.send(heartbeat=1)  # Traefik tells only who speaks that the stream is over
-        held.reader.join(10 * SLOW)
+        held.reader.join(60)
         assert not held.reader.is_alive()
         agent.start()
         assert election.Campaign(campaign("other")).elected and ask().json()["elected"]
@@ -225,22 +255,18 @@ def test_clients_go_on_when_the_agent_behind_the_proxy_is_started_again(proxy, a
     again.end()
 
 
-@pytest.mark.thorough
-def test_who_stands_for_long_is_not_cut_off(agent, tmp_path):
-    """It beats, and has nothing to be told."""
-    made = Proxy("nginx", tmp_path / "nginx", agent, patience="15s")
-    leader, waiting = Beating(agent, "a"), None
-    try:
-        leader.wait("elected")
-        waiting = Beating(made, "b")
-        waiting.wait("standing")
-        time.sleep(40)
-        leader.end()
-        waiting.wait("elected")
-    finally:
-        if waiting is not None:
-            waiting.end()
-        made.stop()
+def test_who_stands_for_long_is_not_cut_off(agent, tmp_path, clock, request):
+    """It sends heartbeats, and has nothing to be told."""
+    nginx = Proxy("nginx", tmp_path / "nginx", agent, patience="15s")
+    request.addfinalizer(nginx.stop)
+    leader = Holder(agent, "a", 600000)
+    leader.wait("elected")
+    waiting = Holder(nginx, "b", 30000)
+    waiting.wait("standing")
+    clock.advance(40, each=waiting.send)
+    leader.end()
+    waiting.wait("elected")
+    waiting.end()
 
 
 def test_a_proxy_that_decodes_slashes_makes_no_second_leader(agent, tmp_path):
@@ -255,51 +281,36 @@ def test_a_proxy_that_decodes_slashes_makes_no_second_leader(agent, tmp_path):
         nginx.stop()
 
 
-def pause(agent, meanwhile):
-    """The agent stands still while something is asked of it."""
-    agent.process.send_signal(signal.SIGSTOP)
-    try:
-        meanwhile()
-    finally:
-        agent.process.send_signal(signal.SIGCONT)
-
-
 def post(agent, body=b'{"candidate":"a","term":60000}'):
     """A connection that has asked for the election `ghost`."""
-    s = socket.create_connection(("127.0.0.1", agent.http_port), 10 * SLOW)
+    s = socket.create_connection(("127.0.0.1", agent.http_port), 60)
     s.sendall(b"POST /election/ghost HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(body) + body)
     return s
 
 
-def test_nobody_is_elected_who_gave_up_before_the_agent_could_look(agent):
-    with grpc.insecure_channel(agent.grpc_target) as channel:
-        election = pb_grpc.ElectionStub(channel)
-        assert election.Campaign(campaign("warm")).elected
+def test_nobody_is_elected_who_gave_up_before_the_agent_could_look(agent, clock):
+    link = Link(agent.grpc_port)
+    link.open("Campaign", campaign("warm").SerializeToString())
+    wait_for(link.read, "the response")
+    agent.pause()
+    for _ in range(5):
+        post(agent).close()
+    stream = link.open("Campaign", campaign("ghost").SerializeToString())
+    link.socket.sendall(h2.frame(h2.RST_STREAM, 0, stream, b"\0\0\0\x08"))
+    clock.advance(0.4)
+    agent.go_on()
+    clock.advance(0.8)
+    link.close()
+    assert agent.http("GET", "/elections/default/ghost")[0] == 404
 
-        def ask():
-            for _ in range(5):
-                post(agent).close()
-            with pytest.raises(grpc.RpcError):
-                election.Campaign(campaign("ghost"), timeout=0.3)
-            time.sleep(0.1)  # the call's end is on its way
-        pause(agent, ask)
-        assert election.Campaign(campaign("warm")).elected
-        time.sleep(0.3 * SLOW)  # nothing may happen in it
-    assert agent.http("GET", "/election/ghost")[0] == 404
 
-
-def test_who_only_stops_sending_is_answered(agent):
-    connections = []
-
-    def ask():
-        connections.append(post(agent))
-        connections[0].shutdown(socket.SHUT_WR)
-        time.sleep(0.2)
-    pause(agent, ask)
-    answer = b""
-    while piece := connections[0].recv(4096):
-        answer += piece
-    connections[0].close()
+def test_who_only_stops_sending_is_answered(agent, clock):
+    agent.pause()
+    with post(agent) as connection:
+        connection.shutdown(socket.SHUT_WR)
+        clock.advance(0.4)
+        agent.go_on()
+        answer = b"".join(iter(lambda: connection.recv(4096), b""))
     assert answer.startswith(b"HTTP/1.1 200 OK\r\ndate: ") and b'"elected":true' in answer, answer
 
 
@@ -307,11 +318,9 @@ def test_calls_that_time_out_together_leave_the_others_alone(agent):
     with grpc.insecure_channel(agent.grpc_target) as channel:
         election = pb_grpc.ElectionStub(channel)
         election.Campaign(campaign("first"))
-        calls = []
-
-        def ask():
-            calls.extend(election.Campaign.future(campaign(f"e{i}"), timeout=0.5) for i in range(300))
-            calls.append(election.Campaign.future(campaign("late"), timeout=20 * SLOW))
-            wait_for(lambda: all(call.done() for call in calls[:300]), "the short calls to end")
-        pause(agent, ask)
-        assert calls[-1].result().elected
+        agent.pause()
+        short = [election.Campaign.future(campaign(f"e{i}"), timeout=0.5) for i in range(300)]
+        patient = election.Campaign.future(campaign("late"), timeout=120)
+        wait_for(lambda: all(call.done() for call in short), "the short calls to end")
+        agent.go_on()
+        assert patient.result().elected

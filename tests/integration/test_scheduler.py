@@ -1,7 +1,6 @@
 """Hold, waiting campaigns and renewals by request in combination, across two agents."""
 import re
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -10,8 +9,8 @@ import pytest
 
 from harness.agent import wait_for
 from harness.holders import Holder, Shell
-from test_observe import pair, servers  # noqa: F401
-from test_redis import on
+from harness.pairs import duration, pair, skip  # noqa: F401
+from harness.redis_setup import on, servers  # noqa: F401
 
 JOB = "/election/default/job"
 INFO = "/elections/default/job"
@@ -26,7 +25,7 @@ def call(agent, method, path=JOB, **body):
 
 def wait_in_background(agent, candidate, **fields):
     pool = ThreadPoolExecutor(1)
-    result = pool.submit(call, agent, "POST", candidate=candidate, term=TERM, wait=9000, **fields)
+    result = pool.submit(call, agent, "POST", candidate=candidate, term=TERM, wait=TERM, **fields)
     pool.shutdown(wait=False)
     return result
 
@@ -34,7 +33,7 @@ def wait_in_background(agent, candidate, **fields):
 def test_the_commands_of_the_protocol_page_campaign_renew_and_resign(agent):
     page = (Path(__file__).parents[2] / "docs/clients/protocol.md").read_text()
     script = re.search(r"```sh\n(.*?)```", page, re.S)[1].replace("localhost:8080", agent.url)
-    assert "expires_in" in subprocess.check_output(["sh", "-ec", script], text=True)
+    assert "expires_in" in subprocess.check_output(["sh", "-ec", script], text=True, timeout=60)
     events = call(agent, "GET", "/elections/default/report")["events"]
     assert [event["action"] for event in events] == ["elected", "resigned"]
 
@@ -59,13 +58,13 @@ def test_priority_preempts_a_leader_that_renews_by_request(pair):  # noqa: F811
     wait_for(lambda: [row.get("metadata") for row in call(here, "GET", "/elections/default")["leaders"]] == ["primary:2"], "the list")
 
 
-@pytest.mark.parametrize("condition", [{"from": "someone else"}, {"token": "1"}])
-def test_a_rejected_handover_leaves_the_leader_alone(pair, condition):  # noqa: F811
+def test_a_rejected_handover_leaves_the_leader_alone(pair):  # noqa: F811
     here, _ = pair
     leader = Holder(here, "a", TERM)
     token = leader.wait("elected").token
-    assert here.json("PUT", JOB, {"leader": "b", "term": TERM, "drain": 1, **condition})[0] == 409
-    assert call(here, "PATCH", leader="a", term=TERM, token=token)["expires_in"] > TERM / 2
+    for condition in [{"from": "someone else"}, {"token": "1"}]:
+        assert here.json("PUT", JOB, {"leader": "b", "term": TERM, "drain": 1, **condition})[0] == 409
+        assert call(here, "PATCH", leader="a", term=TERM, token=token)["expires_in"] > TERM / 2
     leader.end()
     assert "drain" not in leader.actions()
 
@@ -79,6 +78,7 @@ def test_a_running_hold_follows_changed_options(pair):  # noqa: F811
     standing = primary.wait("standing")
     assert (standing.metadata, standing.min_tenure) == ("backup:1", 600000)
     call(there, "PUT", INFO + "/options", min_tenure=0)
+    skip(2.4)  # the options are read every two seconds
     assert backup.wait("drain").code == "PREEMPTED"
     backup.end()
     primary.wait("elected")
@@ -90,27 +90,27 @@ def test_a_running_hold_follows_changed_options(pair):  # noqa: F811
 @pytest.mark.parametrize("renewals", [0, 1])
 def test_closing_an_http_hold_honors_a_renewal_at_another_agent(pair, renewals):  # noqa: F811
     here, there = pair
-    with Shell(here, "a", 6000, JOB + "/hold") as shell:
+    with Shell(here, "a", duration(30000, 6000), JOB + "/hold") as shell:
         wait_for(shell.leads, "the election")
         token = shell.told[0]["token"]
         call(there, "PATCH", leader="a", term=TERM, token=token)
+        skip(11 * renewals)
         wait_for(lambda: shell.actions().count("renewed") >= renewals, "the stream's own renewal")
     wait_for(lambda: here.metric("election_agent_streams", type="hold") == 0, "the end of the stream")
     assert call(here, "PATCH", leader="a", term=TERM, token=token)["token"] == token
 
 
-@pytest.mark.thorough
-def test_a_stalled_agent_does_not_resign_a_lease_that_has_moved(agents, servers):  # noqa: F811
+def test_a_stalled_agent_does_not_resign_a_lease_that_has_moved(agents, servers, clock):  # noqa: F811
     settings = on(servers(3))
     here, there = agents("one", **settings).start(), agents("two", **settings).start()
-    with Shell(here, "a", 9000, JOB + "/hold") as old:
+    with Shell(here, "a", 30000, JOB + "/hold") as old:
         wait_for(old.leads, "the election")
         token = old.told[0]["token"]
         here.pause()
         with Shell(there, "a", TERM, JOB + "/hold", token=token) as new:
             wait_for(lambda: "renewed" in new.actions(), "the move")
             old.close()
-            time.sleep(3)  # until the old stream's renewal is overdue
+            clock.advance(11)  # until the old stream's renewal is overdue
             here.go_on()
             wait_for(lambda: here.metric("election_agent_streams", type="hold") == 0, "the end of the old stream")
             assert call(there, "GET")["token"] == token
@@ -118,7 +118,7 @@ def test_a_stalled_agent_does_not_resign_a_lease_that_has_moved(agents, servers)
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", ["kill", "pause"])
-def test_a_store_outage_ends_waiting_streams(agents, servers, fault):  # noqa: F811
+def test_a_store_outage_ends_waiting_streams(agents, servers, clock, fault):  # noqa: F811
     (node,) = servers(1)
     agent = agents(**on([node])).start()
     call(agent, "POST", candidate="a", term=TERM)
@@ -127,6 +127,7 @@ def test_a_store_outage_ends_waiting_streams(agents, servers, fault):  # noqa: F
     with Shell(agent, "c", TERM, JOB + "/hold") as shell:
         wait_for(lambda: shell.actions() == ["standing"], "the standby")
         getattr(node, fault)()
+        clock.advance(6)
         wait_for(lambda: "error" in shell.actions() and holder.stream.done(), "the end of both streams", 30)
         assert shell.told[-1]["code"] == "UNAVAILABLE"
     assert holder.stream.code() == grpc.StatusCode.FAILED_PRECONDITION

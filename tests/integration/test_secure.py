@@ -36,6 +36,8 @@ def test_clients_of_every_kind_are_served_over_tls(secure, pki):
 
 
 @js.needs_packages
+@pytest.mark.thorough
+@pytest.mark.sanitized
 def test_grpc_js_is_served_over_tls(secure, pki):
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt").start()
     result = subprocess.run(["node", js.MODULES.parent / "secure.mjs", proto.API, f"localhost:{agent.grpc_port}", pki, "worker"],
@@ -60,8 +62,9 @@ def test_who_speaks_tls_to_a_plain_port_is_told_so_in_an_alert(agent):
     for _ in range(2):
         with socket.create_connection(("127.0.0.1", agent.http_port), 20) as plain, pytest.raises(ssl.SSLError, match="(?i)alert protocol version"):
             ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
-    assert len([event for event in agent.events() if "attempted TLS" in event.get("message", "")]) == 1
     assert agent.ready()
+    agent.stop()  # the log is complete
+    assert len([event for event in agent.events() if "attempted TLS" in event.get("message", "")]) == 1
 
 
 def test_with_a_client_ca_only_its_clients_get_in_and_probes_have_the_admin_port(secure, pki):

@@ -39,12 +39,12 @@ def watch(channel, service):
     return call(health_pb2.HealthCheckRequest(service=service))
 
 
-@pytest.mark.parametrize("service", ["", "liveness", "readiness", "grpc.election_agent.v1.Election", "grpc.election_agent.v1.Control"])
-def test_every_service_is_serving(channel, service):
-    assert check(channel, service) == SERVING
-    stream = watch(channel, service)
-    assert next(stream).status == SERVING
-    stream.cancel()
+def test_every_service_is_serving(channel):
+    for service in ["", "liveness", "readiness", "grpc.election_agent.v1.Election", "grpc.election_agent.v1.Control"]:
+        assert check(channel, service) == SERVING
+        stream = watch(channel, service)
+        assert next(stream).status == SERVING
+        stream.cancel()
 
 
 def test_an_unknown_service(channel):

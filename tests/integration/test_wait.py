@@ -1,21 +1,21 @@
 """Campaigns that wait on the server: in order, on every store, and nobody leads for a client that has gone."""
 import concurrent.futures
 import subprocess
-import time
 
 import grpc
 
 from harness import proto
-from harness.agent import SLOW, wait_for
-from test_observe import campaign, pair, servers  # noqa: F401
+from harness.agent import wait_for
+from harness.pairs import LONG, elapse, pair, skip  # noqa: F401
+from test_observe import campaign
 
 
 def waiting(agent):
     return agent.metric("election_agent_requests_in_flight", action="campaign")
 
 
-def waits(agent, candidate, wait=20000, **more):
-    return agent.json("POST", "/election/job", {"candidate": candidate, "term": 5000, "wait": wait, **more})[1]
+def waits(agent, candidate, wait=LONG, **more):
+    return agent.json("POST", "/election/job", {"candidate": candidate, "term": LONG, "wait": wait, **more})[1]
 
 
 def test_those_who_wait_are_elected_in_their_order(pair):  # noqa: F811
@@ -30,14 +30,17 @@ def test_those_who_wait_are_elected_in_their_order(pair):  # noqa: F811
         leader = "first"
         for heir, answer in ("head", asked[0]), ("c", asked[3]), ("a", asked[1]), ("b", asked[2]):
             assert there.json("DELETE", "/election/job", {"leader": leader, "token": token})[0] == 200
-            won = answer.result(10 * SLOW)
+            won = answer.result()
             assert (won["elected"], won["leader"]) == (True, heir) and int(won["token"]) > int(token)
             leader, token = heir, won["token"]
-        assert pool.submit(waits, here, "d", 100).result(10 * SLOW)["leader"] == "b"
+        assert pool.submit(waits, here, "d", 100).result()["leader"] == "b"
         # Nobody resigns: the end of the term will do.
         assert there.json("DELETE", "/election/job", {"leader": leader})[0] == 200
         campaign(there, "job", "short", 1000)
-        assert pool.submit(waits, here, "e").result(10 * SLOW)["elected"]
+        last = pool.submit(waits, here, "e")
+        wait_for(lambda: last.done() or waiting(here) == 1, "the candidate to wait")
+        skip(1.2)
+        assert last.result()["elected"]
 
 
 def test_a_client_that_has_gone_is_forgotten(pair):  # noqa: F811
@@ -51,9 +54,9 @@ def test_a_client_that_has_gone_is_forgotten(pair):  # noqa: F811
     for client in clients:
         client.kill()
         client.wait()
-    wait_for(lambda: waiting(here) == 0, "both to be forgotten", 5)
+    wait_for(lambda: waiting(here) == 0, "both to be forgotten")
     there.json("DELETE", "/election/job", {"leader": "first"})
-    time.sleep(0.05)  # a grant to nobody would have come by now
+    elapse(0.1)  # a grant to nobody would have come by now
     assert here.json("GET", "/election/job")[0] == 404
 
 
@@ -62,7 +65,7 @@ def test_over_grpc_and_until_the_agent_goes(agent):
     campaign(agent, "job", "first", 60000)
     with grpc.insecure_channel(agent.grpc_target) as channel:
         stub = stubs.ElectionStub(channel)
-        request = pb.CampaignRequest(election="job", candidate="a", term=5000, wait=60000)
+        request = pb.CampaignRequest(election="job", candidate="a", term=LONG, wait=60000)
         first, second = stub.Campaign.future(request), stub.Campaign.future(request)
         wait_for(lambda: waiting(agent) == 2, "both to wait")
         first.cancel()

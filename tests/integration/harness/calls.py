@@ -93,7 +93,7 @@ class Client:
         self.port = port or agent.http_port
         self.calls = []
         self.connection = http.client.HTTPConnection("localhost", self.port)
-        self.tls = agent.context(certificate) if "TLS_CERT" in agent.settings else None
+        self.tls = agent.context(certificate) if hasattr(agent, "context") else None
         if protocol == "grpc":
             self.channel = agent.channel(certificate) if self.tls else grpc.insecure_channel(agent.grpc_target, [("grpc.use_local_subchannel_pool", 1)])
 

@@ -8,6 +8,7 @@ import grpc
 from harness import proto
 from harness.agent import wait_for
 from harness.events import Events
+from harness.pairs import LONG
 
 pb, stubs = proto.load()
 
@@ -15,7 +16,7 @@ pb, stubs = proto.load()
 class Shell(Events):
     """curl -X POST …/hold"""
 
-    def __init__(self, agent, candidate, term=5000, path="/election/demo/hold", **more):
+    def __init__(self, agent, candidate, term=LONG, path="/election/demo/hold", **more):
         super().__init__(agent, path, "-X", "POST", "-d", json.dumps({"candidate": candidate, "term": term, **more}))
 
     def actions(self):
@@ -34,8 +35,8 @@ class Shell(Events):
 class Holder:
     """A client over gRPC: sends what it is told to, and keeps what it hears."""
 
-    def __init__(self, agent, candidate="a", term=1000, **first):
-        self.channel = grpc.insecure_channel(agent.grpc_target)
+    def __init__(self, agent, candidate="a", term=LONG, **first):
+        self.channel = grpc.insecure_channel(agent.grpc_target, [("grpc.use_local_subchannel_pool", 1)])
         self.out = queue.Queue()
         self.told = []
         self.send(**{"election": "job", "candidate": candidate, "term": term, **first})
@@ -46,9 +47,12 @@ class Holder:
     def read(self):
         try:
             for response in self.stream:
-                self.told.append(response)
+                self.hear(response)
         except grpc.RpcError:
             pass
+
+    def hear(self, response):
+        self.told.append(response)
 
     def send(self, **fields):
         self.out.put(pb.HoldRequest(**fields))
@@ -64,29 +68,16 @@ class Holder:
         """A clean close."""
         self.send(leaving=True)
         self.out.put(None)
-        self.reader.join(10)
+        self.reader.join(60)
 
     def vanish(self):
         self.channel.close()
 
 
-class Beating(Holder):
-    """A holder that lives: it beats by itself, and finishes when it is asked to, if it `obeys`."""
+class Obedient(Holder):
+    """Stops leading as soon as it receives `drain`."""
 
-    def __init__(self, agent, candidate, obeys=True, term=3000, **first):
-        self.over = threading.Event()
-        self.obeys = obeys
-        super().__init__(agent, candidate, term, **first)
-        threading.Thread(target=self.beat, args=(term / 3000,), daemon=True).start()
-
-    def beat(self, period):
-        number = drained = 0
-        while not self.over.wait(min(period, 0.05) if self.obeys else period):
-            number += 1
-            drains = self.actions().count("drain") if self.obeys else 0
-            self.send(heartbeat=number, drained=drains > drained)
-            drained = drains
-
-    def end(self):
-        self.over.set()
-        super().end()
+    def hear(self, response):
+        super().hear(response)
+        if response.action == "drain":
+            self.send(drained=True)

@@ -5,6 +5,7 @@ import shutil
 import socket
 import subprocess
 
+from harness import clock
 from harness.agent import free_port, wait_for
 from harness.servers import program
 
@@ -87,7 +88,9 @@ http://:{http} {{
 
 
 class Proxy:
-    """In front of a running agent: ports for gRPC and for HTTP, and the words it said about what went wrong."""
+    """In front of a running agent: ports for gRPC and for HTTP, and the words it said about what went wrong.
+
+    Only nginx is on the test's clock."""
 
     def __init__(self, kind, directory, agent, to_agent='proxy_http_version 1.1; proxy_set_header Connection "";', patience="60s", ready=None):
         """to_agent: how nginx passes HTTP on. patience: for how long it lets an agent say nothing over gRPC. ready: an address that takes
@@ -109,7 +112,8 @@ class Proxy:
         command = {"nginx": [path, "-p", self.directory, "-c", file], "haproxy": [path, "-db", "-f", file], "traefik": [path, f"--configFile={file}"],
                    "caddy": [path, "run", "--adapter", "caddyfile", "--config", file]}[kind]
         with open(self.directory / "out", "w") as out:
-            self.process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out)
+            self.process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out,
+                                            env=os.environ | (clock.environment() if kind == "nginx" else {}))
         wait_for(self.answers, f"{kind} to answer: {(self.directory / 'out').read_text()}")
 
     @property
