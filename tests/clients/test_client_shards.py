@@ -136,7 +136,8 @@ def a_failure_releases_only_its_shard(group, agent, worker):
     worker.logs("work failed; resigning and campaigning again")
     assert worker.call("state") == {"held": list(range(6)), "running": True, "leading": True, "contact": True, "last_error": "work failed on purpose"}
     if worker.variant not in ("go", "typescript"):
-        assert worker.call("threads")["threads"] <= 2 * 6 + 4  # the member, and Java's shared timer and HTTP clients
+        shared = 4  # the member, and Java's timer and HTTP clients
+        wait_for(lambda: worker.call("threads")["threads"] <= 2 * 6 + shared, "at most two threads for each shard")
 
     owner = worker.call("owner", 1)
     assert (owner["token"], owner["metadata"]) == (before[1].token, "a:80") and re.fullmatch(r"a\.\w+\.\w+", owner["name"])
@@ -207,7 +208,7 @@ def test_an_older_agent_is_reported_and_skipped(bare_rig):
             finished = worker.join().event("finished")
             assert finished["error"] == "config" and "upgrade the agent" in finished["message"]
             worker.leave()
-            group.balanced(worker.join(endpoints=f"{older.url},{bare_rig.agent.url}"))
+            group.balanced(worker.join(group=worker.variant, endpoints=f"{older.url},{bare_rig.agent.url}"))
             worker.leave()
 
 

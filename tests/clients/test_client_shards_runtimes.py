@@ -88,8 +88,10 @@ def python(rig, statement):
 
 
 def assert_released(rig):
-    for election in ("member-0", "0-of-3", "1-of-3", "2-of-3"):
-        assert rig.agent.json("GET", f"/election/default/orders.{election}")[0] == 404
+    """These programs end within milliseconds of joining, when an Assign in flight can take the slot again. So only its history is checked."""
+    for shard in range(3):
+        assert rig.agent.json("GET", f"/election/default/orders.{shard}-of-3")[0] == 404
+    wait_for(lambda: "resigned" in [event["action"] for event in rig.agent.json("GET", "/elections/default/orders.member-0")[1]["events"]], "the departure")
 
 
 @pytest.mark.parametrize("statement", ["shards.run(work)", "asyncio.run(AsyncShards('orders', 3, term=600).run(async_work))", "asyncio.run(supervise())"],

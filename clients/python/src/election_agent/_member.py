@@ -84,7 +84,8 @@ class Member:
         finally:
             self._stop_candidates()
         for thread in self._threads:
-            thread.join()
+            if thread.is_alive():
+                thread.join()
 
     def _stop_candidates(self) -> None:
         with self._lock:
@@ -107,9 +108,9 @@ class Member:
         name = f"election-shard-{shard}"
         thread = threading.Thread(target=self._serve, args=(shard, lead), name=name, daemon=True)
         self._add_candidate(shard, thread)
+        self._threads.append(thread)  # first, because Ctrl-C can interrupt start()
         try:
             thread.start()
-            self._threads.append(thread)
         except RuntimeError as error:  # the next assignment tries again
             del self._candidates[shard]
             self._health.record(error)
