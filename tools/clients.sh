@@ -40,12 +40,13 @@ build_go() {
 
 build_java() {
     local name=$out/election-agent-client-$version
+    local jvm=(-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC) # halves the CPU time of a short run
     grep -q "<version>$version<" pom.xml || { echo "pom.xml: expected version $version" >&2; return 1; }
-    find src/main -name '*.java' -exec javac --release 17 -encoding UTF-8 -g -d classes {} +
+    find src/main -name '*.java' -exec javac "${jvm[@]}" --release 17 -encoding UTF-8 -g -d classes {} +
     install -D -m 644 -t common/META-INF LICENSE README.md
     jar --create --file "$name.jar" --module-version "$version" -C classes . -C common .
     jar --create --file "$name-sources.jar" -C src/main/java . -C common .
-    javadoc -J-XX:TieredStopAtLevel=1 -quiet -notimestamp -encoding UTF-8 -Xdoclint:all,-missing \
+    javadoc "${jvm[@]}" -quiet -notimestamp -encoding UTF-8 -Xdoclint:all,-missing \
         -d javadoc --source-path src/main/java --module electionagent.client >&2
     jar --create --file "$name-javadoc.jar" -C javadoc . -C common .
     cp pom.xml "$name.pom"

@@ -1,6 +1,6 @@
 """Takes three replicas of a service with a scheduler through faults.
 
-The scheduled job of a replica runs `INSERT INTO ticks (pid, token) VALUES (...)` about every 200 ms, with its process ID and its fencing
+The scheduled job of a replica runs `INSERT INTO ticks (pid, token) VALUES (...)` about every 100 ms, with its process ID and its fencing
 token, or 0 if it has none. The election is named "scheduler".
 """
 import contextlib
@@ -16,6 +16,7 @@ from harness.postgres import PASSWORD, Postgres
 
 TICKS = 5  # enough for a second scheduler to show up
 STARTUP = 30
+DEFAULT_TERM_S = 15
 
 
 def write_files(page, directory, *names):
@@ -39,6 +40,7 @@ class Service:
         self.rig, self.database, self.start = rig, database, start
         self.numbers = itertools.count()
         self.replicas = []
+        self.connection = None
 
     def add_replica(self):
         """Returns a function that waits until the new replica has connected to the agent."""
@@ -50,8 +52,13 @@ class Service:
         return lambda: wait_for(lambda: relay.accepted or not replica.running(), "the replica to campaign", STARTUP)
 
     def ticks(self):
-        time.sleep(0.3)  # each query starts a process
-        return [tuple(map(int, row.split("|"))) for row in self.database.sql("SELECT pid, token FROM ticks ORDER BY id").split()]
+        import psycopg2  # only `make test-all` installs it
+
+        time.sleep(0.1)
+        self.connection = self.connection or psycopg2.connect(self.database.url())
+        with self.connection, self.connection.cursor() as cursor:
+            cursor.execute("SELECT pid, token FROM ticks ORDER BY id")
+            return cursor.fetchall()
 
     def only_scheduler(self):
         """Waits until the latest new ticks come from one process, and returns its ID."""
@@ -65,7 +72,7 @@ class Service:
         return wait_for(settled, "exactly one scheduler to run", STARTUP)
 
 
-def survives_faults(rig, start, stop=signal.SIGTERM):
+def survives_faults(rig, clock, start, stop=signal.SIGTERM):
     """`start(env)` returns a replica from rig.spawn(). `stop` is the signal or the function that shuts a replica down gracefully."""
     with Postgres() as database:
         database.start().sql("CREATE TABLE ticks (id serial, pid int, token bigint)", user="app")
@@ -75,7 +82,8 @@ def survives_faults(rig, start, stop=signal.SIGTERM):
         service.only_scheduler()
 
         database.shut_down()
-        time.sleep(2)  # the outage
+        service.connection = None
+        time.sleep(1)  # the outage
         database.start()
         service.only_scheduler()
         token = int(wait_for(lambda: rig.agent.json("GET", "/election/scheduler")[1].get("token"), "a leader"))
@@ -95,6 +103,7 @@ def survives_faults(rig, start, stop=signal.SIGTERM):
             service.replicas.remove(victim)
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
+        clock.jump(DEFAULT_TERM_S)
         assert service.only_scheduler() != pid
 
         ticks = service.ticks()

@@ -32,8 +32,13 @@ public class Main {
 """
 REPORT_JAVA = """
 class Report {
+  static java.sql.Connection connection;
+
   static void write(electionagent.client.Lease lease) throws java.sql.SQLException {
-    try (var connection = java.sql.DriverManager.getConnection(System.getenv("JDBC")); var insert = connection.createStatement()) {
+    if (connection == null || connection.isClosed()) {
+      connection = java.sql.DriverManager.getConnection(System.getenv("JDBC"));
+    }
+    try (var insert = connection.createStatement()) {
       insert.execute("INSERT INTO ticks (pid, token) VALUES (" + ProcessHandle.current().pid() + ", " + lease.fencingToken() + ")");
     }
   }
@@ -50,9 +55,9 @@ def replace_text(file, replacements):
     file.write_text(text)
 
 
-def test_node_cron_under_pm2(bare_rig, tmp_path):
+def test_node_cron_under_pm2(bare_rig, clock, tmp_path):
     recipes.write_files("typescript", tmp_path, "cron.mjs", "ecosystem.config.cjs")
-    replace_text(tmp_path / "cron.mjs", {"'*/5 * * * *'": "'* * * * * *'", "('scheduler')": "('scheduler', { termMs: 3000 })"})
+    replace_text(tmp_path / "cron.mjs", {"'*/5 * * * *'": "'* * * * * *'"})
     replace_text(tmp_path / "ecosystem.config.cjs", {"instances: 2": "instances: 1, exec_mode: 'cluster'"})
     (tmp_path / "report.mjs").write_text(REPORT_MJS)
     (tmp_path / "node_modules").mkdir()
@@ -65,14 +70,14 @@ def test_node_cron_under_pm2(bare_rig, tmp_path):
         def start(env):
             return bare_rig.spawn(sdk.node_tools() / ".bin/pm2-runtime", "ecosystem.config.cjs", PM2_HOME=f"{homes}/{env['REPLICA']}", **offline, **env)
 
-        recipes.survives_faults(bare_rig, start, stop=signal.SIGTERM)  # PM2 passes it on as SIGINT
+        recipes.survives_faults(bare_rig, clock, start, stop=signal.SIGTERM)  # PM2 passes it on as SIGINT
 
 
-def test_spring_scheduled(bare_rig, tmp_path):
+def test_spring_scheduled(bare_rig, clock, tmp_path):
     recipes.write_files("java", tmp_path, "Jobs.java")
-    replace_text(tmp_path / "Jobs.java", {"60_000": "200", ".build()": ".term(java.time.Duration.ofSeconds(3)).build()"})
+    replace_text(tmp_path / "Jobs.java", {"60_000": "100"})
     (tmp_path / "Main.java").write_text(MAIN_JAVA)
     (tmp_path / "Report.java").write_text(REPORT_JAVA)
     class_path = ":".join([".", f"{sdk.project('java')}/client.jar", *(f"/usr/share/java/{jar}.jar" for jar in JARS)])
     sdk.execute(*sdk.JAVAC, "-cp", class_path, "Jobs.java", "Main.java", "Report.java", cwd=tmp_path)
-    recipes.survives_faults(bare_rig, lambda env: bare_rig.spawn(*sdk.JAVA, "-cp", class_path, "Main", **env))
+    recipes.survives_faults(bare_rig, clock, lambda env: bare_rig.spawn(*sdk.JAVA, "-cp", class_path, "Main", **env))

@@ -10,12 +10,21 @@ from harness.agent import free_port, wait_for
 
 pytestmark = pytest.mark.thorough
 
+# The job keeps its connection. uWSGI shuts OpenSSL down before it runs Python's exit handlers, so connecting then crashes the worker.
 JOBS = """
-import contextlib, os, psycopg2
+import functools, os, psycopg2
+
+@functools.cache
+def connect():
+    return psycopg2.connect(os.environ["DATABASE"])
 
 def report(token=0):
-    with contextlib.closing(psycopg2.connect(os.environ["DATABASE"])) as connection, connection, connection.cursor() as cursor:
-        cursor.execute("INSERT INTO ticks (pid, token) VALUES (%s, %s)", (os.getpid(), token))
+    try:
+        with connect() as connection, connection.cursor() as cursor:
+            cursor.execute("INSERT INTO ticks (pid, token) VALUES (%s, %s)", (os.getpid(), token))
+    except psycopg2.Error:
+        connect.cache_clear()
+        raise
 
 async def report_async(token):
     report(token)
@@ -24,16 +33,16 @@ async def report_async(token):
 TASKS = """
 import celery, jobs
 app = celery.Celery(broker="memory://")
-app.conf.update(task_always_eager=True, beat_schedule={"report": {"task": "report", "schedule": 0.2}})
+app.conf.update(task_always_eager=True, beat_schedule={"report": {"task": "report", "schedule": 0.1}})
 app.task(name="report")(jobs.report)
 """
 
 
 def prepare(rig, server):
-    """Writes the recipes with a short term and interval, and returns the page's command for this server."""
+    """Writes the recipes with a short interval, and returns the page's command for this server."""
     recipes.write_files("python", rig.directory, "wsgi.py", "beat.py", "asgi.py")
     for file in rig.directory.glob("*.py"):
-        file.write_text(re.sub(r"\b60\b", "0.2", file.read_text()).replace('Election("scheduler")', 'Election("scheduler", term=3)'))
+        file.write_text(re.sub(r"\b60\b", "0.1", file.read_text()))
     (rig.directory / "jobs.py").write_text(JOBS)
     (rig.directory / "tasks.py").write_text(TASKS)
     page = (sdk.ROOT / "docs/clients/python.md").read_text().partition("\n## Recipes\n")[2]
@@ -47,9 +56,9 @@ def spawn(rig, command, **variables):
 
 
 @pytest.mark.parametrize("server", ["gunicorn", "uwsgi", "beat", "uvicorn"])
-def test_a_recipe_survives_faults(bare_rig, server):
+def test_a_recipe_survives_faults(bare_rig, clock, server):
     command = prepare(bare_rig, server)
-    recipes.survives_faults(bare_rig, lambda env: spawn(bare_rig, command, **env))
+    recipes.survives_faults(bare_rig, clock, lambda env: spawn(bare_rig, command, **env))
     assert not any("may not run in uWSGI" in replica.output for replica in bare_rig.programs)
 
 
