@@ -12,7 +12,7 @@ from harness import sdk
 from harness.program import Program, wait_for
 from scenario import HERE, after_a_suspend, java_program
 
-RESOLUTION_MS = 15  # /proc/uptime counts hundredths of a second
+RESOLUTION_MS = 25  # /proc/uptime counts hundredths of a second, and Java extrapolates from it
 
 
 def boot_ms():

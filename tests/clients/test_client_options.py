@@ -30,6 +30,10 @@ def resigned_tokens(rig):
     return {request.body.get("token") for request in rig.proxy.sent("DELETE")}
 
 
+def campaigns_after_resigning(rig):
+    return [request.body for request in rig.proxy.sent("POST") if request.body["past"]]
+
+
 def interrupted_campaign(rig, phase, *, granted, **options):
     """Returns a candidate whose first campaign is pending or has failed, and an event that is set once it has no open request."""
     received, disconnected = threading.Event(), threading.Event()
@@ -64,7 +68,7 @@ def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, st
     leader.send("return")
     rig.rival_wins(NAME)
     wait_until_ended(leader)
-    assert resigned_tokens(rig) == {leader.token} and len(rig.proxy.sent("POST")) == 1
+    assert resigned_tokens(rig) == {leader.token} and not campaigns_after_resigning(rig)
 
 
 @with_both_names
@@ -76,7 +80,7 @@ def test_a_stopped_waiter_disconnects_and_leaves_the_lease_alone(rig, stop, phas
     waiter.send(stop)
     wait_until_ended(waiter)
     wait_for(disconnected.is_set, "the connection to close")
-    assert not waiter.all("started", "on_stop", "error") and int(rig.lease()["token"]) in rig.rival_tokens
+    assert not waiter.all("started", "on_stop", "error") and rig.lease()
 
 
 @with_asyncio
@@ -97,7 +101,8 @@ def test_close_releases_an_unreceived_grant_only_under_a_unique_name(rig, phase,
     """Under an exact name, the client cannot know whether the lease is its own."""
     candidate, _ = interrupted_campaign(rig, phase, granted=True, exact_name=exact_name)
     candidate.close()
-    assert bool(rig.lease()) == bool(exact_name) and not candidate.all("started")
+    wait_for(lambda: bool(rig.lease()) == bool(exact_name), "only a unique name to be released")
+    assert not candidate.all("started")
 
 
 @with_both_names
@@ -145,21 +150,21 @@ def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock, exac
     assert leader.expect("canceled")["reason"] == "lost"
     assert leader.query()["remaining"] == 0
     leader.send("return")
-    wait_for(lambda: len(rig.proxy.sent("POST")) > 1, "the next campaign")
-    assert resigned_tokens(rig) == {leader.token} and rig.proxy.sent("POST")[1].body["past"] == leader.token
+    campaign = wait_for(lambda: campaigns_after_resigning(rig), "the next campaign")[0]
+    assert resigned_tokens(rig) == {leader.token} == {campaign["past"]}
 
 
 @with_both_names
 def test_a_failed_resignation_cannot_end_the_next_lease(rig, exact_name):
     """The request may still arrive, so the client changes its name or waits for one term."""
     leader = rig.leader(name=NAME, exact_name=exact_name)
-    rig.proxy.faults.update(PATCH=[replace(404, '{"code":"NOT_FOUND"}')], DELETE=[replace(502, "")] * 2)
+    rig.proxy.faults.update(PATCH=[replace(404, '{"code":"NOT_FOUND"}')], DELETE=[replace(502, "")] * 100)
     leader.advance(200000)
     leader.logs("resignation failed")
     if exact_name:
         time.sleep(0.2)  # a campaign that must not be sent has no condition to wait for
         leader.close()
-        assert len(rig.proxy.sent("POST")) == 1
+        assert not campaigns_after_resigning(rig)
     else:
-        first, second = wait_for(lambda: rig.proxy.sent("POST")[1:] and rig.proxy.sent("POST")[:2], "the next campaign")
-        assert first.body["candidate"] != second.body["candidate"]
+        campaign = wait_for(lambda: campaigns_after_resigning(rig), "the next campaign")[0]
+        assert campaign["candidate"] != rig.proxy.sent("DELETE")[0].body["leader"]

@@ -44,8 +44,12 @@ PYTHON = {
     """,
     "KeyboardInterrupt ends a waiter and a leader, and releases only their own lease": """
         import signal
-        def interrupt(*_):
+        def interrupt():
             os.kill(os.getpid(), signal.SIGINT)
+        def interrupt_the_long_poll():
+            while sys._current_frames()[threading.main_thread().ident].f_code.co_name != "select":
+                time.sleep(0.01)
+            interrupt()
         def is_interrupted(candidate, work):
             try:
                 candidate.run(work)
@@ -53,7 +57,7 @@ PYTHON = {
                 return True
         signal.signal(signal.SIGINT, signal.default_int_handler)
         logger = logging.Logger("waiter")
-        logger.addFilter(lambda record: "waiting" in record.getMessage() and threading.Timer(0.02, interrupt).start())
+        logger.addFilter(lambda record: "waiting" in record.getMessage() and threading.Thread(target=interrupt_the_long_poll).start())
         for exact_name in (False, True):
             options = {"term": 600, "name": "worker-1", "exact_name": exact_name}
             def lead(lease):
