@@ -36,10 +36,12 @@ lint_typescript() {
 
 lint_go() {
     check . silent gofmt -d clients/go examples tests/clients
-    # The test programs belong to no module, so they are checked inside a copy of the library's.
-    cp -r clients/go "$work"
-    test_files '*.go' | xargs cp --parents -t "$work/go"
-    check "$work/go" golangci-lint run --allow-parallel-runners
+    check clients/go golangci-lint run --allow-parallel-runners
+    # The test programs belong to no module. Named as files, they find the library through go.work.
+    local directory
+    for directory in $(test_files '*.go' | xargs dirname | sort -u); do
+        check . golangci-lint run --allow-parallel-runners --config clients/go/.golangci.yml "$directory"/*.go
+    done
 }
 
 lint_java() {
