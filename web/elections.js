@@ -1,5 +1,6 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
 import { clock, seconds } from './dom.js';
+import { parseName, regroup } from './shards.js';
 
 const KEPT = 100; // changes of an election
 const HOUR = 3600e3;
@@ -12,6 +13,8 @@ const BLOCKS = { hold_off: 'Hold-off', lock_delay: 'Lock delay', standby: 'Stand
 export class Elections {
   all = new Map();
   jobs = new Map(); // rows of ListJobs, by key
+  groups = new Map(); // shard groups, by key
+  parts = []; // elections named like a shard or slot
   kinds = new Set();
   ahead = 0; // the agent's clock less ours
   generation = 0;
@@ -29,6 +32,8 @@ export class Elections {
       found = { key, kind, name, leader: '', token: '', since: 0, ends: 0, term: 0, changes: [], seen: 0, taken: 0 };
       this.all.set(key, found);
       this.kinds.add(kind);
+      found.part = parseName(name);
+      if (found.part) this.parts.push(found);
     }
     return found;
   }
@@ -125,7 +130,13 @@ export class Elections {
   }
 
   active() {
-    return [...this.all.values()].filter((election) => !this.idle(election));
+    regroup(this);
+    return [...this.all.values()].filter((election) => !this.idle(election) && !election.unlisted);
+  }
+
+  // A group replaces its shards, at the position of the first one.
+  rows(elections = this.active()) {
+    return [...new Set(elections.map((election) => election.group || election))];
   }
 
   // How often the leader has changed within the last hour.
@@ -137,8 +148,8 @@ export class Elections {
   // Times without a leader that were seen to end, in ms, shortest first.
   vacancies() {
     const found = [];
-    for (const { key, changes } of this.all.values()) {
-      if (this.jobs.has(key)) continue;
+    for (const { key, changes, unlisted } of this.all.values()) {
+      if (this.jobs.has(key) || unlisted) continue;
       for (let i = 1; i < changes.length; i++) {
         if (BEGINS.has(changes[i].action) && ENDS.has(changes[i - 1].action)) found.push(changes[i].time - changes[i - 1].time);
       }
@@ -180,6 +191,6 @@ export class Elections {
       vacant: (a, b) => !!a.leader - !!b.leader || byName(a, b),
       leader: (a, b) => (a.leader === b.leader ? byName(a, b) : a.leader < b.leader ? -1 : 1),
     };
-    return found.sort(orders[order] || byName);
+    return this.rows(found.sort(orders[order] || byName));
   }
 }

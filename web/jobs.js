@@ -75,12 +75,12 @@ export class Jobs {
   draw() {
     const { jobs } = this.elections;
     const now = this.elections.now();
-    const search = by('job-search').value.trim().toLowerCase();
+    const search = /** @type {HTMLInputElement} */ (by('job-search')).value.trim().toLowerCase();
     const found = [...jobs].filter(([key]) => key.toLowerCase().includes(search))
       .sort(([a, x], [b, y]) => ORDER.indexOf(x.state) - ORDER.indexOf(y.state) || (a < b ? -1 : 1));
     const body = by('job-rows');
     // Rows are reused, so that a link keeps the keyboard focus.
-    const rows = new Map([...body.children].map((row) => [row.key, row]));
+    const rows = new Map([...body.children].map((/** @type {HTMLTableRowElement & {key: string}} */ row) => [row.key, row]));
     const shown = found.slice(0, this.shown);
     shown.forEach(([key, job], i) => {
       const row = rows.get(key) || Object.assign(h('tr', {}, h('th', { scope: 'row' }, ...link(job.kind, job.election))), { key });

@@ -1,6 +1,7 @@
 // The table of elections. Only rows that can be seen are read from the agent and kept moving.
 import { electionPath, election as readElection, json, reachable } from './api.js';
 import { by, dot, h, link, reignBar, say, seconds, span } from './dom.js';
+import { GroupRow } from './shards.js';
 
 const PAGE = 100;
 const MINUTE = 60e3;
@@ -28,7 +29,11 @@ export class List {
 
   row(election) {
     let row = this.rows.get(election.key);
-    if (!row) {
+    if (!row && election.shards) {
+      const view = new GroupRow(election);
+      row = Object.assign(view.row, { election, view });
+      this.rows.set(election.key, row);
+    } else if (!row) {
       const cell = (label) => h('td', { 'data-label': label });
       row = h('tr', {}, h('th', { scope: 'row' }, ...link(election.kind, election.name)),
         cell('Leader'), cell('Expires in'), cell('Leader for'), cell('History'));
@@ -54,13 +59,14 @@ export class List {
       row.remove();
     }
     now.forEach((row, i) => {
-      this.name(row);
+      if (row.view) row.view.draw();
+      else this.name(row);
       if (body.children[i] === row) return;
       const isNew = !row.parentNode;
       body.insertBefore(row, body.children[i] || null);
-      if (isNew) this.sight.observe(row);
+      if (isNew && !row.view) this.sight.observe(row);
     });
-    const total = this.elections.active().length;
+    const total = this.elections.rows().length;
     say(by('count'), found.length === total ? `${total}` : `${found.length} of ${total}`);
     by('more').hidden = found.length <= this.shown;
     by('empty').hidden = found.length > 0;

@@ -71,6 +71,7 @@ embedded_web = custom_target(
     '../../web/main.js',
     '../../web/one.js',
     '../../web/page.css',
+    '../../web/shards.js',
   ),
   output: 'embedded_web.c',
   command: [embed, 'web', '@INPUT@', '@OUTPUT@'],

@@ -1,0 +1,106 @@
+"""Shard groups in `electctl elect shards` and on the status page."""
+import pytest
+
+from harness.browser import Page, chromium  # noqa: F401
+from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
+from harness.shards import TERM_MS, Member, settle
+
+
+def campaign(agent, election, candidate):
+    assert agent.json("POST", f"/election/default/{election}", {"candidate": candidate, "term": 10 * TERM_MS})[1]["elected"]
+
+
+def test_electctl_lists_owners_and_vacant_shards(agent):
+    electctl = Electctl(agent)
+    assert electctl.run("elect", "shards", "orders") == (NO, "", 'electctl: group "orders" of kind default has no members and no shard leaders\n')
+    assert electctl.json("elect", "shards", "orders")[1]["code"] == "NOT_FOUND"
+
+    ann, idle = Member(agent, "ann", shards=12), Member(agent, "idle\u202e", shards=12)
+    ann.assign()
+    idle.assign()
+    ann.take([0, 1, 2, 4, 10, 11])
+    for shard in (5, 7):
+        campaign(agent, f"orders.{shard}-of-12", "visitor")
+    assert electctl.run("elect", "shards", "orders") == (NO, (
+        "MEMBER            SLOT             COUNT  SHARDS\n"
+        "ann               orders.member-0  6      0-2,4,10-11\n"
+        "idle\\xe2\\x80\\xae  orders.member-1  0      -\n"
+        "visitor           -                2      5,7\n"
+        "(vacant)          -                4      3,6,8-9\n"), "")
+
+    idle.take([3, 6, 8, 9])
+    assert electctl.json("elect", "shards", "orders") == (YES, {
+        "kind": "default", "group": "orders", "shards": 12, "vacant": [],
+        "members": [{"name": "ann", "slot": "orders.member-0", "shards": [0, 1, 2, 4, 10, 11]},
+                    {"name": idle.name, "slot": "orders.member-1", "shards": [3, 6, 8, 9]},
+                    {"name": "visitor", "slot": "", "shards": [5, 7]}]})
+
+    settle([Member(agent, "bob", shards=1, kind="batch", group="é & ü")])
+    assert electctl.run("elect", "shards", "é & ü", "--kind", "batch")[0] == YES
+    assert electctl.run("elect", "shards", "a/b") == (WRONG_USE, "", 'electctl: group: must not contain "/", got "a/b"\n')
+    agent.stop()
+    assert electctl.run("elect", "shards", "orders")[0] == UNREACHABLE
+
+
+@pytest.mark.thorough
+def test_electctl_pages_through_other_elections(agents):
+    agent = agents(EMBEDDED_PATH=":memory:").start()
+    for i in range(610):
+        campaign(agent, f"orders.0a{i}", "other")
+    settle([Member(agent, "ann", shards=2, term=10 * TERM_MS)])
+    assert Electctl(agent).json("elect", "shards", "orders")[1]["members"] == [{"name": "ann", "slot": "orders.member-0", "shards": [0, 1]}]
+
+
+@pytest.mark.thorough
+def test_the_status_page_shows_a_group_as_one_row_with_a_grid(agent, chromium):  # noqa: F811
+    markup = "<img src=x onerror=document.title='x'>"
+    ann, bob, evil = (Member(agent, name, shards=12, term=10 * TERM_MS) for name in ("ann", "bob", markup))
+    settle([ann, bob, evil])
+    campaign(agent, "backup.1-of-3", "cleo")  # no group has these names
+    campaign(agent, "team.member-0", "dan")
+    page = Page(chromium, agent.url + "/")
+
+    def rows():
+        return chromium.execute_script("return [...document.querySelectorAll('#rows tr')].map((row) => row.cells[0].innerText)")
+
+    def grid():
+        return chromium.execute_script(
+            "return [...document.querySelectorAll('.shards a')].map((cell) => [cell.title, getComputedStyle(cell).backgroundColor])")
+
+    def grid_is_visible():
+        return chromium.execute_script("return document.querySelector('.shards').checkVisibility()")
+
+    def shows(summary, without_leader):
+        page.until(lambda: page.text(".group summary") == summary and f"Without leader\n{without_leader}\n" in page.text("#figures"), summary)
+        assert rows() == ["backup.1-of-3", "orders", "team.member-0"] and page.text("#count") == "3"
+
+    shows("12 shards, 3 members", 0)
+    assert not grid_is_visible()
+    page.all(".group summary")[0].click()
+    assert grid_is_visible()
+    owners = [member.name for member in (ann, bob, evil) for _ in range(4)]
+    assert [title for title, _ in grid()] == [f"Shard {shard}: {name}" for shard, name in enumerate(owners)]
+    colors = [color for _, color in grid()]
+    assert len(set(colors)) == len(set(zip(owners, colors))) == 3
+    assert page.text(".members").split("\n") == ["ann 4", "bob 4", f"{markup} 4"] and not page.all("main img")
+
+    bob.resign_slot()
+    bob.release([4])
+    shows("12 shards, 2 members, 1 without owner", 1)
+    assert page.text(".members").split("\n") == ["ann 4", f"{markup} 4", "Not a member 3", "No owner 1"]
+    assert [cell.text for cell in page.all(".shards .none")] == ["4"]
+
+    page.all(".shards a")[5].click()
+    page.until(lambda: "orders.5-of-12" in page.text("#one") and "bob.x1" in page.text("#one"), "the shard's election")
+    chromium.execute_script("document.getElementById('one').close()")
+
+    # Vacant slots, and the shards of the old count, are not elections without a leader.
+    bob.release(bob.held)
+    ann.leave()
+    evil.leave()
+    settle([Member(agent, "new", shards=1, term=10 * TERM_MS)])
+    shows("1 shard, 1 member", 0)
+
+    page.all("#search")[0].send_keys("new")
+    page.until(lambda: rows() == ["orders"], "the search by owner")
+    assert page.words() == []
