@@ -22,7 +22,7 @@ sys.path[:0] = [str(HERE.parent / "integration"), str(HERE)]
 from harness import history  # noqa: E402
 from harness.agent import BUILD, SANITIZER, SLOW, wait_for  # noqa: E402
 from harness.stalls import Stalls, Watcher  # noqa: E402
-from nodes import NodeFaults, Nodes, all_led, rage  # noqa: E402
+from nodes import NodeFaults, Nodes, all_led, rage, wait_for_samples  # noqa: E402
 from run import Outcome, quorum_holdoff, repeat  # noqa: E402
 from weather import NODES, Plan, Weather, now  # noqa: E402
 
@@ -146,7 +146,7 @@ class Crowd:
 
 class CrowdFaults(NodeFaults):
     def find(self, fault):
-        number = self.stage.leader() if fault.where == "leader" else fault.where
+        number = self.stage.leader() if fault.where == "leader" else fault.where % len(self.stage.members)
         return (None, None) if ("member", number) in self.down else (number, self.stage.members[number])
 
     def stop_member(self, fault):
@@ -219,8 +219,8 @@ class CrowdOutcome(Outcome):
                 f"longest vacancy {self.longest_vacancy_s:.1f} s")
 
 
-def run_round(seed, seconds, break_it=None, **settings):
-    """One round: a fresh set-up, its faults or what `break_it(stage)` does, its judgement."""
+def run_round(seed, seconds, break_it=None, appended=0, **settings):
+    """One round: a fresh set-up, its faults or what `break_it(stage)` does, its judgement. It lasts until `appended` tokens are in the file."""
     outcome = CrowdOutcome(seed)
     memory = pathlib.Path("/dev/shm")  # a slow disk is no fault of this plan
     with tempfile.TemporaryDirectory(prefix="crowd-", dir=memory if memory.is_dir() else None) as directory:
@@ -237,6 +237,7 @@ def run_round(seed, seconds, break_it=None, **settings):
             wait_for(all_led(stage.history_file, 1, healed), "the election to be led again", LED_AGAIN_S)
             outcome.ended = now()
             outcome.led_again_s = outcome.ended - healed
+            wait_for_samples(lambda: stage.file.stat().st_size >= appended * RECORD_BYTES)
             stage.check_alive()
             stage.finish()
         except (AssertionError, subprocess.TimeoutExpired) as error:

@@ -59,7 +59,8 @@ class Hang:
 class Candidate:
     def __init__(self, election, number, link, port):
         self.election, self.number, self.link = election, number, link
-        self.command = [BUILD / "electctl", "run", election.name, "--restart", f"--term={TERM_MS}ms", f"--kill-after={TERM_MS // 6}ms",
+        term_ms = election.stage.term_ms
+        self.command = [BUILD / "electctl", "run", election.name, "--restart", f"--term={term_ms}ms", f"--kill-after={term_ms // 6}ms",
                         f"--redis=redis://127.0.0.1:{port}", "--", "sh", "-c", COMMAND]
         self.lives = 0
         self.process = None
@@ -83,7 +84,6 @@ class Election(threading.Thread):
     def __init__(self, stage, number):
         super().__init__(daemon=True)
         self.stage, self.name = stage, f"e{number}"
-        self.chance = random.Random(stage.seed * 100 + number)
         self.directory = stage.directory / self.name
         self.directory.mkdir()
         self.candidates = [Candidate(self, i, number * CANDIDATES + i, stage.links.ports[number * CANDIDATES + i][0]) for i in range(CANDIDATES)]
@@ -145,7 +145,7 @@ class Election(threading.Thread):
         seen = len(self.starts())
         name = self.starts()[-1].split()[1]
         leader = self.candidates[int(name[1:].split(".")[0])]
-        fault = self.chance.choice(self.FAULTS)
+        fault = self.stage.next_fault()
         began = now()
         try:
             mend = fault(self, leader)
@@ -179,9 +179,10 @@ class Election(threading.Thread):
 
 
 class Stage:
-    def __init__(self, directory, failovers, seed, elections=ELECTIONS):
-        self.directory, self.seed, self.left = pathlib.Path(directory), seed, failovers
+    def __init__(self, directory, failovers, seed, elections=ELECTIONS, term_ms=TERM_MS):
+        self.directory, self.seed, self.left, self.term_ms = pathlib.Path(directory), seed, failovers, term_ms
         self.lock = threading.Lock()
+        self.chance, self.faults = random.Random(seed), []
         self.server = Server(self.directory / "redis").start()
         self.links = Links([self.server.port], elections * CANDIDATES)
         self.elections = [Election(self, number) for number in range(elections)]
@@ -195,6 +196,12 @@ class Stage:
         with self.lock:
             self.left -= 1
             return self.left >= 0
+
+    def next_fault(self):
+        """Each kind once, in a new order each time, so that a short run has all of them."""
+        with self.lock:
+            self.faults = self.faults or self.chance.sample(Election.FAULTS, len(Election.FAULTS))
+            return self.faults.pop()
 
     def cut(self, link, on):
         with self.lock:
@@ -221,14 +228,14 @@ class Stage:
             said = (election.directory / "log").read_text(errors="replace")
             wrong += [f"{election.name}: {said[-4000:]}"] if SANITIZER.search(said) else []
             for began, ended in election.waits:
-                wrong += history.liveness({election.name: []}, began, ended, TERM_MS / 1000, stalled=self.stalls.between)
+                wrong += history.liveness({election.name: []}, began, ended, self.term_ms / 1000, stalled=self.stalls.between)
         waits = sorted(ended - began for election in self.elections for began, ended in election.waits)
         return sum((e.failovers for e in self.elections), collections.Counter()), waits, wrong
 
 
-def play(failovers, seed, elections=ELECTIONS):
+def play(failovers, seed, elections=ELECTIONS, term_ms=TERM_MS):
     with tempfile.TemporaryDirectory(prefix="failovers-") as directory:
-        return Stage(directory, failovers, seed, elections).play()
+        return Stage(directory, failovers, seed, elections, term_ms).play()
 
 
 def main():

@@ -6,7 +6,7 @@ import shutil
 import time
 
 from harness import history
-from harness.agent import SLOW
+from harness.agent import SLOW, wait_for
 from harness.redis import Client, RedisError, Server
 from weather import NODES, now
 
@@ -142,6 +142,11 @@ def rage(stage, plan, faults, log):
         if end:
             number += 1
             heapq.heappush(events, (now() - began + thing.length, number, "end", end))
+
+
+def wait_for_samples(enough):
+    """A busy machine completes fewer operations in the planned time, so the clients continue until there are enough to check."""
+    wait_for(lambda: enough() or time.sleep(0.5), "enough operations to check", 30)
 
 
 def all_led(history_file, elections, since):

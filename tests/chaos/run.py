@@ -25,7 +25,7 @@ import week  # noqa: E402
 from harness import history  # noqa: E402
 from harness.agent import SANITIZER, Agent, wait_for  # noqa: E402
 from harness.stalls import Watcher  # noqa: E402
-from nodes import SETTLE_S, NodeFaults, Nodes, all_led, rage  # noqa: E402
+from nodes import SETTLE_S, NodeFaults, Nodes, all_led, rage, wait_for_samples  # noqa: E402
 from weather import AGENTS, Plan, Weather, now  # noqa: E402
 
 ROUND_S = 60
@@ -265,9 +265,16 @@ class AgentPlan(Plan):
 
 def read_notes(history_file, weather):
     """What the clients wrote down; the time for which they stood still is known to the weather from then on."""
-    notes = [json.loads(line) for line in history_file.read_text().splitlines()]
+    notes = [json.loads(line) for line in history_file.read_text().split("\n")[:-1]]  # the last line may be incomplete
     weather.stalls = [tuple(n["stall"]) for n in notes if "stall" in n]
     return notes
+
+
+def outcome_so_far(history_file, weather):
+    outcome = Outcome(0)
+    outcome.weather = weather
+    outcome.take(read_notes(history_file, weather), float("inf"))
+    return outcome
 
 
 def quorum_holdoff(timeout, term):
@@ -275,8 +282,9 @@ def quorum_holdoff(timeout, term):
     return timeout + term
 
 
-def perform(seed, act, bound=TIMEOUT_S, term=MAX_TERM_S, settings=SETTINGS, client_options=("--timeout", str(TIMEOUT_S), "--sessions", str(SESSIONS))):
-    """A fresh set-up, what happens on it, and its judgement."""
+def perform(seed, act, bound=TIMEOUT_S, term=MAX_TERM_S, settings=SETTINGS, client_options=("--timeout", str(TIMEOUT_S), "--sessions", str(SESSIONS)),
+            enough=None):
+    """A fresh set-up, what happens on it, and its judgement. After the faults, the clients continue until `enough(outcome)` is true."""
     outcome = Outcome(seed)
     memory = pathlib.Path("/dev/shm")  # a slow disk is no fault of this plan
     with tempfile.TemporaryDirectory(prefix="chaos-", dir=memory if memory.is_dir() else None) as directory:
@@ -290,6 +298,8 @@ def perform(seed, act, bound=TIMEOUT_S, term=MAX_TERM_S, settings=SETTINGS, clie
             wait_for(all_led(stage.history_file, ELECTIONS, healed), "every election to be led again", LED_AGAIN_S)
             outcome.ended = now()
             outcome.led_again_s = outcome.ended - healed
+            if enough:
+                wait_for_samples(lambda: enough(outcome_so_far(stage.history_file, stage.weather)))
             stage.check_alive()
             stage.finish_clients()
         except (AssertionError, subprocess.TimeoutExpired) as error:
@@ -304,19 +314,23 @@ def perform(seed, act, bound=TIMEOUT_S, term=MAX_TERM_S, settings=SETTINGS, clie
     return outcome
 
 
-def run_round(seed, seconds, break_it=False, plan=Plan):
+def run_round(seed, seconds, break_it=False, plan=Plan, enough=None):
     """Faults that overlap as they like."""
     def act(stage, log):
         if break_it:
-            stage.nodes.sabotage([f"ela/e{i}" for i in range(ELECTIONS)], seconds)
+            def noticed():
+                stage.nodes.sabotage([f"ela/e{i}" for i in range(ELECTIONS)], seconds)
+                return any("two leaders" in words for words in outcome_so_far(stage.history_file, stage.weather).found)
+            wait_for(noticed, "two leaders", 30)
         else:
             rage(stage, plan(seed, seconds), Faults(stage), log)
-    return perform(seed, act)
+    return perform(seed, act, enough=enough)
 
 
-def run_week(seed, seconds, least=0):
+def run_week(seed, seconds, least=0, enough=None):
     """One server after the other."""
-    outcome = perform(seed, lambda stage, log: week.go_through(stage, seconds, log, least), week.TIMEOUT_S, week.MAX_TERM_S, week.SETTINGS, week.CLIENTS)
+    outcome = perform(seed, lambda stage, log: week.go_through(stage, seconds, log, least), week.TIMEOUT_S, week.MAX_TERM_S, week.SETTINGS, week.CLIENTS,
+                      enough)
     outcome.found += week.lost(outcome.operations, outcome.weather)
     return outcome
 

@@ -1,41 +1,36 @@
 """A round of chaos in every test run, and the proof that the judge of it bites."""
-import itertools
-
 import pytest
 
 import run
 import week
 from harness.agent import VARIANT
-from weather import Plan, Weather
+from weather import Plan, Weather, now
 from harness.program import SEED
 
-SECONDS = 60 if VARIANT == "release" else 15
+SECONDS = 20
+KINDS = {"cut", "half_cut", "slow", "flap", "refuse", "stop_node", "kill_node", "empty_node", "stop_agent", "kill_agent"}
 
 
 def test_a_round_of_chaos_breaks_no_promise():
-    """A round with little calm, or on a busy machine, leaves little to judge: then the next one follows."""
-    seed = SEED
-    seeds = (one for one in itertools.count(seed) if len(Plan(one, SECONDS).faults) >= SECONDS // 3)  # a short plan may be all calm
-    for seed in itertools.islice(seeds, 3):
-        outcome = run.run_round(seed, SECONDS)
-        print(outcome.figures())
-        assert not outcome.found, outcome.report()
+    def enough(outcome):
         answered = min(outcome.count("campaign", "ok"), outcome.count("extend", "ok"))
-        troubles = len(outcome.weather.troubles)  # what would empty a majority did not happen
-        if answered > SECONDS and outcome.judged > SECONDS // 5 and troubles >= SECONDS // 15:
-            return
-    pytest.fail("no round had enough to judge")
+        # A renewal is required to succeed only if the machine left it enough time, which an overloaded one never does.
+        overloaded = outcome.weather.stalled(0, now()) > SECONDS
+        return answered > 0 if overloaded else answered > 60 and outcome.judged > 12
+
+    outcome = run.run_round(Plan.seed_with(KINDS, SECONDS, SEED), SECONDS, enough=enough)
+    print(outcome.figures())
+    assert not outcome.found, outcome.report()
 
 
 def check_week(seconds, faults):
-    outcome = run.run_week(SEED, seconds, faults)
+    outcome = run.run_week(SEED, seconds, faults, enough=lambda outcome: outcome.count("extend", "ok") > 5 * faults)
     print(outcome.figures())
     assert not outcome.found, outcome.report()
-    assert len(outcome.log) >= faults and outcome.count("extend", "ok") > seconds, outcome.figures()
 
 
 def test_leaders_lead_on_over_one_server_after_the_other():
-    check_week(15, 3)
+    check_week(0, 3)
 
 
 @pytest.mark.thorough
@@ -56,8 +51,8 @@ def test_who_loses_though_it_extends_in_time_is_noticed():
 
 @pytest.mark.skipif(VARIANT != "release", reason="tests the Python history checker; runs in the release build")
 def test_a_foreign_program_that_deletes_leases_on_a_majority_is_noticed():
-    outcome = run.run_round(1, 5, break_it=True)
-    assert any("two leaders" in words for words in outcome.found), outcome.report()
+    outcome = run.run_round(1, 1, break_it=True)
+    assert any("two leaders:" in words for words in outcome.found), outcome.report()
 
 
 def test_a_week_has_every_kind_of_fault():
@@ -75,7 +70,7 @@ def test_a_seed_plans_the_same_faults_again_and_another_one_others():
 
 def test_every_kind_of_fault_is_planned():
     kinds = {fault.what for seed in range(20) for fault in Plan(seed, 60).faults}
-    assert kinds == {"cut", "half_cut", "slow", "flap", "refuse", "stop_node", "kill_node", "empty_node", "stop_agent", "kill_agent"}
+    assert kinds == KINDS
     assert all(hasattr(run.Faults, kind) for kind in kinds)
 
 

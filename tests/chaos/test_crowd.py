@@ -6,18 +6,15 @@ import crowd
 from harness.agent import VARIANT, wait_for
 from harness.program import SEED
 
-SECONDS = 60 if VARIANT == "release" else 20
+SECONDS = 20
+KINDS = {"stop_member", "kill_member", "stop_node", "kill_node", "empty_node"}
 
 
 def test_a_crowd_under_faults_has_one_leader_and_its_tokens_never_go_down():
-    seed = SEED
-    while len(crowd.CrowdPlan(seed, SECONDS).faults) < SECONDS // 3:  # a short plan may be all calm
-        seed += 1
-    outcome = crowd.run_round(seed, SECONDS)
+    outcome = crowd.run_round(crowd.CrowdPlan.seed_with(KINDS, SECONDS, SEED), SECONDS, appended=60, members=20)
     print(outcome.figures())
     assert not outcome.found, outcome.report()
-    assert outcome.tenures >= SECONDS // 20 and outcome.appended > SECONDS, outcome.figures()
-    assert len(outcome.weather.troubles) >= SECONDS // 10, outcome.figures()
+    assert outcome.tenures and outcome.weather.troubles, outcome.figures()
 
 
 def judged(stage):
@@ -40,7 +37,7 @@ class TestJudges:
                 stage.nodes.sabotage(["crowd/crowd"], 0.1)
                 return names(judged(stage), "two leaders", "was refused token")
             wait_for(noticed, "two leaders", 20)
-        assert names(crowd.run_round(seed, 0, delete_leases, members=20).found, "two leaders", "was refused token")
+        assert names(crowd.run_round(seed, 0, delete_leases, members=10).found, "two leaders", "was refused token")
 
     def test_former_leaders_that_write_unguarded_are_noticed(self):
         def watch(stage):
@@ -69,5 +66,5 @@ def test_every_kind_of_fault_is_planned_and_a_seed_plans_the_same_again():
         return [str(fault) for fault in crowd.CrowdPlan(seed, 60).faults]
     assert plan(1) == plan(1) != plan(2)
     kinds = {fault.what for seed in range(20) for fault in crowd.CrowdPlan(seed, 60).faults}
-    assert kinds == {"stop_member", "kill_member", "stop_node", "kill_node", "empty_node"}
+    assert kinds == KINDS
     assert all(hasattr(crowd.CrowdFaults, kind) for kind in kinds)

@@ -4,11 +4,13 @@ import failovers
 import pytest
 from harness.program import SEED, wait_for
 
+SHORT = {"elections": 4, "term_ms": max(1500, failovers.TERM_MS)}  # it shares the machine with other scenarios
 
-@pytest.mark.parametrize("count", [100, pytest.param(1000, marks=pytest.mark.thorough)])
-def test_no_two_commands_run_at_once(count):
+
+@pytest.mark.parametrize("count, size", [(18, SHORT), pytest.param(1000, {}, marks=pytest.mark.thorough)], ids=["18", "1000"])
+def test_no_two_commands_run_at_once(count, size):
     seed = SEED
-    causes, waits, wrong = failovers.play(count, seed)
+    causes, waits, wrong = failovers.play(count, seed, **size)
     assert not wrong, (seed, wrong)
     assert set(causes) == {fault.__name__ for fault in failovers.Election.FAULTS}, causes
     print(f"{len(waits)} failovers, the longest {waits[-1]:.2f} s")

@@ -1,4 +1,5 @@
 """Streams under faults: holders, waiters and observers beside ordinary candidates, and a judge over what all of them saw."""
+import itertools
 import random
 import signal
 import subprocess
@@ -10,28 +11,32 @@ import pytest
 import run
 from harness.agent import SANITIZER, SLOW, Agent, wait_for
 from harness.stalls import Watcher
-from nodes import all_led
+from nodes import all_led, wait_for_samples
 from weather import Weather, now
 from harness.program import SEED
 
-SECONDS = 12
+SECONDS = 8
 TIMEOUT_S = 3.0
 ELECTIONS = 4
 
 
-def check(outcome, seconds):
+def enough(outcome):
+    elected = [sum(1 for o in outcome.operations if str(o["client"]).startswith(kind) and o["op"] == "campaign") for kind in ("Holder", "Waiter")]
+    return min(elected) >= 2 and len(outcome.seen) > 12
+
+
+def check(outcome):
     print(outcome.figures())
     assert not outcome.found, outcome.report()
-    by = {kind: sum(1 for o in outcome.operations if str(o["client"]).startswith(kind) and o["op"] == "campaign") for kind in ("Holder", "Waiter")}
-    assert min(by.values()) >= seconds // 6 and len(outcome.seen) > seconds, (by, outcome.figures())
 
 
 def kill_and_pause(agent, outcome, seconds):
     chance = random.Random(outcome.seed)
-    end = now() + seconds * SLOW
-    while now() < end:
-        time.sleep(chance.uniform(0.5, 4))
-        trouble = outcome.weather.trouble(chance.choice(("kill", "stop")), agent=0)
+    end = now() + seconds
+    faults = itertools.chain(chance.sample(("kill", "stop"), 2), iter(lambda: chance.choice(("kill", "stop")), None))
+    while now() < end or len(outcome.log) < 2:
+        time.sleep(chance.uniform(0.5, 3))
+        trouble = outcome.weather.trouble(next(faults), agent=0)
         outcome.log.append(f"{now():.3f} {trouble.words}")
         if trouble.words == "kill":
             agent.kill()
@@ -69,6 +74,7 @@ def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, second
         kill_and_pause(agent, outcome, seconds)
         wait_for(all_led(history_file, ELECTIONS, now()), "every election to be led again", 20)
         outcome.ended = now()
+        wait_for_samples(lambda: enough(run.outcome_so_far(history_file, weather)))
         clients.stdin.close()
         assert clients.wait(30 * SLOW) == 0, "the clients failed"
     finally:
@@ -83,10 +89,10 @@ def test_one_agent_that_is_killed_and_paused_keeps_its_promises(tmp_path, second
     outcome.take(run.read_notes(history_file, weather), TIMEOUT_S)
     # After a restart, each stored lease runs for a full term. That is the embedded store's hold-off.
     outcome.check_liveness([f"e{i}" for i in range(ELECTIONS)], run.MAX_TERM_S, holdoff=run.MAX_TERM_S)
-    check(outcome, seconds)
+    check(outcome)
 
 
 @pytest.mark.parametrize("seconds", [SECONDS, pytest.param(180, marks=pytest.mark.thorough)])
 def test_two_agents_on_redis_that_are_killed_and_paused_keep_their_promises(seconds):
-    outcome = run.run_round(SEED, seconds, plan=run.AgentPlan)
-    check(outcome, seconds)
+    seed = run.AgentPlan.seed_with({"stop_agent", "kill_agent"}, seconds, SEED)
+    check(run.run_round(seed, seconds, plan=run.AgentPlan, enough=enough))

@@ -10,6 +10,7 @@ from harness.program import VARIANT, wait_for
 pytestmark = pytest.mark.skipif(VARIANT != "release", reason="sanitizers are too slow for these lease terms; runs in the release build")
 
 
+@pytest.mark.xdist_group("store failover")  # the longest test, so it must start first
 def test_leaders_return_after_a_promotion_and_outlast_the_old_primary():
     assert store_failovers.run("promotion", "return", failovers=1, term=15, routes=["hosts"]) == (1, [])
 

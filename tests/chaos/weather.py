@@ -39,6 +39,16 @@ class Plan:
             at += length + self.chance.uniform(0.2, 1.5)
         self.faults.sort(key=lambda fault: fault.at)
 
+    @classmethod
+    def seed_with(cls, kinds, seconds, first):
+        """The first seed from `first` on whose plan has all these kinds of fault. A short plan often lacks some."""
+        def is_complete(faults):
+            # A node is neither emptied nor killed while another one recovers, so these two need some distance.
+            kills, losses = ([fault.at for fault in faults if fault.what == what] for what in ("kill_node", "empty_node"))
+            return {fault.what for fault in faults} >= set(kinds) and ("empty_node" not in kinds or losses[0] < kills[0] and losses[-1] + 6 < kills[-1])
+
+        return next(seed for seed in itertools.count(first) if is_complete(cls(seed, seconds).faults))
+
     def add(self, begin, end, what, where, **more):
         at = self.chance.uniform(begin, end)
         self.faults.append(Fault(at, what, where, self.chance.uniform(0.1, max(0.2, min(3.0, end - at))), **more))
