@@ -162,6 +162,7 @@ install_data(
   'include/election.h',
   'src/core/DESIGN.md',
   'src/core/quorum/DESIGN.md',
+  'src/core/shards/DESIGN.md',
   'src/store/embedded/DESIGN.md',
   'src/store/record/DESIGN.md',
   'src/store/redis/DESIGN.md',

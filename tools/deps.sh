@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for the named sets: build, test (`make test`), deb (`make deb`), clients (`make clients`),
 # optional (what `make test` uses if it is present), chaos (`make failovers`), cluster (`make test-cluster`),
-# all (everything else).
+# bench (`make bench`), all (everything else).
 # "a|b" is a if the release has it, otherwise b. Without apt, only checks the build requirements.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -28,6 +28,7 @@ all+=("${clients[@]}" checkstyle junit5 python3-pip python3-flask gunicorn pytho
     libspring-context-java libspring-expression-java)
 
 optional=(default-jdk-headless prometheus)
+bench=(zookeeper python3-kazoo)
 chaos=(patroni python3-etcd etcd-server)
 cluster=(containerd runc containernetworking-plugins etcd-server iptables iproute2 openssl procps tzdata python3-pytest python3-yaml)
 
@@ -41,10 +42,11 @@ for set in "$@"; do
     all) wanted+=("${all[@]}" "${deb[@]}") ;;
     clients) wanted+=("${clients[@]}") ;;
     optional) wanted+=("${optional[@]}") ;;
+    bench) wanted+=("${bench[@]}") ;;
     chaos) wanted+=("${chaos[@]}") ;;
     cluster) wanted+=("${cluster[@]}") ;;
     deb) wanted+=("${deb[@]}") ;;
-    *) echo "deps.sh: unknown set '$set' (build, test, optional, all, deb, clients, chaos, cluster)" >&2; exit 2 ;;
+    *) echo "deps.sh: unknown set '$set' (build, test, optional, all, deb, clients, bench, chaos, cluster)" >&2; exit 2 ;;
     esac
 done
 
