@@ -112,12 +112,12 @@ def test_a_slow_head_is_told_408_after_two_seconds(agent, clock):
 
 def test_a_head_that_drips_does_not_live_longer(agent, clock):
     def drip():
-        with contextlib.suppress(ConnectionError):
+        if not is_readable(s):
             s.sendall(b"X")
 
-    with connect(agent, b"X") as s:
+    with connect(agent, b"GET /livez HTTP/1.1\r\nHost: ") as s:
         clock.advance(4, each=drip)
-        assert is_readable(s)
+        assert is_readable(s) and b" 408 " in s.recv(1000)
 
 
 def test_random_bytes_harm_nobody(bystander):

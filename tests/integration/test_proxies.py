@@ -14,7 +14,7 @@ from harness import h2, js, proto
 from harness.agent import SLOW, free_port, wait_for
 from harness.calls import Client
 from harness.events import Events
-from harness.holders import Holder, Shell
+from harness.holders import Holder
 from harness.proxy import Proxy
 from harness.streams import Link
 
@@ -130,35 +130,17 @@ def test_events_come_at_once_and_who_leaves_is_forgotten(proxy, agent):
 
 
 def test_who_closes_a_held_stream_is_replaced_at_once(proxy):
-    first, second = Shell(proxy, "a", 60000), None
-    try:
-        wait_for(first.leads, "the first to lead")
-        second = Shell(proxy, "b", 60000)
-        wait_for(lambda: second.actions() == ["standing"], "the second to stand")
+    def hold(candidate):
+        """Without a body, because a proxy on a busy machine can miss the delay of the next test."""
+        return Events(proxy, f"/election/default/job/hold?candidate={candidate}&term=60000", "-X", "POST")
+
+    with hold("a").wait("elected a") as first, hold("b").wait("standing a") as second:
         first.process.send_signal(signal.SIGINT)
-        wait_for(second.leads, "the second to lead")
-    finally:
-        first.close()
-        if second is not None:
-            second.close()
-
-
-@pytest.mark.thorough
-@pytest.mark.timed
-@pytest.mark.parametrize("proxy", SLOW_TO_START, indirect=True)
-def test_held_streams_outlive_their_first_event(proxy, agent):
-    """Proxies written in Go cut off answers over HTTP/1.1 that begin too soon: one of twenty. The agent gives them 10 ms."""
-    with Client(proxy, "http1.1") as client, Client(agent, "http1.1") as direct:
-        crowd = [client.start("Hold", kind="crowd", election=str(number), candidate="a", term=60000) for number in range(60)]
-        for number, call in enumerate(crowd):
-            call.wait("elected")
-            assert direct.call("Handover", kind="crowd", election=str(number), leader="b", term=60000).code == "OK"
-        for call in crowd:
-            call.wait("lost")
+        second.wait("standing a", "elected b")
 
 
 def test_a_held_stream_does_not_start_immediately(agents):
-    """The same delay, checked without a proxy that has to keep up."""
+    """Proxies written in Go cut off a response over HTTP/1.1 that starts while they still read the request's body."""
     with Client(agents(EMBEDDED_PATH=":memory:").start(), "http1.1") as client:
         for number in range(5):
             began = time.monotonic()
