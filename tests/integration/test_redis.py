@@ -1,5 +1,4 @@
 """The agent on real Redis servers: every mode, and every way in which servers go wrong."""
-import re
 import socket
 import threading
 import time
@@ -181,9 +180,10 @@ def test_names_pages_and_histories(agents, servers):
 # --- news of others ---
 
 def changes(agent):
-    page = agent.http("GET", "/metrics")[2]
-    counts = dict(re.findall(r'^election_agent_leader_changes_total{kind="default",reason="(\w+)"} (\d+)$', page, re.M))
-    return {word: int(counts.get(word, 0)) for word in ("elected", "resigned", "handed_over", "expired")}
+    lines = [line for line in agent.http("GET", "/metrics")[2].splitlines()
+             if line.startswith("election_agent_leader_changes_total{") and 'kind="default"' in line]
+    words = ("elected", "resigned", "handed_over", "expired")
+    return {word: sum(int(line.split()[-1]) for line in lines if f'reason="{word}"' in line) for word in words}
 
 
 @pytest.mark.parametrize("mode", ["single", "sharding", "cluster"])
