@@ -171,9 +171,7 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
         total += run_pass(f"{name}, timed",
                           python("timed", *selection["timed_files"], "-m", "timed", "-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION))
     if chaos:
-        total += run_pass(f"{name}, chaos",
-                          python("chaos", "tests/chaos", "--ignore=tests/chaos/test_crowd.py", part="all" if part == "all" else "quick"),
-                          python("crowd", "tests/chaos/test_crowd.py", part="all"))
+        total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", "-n", "3", *DISTRIBUTION, part="all" if part == "all" else "quick"))
     return total
 
 
