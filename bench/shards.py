@@ -159,7 +159,8 @@ def measure_hold(directory: pathlib.Path, options: argparse.Namespace) -> None:
             time.sleep(1)
             print(f"{worker.variant:8} {held:5} {lost:12} {threads:8} {threads / MAX_SHARDS:10.2f} {load:7.1f} {memory:9.0f} "
                   f"{worker.call('threads')['threads']:20}", flush=True)
-            print(*worker.log[:10], sep="\n", end="\n" if worker.log else "", file=sys.stderr)
+            for line in [line for line in worker.log if line.startswith(("WARNING", "ERROR", "SEVERE"))][:10]:
+                print(line, file=sys.stderr)
 
 
 def main() -> None:
