@@ -127,10 +127,15 @@ static void meddle(struct sim *sim, unsigned client)
         question.op = OP_HANDOVER;
         question.candidate = (unsigned)rng_below(&sim->rng, sim->n_clients);
         question.from = sim_chance(sim, 50) ? (unsigned)rng_below(&sim->rng, sim->n_clients) : SIM_NOBODY;
+    } else if (sim_chance(sim, 4)) { /* an operator ends another candidate's lease */
+        question.op = OP_RESIGN;
+        question.candidate =
+            (client + 1 + (unsigned)rng_below(&sim->rng, sim->n_clients - 1)) % sim->n_clients;
+        question.token = sim_chance(sim, 50) ? sim->clients[question.candidate].token : 0;
     } else if (!self->plain) {
         question.token = self->token != 0 ? self->token : 1;
     }
-    if (question.op == OP_RESIGN) {
+    if (question.op == OP_RESIGN && question.candidate == client) {
         give_up(sim, self); /* an extension may be under way */
     }
     ask(sim, &question);

@@ -187,9 +187,10 @@ static void repeat(struct qsim *sim, const struct client *self)
     travel(sim, &question);
 }
 
+/* An operator hands over or ends a lease whose leader has not stopped. */
 static void override(struct qsim *sim, unsigned client)
 {
-    struct question question = make_question(sim, client, OP_HANDOVER);
+    struct question question = make_question(sim, client, sim->ids % 3 == 0 ? OP_RESIGN : OP_HANDOVER);
     struct facts *facts = &sim->facts[question.election];
     question.candidate = sim->clients[rng_below(&sim->rng, sim->n_clients)].name;
     facts->uncovered_until = sim->now + UNDER_WAY_US;

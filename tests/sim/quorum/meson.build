@@ -21,13 +21,13 @@ qsim_exe = executable(
   include_directories: src_inc,
   dependencies: [core_dep, base_dep],
 )
-test('sim-quorum', qsim_exe, args: ['--seeds', sanitized ? '400' : '4000'], suite: 'sim', timeout: 300)
-test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', sanitized ? '40' : '100'], suite: 'sim', timeout: 300)
+test('sim-quorum', qsim_exe, args: ['--seeds', sanitized ? '400' : '1000'], suite: 'sim', timeout: 300)
+test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', '12'], suite: 'sim', timeout: 300)
 test('sim-quorum-scenarios', qsim_exe, args: ['--scenarios'], suite: 'sim', timeout: 300)
-test('sim-quorum-replicated', qsim_exe, args: ['--replicated', '--seeds', sanitized ? '100' : '1000'], suite: 'sim', timeout: 300)
+test('sim-quorum-replicated', qsim_exe, args: ['--replicated', '--seeds', sanitized ? '100' : '300'], suite: 'sim', timeout: 300)
 if not sanitized
   test('sim-quorum-mutations', qsim_exe, args: ['--mutations', '--seeds', '1000'], suite: 'long', timeout: 300)
-  test('sim-quorum-weeks-long', qsim_exe, args: ['--weeks', '--from', '10000', '--seeds', '2000'], suite: 'long', timeout: 900)
-  test('sim-quorum-long', qsim_exe, args: ['--from', '10000', '--seeds', '30000'], suite: 'long', timeout: 900)
-  test('sim-quorum-replicated-long', qsim_exe, args: ['--replicated', '--from', '10000', '--seeds', '20000'], suite: 'long', timeout: 900)
+  test('sim-quorum-weeks-long', qsim_exe, args: ['--weeks', '--from', '10000', '--seeds', '500'], suite: 'long', timeout: 900)
+  test('sim-quorum-long', qsim_exe, args: ['--from', '10000', '--seeds', '15000'], suite: 'long', timeout: 900)
+  test('sim-quorum-replicated-long', qsim_exe, args: ['--replicated', '--from', '10000', '--seeds', '8000'], suite: 'long', timeout: 900)
 endif

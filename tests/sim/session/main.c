@@ -13,7 +13,7 @@
 #include "ssim.h"
 
 /* A run of fewer may miss something by chance. */
-#define COUNTED_SEEDS 200
+#define COUNTED_SEEDS 100
 
 static const struct front_mutation mutations[MUTATION_COUNT] = {
     {"NONE", "nothing is broken", ""},

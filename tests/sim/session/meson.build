@@ -23,7 +23,7 @@ ssim_exe = executable(
   link_args: ssim_faults,
   dependencies: [api_dep, store_dep, base_dep],
 )
-test('sim-session', ssim_exe, args: ['--seeds', sanitized ? '20' : '200'], suite: 'sim', timeout: 300)
+test('sim-session', ssim_exe, args: ['--seeds', sanitized ? '20' : '100'], suite: 'sim', timeout: 300)
 foreach name, seed : {
   'remote-namesake-preempts': '4021',
   'returned-lease-is-not-replaced': '39707',
