@@ -14,7 +14,6 @@ static struct {
     FILE *channel; /* the helper's standard input and output */
     PGconn *conn;
     char url[256];
-    char prefix[32];
     unsigned stores;
     struct postgres_options options;
 } database;
@@ -81,14 +80,15 @@ void test_database_advance_us(int64_t us)
 
 void test_database_settle(void)
 {
-    char sql[128];
-    (void)snprintf(sql, sizeof sql, "BEGIN; LOCK %s_records; COMMIT", database.prefix);
-    execute(sql);
+    execute("BEGIN; LOCK bench_records; COMMIT");
 }
 
 const struct postgres_options *test_database_options(void)
 {
-    (void)snprintf(database.prefix, sizeof database.prefix, "bench%u", ++database.stores);
-    database.options = (struct postgres_options){.url = database.url, .prefix = database.prefix};
+    /* Only the first store creates the tables, which costs more than most tests. */
+    if (database.stores++ > 0) {
+        execute("DELETE FROM bench_records");
+    }
+    database.options = (struct postgres_options){.url = database.url, .prefix = "bench"};
     return &database.options;
 }
