@@ -80,6 +80,17 @@ def test_a_cold_copy_starts_a_hold_off_of_at_least_store_holdoff(on_postgres, po
     assert status == 412 and int(re.search(r"hold-off.*retry in (\d+) ms", answer["message"])[1]) > 300000, answer
 
 
+# --- Redis ---
+
+def test_a_former_leader_cannot_write_a_checkpoint_before_its_successor_has_written_one(redis):
+    """The agent checks the lease first. The script's own check covers a lease that changes after that."""
+    script = pathlib.Path(__file__).parents[2] / "src/store/redis/schema/scripts/checkpoint.lua"
+    redis.call("MSET", "checkpoint", "5 1 stored", "tenure", "7 1 b")
+    with pytest.raises(Exception, match="a newer lease or checkpoint exists"):
+        redis.call("EVAL", "local call = redis.call\n" + script.read_text(), 2, "checkpoint", "tenure", "5 2 late", 5)
+    assert redis.call("GET", "checkpoint") == "5 1 stored"
+
+
 # --- electctl run ---
 
 @pytest.fixture
@@ -100,7 +111,7 @@ def test_a_supervisor_that_resumes_after_the_lease_kills_without_waiting_for_kil
     wait_for(lambda: all(stat_of(pid)[0] == "T" for pid in (running.pid, keeper)), "both to stop")
     clock.jump(7200)
     os.kill(keeper, signal.SIGCONT)
-    wait_for(lambda: not is_alive(command), "the command to be killed", 60)
+    wait_for(lambda: not is_alive(command), "the command to be killed")
 
 
 def test_the_timers_that_stop_a_command_include_a_suspend(agent):

@@ -127,6 +127,7 @@ static struct fake_exchange *exchange_make(struct fixture *fx, enum http_method 
     ex->header = fake->header;
     ex->server = fx->server;
     ex->guest = fx->guest;
+    ex->names = fx->names;
     ex->loop = fx->loop;
     ex->method = method;
     ex->version = 2;

@@ -47,6 +47,7 @@ struct fixture {
     struct api *api;
     struct api_lane *lane;
     struct fake_exchange *exchanges;
+    struct str names;         /* in the client certificate of the next exchanges */
     struct http_guest *guest; /* whose connection the next ones have; NULL: nobody counts it */
 };
 

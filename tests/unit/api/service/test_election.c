@@ -10,6 +10,8 @@
 
 #include "support.h"
 
+#include "auth/auth.h"
+
 #define CAMPAIGN "/grpc.election_agent.v1.Election/Campaign"
 #define EXTEND   "/grpc.election_agent.v1.Election/ExtendElectedTerm"
 #define RESIGN   "/grpc.election_agent.v1.Election/Resign"
@@ -226,6 +228,29 @@ static void an_extension_that_cannot_be_decided_is_retried_as_often_as_asked(voi
     request->why = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
     assert_answer(answer, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable: no quorum\"}");
+}
+
+static void set_rules(struct fixture *fx, struct str text)
+{
+    struct auth *auth;
+    assert_int_equal(auth_new(&auth, text, "rules", NULL), EA_OK);
+    api_set_auth(fx->api, auth, false);
+    fixture_advance_ms(fx, 1);
+}
+
+static void revocation_ends_a_renewal_that_waits_for_its_retry(void **state)
+{
+    struct fixture *fx = *state;
+    fx->names = STR("a");
+    set_rules(fx, STR("cert:a candidate *"));
+    struct fake_exchange *answer =
+        rest_call(fx, HTTP_PATCH, "/election/e",
+                  "{\"leader\":\"a\",\"term\":5000,\"retries\":2,\"retry_interval\":100}");
+    fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
+    set_rules(fx, STR("cert:b candidate *"));
+    assert_int_equal(answer->status, 401);
+    fixture_advance_ms(fx, 200);
+    assert_int_equal(fx->store.n, 0);
 }
 
 static void a_retry_that_succeeds_is_a_success(void **state)
@@ -596,6 +621,7 @@ int main(void)
         TEST(rest_and_grpc_ask_and_answer_the_same),
         TEST(an_extension_answers_with_token_and_validity),
         TEST(an_extension_that_cannot_be_decided_is_retried_as_often_as_asked),
+        TEST(revocation_ends_a_renewal_that_waits_for_its_retry),
         TEST(a_retry_that_succeeds_is_a_success),
         TEST(what_another_try_cannot_cure_is_not_retried),
         TEST(a_client_that_goes_away_ends_its_retries),
