@@ -72,11 +72,11 @@ class Careless(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.mark.parametrize("tokens, words", [(itertools.count(1), "two leaders: "), (itertools.count(10**9, -1), "fencing token decreased: ")])
-def test_agents_that_elect_two_are_found_out(tokens, words, clock):
+def test_agents_that_elect_two_are_found_out(tokens, words):
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (Careless,), {"tokens": tokens}))
     threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
     try:
-        code, out, _ = Electctl().run("simulate", *QUICK, "-d", "3s", advance=6, host=f"127.0.0.1:{server.server_port}")
+        code, out, _ = Electctl().run("simulate", *QUICK, "-d", "1s", host=f"127.0.0.1:{server.server_port}")
         assert code == NO and words in out and " violations" in out, out
     finally:
         server.shutdown()

@@ -9,7 +9,8 @@ sys.path[:0] = [str(HERE), str(HERE.parent / "integration")]
 
 from harness import certificates  # noqa: E402
 from harness.agent import free_port  # noqa: E402
-from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401
+from harness.clock import installed  # noqa: E402
+from harness.clock_fixtures import clock_first  # noqa: E402, F401
 from kubeapi import KubeApi  # noqa: E402
 
 
@@ -20,6 +21,23 @@ def outside_a_cluster(monkeypatch):
         if name.startswith("KUBERNETES_") or name.upper().endswith("_PROXY"):
             monkeypatch.delenv(name)
     monkeypatch.setenv("KUBECONFIG", "/nonexistent")
+
+
+@pytest.fixture
+def clock():
+    """The fake API server starts a thread for each connection, and a step of the clock must wait for those too."""
+    with installed() as movable:
+        settle = movable.settle
+
+        def settle_new_threads(*arguments):
+            known = None
+            while known != (threads := set(os.listdir("/proc/self/task"))):
+                known = threads
+                movable.find_threads()
+                settle(*arguments)
+
+        movable.settle = settle_new_threads
+        yield movable
 
 
 @pytest.fixture

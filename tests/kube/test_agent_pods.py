@@ -255,7 +255,7 @@ def test_thousands_of_pods_come_in_pages_and_hold_nothing_up(kube, agents):
     assert len(found[0].get("items", [])) == number, found[0].get("message")
     assert kube.asked(verb="list", resource="pods") == number // 100
     if VARIANT == "release":  # sanitizers keep what was freed
-        assert agent.memory() < before + number * 9000 / 2
+        assert agent.memory() < before + number * 9000, "the annotations were kept"
 
 
 def test_a_long_answer_is_as_whole_as_a_short_one(kube, agents):

@@ -184,13 +184,15 @@ def test_a_program_with_client_go_and_a_candidate_follow_each_other(cluster, pai
 
 
 # Hundreds of concurrent TLS requests can time out on a busy machine. These tests run on the fake API server only.
-BURSTS = ("a_thousand_elections_are_apart_and_listed_once", "a_thousand_tenures_that_end_at_once_are_told_one_by_one",
+BURSTS = ("hundreds_of_elections_are_apart_and_listed_once", "hundreds_of_tenures_that_end_at_once_are_told_one_by_one",
           "many_tenures_are_back_on_any_number_of_lanes")
 
 
 def test_the_store_conforms_on_a_real_api_server(cluster):
+    suite = BUILD / "tests/conformance/conformance"
+    assert all(name.encode() in suite.read_bytes() for name in BURSTS), "a test in BURSTS was renamed"
     cluster.create_namespaces(f"bench-{i}" for i in range(1, 201))  # one for each test
-    result = subprocess.run([BUILD / "tests/conformance/conformance", "kubernetes", *BURSTS], capture_output=True, text=True, timeout=500,
+    result = subprocess.run([suite, "kubernetes", *BURSTS], capture_output=True, text=True, timeout=500,
                             env={**os.environ, "EA_TEST_KUBECONFIG": str(cluster.kubeconfig(ADMIN, "conformance"))})
     assert result.returncode == 0, result.stderr
 
