@@ -9,6 +9,7 @@ import os
 import re
 import signal
 import time
+import urllib.parse
 
 from harness import sdk
 from harness.agent import free_port, wait_for
@@ -36,18 +37,24 @@ def descendants(pid):
 
 
 class Service:
-    def __init__(self, rig, database, start):
+    def __init__(self, rig, database, start, pki):
         self.rig, self.database, self.start = rig, database, start
         self.numbers = itertools.count()
         self.replicas = []
         self.connection = None
+        if pki:
+            self.port = urllib.parse.urlsplit(rig.secure_agent(pki)).port
+            rig.agent = rig.servers[-1]
+            self.origin, self.variables = "https://localhost", {"ELECTION_TLS_CA": pki / "ca.crt"}
+        else:
+            self.port, self.origin, self.variables = rig.agent.http_port, "http://127.0.0.1", {}
 
     def add_replica(self):
         """Returns a function that waits until the new replica has connected to the agent."""
-        relay = self.rig.relay(self.rig.agent.http_port)
+        relay = self.rig.relay(self.port)
         jdbc = f"jdbc:postgresql://127.0.0.1:{self.database.port}/app?user=app&password={PASSWORD}"
-        replica = self.start({"ELECTION_ENDPOINTS": relay.url, "DATABASE": self.database.url(), "JDBC": jdbc, "PORT": free_port(),
-                              "REPLICA": next(self.numbers)})
+        replica = self.start({"ELECTION_ENDPOINTS": f"{self.origin}:{relay.port}", "DATABASE": self.database.url(), "JDBC": jdbc,
+                              "PORT": free_port(), "REPLICA": next(self.numbers), **self.variables})
         self.replicas.append(replica)
         return lambda: wait_for(lambda: relay.accepted or not replica.running(), "the replica to campaign", STARTUP)
 
@@ -72,11 +79,14 @@ class Service:
         return wait_for(settled, "exactly one scheduler to run", STARTUP)
 
 
-def survives_faults(rig, clock, start, stop=signal.SIGTERM):
-    """`start(env)` returns a replica from rig.spawn(). `stop` is the signal or the function that shuts a replica down gracefully."""
+def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None):
+    """`start(env)` returns a replica from rig.spawn(). `stop` is the signal or the function that shuts a replica down gracefully.
+
+    With `pki`, the replicas reach the agent over HTTPS.
+    """
     with Postgres() as database:
         database.start().sql("CREATE TABLE ticks (id serial, pid int, token bigint)", user="app")
-        service = Service(rig, database, start)
+        service = Service(rig, database, start, pki)
         for campaigns in [service.add_replica() for _ in range(3)]:
             campaigns()
         service.only_scheduler()

@@ -10,7 +10,6 @@ from harness.agent import free_port, wait_for
 
 pytestmark = pytest.mark.thorough
 
-# The job keeps its connection. uWSGI shuts OpenSSL down before it runs Python's exit handlers, so connecting then crashes the worker.
 JOBS = """
 import functools, os, psycopg2
 
@@ -56,10 +55,12 @@ def spawn(rig, command, **variables):
 
 
 @pytest.mark.parametrize("server", ["gunicorn", "uwsgi", "beat", "uvicorn"])
-def test_a_recipe_survives_faults(bare_rig, clock, server):
+def test_a_recipe_survives_faults(bare_rig, clock, pki, server):
     command = prepare(bare_rig, server)
-    recipes.survives_faults(bare_rig, clock, lambda env: spawn(bare_rig, command, **env))
+    recipes.survives_faults(bare_rig, clock, lambda env: spawn(bare_rig, command, **env), pki=pki if server == "uwsgi" else None)
     assert not any("may not run in uWSGI" in replica.output for replica in bare_rig.programs)
+    # The master exits normally after a worker's crash, and the worker may have resigned on an open connection before it.
+    assert not any("Segmentation Fault" in replica.output for replica in bare_rig.programs), "a uWSGI worker crashed"
 
 
 @pytest.mark.parametrize("option", ["--enable-threads", "--lazy-apps"])
