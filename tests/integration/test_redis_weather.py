@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from harness.agent import wait_for
+from harness.agent import SLOW, wait_for
 from harness.fake_redis import FakeRedis, bulk, hello, info
 from harness.redis import RedisError
 from test_redis import all_count, campaign, extend, lead_everywhere, on, ready_at_last, resign, says, servers, walk_through  # noqa: F401
@@ -233,7 +233,7 @@ def test_what_is_no_reply_ends_the_connection_and_is_never_trusted(agents, serve
     clock.wait_for(lambda: any(f"127.0.0.1:{fake.port}" in line and "the quorum" in line and "not connected yet" not in line for line in list(agent.log))
              and fake.connections > 1, "the complaint and another try")
     assert campaign(agent, "job", "a")[1]["elected"]
-    assert agent.memory() < 200 * 1024 * 1024
+    assert agent.memory() < 200 * 1024 * 1024 or SLOW > 1  # a sanitizer keeps freed memory
     states = [agent.metric("election_agent_store_node_state", node=f"127.0.0.1:{fake.port}", state=state) for state in ("down", "up")]
     assert states == [1, 0]
 

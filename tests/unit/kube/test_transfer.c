@@ -169,19 +169,22 @@ static void a_cancelled_request_is_never_answered(void **state)
 {
     struct rig *rig = *state;
     struct cancelled c = {.done = false};
-    c.request = (struct kube_request){.method = KUBE_GET,
-                                      .what = "get things",
+    rig_order(rig, "{'what': 'fault', 'verb': 'create', 'hang': true}");
+    c.request = (struct kube_request){.method = KUBE_POST,
+                                      .what = "create things",
                                       .path = STR(LEASES),
-                                      .deadline = MONO_NEVER,
+                                      .body = STR(LEASE),
+                                      .deadline = rig_deadline(rig),
                                       .done = on_cancelled,
                                       .user = &c};
     kube_send(rig->kube, &c.request);
     kube_cancel(rig->kube, &c.request); /* before it was sent */
     kube_send(rig->kube, &c.request);
-    (void)loop_step(rig->loop);
-    (void)loop_step(rig->loop);
+    rig_until_true(rig, has_received_a_create, rig);
     kube_cancel(rig->kube, &c.request); /* while it runs */
     kube_cancel(rig->kube, &c.request); /* again: harmless */
+    /* Without the cancellation, it would now time out. */
+    rig->skipped_us += 2 * rig->deadline_ms * INT64_C(1000);
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
     assert_false(c.done);
 }
