@@ -3,7 +3,7 @@
 
     tools/test.py                    the release build without the thorough tests, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
-    tools/test.py --rest             --all without the first line's tests and the longest chaos rounds
+    tools/test.py --rest             --all without the first line's tests, the longest chaos rounds, and C tests that ASan repeats
     tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
@@ -159,8 +159,8 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     def python(what: str, *arguments: str, part: str = part) -> Callable[[], Counts]:
         return lambda: run_pytest(name, pattern, what, *arguments, part=part)
 
-    # The thorough C tests are further store configurations, which the sanitizers should see too.
-    suites = {"thorough"} if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
+    # The thorough C tests are further store configurations. --rest runs them only in the sanitizer builds.
+    suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
     jobs = min(JOBS_MAX, CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE))
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
                      python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed", "-n", str(jobs), *DISTRIBUTION))
