@@ -2,7 +2,7 @@
 #
 #   make run        Build the agent and run it with the embedded store (gRPC 50051, HTTP 8080)
 #   make build      Build optimized programs in build/
-#   make test       Run the quick tests (about two minutes once built)
+#   make test       Run the quick tests (a few minutes)
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
 #   make lint       Check formatting, module dependencies and generated files; run static analysis
