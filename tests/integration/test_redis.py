@@ -179,9 +179,9 @@ def test_names_pages_and_histories(agents, servers):
 
 # --- news of others ---
 
-def changes(agent):
+def changes(agent, kind="default"):
     lines = [line for line in agent.http("GET", "/metrics")[2].splitlines()
-             if line.startswith("election_agent_leader_changes_total{") and 'kind="default"' in line]
+             if line.startswith("election_agent_leader_changes_total{") and f'kind="{kind}"' in line]
     words = ("elected", "resigned", "handed_over", "expired")
     return {word: sum(int(line.split()[-1]) for line in lines if f'reason="{word}"' in line) for word in words}
 
@@ -199,28 +199,36 @@ def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, serve
     doer = agents("doer", **settings).start()
     observer = agents("observer", **settings, THREADS=2).start()
 
-    def heard():  # the agent listens some moments after it is ready
-        assert campaign(doer, "probe", "p")[1]["elected"] and resign(doer, "probe", "p")[0] == 200
-        return changes(observer)["resigned"] > 0
+    def subscribed():
+        """The probes have a kind of their own, because a cluster can forward their notices late."""
+        assert campaign(doer, "probe/job", "p")[1]["elected"] and resign(doer, "probe/job", "p")[0] == 200
+        return changes(observer, "probe")["resigned"] > 0
 
-    wait_for(heard, "the first news")
-    wait_for(lambda: changes(observer)["elected"] == changes(observer)["resigned"], "the last of the first news")
-    before = changes(observer)
+    def wait_for_changes(elected, handed_over, resigned, expired, wait=wait_for):
+        def reported():
+            seen = changes(observer)
+            if mode != "cluster":
+                return seen == {"elected": elected, "handed_over": handed_over, "resigned": resigned, "expired": expired}
+            # A read can overtake a late notice. The lease then ends as `expired`, and its successor starts as `elected`.
+            started, ended = seen["elected"] + seen["handed_over"], seen["handed_over"] + seen["resigned"] + seen["expired"]
+            return (started, ended) == (elected + handed_over, handed_over + resigned + expired)
+
+        wait(reported, f"{elected} grants, {handed_over} handovers, {resigned} resignations and {expired} expiries")
+
+    wait_for(subscribed, "the observer to subscribe")
+    clock.advance(2)  # past the reads that follow a subscription
     for i in range(5):
         _, won = campaign(doer, f"e{i}", "a", 30000)
         assert won["elected"]
+        wait_for_changes(i + 1, i, 0, 0)
         status, _ = doer.json("PUT", f"/election/e{i}", {"leader": "b", "term": 30000, "from": "a", "token": won["token"]})
         assert status == 200
+        wait_for_changes(i + 1, i + 1, 0, 0)
     assert resign(doer, "e0", "b")[0] == 200
     assert extend(doer, "e1", "b", 35000)[0] == 200
-
-    def news():
-        after = changes(observer)
-        return {word: after[word] - before[word] for word in after}
-
-    wait_for(lambda: news() == {"elected": 5, "handed_over": 5, "resigned": 1, "expired": 0}, "the changes")
+    wait_for_changes(5, 5, 1, 0)
     clock.advance(35)
-    clock.wait_for(lambda: news() == {"elected": 5, "handed_over": 5, "resigned": 1, "expired": 4}, "the expiries")
+    wait_for_changes(5, 5, 1, 4, clock.wait_for)
 
 
 # --- servers that go wrong ---
