@@ -56,7 +56,7 @@ def test_keeps_leading_through_responses_that_are_not_rejections(rig):
     assert not faults
     leader.logs("connection to agent restored")
     assert leader.query()["leader"] and not leader.all("canceled")
-    assert all(f"HTTP {status}" in leader.output for status in (404, 409, 502, 307, 412, 429, 400, 403, 200))
+    wait_for(lambda: all(f"HTTP {status}" in leader.output for status in (404, 409, 502, 307, 412, 429, 400, 403, 200)), "the log lines")
     assert {request.path for request in rig.proxy.requests} == {rig.PATH}
 
 

@@ -54,7 +54,8 @@ def test_a_name_with_a_dead_address(rig, fault):
 def test_a_bad_certificate_on_one_endpoint_or_address(rig, pki, false_pki):
     bad, good = rig.secure_agent(false_pki), rig.secure_agent(pki)
     leader = rig.leader(bad, good, ca_file=pki / "ca.crt")
-    assert "certif" in leader.output.lower() and ask(leader, "leader")["fencing_token"] == leader.token
+    wait_for(lambda: "certif" in leader.output.lower(), "the log line")
+    assert ask(leader, "leader")["fencing_token"] == leader.token
     leader.close()
     rig.relay(port_of(bad), host="127.0.0.2", port=port_of(good))
     rig.leader(f"https://agents.test:{port_of(good)}", ca_file=pki / "ca.crt", **NAME)

@@ -27,7 +27,7 @@ def test_supervise_logs_a_failure_resigns_backs_off_and_leads_again(rig, languag
         resignation, campaign = rig.proxy.sent("DELETE")[-1], rig.proxy.sent("POST")[-1]
         assert token > previous == resignation.body["token"] and campaign.at - resignation.at >= least_backoff - 0.01
     assert events(leader, "started", "stopped", "on_stop") == ["started", "stopped", "on_stop"] * 2 + ["started"]
-    assert re.search(r"work failed; resigning and campaigning again.*adapter\.", leader.output, re.I | re.S), "no stack trace"
+    wait_for(lambda: re.search(r"work failed; resigning and campaigning again.*adapter\.", leader.output, re.I | re.S), "the stack trace")
     status = ask(leader, "status")
     assert status["running"] and status["leading"] and "work failed" in status["last_error"]
 
@@ -59,7 +59,8 @@ def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election
     leader.query("jump_clock 0 250000")
     assert leader.expect("started")["token"] > leader.token
     assert events(leader, "canceled", "stopped", "on_stop") == ["canceled", "stopped", "on_stop"]
-    assert "on_stop failed" in leader.output and "cleanup failed" in ask(leader, "status")["last_error"]
+    wait_for(lambda: "on_stop failed" in leader.output, "the log line")
+    assert "cleanup failed" in ask(leader, "status")["last_error"]
 
 
 @pytest.mark.thorough
@@ -72,7 +73,7 @@ def test_supervise_retries_a_rejection_at_startup_and_reports_each_cause(rig):
     status = ask(candidate, "status")
     assert status["running"] and not status["leading"] and status["last_contact"] is None
     assert "401" in status["last_error"] and status["last_error_time"] >= began
-    assert candidate.output.count("request to agent failed") == 2
+    wait_for(lambda: candidate.output.count("request to agent failed") == 2, "one log line for each cause")
     candidate.query("jump_clock 61000 61000")
     candidate.logs("request to agent failed", times=3)
     rig.proxy.default = forward
@@ -97,7 +98,8 @@ def test_the_lease_is_checked_immediately_before_the_work(rig):
     rig.proxy.faults["POST"] = [forward, hang]
     candidate = rig.candidate(mode="supervise", slow_log=600000)
     wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
-    assert "acquired leadership" in candidate.output and not candidate.all("started", "on_stop")
+    wait_for(lambda: "acquired leadership" in candidate.output, "the log line")
+    assert not candidate.all("started", "on_stop")
 
 
 @with_asyncio
@@ -142,7 +144,7 @@ def test_a_leader_with_a_stuck_event_loop_loses_its_lease(rig, language):
     leader = rig.leader(term=SHORT_TERM, mode="supervise")
     leader.send("block 600000")
     rig.rival_wins()
-    assert language != "asyncio" or "event loop is blocked" in leader.output
+    wait_for(lambda: language != "asyncio" or "event loop is blocked" in leader.output, "the log line")
 
 
 @with_asyncio
