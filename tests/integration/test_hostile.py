@@ -99,7 +99,8 @@ def is_readable(s):
 def test_a_client_that_sends_only_empty_lines_is_closed_like_an_idle_one(agents, clock):
     with connect(agents(GRPC_MAX_CONNECTION_IDLE="1s").start(), b"\r\n" * 20000) as s:
         clock.wait_for(lambda: is_readable(s), "the agent to close the connection", 10)
-        assert reads_to_the_end(s) == b""
+        response = reads_to_the_end(s)  # the agent rejects the lines if enough of them arrive in one read
+        assert response == b"" or b"too many empty lines" in response
 
 
 def test_a_slow_head_is_told_408_after_two_seconds(agent, clock):
