@@ -90,7 +90,7 @@ subdir('src/store/record')
 subdir('src/store/postgres')
 subdir('src/store/redis')
 subdir('src/http')
-subdir('src/remote')
+subdir('src/agent_client')
 subdir('src/client')
 meson.override_dependency('election', election_dep)
 if meson.is_subproject()
@@ -161,7 +161,7 @@ install_data(
   'CONTRIBUTING.md',
   'include/election.h',
   'src/core/DESIGN.md',
-  'src/core/quorum/DESIGN.md',
+  'src/store/redis/quorum/DESIGN.md',
   'src/core/shards/DESIGN.md',
   'src/store/embedded/DESIGN.md',
   'src/store/record/DESIGN.md',
@@ -213,17 +213,17 @@ endif
 gen_docs = executable(
   'gen_docs',
   [
-    'tools/gen_docs.c',
-    'tools/gen_docs_file.c',
-    'tools/gen_docs_man.c',
-    'tools/gen_docs_wrap.c',
+    'tools/docgen/main.c',
+    'tools/docgen/file.c',
+    'tools/docgen/man.c',
+    'tools/docgen/wrap.c',
   ],
   dependencies: [api_dep, config_dep, metrics_dep, base_dep],
   include_directories: src_inc,
 )
 gen_docs_electctl = executable(
   'gen_docs_electctl',
-  ['tools/gen_docs_electctl.c', 'tools/gen_docs_file.c', 'tools/gen_docs_wrap.c'],
+  ['tools/docgen/electctl.c', 'tools/docgen/file.c', 'tools/docgen/wrap.c'],
   dependencies: [electctl_dep, config_dep, base_dep],
   include_directories: src_inc,
 )

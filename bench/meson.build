@@ -1,8 +1,8 @@
 # Programs that measure; built when asked for: ninja -C build bench/base_bench bench/embedded_bench
-executable('base_bench', 'base_bench.c', dependencies: base_dep, build_by_default: false)
+executable('base_bench', 'micro/base_bench.c', dependencies: base_dep, build_by_default: false)
 executable(
   'embedded_bench',
-  'embedded_bench.c',
+  'micro/embedded_bench.c',
   dependencies: [store_embedded_dep, core_dep, net_dep, base_dep],
   build_by_default: false,
 )

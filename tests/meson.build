@@ -11,7 +11,7 @@ subdir('unit/api')
 subdir('unit/scheduler')
 subdir('unit/elector')
 subdir('unit/electctl')
-subdir('unit/remote')
+subdir('unit/agent_client')
 subdir('unit/client')
 # For tests/integration.
 executable('agent-rig', 'integration/agent_rig.c', dependencies: agent_dep)

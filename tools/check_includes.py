@@ -23,17 +23,17 @@ MAY_USE: dict[str, list[str]] = {
     "store/record": ["store", "net", "core", "base"],
     "scheduler": ["store", "net", "core", "base"],
     "api": ["scheduler", "jobs", "auth", "store", "kube", "http", "net", "metrics", "core", "base"],
-    "remote": ["http", "net", "core", "base"],
-    "client": ["remote", "http", "store/postgres", "store/redis", "store", "net", "core", "base"],
-    "elector": ["remote", "kube", "http", "net", "config", "core", "base"],
-    "electctl": ["client", "jobs", "store/postgres", "store/redis", "store", "remote", "http", "net", "config", "core", "base"],
+    "agent_client": ["http", "net", "core", "base"],
+    "client": ["agent_client", "http", "store/postgres", "store/redis", "store", "net", "core", "base"],
+    "elector": ["agent_client", "kube", "http", "net", "config", "core", "base"],
+    "electctl": ["client", "jobs", "store/postgres", "store/redis", "store", "agent_client", "http", "net", "config", "core", "base"],
     "agent": ["api", "jobs", "auth", "store", "kube", "http", "net", "config", "metrics", "core", "base"],
 }
 
 # Subdirectories of a module, lowest layer first. A file in one may not include a file from a later one.
 LAYERS: dict[str, list[str]] = {
-    "api": ["codec", "call", "access", "transport", "observe", "service"],
-    "store/redis": ["conn", "schema"],
+    "api": ["codec", "call", "access", "transport", "observe", "service", "hold"],
+    "store/redis": ["quorum", "conn", "schema"],
     "electctl": ["run", "bench", "doctor"],
 }
 

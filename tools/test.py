@@ -54,7 +54,7 @@ BUILDS: dict[str, dict[str, Any]] = {
         "cc": "clang",
         "options": [*SANITIZED, "-Db_sanitize=thread"],
         # The other tests run a single thread.
-        "tests": re.compile(r"unit-(base-(flight|log)|client-|kube-resolve|metrics-|net-(connect|lookup|loop)|store-(embedded|store))|conformance-.*-3-lanes"),
+        "tests": re.compile(r"unit-(base-(flight|log)|client-|kube-client_resolve|metrics-|net-(connect|dns|loop)|store-(embedded_(?!table)|store))|conformance-.*-3-lanes"),
         # What the integration tests start.
         "programs": ["election_archive", "election-agent", "electctl", "elector", "agent-rig", "election_rig", "election_guest", "crowd_member", "server_clock",
                      "example-either", "example-fenced", "example-minimal", "example-priority", "example-service"],

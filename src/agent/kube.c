@@ -2,7 +2,7 @@
 #include "agent/parts.h"
 
 #include "base/log.h"
-#include "kube/pods.h"
+#include "kube/pods/pods.h"
 
 enum err agent_open_kube(struct agent *agent, struct error *error)
 {

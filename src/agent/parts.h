@@ -14,9 +14,9 @@
 #include "base/stamp.h"
 #include "http/server.h"
 #include "metrics/metrics.h"
-#include "net/identity.h"
 #include "net/listener.h"
 #include "net/loop.h"
+#include "net/tls/identity.h"
 #include "store/store.h"
 
 #define PASSED_SOCKETS_MAX   16

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "http/client.h"
+#include "http/client/client.h"
 
 #define TIMEOUT_MS  5000
 #define SHOWN_BYTES 400 /* of the response body */

@@ -5,7 +5,7 @@
 #include "api/access/authorize.h"
 #include "api/access/connection_limit.h"
 #include "api/access/quota.h"
-#include "api/call/lane.h"
+#include "api/call/worker.h"
 #include "api/codec/json_decode.h"
 #include "api/methods.h"
 #include "api/observe/observe.h"

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent_client/agent_client.h"
+#include "agent_client/response.h"
 #include "base/mem.h"
-#include "remote/answer.h"
-#include "remote/remote.h"
 
 #define INSPECT_MS 1000
 

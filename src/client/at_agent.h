@@ -1,9 +1,9 @@
-/* The elections of an agent as a store: what the engine asks goes there over HTTP (remote/remote.h). */
+/* The elections of an agent as a store: what the engine asks goes there over HTTP (agent_client/agent_client.h). */
 #ifndef EA_CLIENT_AT_AGENT_H
 #define EA_CLIENT_AT_AGENT_H
 
-#include "net/tls.h"
-#include "remote/encode.h"
+#include "agent_client/encode.h"
+#include "net/tls/tls.h"
 #include "store/driver.h"
 
 /* store_options.own; needed during open only. */

@@ -7,7 +7,7 @@
 #include "base/secret.h"
 #include "client/settings.h"
 #include "client/words.h"
-#include "http/client.h"
+#include "http/client/client.h"
 #include "store/redis/redis.h"
 #include "store/redis/schema/keys.h"
 

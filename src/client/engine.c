@@ -1,4 +1,4 @@
-/* Carries out what failover.c decides: the loop, the store, and the program's calls on the loop's thread. */
+/* Carries out what failover/failover.c decides: the loop, the store, and the program's calls on the loop's thread. */
 #include "client/engine_uv.h"
 #include "client/internal.h"
 #include "client/words.h"

@@ -1,7 +1,7 @@
 /*
  * Inside libelection: what its files share.
  *
- *   failover.c   decides (see failover.h)
+ *   failover/failover.c   decides (see failover/failover.h)
  *   config.c     checks a configuration and copies it
  *   drivers.c    selects and opens the store
  *   peers.c      handover messages between the processes on a store
@@ -38,7 +38,7 @@
 #include "base/mem.h"
 #include "base/pool.h"
 #include "client/at_agent.h"
-#include "client/failover.h"
+#include "client/failover/failover.h"
 #include "client/job.h"
 #include "client/settings.h"
 #include "client/term.h"

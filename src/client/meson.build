@@ -3,7 +3,7 @@
 # whole process's where they are shared.
 uv_archive = cc.find_library('uv_a', required: false).found() ? 'uv_a' : 'uv' # renamed in libuv 1.45
 own_deps = [cc.find_library(uv_archive, has_headers: ['uv.h'], static: true), cc.find_library('jansson', has_headers: ['jansson.h'], static: true)]
-client_parts = [remote_lib, http_client_lib, store_postgres_lib, store_record_lib, store_redis_lib, store_interface_lib, net_lib, core_lib, base_lib]
+client_parts = [agent_client_lib, http_client_lib, store_postgres_lib, store_record_lib, store_redis_lib, quorum_lib, store_interface_lib, net_lib, core_lib, base_lib]
 client_llhttp = []
 if is_variable('llhttp_lib')
   client_parts += [llhttp_lib]
@@ -18,16 +18,16 @@ client_version_h = configure_file(
 client_inc = [src_inc, include_directories('../../include')]
 client_lib = static_library(
   'client',
-  files('at_agent.c', 'callbacks.c', 'config.c', 'drivers.c', 'engine.c', 'engine_uv.c', 'failover.c', 'failover_requests.c', 'job.c', 'library.c', 'peers.c', 'show.c', 'term.c', 'words.c'),
+  files('at_agent.c', 'callbacks.c', 'config.c', 'drivers.c', 'engine.c', 'engine_uv.c', 'failover/failover.c', 'failover/requests.c', 'job.c', 'library.c', 'peers.c', 'show.c', 'term.c', 'words.c'),
   client_version_h,
   include_directories: client_inc,
-  dependencies: [remote_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],
+  dependencies: [agent_client_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],
 )
 # For electctl and unit tests. These use the shared libuv, so the allocator applies to the whole process.
 client_dep = declare_dependency(
   link_with: client_lib,
   include_directories: client_inc,
-  dependencies: [remote_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],
+  dependencies: [agent_client_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],
 )
 client_external = [ssl_dep, hiredis_dep, xxhash_dep, threads_dep, cc.find_library('dl'), cc.find_library('rt')]
 client_map = meson.current_source_dir() / 'election.map'

@@ -1,5 +1,5 @@
 /*
- * Handover and priority messages (core/plea.h) for a node that uses a store directly. Agents send the same messages for
+ * Handover and priority messages (core/peer_message.h) for a node that uses a store directly. Agents send the same messages for
  * their clients, so both kinds of candidates can preempt each other and take part in an operator's handover.
  */
 #include "client/internal.h"

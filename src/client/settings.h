@@ -3,7 +3,7 @@
 #define EA_CLIENT_SETTINGS_H
 
 #include "client/at_agent.h"
-#include "client/failover.h"
+#include "client/failover/failover.h"
 #include "core/names.h"
 #include "election.h"
 #include "store/postgres/options.h"

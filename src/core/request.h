@@ -1,6 +1,6 @@
 /*
  * A request to the elections, and its answer: the one struct that travels from a service through the store to
- * the rules (core/book.h) and back. The caller's memory from submission until its `done` is called, exactly
+ * the rules (store/embedded/table/lease_table.h) and back. The caller's memory from submission until its `done` is called, exactly
  * once. Slices in the answer belong to who decided and are valid only during `done`.
  */
 #ifndef EA_CORE_REQUEST_H
@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "core/event.h"
-#include "core/strategy.h"
+#include "core/options.h"
 
 enum election_op {
     OP_CAMPAIGN,

@@ -7,7 +7,7 @@
 #include "client/settings.h"
 #include "core/checkpoint_page.h"
 #include "core/lease.h"
-#include "core/plea.h"
+#include "core/peer_message.h"
 #include "electctl/output.h"
 #include "electctl/target.h"
 #include "jobs/record.h"

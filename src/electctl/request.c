@@ -2,9 +2,9 @@
 
 #include <string.h>
 
+#include "agent_client/agent_client.h"
+#include "agent_client/response.h"
 #include "base/mem.h"
-#include "remote/answer.h"
-#include "remote/remote.h"
 
 struct http_client_options request_options(struct loop *loop, const struct shared *shared, struct str servers,
                                            struct tls_options *tls)

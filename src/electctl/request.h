@@ -4,12 +4,12 @@
 
 #include <jansson.h>
 
+#include "agent_client/encode.h"
 #include "base/buf.h"
 #include "electctl/command.h"
-#include "http/client.h"
+#include "http/client/client.h"
 #include "net/loop.h"
-#include "net/tls.h"
-#include "remote/encode.h"
+#include "net/tls/tls.h"
 
 struct request_client {
     struct loop *loop;

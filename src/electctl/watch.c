@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent_client/agent_client.h"
 #include "base/mem.h"
 #include "electctl/elect.h"
 #include "electctl/output.h"
-#include "remote/remote.h"
 
 struct watch {
     const struct call *call;

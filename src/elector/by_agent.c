@@ -2,13 +2,13 @@
  * At an election agent: what the candidacy decides is asked here. Two connections at most: one that asks (and waits with a
  * campaign), and a stream that tells who leads. They go to the same agent; when it fails either, both go to the next.
  */
+#include "agent_client/agent_client.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "core/names.h"
 #include "elector/candidacy.h"
 #include "elector/contender.h"
-#include "net/tls.h"
-#include "remote/remote.h"
+#include "net/tls/tls.h"
 
 #define CALL_US   INT64_C(3000000) /* an agent answers or refuses in this time */
 #define RESIGN_US INT64_C(1000000)

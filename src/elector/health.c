@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "http/client.h"
+#include "http/client/client.h"
 
 #define LOOK_US       INT64_C(1000000)
 #define FAILURES_SICK 3

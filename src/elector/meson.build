@@ -11,7 +11,7 @@ elector_version_h = vcs_tag(
   output: 'version.h',
   replace_string: '@COMMIT@',
 )
-elector_deps = [remote_dep, kube_dep, http_dep, net_dep, config_dep, core_dep, base_dep]
+elector_deps = [agent_client_dep, kube_dep, http_dep, net_dep, config_dep, core_dep, base_dep]
 elector_lib = static_library(
   'elector',
   files(

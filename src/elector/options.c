@@ -11,7 +11,7 @@
 #include "config/near.h"
 #include "config/value.h"
 #include "elector/candidacy.h"
-#include "http/client.h"
+#include "http/client/client.h"
 
 #define VARIABLE_BYTES        64
 #define SHOWN_BYTES           80

@@ -2,7 +2,7 @@
  * What server.c and the two versions of HTTP agree on: a connection. Internal to http/.
  *
  * server.c owns the stream's handler, the list of connections, the sniffing of the version, the age and the
- * drain; h1.c and h2.c own what the bytes mean. A connection embeds `struct http_conn` first and is freed by
+ * drain; h1/h1.c and h2/h2.c own what the bytes mean. A connection embeds `struct http_conn` first and is freed by
  * its own `closed`.
  */
 #ifndef EA_HTTP_CONN_H

@@ -17,7 +17,7 @@
 #include "base/random.h"
 #include "base/slab.h"
 #include "http/conn.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 /* RFC 9113, 3.4: what a client of HTTP/2 with prior knowledge sends first. */
 static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

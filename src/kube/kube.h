@@ -2,8 +2,8 @@
  * A client of the Kubernetes API server: requests with deadlines, retries and bounded answers.
  *
  * It runs on one event loop and makes no threads: libcurl's multi interface works on the loop's sockets and timers,
- * host names are looked up by net/lookup.h. Everything is called on the loop's thread, callbacks too. On top of it:
- * kube/watch.h (lists in pages, watches), kube/lease.h (Lease objects), kube/pods.h (GetPods).
+ * host names are looked up by net/dns.h. Everything is called on the loop's thread, callbacks too. On top of it:
+ * kube/watch.h (lists in pages, watches), kube/lease.h (Lease objects), kube/pods/pods.h (GetPods).
  *
  * A kube_request is the caller's memory from kube_send() until its `done` is called, exactly once, or until
  * kube_cancel(); `done` is never called inside kube_send().

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 
 #define API  "coordination.k8s.io/v1"
 #define PATH "/apis/" API "/namespaces/"

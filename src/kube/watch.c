@@ -17,7 +17,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/sm.h"
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 
 #define STREAM_S       300 /* asked of the server; a fifth more or less */
 #define STREAM_GRACE_S 20  /* it should have ended by then */

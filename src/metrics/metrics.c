@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "metrics/elections.h"
 #include "metrics/jobs.h"
-#include "metrics/lane.h"
+#include "metrics/worker.h"
 
 const char *const metrics_action_names[METRICS_ACTION_COUNT] = {
 #define A(name, label) [METRICS_##name] = (label),

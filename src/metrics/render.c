@@ -11,8 +11,8 @@
 #include "metrics/elections.h"
 #include "metrics/family.h"
 #include "metrics/jobs.h"
-#include "metrics/lane.h"
 #include "metrics/process.h"
+#include "metrics/worker.h"
 
 struct page {
     struct metrics *metrics;

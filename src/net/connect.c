@@ -22,9 +22,9 @@
 #include "base/fd.h"
 #include "base/mem.h"
 #include "base/sm.h"
-#include "net/lookup.h"
-#include "net/plain.h"
-#include "net/tls_private.h"
+#include "net/dns.h"
+#include "net/socket.h"
+#include "net/tls/internal.h"
 
 #define HOST_BYTES 256 /* a DNS name has at most 253 */
 

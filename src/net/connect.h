@@ -1,4 +1,4 @@
-/* Outgoing connections: names are looked up (lookup.h) and their addresses tried one by one. Loop thread. */
+/* Outgoing connections: names are looked up (dns.h) and their addresses tried one by one. Loop thread. */
 #ifndef EA_NET_CONNECT_H
 #define EA_NET_CONNECT_H
 

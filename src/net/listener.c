@@ -19,10 +19,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "net/address.h"
-#include "net/identity.h"
 #include "net/loop_private.h"
-#include "net/plain.h"
-#include "net/tls.h"
+#include "net/socket.h"
+#include "net/tls/identity.h"
+#include "net/tls/tls.h"
 
 #define BACKLOG 4096 /* the kernel cuts it to net.core.somaxconn */
 

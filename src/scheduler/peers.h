@@ -1,5 +1,5 @@
 /*
- * Messages between agents that share a store (core/plea.h). Private to src/scheduler.
+ * Messages between agents that share a store (core/peer_message.h). Private to src/scheduler.
  *
  *     the candidate's agent             the leader's agent
  *     ── MOVE: it is waiting ─────────► drains the leader, or replies WHO with the leader's priority

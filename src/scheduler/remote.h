@@ -7,8 +7,8 @@
 
 #include <stdatomic.h>
 
-#include "core/line.h"
-#include "core/plea.h"
+#include "core/peer_message.h"
+#include "scheduler/wait_queue.h"
 
 struct remote {
     struct line_place place; /* ordered by priority */

@@ -12,8 +12,8 @@
 #define EA_SCHEDULER_WAITER_H
 
 #include "base/sm.h"
-#include "core/line.h"
 #include "scheduler/scheduler.h"
+#include "scheduler/wait_queue.h"
 
 enum waiter_state {
     WAITER_IDLE,

@@ -11,7 +11,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "core/alive.h"
+#include "core/heartbeats.h"
 #include "core/names.h"
 #include "store/driver.h"
 

@@ -5,9 +5,9 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "http/h1_reply.h"
-#include "http/sse_reader.h"
-#include "remote/answer.h"
+#include "agent_client/response.h"
+#include "http/client/response_parser.h"
+#include "http/client/sse_reader.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

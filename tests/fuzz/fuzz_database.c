@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/hlc.h"
-#include "store/embedded/memories.h"
+#include "store/embedded/journal.h"
 #include "store/embedded/record.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "electctl/command.h"
-#include "http/client.h"
+#include "http/client/client.h"
 
 #define ANSWERS_MAX 8
 #define WORDS_MAX   8
@@ -36,7 +36,7 @@ static const char *const lines[][WORDS_MAX] = {
     {"elect", "shards", "g"},
 };
 
-/* --- in the place of http/client.c: see meson.build --- */
+/* --- in the place of http/client/client.c: see meson.build --- */
 
 static struct str answers;
 static unsigned n_answers;

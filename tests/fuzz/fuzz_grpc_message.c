@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "http/grpc.h"
-#include "http/grpc_gzip.h"
-#include "http/grpc_message.h"
+#include "http/grpc/grpc.h"
+#include "http/grpc/gzip.h"
+#include "http/grpc/message.h"
 
 #define LIMIT ((size_t)4096)
 

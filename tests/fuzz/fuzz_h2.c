@@ -10,7 +10,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "http/server.h"
 #include "memstream.h"
 

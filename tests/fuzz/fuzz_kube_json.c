@@ -4,11 +4,11 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 #include "kube/items.h"
 #include "kube/lease.h"
-#include "kube/selector.h"
-#include "kube/workload.h"
+#include "kube/pods/selector.h"
+#include "kube/pods/workload.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

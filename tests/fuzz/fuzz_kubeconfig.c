@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "kube/access.h"
+#include "kube/auth/access.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

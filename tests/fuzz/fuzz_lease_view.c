@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../unit/store/lease_view.h"
+#include "../unit/store/kubernetes/lease_view.h"
 #include "base/mem.h"
 #include "kube/items.h"
 #include "kube/lease.h"

@@ -6,7 +6,7 @@ fuzz_targets = [
   ['h2', [http_dep, memstream_dep]],
   ['h1', [http_dep, memstream_dep]],
   ['path', [http_dep]],
-  ['agent_answer', [remote_dep]],
+  ['agent_answer', [agent_client_dep]],
   ['config', [config_dep]],
   ['cron', [electctl_dep]],
   ['electctl', [electctl_dep], ['http_client_open', 'http_client_close', 'http_client_avoid', 'http_cancel', 'http_send']],

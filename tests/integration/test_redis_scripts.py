@@ -1,6 +1,6 @@
 """Every branch of every script of the Redis store, on a real server, in both editions (before 7.0, from 7.0 on).
 
-The rules are those of src/core/quorum/command.h. Times are the server's own: nothing here waits.
+The rules are those of src/store/redis/quorum/command.h. Times are the server's own: nothing here waits.
 """
 import importlib.util
 import pathlib

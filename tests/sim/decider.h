@@ -1,5 +1,5 @@
 /*
- * The rules behind one face, so that a simulation runs with the book (core/book.c) or with the ledger
+ * The rules behind one face, so that a simulation runs with the book (store/embedded/table/lease_table.c) or with the ledger
  * (store/memory/ledger.c). Besides deciding, a decider says what a restart would need: the ledger by
  * comparing its tenures before and after, the book by its hooks (and then the two ways are compared).
  */
@@ -11,10 +11,10 @@
 #include <stdint.h>
 
 #include "base/clock.h"
-#include "core/book.h"
 #include "core/event.h"
 #include "core/names.h"
 #include "core/request.h"
+#include "store/embedded/table/lease_table.h"
 
 enum decider_rules { RULES_LEDGER, RULES_BOOK };
 

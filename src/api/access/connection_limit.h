@@ -6,7 +6,7 @@
 #ifndef EA_API_ACCESS_CONNECTION_LIMIT_H
 #define EA_API_ACCESS_CONNECTION_LIMIT_H
 
-#include "api/call/lane.h"
+#include "api/call/worker.h"
 
 /* See api_enter() and api_leave(). */
 bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest);

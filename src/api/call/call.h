@@ -10,8 +10,8 @@
 #include <protobuf-c/protobuf-c.h>
 #include <uv.h>
 
-#include "api/call/lane.h"
 #include "api/call/method.h"
+#include "api/call/worker.h"
 #include "base/error.h"
 
 struct call;

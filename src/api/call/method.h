@@ -6,7 +6,7 @@
 
 #include "auth/auth.h"
 #include "http/exchange.h"
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "metrics/metrics.h"
 
 struct api_lane;

@@ -2,7 +2,7 @@
 #ifndef EA_API_CALL_READINESS_H
 #define EA_API_CALL_READINESS_H
 
-#include "api/call/lane.h"
+#include "api/call/worker.h"
 
 enum readiness_state { READINESS_UNKNOWN, READINESS_ACTIVE, READINESS_STANDBY };
 

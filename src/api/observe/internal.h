@@ -14,10 +14,10 @@
 #include <uv.h>
 
 #include "api/observe/change.h"
+#include "api/observe/leader_cache.h"
 #include "api/observe/observe.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "core/standings.h"
 
 /* So many changes are remembered for observers that come back. */
 #define RECENT_CHANGES 1024

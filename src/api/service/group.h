@@ -8,7 +8,7 @@
 #ifndef EA_API_SERVICE_GROUP_H
 #define EA_API_SERVICE_GROUP_H
 
-#include "api/call/lane.h"
+#include "api/call/worker.h"
 #include "core/shards/vacancy.h"
 
 struct group;

@@ -16,10 +16,10 @@ void election_get(struct call *call);
 /* assign.c */
 void assign_shards(struct call *call);
 
-/* beat.c */
+/* heartbeat.c */
 void beat_election(struct call *call);
 
-/* hold.c */
+/* ../hold/hold.c */
 void hold_election(struct call *call);
 /* The agent drains: who leads on the lane is told to finish. */
 void hold_drain(struct api_lane *lane);

@@ -13,7 +13,7 @@
 #include "api/service/handlers.h"
 #include "api/service/pods.h"
 #include "base/mem.h"
-#include "kube/pods.h"
+#include "kube/pods/pods.h"
 
 /* The answer of so many is written on another thread: some 1 us each would keep elections waiting. */
 #define LONG_PODS 500

@@ -2,7 +2,7 @@
 #ifndef EA_API_SERVICE_PODS_H
 #define EA_API_SERVICE_PODS_H
 
-#include "api/call/lane.h"
+#include "api/call/worker.h"
 
 /* On the main thread, when the loops have stopped: answers what is still waiting for the API server. */
 void pods_end(struct api *api);

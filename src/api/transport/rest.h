@@ -2,8 +2,8 @@
 #ifndef EA_API_TRANSPORT_REST_H
 #define EA_API_TRANSPORT_REST_H
 
-#include "api/call/lane.h"
 #include "api/call/method.h"
+#include "api/call/worker.h"
 
 #define REST_JSON_TYPE STR("application/json; charset=utf-8")
 /* Who leads is true now only: a cache would serve a former leader (RFC 9111, 4.2.2). */

@@ -7,14 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent_client/agent_client.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "core/names.h"
 #include "electctl/bench/histogram.h"
 #include "electctl/bench/load.h"
 #include "electctl/output.h"
-#include "http/place.h"
-#include "remote/remote.h"
+#include "http/client/endpoint.h"
 
 #define SECOND_NS   INT64_C(1000000000)
 #define PROGRESS_NS (3 * SECOND_NS)

@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "electctl/bench/load_private.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 #define SECOND_NS   INT64_C(1000000000)
 #define EVENTS      256

@@ -2,10 +2,10 @@
 #ifndef EA_ELECTCTL_SIMULATE_H
 #define EA_ELECTCTL_SIMULATE_H
 
+#include "agent_client/agent_client.h"
 #include "base/random.h"
 #include "electctl/bench/histogram.h"
 #include "electctl/bench/safety_check.h"
-#include "remote/remote.h"
 
 /* What happens to a leader, one of them at a time. FAULT(NAME, word, key in JSON) */
 #define FAULTS(FAULT)                             \

@@ -2,13 +2,13 @@
  * Inside the embedded store: what its files share. The page to read first is DESIGN.md.
  *
  *   embedded.c  the store's operations: open, submit, status, count, close
- *   lane.c      an owner: its book, its batch, the answers that wait
- *   hop.c       requests and answers on their way between lanes
+ *   worker.c      an owner: its book, its batch, the answers that wait
+ *   forward.c       requests and answers on their way between lanes
  *   list.c      OP_LIST over all lanes
  *   writer.c    the thread that writes; syncer.c: the one that waits for the disk
- *   startup.c, reader.c, database.c, record.c: the file; last.c: the last token, in the lock file; memories.c: options,
+ *   startup.c, reader.c, database.c, record.c: the file; last.c: the last token, in the lock file; journal.c: options,
  *               in a file beside it
- *   tally.c     elections led, per kind
+ *   kind_counts.c     elections led, per kind
  */
 #ifndef EA_STORE_EMBEDDED_INTERNAL_H
 #define EA_STORE_EMBEDDED_INTERNAL_H
@@ -18,13 +18,13 @@
 #include <stdint.h>
 
 #include "base/map.h"
-#include "core/book.h"
 #include "net/loop.h"
 #include "store/driver.h"
 #include "store/embedded/embedded.h"
+#include "store/embedded/kind_counts.h"
 #include "store/embedded/options.h"
 #include "store/embedded/startup.h"
-#include "store/embedded/tally.h"
+#include "store/embedded/table/lease_table.h"
 #include "store/embedded/writer.h"
 
 /* Vacant elections a store remembers (their history), over all lanes. */
@@ -129,7 +129,7 @@ static inline void requests_push(struct requests *list, struct election_request 
     list->end = &request->next;
 }
 
-/* --- memo.c --- */
+/* --- standby_state.c --- */
 
 void embedded_memo(struct store *store, struct store_memo *memo);
 /* Reads or creates the store ID. If it cannot be stored, it changes at the next start. */
@@ -149,7 +149,7 @@ void embedded_refuse(struct election_request *request, struct str why);
 /* A lane went down (why) or came up again (NULL). On that lane. */
 void embedded_lane_state(struct lane *lane, const char *why);
 
-/* --- lane.c --- */
+/* --- worker.c --- */
 
 enum err lane_init(struct lane *lane, struct embedded *store, unsigned index,
                    struct error *error) EA_MUST_CHECK;
@@ -173,7 +173,7 @@ void lane_abandon(struct lane *lane);
 bool lane_write_last(struct lane *lane);
 void lane_fini(struct lane *lane);
 
-/* --- hop.c --- */
+/* --- forward.c --- */
 
 void hop_init(struct lane *lane);
 void hop_ask(struct lane *from, struct lane *to, struct election_request *request);

@@ -1,27 +1,28 @@
+subdir('table')
 store_embedded_lib = static_library(
   'store_embedded',
   files(
     'database.c',
     'embedded.c',
-    'hop.c',
-    'lane.c',
+    'forward.c',
+    'journal.c',
+    'kind_counts.c',
     'last.c',
     'list.c',
-    'memo.c',
-    'memories.c',
     'reader.c',
     'record.c',
     'settings.c',
+    'standby_state.c',
     'startup.c',
-    'tally.c',
     'syncer.c',
+    'worker.c',
     'writer.c',
   ),
   include_directories: src_inc,
-  dependencies: [store_interface_dep, net_dep, base_dep, lmdb_dep, xxhash_dep],
+  dependencies: [lease_table_dep, store_interface_dep, net_dep, base_dep, lmdb_dep, xxhash_dep],
 )
 store_embedded_dep = declare_dependency(
   link_with: store_embedded_lib,
   include_directories: src_inc,
-  dependencies: [store_interface_dep, net_dep, base_dep, lmdb_dep, xxhash_dep],
+  dependencies: [lease_table_dep, store_interface_dep, net_dep, base_dep, lmdb_dep, xxhash_dep],
 )

@@ -22,8 +22,8 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/str.h"
-#include "core/book.h"
 #include "core/names.h"
+#include "store/embedded/table/lease_table.h"
 
 #define RECORD_KEY_BYTES_MAX   (KIND_BYTES_MAX + 1 + NAME_BYTES_MAX)
 #define RECORD_VALUE_BYTES_MAX (24 + NAME_BYTES_MAX + 8)

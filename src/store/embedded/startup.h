@@ -12,11 +12,11 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "core/book.h"
 #include "store/embedded/database.h"
+#include "store/embedded/journal.h"
 #include "store/embedded/last.h"
-#include "store/embedded/memories.h"
 #include "store/embedded/record.h"
+#include "store/embedded/table/lease_table.h"
 
 /*
  * How far ahead the ceiling is written: ten minutes of the clock that tokens come from. The writer raises it when half of

@@ -12,9 +12,9 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "core/book.h"
 #include "net/loop.h"
 #include "store/embedded/startup.h"
+#include "store/embedded/table/lease_table.h"
 
 struct lane;
 struct writer;

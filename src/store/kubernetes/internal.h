@@ -8,7 +8,7 @@
  *   check.c         permissions, reachability and the store's status
  *   words.c         messages between agents
  *   candidates.c    messages that list an agent's waiting candidates
- *   memo.c          the state shared by agents of one name, and the store ID
+ *   standby_state.c          the state shared by agents of one name, and the store ID
  */
 #ifndef EA_STORE_KUBERNETES_INTERNAL_H
 #define EA_STORE_KUBERNETES_INTERNAL_H
@@ -40,7 +40,7 @@ struct probe {
     struct error error;  /* why it is unreachable; EA_OK: it is not */
 };
 
-/* See memo.c. */
+/* See standby_state.c. */
 struct memo {
     struct kube_lease lease;  /* as it was seen last; version empty: there is none */
     struct store_memo *asked; /* NULL: nobody asks */
@@ -89,7 +89,7 @@ void candidates_share(struct cas_store *cas, const struct cas_candidate *candida
 bool candidates_receive(struct kubernetes *store, struct str text);
 void candidates_close(struct kubernetes *store);
 
-/* --- memo.c --- */
+/* --- standby_state.c --- */
 
 #define MEMO_LEASE "election-agent--status" /* no election has this name: see name.c */
 

@@ -1,6 +1,6 @@
 /*
  * The rules of an election in the simplest form that could be right: the executable specification that
- * core/DESIGN.md, "Decisions", describes and that core/book.c is compared with. Arrays, linear search, whole
+ * core/DESIGN.md, "Decisions", describes and that store/embedded/table/lease_table.c is compared with. Arrays, linear search, whole
  * names in place, expiry by comparison; no hash, no timer, no hooks, nothing shared with the book but the
  * form of a record. Every operation costs time in proportion to the number of elections.
  *
@@ -14,9 +14,9 @@
 #include <stdint.h>
 
 #include "base/clock.h"
-#include "core/book.h"
 #include "core/event.h"
 #include "core/request.h"
+#include "store/embedded/table/lease_table.h"
 
 struct ledger;
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "net/lookup.h"
+#include "net/dns.h"
 
 /* --- descriptors --- */
 

@@ -1,5 +1,5 @@
 /*
- * State shared by the files of the Redis store. The store executes the commands of core/quorum and makes no
+ * State shared by the files of the Redis store. The store executes the commands of store/redis/quorum and makes no
  * election decisions itself. DESIGN.md describes the directories.
  *
  * A lane (worker thread) has one quorum object per group of servers that decide together: one in single mode,
@@ -14,7 +14,6 @@
 
 #include "base/buf.h"
 #include "base/slab.h"
-#include "core/quorum/quorum.h"
 #include "net/loop.h"
 #include "store/driver.h"
 #include "store/redis/catalog/catalog.h"
@@ -24,6 +23,7 @@
 #include "store/redis/metadata/options_cache.h"
 #include "store/redis/metadata/throttle.h"
 #include "store/redis/options.h"
+#include "store/redis/quorum/quorum.h"
 #include "store/redis/redis.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/topology/topology.h"

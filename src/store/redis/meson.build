@@ -1,3 +1,4 @@
+subdir('quorum')
 redis_scripts = custom_target(
   'redis_scripts',
   input: files(
@@ -61,10 +62,10 @@ store_redis_lib = static_library(
     'metadata/info.c',
     'metadata/leader.c',
     'metadata/lock_delay.c',
-    'metadata/memo.c',
     'metadata/options.c',
     'metadata/options_cache.c',
     'metadata/register.c',
+    'metadata/standby_state.c',
     'metadata/store_id.c',
     'metadata/throttle.c',
     'redis.c',
@@ -85,10 +86,10 @@ store_redis_lib = static_library(
   ),
   redis_scripts,
   include_directories: src_inc,
-  dependencies: [store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
+  dependencies: [quorum_dep, store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
 )
 store_redis_dep = declare_dependency(
   link_with: store_redis_lib,
   include_directories: src_inc,
-  dependencies: [store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
+  dependencies: [quorum_dep, store_interface_dep, net_dep, base_dep, hiredis_dep, xxhash_dep],
 )

@@ -1,6 +1,6 @@
 /*
  * The Redis store: a quorum over independent Redis servers. The protocol is
- * core/quorum; this room moves its commands. internal.h names the parts.
+ * store/redis/quorum; this room moves its commands. internal.h names the parts.
  */
 #ifndef EA_STORE_REDIS_REDIS_H
 #define EA_STORE_REDIS_REDIS_H

@@ -19,7 +19,7 @@ qsim_exe = executable(
   '../ticker.c',
   '../trace.c',
   include_directories: src_inc,
-  dependencies: [core_dep, base_dep],
+  dependencies: [quorum_dep, core_dep, base_dep],
 )
 test('sim-quorum', qsim_exe, args: ['--seeds', sanitized ? '400' : '1000'], suite: 'sim', timeout: 300)
 test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', '12'], suite: 'sim', timeout: 300)

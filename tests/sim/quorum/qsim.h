@@ -18,9 +18,9 @@
 #include "../ticker.h"
 #include "../trace.h"
 #include "base/random.h"
-#include "core/quorum/fault.h"
-#include "core/quorum/quorum.h"
 #include "core/request.h"
+#include "store/redis/quorum/fault.h"
+#include "store/redis/quorum/quorum.h"
 
 #define QSIM_NODES     5
 #define QSIM_AGENTS    3

@@ -1,5 +1,5 @@
 /*
- * The scenarios of core/quorum/DESIGN.md, one by one and by hand: every packet takes 1 ms each way, unless it is held.
+ * The scenarios of store/redis/quorum/DESIGN.md, one by one and by hand: every packet takes 1 ms each way, unless it is held.
  */
 #include <inttypes.h>
 #include <stdio.h>

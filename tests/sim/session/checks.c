@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "api/service/hold_session.h"
+#include "api/hold/session.h"
 #include "ssim.h"
 
 #define FAIL(world, ...) trace_fail((world)->trace, __func__, __VA_ARGS__)

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "ssim.h"
 
 #define THINK_LEAST_MS 10

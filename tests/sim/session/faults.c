@@ -3,9 +3,9 @@
  * mutation can break one decision, and the code itself knows nothing of it.
  */
 #include "faults.h"
-#include "core/hold.h"
-#include "core/line.h"
-#include "core/strategy.h"
+#include "api/hold/timing.h"
+#include "core/options.h"
+#include "scheduler/wait_queue.h"
 
 enum mutation faults_now;
 

@@ -8,7 +8,7 @@
 #include "api/codec/protobuf.h"
 #include "base/mem.h"
 #include "http/conn.h"
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "ssim.h"
 
 #define SERVICE      "/grpc.election_agent.v1.Election/"

@@ -6,6 +6,8 @@ foreach path : [
   'codec/test_json_writer',
   'codec/test_page_token',
   'codec/test_protobuf',
+  'hold/test_timing',
+  'observe/test_leader_cache',
   'test_api',
 ]
   name = path.split('test_')[1]
@@ -33,12 +35,12 @@ api_support_dep = declare_dependency(
 )
 foreach path : [
   'call/test_call',
+  'hold/test_hold',
   'observe/test_observe',
   'service/test_assign',
-  'service/test_beat',
   'service/test_election',
   'service/test_health',
-  'service/test_hold',
+  'service/test_heartbeat',
   'service/test_pages',
   'service/test_path_alias',
   'service/test_reflection',

@@ -9,7 +9,7 @@
 #include "api/codec/pb.h"
 #include "base/buf.h"
 #include "base/clock.h"
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "http/server.h"
 #include "store/driver.h"
 

@@ -1,7 +1,14 @@
-foreach name : ['config', 'failover', 'show', 'term', 'words']
+foreach path : [
+  'failover/test_failover',
+  'test_config',
+  'test_show',
+  'test_term',
+  'test_words',
+]
+  name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-client-' + name,
-    executable('test_client_' + name, 'test_' + name + '.c', dependencies: [client_dep, cmocka_dep]),
+    executable('test_client_' + name, path + '.c', dependencies: [client_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
     timeout: 120,

@@ -17,7 +17,7 @@
 #include "elector/elector.h"
 #include "elector/health.h"
 #include "elector/pages.h"
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 #include "kube/lease.h"
 
 #define LEASES "/apis/coordination.k8s.io/v1/namespaces/ns/leases"

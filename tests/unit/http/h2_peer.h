@@ -20,7 +20,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "http/conn.h"
-#include "http/grpc.h"
+#include "http/grpc/grpc.h"
 #include "http/server.h"
 #include "memstream.h"
 

@@ -12,31 +12,42 @@ kube_test_rig = static_library(
   link_with: kube_test_server,
   dependencies: [kube_dep, cmocka_dep],
 )
-# Nor do these need a server: their requests are played.
-foreach name : ['list', 'pods']
+# These tests script the responses and need no server.
+foreach path : [
+  'pods/test_pods',
+  'test_list',
+]
+  name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-kube-' + name,
-    executable(
-      'test-kube-' + name,
-      ['test_' + name + '.c', 'played.c', 'json.c'],
-      dependencies: [kube_dep, cmocka_dep],
-    ),
+    executable('test_kube_' + name, path + '.c', 'played.c', 'json.c', dependencies: [kube_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
   )
 endforeach
-foreach name : [
-  'access', 'answer', 'cache', 'credential', 'exec', 'items', 'kubeconfig', 'lease', 'pod', 'proxy', 'resolve', 'selector', 'tls', 'transfer', 'watch',
-  'workload', 'yaml_value',
+foreach path : [
+  'auth/test_access',
+  'auth/test_credential',
+  'auth/test_exec',
+  'auth/test_kubeconfig',
+  'auth/test_yaml_value',
+  'client/test_proxy',
+  'client/test_resolve',
+  'client/test_response',
+  'client/test_transfer',
+  'pods/test_cache',
+  'pods/test_selector',
+  'pods/test_workload',
+  'test_items',
+  'test_lease',
+  'test_pod',
+  'test_tls',
+  'test_watch',
 ]
+  name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-kube-' + name,
-    executable(
-      'test-kube-' + name,
-      'test_' + name + '.c',
-      link_with: kube_test_rig,
-      dependencies: [kube_dep, cmocka_dep],
-    ),
+    executable('test_kube_' + name, path + '.c', link_with: kube_test_rig, dependencies: [kube_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
     timeout: 120,

@@ -5,7 +5,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 #include "kube/watch.h"
 #include "net/loop.h"
 

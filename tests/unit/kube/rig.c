@@ -8,7 +8,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "kube/internal.h"
+#include "kube/client/internal.h"
 
 #define PATIENCE_US INT64_C(20000000)
 #define RIG_LEASES  "/apis/coordination.k8s.io/v1/namespaces/default/leases"

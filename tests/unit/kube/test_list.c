@@ -1,4 +1,4 @@
-/* Lists in pages, from answers that are played here. That real ones come so is tested with the server (test_transfer.c). */
+/* Lists in pages, from answers that are played here. That real ones come so is tested with the server (client/test_transfer.c). */
 #include "played.h"
 
 #include <stdio.h>

@@ -10,15 +10,23 @@ net_test_support = static_library(
   'support.c',
   dependencies: [memstream_dep, cmocka_dep],
 )
-foreach name : ['connect', 'read_fairness', 'listener', 'lookup', 'loop', 'memstream', 'output', 'plain', 'stream', 'tls', 'tls_context']
+foreach path : [
+  'test_connect',
+  'test_dns',
+  'test_listener',
+  'test_loop',
+  'test_memstream',
+  'test_output',
+  'test_read_fairness',
+  'test_socket',
+  'test_stream',
+  'tls/test_context',
+  'tls/test_tls',
+]
+  name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-net-' + name,
-    executable(
-      'test-net-' + name,
-      'test_' + name + '.c',
-      link_with: net_test_support,
-      dependencies: [memstream_dep, cmocka_dep],
-    ),
+    executable('test_net_' + name, path + '.c', link_with: net_test_support, dependencies: [memstream_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
   )

@@ -14,7 +14,7 @@
 #include <openssl/x509v3.h>
 
 #include "memstream.h"
-#include "net/plain.h"
+#include "net/socket.h"
 
 /* --- certificates --- */
 

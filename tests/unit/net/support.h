@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "net/loop.h"
 #include "net/stream.h"
-#include "net/tls.h"
+#include "net/tls/tls.h"
 
 /* --- certificates --- */
 

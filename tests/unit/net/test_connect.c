@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "net/connect.h"
-#include "net/identity.h"
 #include "net/listener.h"
+#include "net/tls/identity.h"
 
 /* The look-up of "slow.example" waits for it; it is 127.0.0.1. */
 static sem_t name_server;

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "net/listener.h"
-#include "net/plain.h"
 #include "net/read_fairness.h"
+#include "net/socket.h"
 
 #define CROWD   100
 #define TICK_US 10

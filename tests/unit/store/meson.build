@@ -1,16 +1,50 @@
-# One test program a source file, or one for several that only have a meaning together; a test links only what its
-# room may use. The embedded store's share a rig.
-foreach name : ['embedded', 'embedded_crash', 'embedded_damage', 'embedded_database', 'embedded_lanes', 'embedded_last', 'embedded_memories', 'embedded_record', 'embedded_syncer']
+foreach path : [
+  'embedded/test_crash',
+  'embedded/test_damage',
+  'embedded/test_database',
+  'embedded/test_embedded',
+  'embedded/test_journal',
+  'embedded/test_last',
+  'embedded/test_record',
+  'embedded/test_syncer',
+  'embedded/test_workers',
+]
+  name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-store-' + name,
-    executable(
-      'test_store_' + name,
-      ['test_' + name + '.c', 'embedded_rig.c'],
-      dependencies: [store_embedded_dep, core_dep, net_dep, base_dep, cmocka_dep],
-    ),
+    executable('test_store_' + name, path + '.c', 'embedded/rig.c', dependencies: [store_embedded_dep, core_dep, net_dep, base_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
     timeout: 120,
+  )
+endforeach
+
+foreach path : [
+  'embedded/table/test_candidates',
+  'embedded/table/test_history',
+  'embedded/table/test_index',
+  'embedded/table/test_lease_table',
+]
+  name = path.replace('test_', '').replace('/', '_')
+  test(
+    'unit-store-' + name,
+    executable('test_store_' + name, path + '.c', 'embedded/table/rig.c', dependencies: [lease_table_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+  )
+endforeach
+
+foreach path : [
+  'kubernetes/test_decide',
+  'kubernetes/test_name',
+  'kubernetes/test_view',
+]
+  name = path.replace('test_', '').replace('/', '_')
+  test(
+    'unit-store-' + name,
+    executable('test_store_' + name, path + '.c', dependencies: [store_kubernetes_dep, core_dep, base_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
   )
 endforeach
 
@@ -20,7 +54,7 @@ foreach test : [['ledger', store_memory_dep], ['memory', store_memory_dep], ['st
     executable(
       'test_store_' + test[0],
       'test_' + test[0] + '.c',
-      dependencies: [test[1], core_dep, base_dep, threads_dep, cmocka_dep],
+      dependencies: [test[1], lease_table_dep, core_dep, base_dep, threads_dep, cmocka_dep],
     ),
     suite: 'unit',
     protocol: 'exitcode',
@@ -33,22 +67,9 @@ test(
   'unit-store-kubernetes_store',
   executable(
     'test_store_kubernetes_store',
-    ['test_kubernetes_store.c', '../kube/played.c', '../kube/json.c'],
+    ['kubernetes/test_store.c', '../kube/played.c', '../kube/json.c'],
     dependencies: [store_kubernetes_dep, core_dep, base_dep, cmocka_dep],
   ),
   suite: 'unit',
   protocol: 'exitcode',
 )
-
-foreach name : ['kubernetes_name', 'kubernetes_view', 'kubernetes_decide']
-  test(
-    'unit-store-' + name,
-    executable(
-      'test_store_' + name,
-      'test_' + name + '.c',
-      dependencies: [store_kubernetes_dep, core_dep, base_dep, cmocka_dep],
-    ),
-    suite: 'unit',
-    protocol: 'exitcode',
-  )
-endforeach

@@ -17,15 +17,15 @@
 #include <stdint.h>
 
 #include "base/sm.h"
-#include "core/quorum/quorum.h"
 #include "net/connect.h"
-#include "net/identity.h"
 #include "net/loop.h"
+#include "net/tls/identity.h"
 #include "store/redis/conn/errors.h"
 #include "store/redis/conn/lineage.h"
 #include "store/redis/conn/resp.h"
 #include "store/redis/conn/script.h"
 #include "store/redis/conn/url.h"
+#include "store/redis/quorum/quorum.h"
 
 struct redis_conn;
 struct redis_resolver;

@@ -1,5 +1,5 @@
 /*
- * The embedded Lua scripts of schema/scripts, which core/quorum/command.h specifies.
+ * The embedded Lua scripts of schema/scripts, which store/redis/quorum/command.h specifies.
  *
  * The handshake loads them, and commands call them by SHA-1. After NOSCRIPT, a script is reloaded and
  * retried once. Scripts that must not be dropped, such as rollbacks, are sent in full.

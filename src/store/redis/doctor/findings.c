@@ -10,7 +10,7 @@
 #include "store/redis/internal.h"
 
 #define CLOCK_APART_S 60
-#define SPEED_PERCENT 1 /* what elections allow for (core/quorum/DESIGN.md) */
+#define SPEED_PERCENT 1 /* what elections allow for (store/redis/quorum/DESIGN.md) */
 #define FULL_PERCENT  90
 #define TEXT_BYTES    400
 

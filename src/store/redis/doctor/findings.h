@@ -2,8 +2,8 @@
 #ifndef EA_STORE_REDIS_DOCTOR_FINDINGS_H
 #define EA_STORE_REDIS_DOCTOR_FINDINGS_H
 
-#include "core/quorum/quorum.h"
 #include "store/redis/doctor/examine.h"
+#include "store/redis/quorum/quorum.h"
 #include "store/redis/schema/layout.h"
 
 #define EXAMINE_TIMES    3 /* a clock is asked so often at a time; the quickest answer counts */

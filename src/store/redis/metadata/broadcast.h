@@ -1,4 +1,4 @@
-/* Sends one command to every reachable node of a group and collects the replies. Leases do not use this; see core/quorum. */
+/* Sends one command to every reachable node of a group and collects the replies. Leases do not use this; see store/redis/quorum. */
 #ifndef EA_STORE_REDIS_METADATA_BROADCAST_H
 #define EA_STORE_REDIS_METADATA_BROADCAST_H
 

@@ -11,10 +11,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/quorum/quorum.h"
 #include "core/request.h"
 #include "store/redis/conn/resp.h"
 #include "store/redis/metadata/options_cache.h"
+#include "store/redis/quorum/quorum.h"
 
 #define REDIS_HISTORY_CANDIDATES_MAX 128 /* of one node */
 

@@ -1,5 +1,5 @@
 /*
- * A fixed-size, expiring cache of election options (core/strategy.h). Nodes store them as "SINCE OPTIONS";
+ * A fixed-size, expiring cache of election options (core/options.h). Nodes store them as "SINCE OPTIONS";
  * if nodes disagree, the earliest entry applies. Pure logic, single-threaded.
  */
 #ifndef EA_STORE_REDIS_METADATA_OPTIONS_CACHE_H
@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "base/clock.h"
-#include "core/strategy.h"
+#include "core/options.h"
 
 #define OPTIONS_CACHE_MARKS      2048  /* elections; a power of two */
 #define OPTIONS_CACHE_KNOWN_MS   60000 /* without a word of it */

@@ -1,5 +1,5 @@
 /*
- * The store ID, a field of the node key that is replicated like the memo (memo.c). Its version decreases with the time of its
+ * The store ID, a field of the node key that is replicated like the memo (standby_state.c). Its version decreases with the time of its
  * creation, so all processes converge on the oldest ID, and a running process restores it after a data loss. Runs on lane 0.
  */
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * Translates quorum commands (core/quorum/command.h) to Redis commands, and validates and translates the
+ * Translates quorum commands (store/redis/quorum/command.h) to Redis commands, and validates and translates the
  * replies. No I/O.
  */
 #ifndef EA_STORE_REDIS_SCHEMA_WIRE_H
@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/quorum/quorum.h"
 #include "store/redis/conn/errors.h"
 #include "store/redis/conn/resp.h"
 #include "store/redis/conn/script.h"
+#include "store/redis/quorum/quorum.h"
 #include "store/redis/schema/keys.h"
 
 /* Elections in one call of a script, which blocks its server meanwhile; in one MGET. */

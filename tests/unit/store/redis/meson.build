@@ -22,3 +22,21 @@ foreach source : [
     protocol: 'exitcode',
   )
 endforeach
+
+# Scripted exchanges between the quorum protocol and simulated nodes.
+foreach path : [
+  'quorum/test_admission',
+  'quorum/test_campaign',
+  'quorum/test_extend',
+  'quorum/test_handover',
+  'quorum/test_read',
+  'quorum/test_resign',
+]
+  name = path.replace('test_', '').replace('/', '_')
+  test(
+    'unit-store-' + name,
+    executable('test_store_' + name, path + '.c', 'quorum/rig.c', dependencies: [quorum_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+  )
+endforeach

@@ -1,4 +1,4 @@
--- What the node key records about possible data loss (core/quorum/holdoff.c).
+-- What the node key records about possible data loss (store/redis/quorum/holdoff.c).
 
 -- The server's eviction counter, as text. It is compared with the field `evicted`, which is set only under a
 -- volatile-* policy. The node key has no expiry, so such a policy cannot evict it.

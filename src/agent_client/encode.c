@@ -1,0 +1,101 @@
+#include "agent_client/encode.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "http/client/client.h"
+
+static const struct route {
+    const char *method;
+    const char *root;
+    const char *suffix;
+} routes[OP_COUNT] = {
+    [OP_CAMPAIGN] = {"POST", "election", ""},
+    [OP_EXTEND] = {"PATCH", "election", ""},
+    [OP_RESIGN] = {"DELETE", "election", ""},
+    [OP_HANDOVER] = {"PUT", "election", ""},
+    [OP_GET] = {"GET", "election", ""},
+    [OP_INFO] = {"GET", "elections", ""},
+    [OP_SET_OPTIONS] = {"PUT", "elections", "/options"},
+    [OP_SET_CHECKPOINT] = {"PUT", "elections", "/checkpoint"},
+    [OP_GET_CHECKPOINT] = {"GET", "elections", "/checkpoint"},
+};
+
+void remote_encode_path(struct buf *path, const char *root, struct str kind, struct str election)
+{
+    buf_format(path, "/%s/", root);
+    http_escape(path, kind);
+    if (election.n > 0) {
+        buf_add_str(path, STR("/"));
+        http_escape(path, election);
+    }
+}
+
+static void add_text(struct buf *json, const char *name, struct str value)
+{
+    if (value.n > 0) {
+        buf_format(json, ",\"%s\":", name);
+        buf_add_json(json, value);
+    }
+}
+
+static void add_number(struct buf *json, const char *name, int64_t value)
+{
+    if (value != 0) {
+        buf_format(json, ",\"%s\":%" PRId64, name, value);
+    }
+}
+
+/* 64-bit integers are strings in JSON. */
+static void add_token(struct buf *json, const char *name, uint64_t value)
+{
+    if (value != 0) {
+        buf_format(json, ",\"%s\":\"%" PRIu64 "\"", name, value);
+    }
+}
+
+static void add_body(struct buf *json, const struct election_request *request,
+                     const struct remote_fields *fields)
+{
+    enum election_op op = request->op;
+    buf_format(json, "{\"%s\":", op == OP_CAMPAIGN ? "candidate" : "leader");
+    buf_add_json(json, request->candidate);
+    if (op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_HANDOVER) {
+        add_number(json, "term", request->term_ms);
+        add_text(json, "metadata", request->metadata);
+    }
+    if (op == OP_CAMPAIGN || (op == OP_EXTEND && fields->preemptible)) {
+        buf_format(json, ",\"priority\":%" PRId32, request->priority);
+    }
+    if (op == OP_CAMPAIGN) {
+        add_token(json, "past", request->past);
+        add_number(json, "wait", fields->wait_ms);
+        add_number(json, "waited", fields->waited_ms);
+        buf_add_str(json, fields->exclusive ? STR(",\"exclusive\":true") : STR(""));
+    } else {
+        add_token(json, "token", request->token);
+        add_text(json, "from", request->from);
+        add_text(json, "value", request->checkpoint);
+        add_number(json, "retries", fields->retries);
+        add_number(json, "retry_interval", fields->retry_interval_ms);
+        add_number(json, "drain", fields->drain_ms);
+    }
+    buf_add_str(json, STR("}"));
+}
+
+const char *remote_encode(const struct election_request *request, const struct remote_fields *fields,
+                          struct buf *path, struct buf *json)
+{
+    const struct route *route = &routes[request->op];
+    assert(route->method != NULL);
+    remote_encode_path(path, route->root, request->kind, request->election);
+    buf_add_str(path, str_of(route->suffix));
+    if (request->op == OP_SET_OPTIONS) {
+        buf_format(json, "{\"fail_back_delay\":%d,\"min_tenure\":%d,\"lock_delay\":%d}",
+                   request->options.fail_back_delay_ms, request->options.min_tenure_ms,
+                   request->options.lock_delay_ms);
+    } else if (strcmp(route->method, "GET") != 0) {
+        add_body(json, request, fields);
+    }
+    return route->method;
+}

@@ -1,0 +1,8 @@
+agent_client_deps = [http_client_dep, net_dep, core_dep, base_dep, jansson_dep]
+agent_client_lib = static_library(
+  'agent_client',
+  files('response.c', 'encode.c', 'agent_client.c'),
+  include_directories: src_inc,
+  dependencies: agent_client_deps,
+)
+agent_client_dep = declare_dependency(link_with: agent_client_lib, include_directories: src_inc, dependencies: agent_client_deps)

@@ -1,0 +1,120 @@
+#include "agent_client/response.h"
+#include "base/mem.h"
+
+#include <jansson.h>
+
+static bool read_text(const json_t *doc, const char *name, char *out, size_t cap)
+{
+    const json_t *value = json_object_get(doc, name);
+    out[0] = '\0';
+    if (value == NULL) {
+        return true;
+    }
+    if (!json_is_string(value) || json_string_length(value) >= cap) {
+        return false;
+    }
+    memcpy(out, json_string_value(value), json_string_length(value) + 1);
+    return strlen(out) == json_string_length(value);
+}
+
+static bool read_int(const json_t *doc, const char *name, int64_t max, int64_t *out)
+{
+    const json_t *value = json_object_get(doc, name);
+    *out = json_integer_value(value);
+    return json_is_integer(value) && *out >= 0 && *out <= max;
+}
+
+static int32_t read_option(const json_t *doc, const char *name)
+{
+    int64_t ms;
+    return read_int(doc, name, STRATEGY_MS_MAX, &ms) ? (int32_t)ms : 0;
+}
+
+static enum err read_code(const json_t *doc)
+{
+    struct str code = str_of(json_string_value(json_object_get(doc, "code")));
+    for (enum err err = EA_OK; err < EA_COUNT; err++) {
+        if (str_eq(code, str_of(err_name(err)))) {
+            return err;
+        }
+    }
+    return EA_OK;
+}
+
+bool remote_answer_read(struct remote_answer *answer, struct str json)
+{
+    json_t *doc = json_loadb(json.n > 0 ? json.p : "", json.n, JSON_REJECT_DUPLICATES, NULL);
+    char token[24];
+    *answer = (struct remote_answer){.elected = json_is_true(json_object_get(doc, "elected"))};
+    bool good = json_is_object(doc) && read_text(doc, "action", answer->action, sizeof answer->action) &&
+                read_text(doc, "leader", answer->leader, sizeof answer->leader) &&
+                read_text(doc, "token", token, sizeof token) &&
+                (token[0] == '\0' || str_to_u64(str_of(token), &answer->token));
+    const json_t *left = json_object_get(doc, "expires_in");
+    good = good && (left == NULL || json_is_integer(left));
+    answer->expires_in_ms = good && left != NULL ? json_integer_value(left) : 0;
+    good = good && answer->expires_in_ms >= 0 && answer->expires_in_ms <= INT64_MAX / 1000;
+    if (!read_text(doc, "message", answer->message, sizeof answer->message)) {
+        answer->message[0] = '\0';
+    }
+    good = good && read_text(doc, "successor", answer->successor, sizeof answer->successor);
+    (void)read_text(doc, "metadata", answer->metadata, sizeof answer->metadata);
+    (void)read_text(doc, "value", answer->checkpoint, sizeof answer->checkpoint);
+    answer->options = (struct strategy){read_option(doc, "fail_back_delay"), read_option(doc, "min_tenure"),
+                                        read_option(doc, "lock_delay")};
+    (void)read_text(doc, "store_id", answer->store_id, sizeof answer->store_id);
+    answer->blocked = election_block_parse(str_of(json_string_value(json_object_get(doc, "blocked"))));
+    if (!read_int(doc, "blocked_for", INT32_MAX, &answer->blocked_for_ms)) {
+        answer->blocked_for_ms = 0;
+    }
+    answer->code = read_code(doc);
+    json_decref(doc);
+    return good;
+}
+
+enum err remote_answer_result(const struct remote_answer *answer, int status)
+{
+    static const enum err by_status[] = {EA_INVALID,  EA_UNAUTHENTICATED, EA_DENIED,     EA_UNAVAILABLE,
+                                         EA_STANDBY,  EA_EXHAUSTED,       EA_LEAVING,    EA_DEADLINE,
+                                         EA_INTERNAL, EA_TOO_LARGE,       EA_BAD_METHOD, EA_NOT_ENABLED};
+    if (answer != NULL) {
+        if (status == 200 || answer->code != EA_OK) {
+            return status == 200 ? EA_OK : answer->code;
+        }
+        /* Older agents send no code. */
+        if (status == 404 || status == 409) {
+            return status == 404 ? EA_NOT_FOUND : EA_HELD;
+        }
+        if (status == 400 && strstr(answer->message, "stands by") != NULL) {
+            return EA_STANDBY;
+        }
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(by_status); i++) {
+        if (err_http(by_status[i]) == status) {
+            return by_status[i];
+        }
+    }
+    return EA_PROTOCOL;
+}
+
+bool remote_candidates_read(struct str json,
+                            void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us),
+                            void *user)
+{
+    json_t *doc = json_loadb(json.n > 0 ? json.p : "", json.n, JSON_REJECT_DUPLICATES, NULL);
+    const json_t *rows = json_object_get(doc, "candidates");
+    bool good = json_is_array(rows);
+    for (size_t i = 0; good && i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        char name[REMOTE_NAME_BYTES];
+        int64_t priority;
+        int64_t age_ms;
+        good = read_text(row, "name", name, sizeof name) && name[0] != '\0' &&
+               read_int(row, "priority", INT32_MAX, &priority) && read_int(row, "age", INT32_MAX, &age_ms);
+        if (good) {
+            seen(user, str_of(name), (int32_t)priority, age_ms * 1000);
+        }
+    }
+    json_decref(doc);
+    return good;
+}

@@ -1,0 +1,120 @@
+/* The Hold method: validates the request and translates what the client does into inputs of its session. */
+#include "api/codec/pb.h"
+#include "api/hold/session.h"
+#include "api/service/election.h"
+#include "api/service/handlers.h"
+#include "base/hlc.h"
+#include "base/mem.h"
+#include "core/names.h"
+
+static void on_gone(struct call *call)
+{
+    struct hold_session *session = call->state;
+    /* A canceled gRPC stream may only mean that a proxy has lost the client. */
+    bool closed = !call->dialog && call->ex->left;
+    bool releases = !call->aborted && (closed || session->fast_release);
+    hold_session_stop(session, releases ? ENDING_RELEASE : ENDING_DETACH);
+}
+
+static void on_message(struct call *call, const ProtobufCMessage *message)
+{
+    struct hold_session *session = call->state;
+    const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)message;
+    uint64_t token = session->hold.token;
+    bool drained = in->drained && token != 0 && (in->drained_token == 0 || in->drained_token == token);
+    if (in->leaving || drained) {
+        session->heartbeat = in->heartbeat;
+        hold_heard(&session->hold, loop_now(call->lane->loop));
+        hold_session_stop(session, in->leaving ? ENDING_RESIGN : ENDING_STEP_DOWN);
+    } else if (session->ending == ENDING_NONE) {
+        hold_session_heartbeat(session, in->heartbeat);
+    }
+}
+
+static enum err check(const struct api *api, const PB(HoldRequest) * in, struct waiter_bid *bid,
+                      struct error *error)
+{
+    const struct api_options *options = &api->options;
+    bid->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    bid->election = str_of(in->election);
+    bid->candidate = str_of(in->candidate);
+    bid->priority = in->priority_given_case == GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY
+                        ? in->priority
+                        : PRIORITY_DEFAULT;
+    enum err err = name_check_kind(bid->kind, error);
+    err = err == EA_OK ? name_check("election", bid->election, error) : err;
+    err = err == EA_OK ? name_check("candidate", bid->candidate, error) : err;
+    err = err == EA_OK ? range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error)
+                       : err;
+    err = err == EA_OK ? range_check("priority", bid->priority, 0, PRIORITY_MAX, error) : err;
+    if (err == EA_OK) {
+        err = validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);
+    }
+    err = err == EA_OK ? validate_metadata(in->metadata, error) : err;
+    if (err == EA_OK && in->token >= HLC_LIMIT) {
+        err = error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
+                        (unsigned long long)in->token);
+    }
+    if (err == EA_OK && atomic_load(&api->draining)) {
+        err = error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING));
+    }
+    return err;
+}
+
+/* Copies *text to `to`, terminated; returns what is behind the copy. */
+static char *keep(struct str *text, char *to)
+{
+    memcpy(to, text->p, text->n);
+    to[text->n] = '\0';
+    text->p = to;
+    return to + text->n + 1;
+}
+
+static struct hold_session *session_new(struct call *call, struct waiter_bid *bid, struct str metadata)
+{
+    size_t n = bid->kind.n + bid->election.n + bid->candidate.n + metadata.n + 4;
+    struct hold_session *session = arena_zalloc(call->arena, sizeof *session + n);
+    session->call = call;
+    session->metadata = metadata;
+    char *at = keep(&bid->kind, session->texts);
+    at = keep(&bid->election, at);
+    at = keep(&bid->candidate, at);
+    (void)keep(&session->metadata, at);
+    return session;
+}
+
+void hold_election(struct call *call)
+{
+    const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)call->request;
+    struct error error = ERROR_NONE;
+    struct waiter_bid bid = {.priority = 0};
+    enum err err = check(call->lane->api, in, &bid, &error);
+    if (err != EA_OK) {
+        call_fail(call, err, str_of(error.text));
+        return;
+    }
+    struct hold_session *session = session_new(call, &bid, str_of(in->metadata));
+    hold_init(&session->hold, in->term, call->dialog, loop_now(call->lane->loop));
+    session->heartbeat = in->heartbeat;
+    session->fast_release = in->fast_release;
+    call->state = session;
+    call->on_gone = on_gone;
+    call->on_message = on_message;
+    call->on_end = on_gone;
+    call->ex->lasts = true;
+    if (!call->dialog) { /* no heartbeats: that events arrive has to do */
+        exchange_patience(call->ex, in->term < CALL_PATIENCE_MS ? in->term : CALL_PATIENCE_MS);
+    }
+    uint64_t token = in->token;
+    call_forget_request(call, &session->waiter.bid);
+    hold_session_begin(session, &bid, token);
+}
+
+void hold_drain(struct api_lane *lane)
+{
+    for (struct list *at = lane->holds.next; at != &lane->holds;) {
+        struct hold_session *session = CONTAINER_OF(at, struct hold_session, of_lane);
+        at = at->next;
+        hold_session_shutdown(session);
+    }
+}

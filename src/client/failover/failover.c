@@ -1,0 +1,529 @@
+#include "client/failover/failover.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/failover/internal.h"
+#include "core/lease.h"
+#include "core/names.h"
+
+#define TICK_SPREAD_PERCENT 20
+#define HURRY_MS            INT64_C(20)   /* after a hint the nodes don't all come in the same moment */
+#define HEIR_MIN_MS         INT64_C(1000) /* agents announce a waiting candidate this often */
+#define RESERVED_MS         INT64_C(2500) /* a pending handover is announced every second */
+
+const struct sm_state failover_states[ELECTION_OVER + 1] = {
+    [ELECTION_FOLLOWING] = {"following", SM_TO(ELECTION_STANDING) | SM_TO(ELECTION_OVER), false},
+    [ELECTION_STANDING] = {"standing",
+                           SM_TO(ELECTION_FOLLOWING) | SM_TO(ELECTION_LEADING) | SM_TO(ELECTION_GIVING) |
+                               SM_TO(ELECTION_OVER),
+                           false},
+    [ELECTION_LEADING] = {"leading", SM_TO(ELECTION_STOPPING), false},
+    [ELECTION_STOPPING] = {"stopping",
+                           SM_TO(ELECTION_GIVING) | SM_TO(ELECTION_FOLLOWING) | SM_TO(ELECTION_OVER), false},
+    [ELECTION_GIVING] = {"giving", SM_TO(ELECTION_FOLLOWING) | SM_TO(ELECTION_OVER), false},
+    [ELECTION_OVER] = {"over", 0, true},
+};
+
+void failover_move(struct failover *f, enum election_state to)
+{
+    sm_move(&f->state, to);
+}
+
+void failover_note(struct failover *f, enum election_act act, const char *node, uint64_t token,
+                   const char *why)
+{
+    f->settings.hooks.note(f->settings.hooks.arg, act, node, token, why);
+}
+
+static void set_name(char to[ELECTION_NAME_BYTES], const char *from)
+{
+    (void)snprintf(to, ELECTION_NAME_BYTES, "%s", from);
+}
+
+bool failover_is_self(const struct failover *f, const char *name)
+{
+    return strcmp(name, f->settings.node_id) == 0;
+}
+
+static struct mono tick_after(struct failover *f, struct mono now)
+{
+    int64_t spread_us = f->settings.tick_ms * 1000 * TICK_SPREAD_PERCENT / 100;
+    return mono_add_us(now, rng_range(&f->rng, f->settings.tick_ms * 1000 - spread_us,
+                                      f->settings.tick_ms * 1000 + spread_us));
+}
+
+void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms)
+{
+    f->pause_until = mono_max(f->pause_until, mono_add_ms(now, ms));
+}
+
+/* --- who leads --- */
+
+static struct failover_node *find_node(struct failover *f, const char *name)
+{
+    for (size_t i = 0; i < f->n_nodes; i++) {
+        if (strcmp(f->nodes[i].name, name) == 0) {
+            return &f->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+/* A leader that stopped leading without a successor counts as gone until it is heard of again. */
+static void doubt(struct failover *f, const char *name, struct mono now)
+{
+    struct failover_node *node = find_node(f, name);
+    set_name(f->doubted, name);
+    f->doubted_at = now;
+    if (node != NULL) {
+        failover_note(f, ELECTION_ACT_LEFT, name, 0, "leadership ended");
+        *node = f->nodes[--f->n_nodes];
+    }
+}
+
+void failover_know_leader(struct failover *f, const char *leader, uint64_t token, struct mono now)
+{
+    bool same = strcmp(f->leader, leader) == 0;
+    char previous[ELECTION_NAME_BYTES];
+    if (same && (token == 0 || token == f->leader_token || f->leader_token == 0)) {
+        f->leader_token = token != 0 ? token : f->leader_token;
+        return;
+    }
+    set_name(previous, f->leader);
+    if (leader[0] == '\0') {
+        failover_note(f, ELECTION_ACT_LOST, previous, f->leader_token, "no leader");
+    } else {
+        failover_note(f, ELECTION_ACT_ELECTED, leader, token, "");
+    }
+    if (previous[0] != '\0' && !failover_is_self(f, previous) &&
+        (leader[0] == '\0' || failover_is_self(f, leader))) {
+        doubt(f, previous, now);
+    }
+    set_name(f->leader, leader);
+    f->leader_token = token;
+    f->settings.hooks.change(f->settings.hooks.arg, leader, previous, token);
+}
+
+/* Our own end is no news of somebody else's: it was noted where it began. */
+void failover_forget_leader(struct failover *f)
+{
+    char previous[ELECTION_NAME_BYTES];
+    if (f->leader[0] != '\0') {
+        set_name(previous, f->leader);
+        f->leader[0] = '\0';
+        f->leader_token = 0;
+        f->settings.hooks.change(f->settings.hooks.arg, "", previous, 0);
+    }
+}
+
+/* --- the end of a leadership --- */
+
+static void begin_stop_callback(struct failover *f, struct mono now)
+{
+    assert(f->callback != 0 && !f->starting && !f->stopping); /* F2 */
+    f->stopping = true;
+    f->stop_late_at = mono_add_ms(now, FAILOVER_STOP_MS);
+    f->settings.hooks.stop(f->settings.hooks.arg, f->callback);
+}
+
+/* Callbacks are over, or had their time: what is still ours is given, and then the node follows. */
+static void leave_stopping(struct failover *f, struct mono now)
+{
+    assert(!f->starting || f->closing); /* F3 */
+    f->stop_late_at = MONO_NEVER;
+    if ((f->owned || f->releases) && !f->starting) {
+        failover_move(f, ELECTION_GIVING);
+        return;
+    }
+    f->token = 0;
+    failover_move(f, f->closing ? ELECTION_OVER : ELECTION_FOLLOWING);
+    f->tick_at = mono_min(f->tick_at, tick_after(f, now));
+}
+
+static void stop_leading(struct failover *f, struct mono now, bool owned)
+{
+    f->settings.hooks.lead(f->settings.hooks.arg, (struct mono){0}, 0);
+    f->settings.hooks.end(f->settings.hooks.arg, f->token);
+    failover_move(f, ELECTION_STOPPING);
+    f->owned = owned;
+    f->releases = false;
+    f->keep_until = owned ? mono_add_ms(now, f->settings.ttl_ms) : now;
+    f->past = f->token > f->past ? f->token : f->past;
+    f->beat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
+    failover_forget_leader(f);
+    if (!f->starting) {
+        begin_stop_callback(f, now);
+    }
+}
+
+void failover_lose(struct failover *f, struct mono now, const char *why)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING) {
+        failover_note(f, ELECTION_ACT_LOST, f->settings.node_id, f->token, why);
+        stop_leading(f, now, false);
+    } else {
+        f->owned = false;
+    }
+    failover_pause_for_ms(f, now, f->settings.tick_ms);
+}
+
+static void step_down(struct failover *f, struct mono now, bool owned, const char *why)
+{
+    failover_note(f, ELECTION_ACT_STEPPED_DOWN, f->settings.node_id, f->token, why);
+    stop_leading(f, now, owned);
+}
+
+void failover_step_down(struct failover *f, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING) {
+        failover_pause_for_ms(f, now, f->settings.ttl_ms);
+        step_down(f, now, true, "step-down requested");
+    }
+}
+
+void failover_hand_over(struct failover *f, const char *heir, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING) {
+        set_name(f->heir, heir);
+        f->handing_over = true;
+        f->heir_until = MONO_NEVER;
+        failover_step_down(f, now);
+    }
+}
+
+void failover_lapsed(struct failover *f, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING) {
+        failover_pause_for_ms(f, now, f->settings.tick_ms);
+        step_down(f, now, true, "renewal arrived after the lease deadline");
+    }
+}
+
+void failover_close(struct failover *f, struct mono now)
+{
+    if (f->closing) {
+        return;
+    }
+    f->closing = true;
+    f->beat_due = true;
+    f->give_up_at = mono_add_ms(now, f->settings.close_timeout_ms);
+    if (sm_now(&f->state) == ELECTION_LEADING) {
+        step_down(f, now, true, "closing");
+    }
+}
+
+/* --- callbacks --- */
+
+void failover_started(struct failover *f, int result, struct mono now)
+{
+    assert(f->starting);
+    f->starting = false;
+    if (result != 0) {
+        char why[48];
+        (void)snprintf(why, sizeof why, "on_start returned %d", result);
+        failover_note(f, ELECTION_ACT_START_FAILED, f->settings.node_id, f->callback, why);
+        failover_pause_for_ms(f, now, f->settings.tick_ms);
+        if (sm_now(&f->state) == ELECTION_LEADING) {
+            step_down(f, now, true, why);
+            return;
+        }
+    }
+    if (sm_now(&f->state) != ELECTION_LEADING) {
+        begin_stop_callback(f, now);
+    }
+}
+
+void failover_stopped(struct failover *f, struct mono now)
+{
+    assert(f->stopping);
+    f->stopping = false;
+    f->callback = 0;
+    if (sm_now(&f->state) == ELECTION_STOPPING) {
+        leave_stopping(f, now);
+    }
+}
+
+void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall)
+{
+    assert(f->callback == 0 && token != 0); /* F2 */
+    failover_move(f, ELECTION_LEADING);
+    f->token = token;
+    f->callback = token;
+    f->starting = true;
+    f->elected_at = now;
+    f->renewed_wall = wall;
+    f->deferred = 0;
+    f->handing_over = false;
+    f->namesake = false;
+    f->stranger_gone = true;
+    f->challenged_at = (struct mono){0};
+    failover_know_leader(f, f->settings.node_id, token, now);
+    /* F1: before on_start can ask */
+    f->settings.hooks.lead(f->settings.hooks.arg, lease_valid_until(f->renewed, f->settings.ttl_ms), token);
+    f->settings.hooks.start(f->settings.hooks.arg, token);
+}
+
+/* --- nodes --- */
+
+int64_t failover_live_us(const struct failover *f)
+{
+    int64_t ticks_us = 4 * f->settings.tick_ms * 1000;
+    int64_t lease_us = f->settings.ttl_ms * 1000 * 3 / 4;
+    return ticks_us < lease_us ? ticks_us : lease_us;
+}
+
+bool failover_stands(const struct failover *f, struct mono now)
+{
+    unsigned state = sm_now(&f->state);
+    if (f->closing || state == ELECTION_STOPPING || state == ELECTION_GIVING || state == ELECTION_OVER) {
+        return false;
+    }
+    return state == ELECTION_LEADING || (f->callback == 0 && !mono_before(now, f->pause_until));
+}
+
+int32_t failover_priority(const struct failover *f, struct mono now)
+{
+    bool demoted = sm_now(&f->state) != ELECTION_LEADING && mono_before(now, f->demoted_until);
+    return demoted ? PRIORITY_MAX : f->settings.priority;
+}
+
+int32_t failover_waited_ms(const struct failover *f, struct mono now)
+{
+    int64_t ms = mono_sub(now, f->standing_since) / 1000;
+    return ms < 0 ? 0 : ms < STRATEGY_MS_MAX ? (int32_t)ms : STRATEGY_MS_MAX;
+}
+
+/* Both this node's setting and the election's option must have elapsed. */
+bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms)
+{
+    return mono_sub(now, since) >= (setting_ms > option_ms ? setting_ms : option_ms) * 1000;
+}
+
+/* A place for a node that is seen for the first time, or NULL. A full table keeps the most wanted nodes, because the heir is chosen
+ * among them. */
+static struct failover_node *place_for(struct failover *f, int32_t priority)
+{
+    if (f->n_nodes < ELECTION_NODES_MAX) {
+        return &f->nodes[f->n_nodes++];
+    }
+    struct failover_node *least = NULL;
+    for (size_t i = 0; i < f->n_nodes; i++) {
+        struct failover_node *node = &f->nodes[i];
+        if (!failover_is_self(f, node->name) && (least == NULL || node->priority > least->priority)) {
+            least = node;
+        }
+    }
+    return least != NULL && priority < least->priority ? least : NULL;
+}
+
+/* Stopping can take long, and a lease that is handed to a candidate who has left meanwhile blocks the election for a term. */
+static void confirm_heir(struct failover *f, const char *name, struct mono now)
+{
+    if (f->handing_over && strcmp(name, f->heir) == 0) {
+        int64_t ms = f->settings.tick_ms * 3 / 2;
+        f->heir_until = mono_max(f->heir_until, mono_add_ms(now, ms > HEIR_MIN_MS ? ms : HEIR_MIN_MS));
+    }
+}
+
+void failover_see(struct failover *f, const char *name, int32_t priority, int64_t age_us, struct mono now,
+                  struct wall wall)
+{
+    struct mono seen = {now.us - (age_us > 0 ? age_us : 0)};
+    struct failover_node *node = find_node(f, name);
+    if (mono_sub(now, seen) > failover_live_us(f) ||
+        (strcmp(name, f->doubted) == 0 && !mono_before(f->doubted_at, seen))) {
+        return;
+    }
+    confirm_heir(f, name, now);
+    if (node == NULL) {
+        node = place_for(f, priority);
+        if (node == NULL) {
+            return;
+        }
+        *node = (struct failover_node){.since = now};
+        set_name(node->name, name);
+        failover_note(f, ELECTION_ACT_JOINED, name, 0, "");
+    }
+    if (!mono_before(seen, node->seen)) {
+        node->seen = seen;
+        node->seen_wall.us = wall.us - mono_sub(now, seen);
+        node->priority = priority;
+    }
+}
+
+static void forget_silent(struct failover *f, struct mono now)
+{
+    for (size_t i = 0; i < f->n_nodes;) {
+        if (mono_sub(now, f->nodes[i].seen) > failover_live_us(f)) {
+            failover_note(f, ELECTION_ACT_LEFT, f->nodes[i].name, 0, "heartbeat timed out");
+            f->nodes[i] = f->nodes[--f->n_nodes];
+        } else {
+            i++;
+        }
+    }
+}
+
+/* The most wanted of those that are more wanted than this node, and have been alive long enough. */
+const struct failover_node *failover_better_node(const struct failover *f, struct mono now)
+{
+    const struct failover_node *best = NULL;
+    for (size_t i = 0; f->settings.strategy == ELECTION_PRIORITY && i < f->n_nodes; i++) {
+        const struct failover_node *node = &f->nodes[i];
+        bool ready = !failover_is_self(f, node->name) && node->priority < failover_priority(f, now) &&
+                     failover_has_elapsed(node->since, now, f->settings.fail_back_delay_ms,
+                                          f->options.fail_back_delay_ms);
+        if (ready && (best == NULL || node->priority < best->priority)) {
+            best = node;
+        }
+    }
+    return best;
+}
+
+void failover_preempt(struct failover *f, const char *heir, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING && f->settings.strategy == ELECTION_PRIORITY &&
+        !failover_is_self(f, heir) &&
+        failover_has_elapsed(f->elected_at, now, f->settings.min_tenure_ms, f->options.min_tenure_ms)) {
+        set_name(f->heir, heir);
+        f->handing_over = true;
+        f->heir_until = now;
+        step_down(f, now, true, "a preferred node is available");
+    }
+    confirm_heir(f, heir, now);
+}
+
+static void look_for_better(struct failover *f, struct mono now)
+{
+    const struct failover_node *better = failover_better_node(f, now);
+    if (better != NULL) {
+        failover_preempt(f, better->name, now);
+    }
+}
+
+void failover_hear(struct failover *f, const struct plea *plea, struct mono now)
+{
+    char name[ELECTION_NAME_BYTES];
+    (void)snprintf(name, sizeof name, "%.*s", STR_ARG(plea->candidate));
+    if (failover_is_self(f, name)) {
+        if (plea->what == PLEA_TAKE && plea->token != f->token) {
+            f->offer = plea->token;
+            f->offer_version = plea->version;
+            f->urgent = true;
+        }
+    } else if (plea->what == PLEA_DONE) {
+        f->reserved_until = now;
+    } else if (plea->what == PLEA_MOVE && plea->named) {
+        f->reserved_until = mono_add_ms(now, RESERVED_MS);
+        if (plea->token == f->token) {
+            failover_hand_over(f, name, now);
+        }
+    } else if (plea->what == PLEA_MOVE && plea->token == f->token && plea->priority < f->settings.priority &&
+               failover_has_elapsed(mono_add_ms(now, -(int64_t)plea->alive_ms), now,
+                                    f->settings.fail_back_delay_ms, f->options.fail_back_delay_ms)) {
+        failover_preempt(f, name, now);
+    }
+}
+
+/* --- time --- */
+
+static void tick_stopping(struct failover *f, struct mono now)
+{
+    if (f->owned && f->starting && !mono_before(now, f->keep_until)) {
+        f->owned = false; /* on_start goes on without it: tokens protect from here on */
+    }
+    if (f->stopping && !mono_before(now, f->stop_late_at)) {
+        failover_note(f, ELECTION_ACT_STOP_LATE, f->settings.node_id, f->callback,
+                      "on_stop has not returned within 1 s");
+        f->abandoned = f->closing;
+        leave_stopping(f, now);
+    } else if (f->closing && f->starting && !mono_before(now, f->give_up_at)) {
+        f->abandoned = true;
+        leave_stopping(f, now);
+    }
+}
+
+void failover_tick(struct failover *f, struct mono now)
+{
+    unsigned state = sm_now(&f->state);
+    forget_silent(f, now);
+    if (state == ELECTION_LEADING || state == ELECTION_STOPPING) {
+        f->standing_since = now;
+    }
+    if (state == ELECTION_LEADING) {
+        if (!mono_before(now, lease_valid_until(f->renewed, f->settings.ttl_ms))) {
+            failover_lose(f, now, "lease expired without a renewal");
+        } else if (!mono_before(now, mono_add_ms(f->renewed, f->settings.max_drift_ms))) {
+            failover_pause_for_ms(f, now, f->settings.tick_ms);
+            step_down(f, now, true, "no renewal has succeeded for max_drift");
+            f->keep_until = now; /* what can't be renewed is not kept */
+        } else {
+            look_for_better(f, now);
+        }
+    }
+    if (sm_now(&f->state) == ELECTION_STOPPING) {
+        tick_stopping(f, now);
+    }
+    if (f->closing && f->busy == FAILOVER_NOTHING && sm_now(&f->state) == ELECTION_FOLLOWING) {
+        f->abandoned = f->abandoned || f->starting || f->stopping;
+        failover_move(f, ELECTION_OVER);
+    }
+    if (!mono_before(now, f->tick_at)) {
+        f->tick_at = tick_after(f, now);
+        f->urgent = true;
+        f->beat_due = true;
+    }
+}
+
+void failover_hint(struct failover *f, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_FOLLOWING) {
+        /* At startup there is no herd to spread out. */
+        struct mono soon = f->stranger_gone ? mono_add_us(now, rng_range(&f->rng, 0, HURRY_MS * 1000)) : now;
+        f->tick_at = mono_min(f->tick_at, soon);
+    }
+}
+
+void failover_observe(struct failover *f, const char *leader, uint64_t token, struct mono now)
+{
+    if (f->token == 0 && !f->closing && !failover_is_self(f, leader) && token > f->leader_token &&
+        token > f->past) {
+        failover_know_leader(f, leader, token, now);
+    }
+}
+
+struct mono failover_wake(const struct failover *f)
+{
+    struct mono at = f->tick_at;
+    switch (sm_now(&f->state)) {
+    case ELECTION_LEADING:
+        at = mono_min(at, mono_add_ms(f->renewed, f->settings.max_drift_ms));
+        break;
+    case ELECTION_STOPPING:
+        at = f->stopping ? mono_min(at, f->stop_late_at) : at;
+        at = f->closing && f->starting ? mono_min(at, f->give_up_at) : at;
+        break;
+    case ELECTION_OVER:
+        at = MONO_NEVER;
+        break;
+    default:
+        break;
+    }
+    return at;
+}
+
+/* --- life --- */
+
+void failover_init(struct failover *f, const struct failover_settings *settings, struct mono now)
+{
+    memset(f, 0, sizeof *f);
+    f->settings = *settings;
+    sm_init(&f->state, failover_states, ELECTION_OVER + 1, ELECTION_FOLLOWING);
+    rng_seed(&f->rng, settings->seed);
+    f->tick_at = now;
+    f->pause_until = now;
+    f->standing_since = now;
+    f->stop_late_at = MONO_NEVER;
+    f->give_up_at = MONO_NEVER;
+}

@@ -1,0 +1,493 @@
+/*
+ *     CONNECTING ──► ASKING ──head──► (events) ──► over: done() ──► freed, when the stream is closed
+ *       │   ▲ │                                     ▲
+ *       │   └─┘ next server                         │
+ *       └──────── none left, deadline, cancel ──────┘
+ */
+#include "http/client/client.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "http/client/bearer.h"
+#include "http/client/endpoint.h"
+#include "http/client/response_parser.h"
+#include "http/client/sse_reader.h"
+#include "net/connect.h"
+#include "net/tls/identity.h"
+
+/* Servers and proxies close a connection that is idle for a minute, some sooner. */
+#define KEEP_US    INT64_C(15000000)
+#define SPARES_MAX 2
+
+struct http_client {
+    struct http_client_options options;
+    struct identity *tls;              /* NULL: no server wants it */
+    char server_name[HTTP_HOST_BYTES]; /* empty: the host */
+    struct http_bearer bearer;
+    struct http_place servers[HTTP_CLIENT_SERVERS_MAX];
+    unsigned n;
+    unsigned present;   /* asked first */
+    struct list spares; /* connections without a request: transfers that are over */
+    unsigned n_spares;
+};
+
+struct http_transfer {
+    struct loop *loop;
+    struct http_client *client;
+    struct http_request *request; /* NULL: over, and the client may be gone */
+    struct connect *connect;
+    struct stream *stream;
+    struct loop_timer timer;
+    struct buf path;
+    struct buf json;
+    struct buf body;
+    struct h1_reply reply;
+    struct sse_reader events;
+    struct list spare; /* in client->spares */
+    unsigned server;
+    unsigned tried;
+    bool telling; /* the answer is a stream of events */
+    bool reused;  /* the connection had another request before; it may be closed by now */
+};
+
+/* --- the end --- */
+
+static void release(struct http_transfer *t)
+{
+    buf_fini(&t->path);
+    buf_fini(&t->json);
+    buf_fini(&t->body);
+    sse_reader_fini(&t->events);
+    mem_free(t);
+}
+
+/* Nothing of it reaches the caller any more. Its memory stays as long as there is a stream. */
+static void let_go(struct http_transfer *t)
+{
+    loop_timer_stop(t->loop, &t->timer);
+    t->request->transfer = NULL;
+    t->request = NULL;
+    if (t->connect != NULL) {
+        connect_cancel(t->connect);
+        t->connect = NULL;
+    }
+    if (t->stream != NULL) {
+        stream_abort(t->stream);
+    }
+}
+
+static void turn_away(struct http_client *client, unsigned from)
+{
+    if (client->present == from) { /* else another request has done so */
+        client->present = (from + 1) % client->n;
+    }
+}
+
+/* The connection stays for the next request, which may begin while this one is told of its answer. */
+static void keep(struct http_transfer *t)
+{
+    struct http_request *request = t->request;
+    struct http_client *client = t->client;
+    struct buf body = t->body;
+    t->body = BUF_EMPTY;
+    t->request = NULL;
+    list_insert(&client->spares, &t->spare);
+    client->n_spares++;
+    loop_timer_start(t->loop, &t->timer, mono_add_us(loop_now(t->loop), KEEP_US));
+    request->transfer = NULL;
+    request->err = EA_OK;
+    request->status = t->reply.status;
+    request->body = buf_str(&body);
+    request->done(request);
+    buf_fini(&body);
+}
+
+/* It is none of the client's any more. */
+static void take_out(struct http_transfer *t)
+{
+    if (!list_is_empty(&t->spare)) {
+        list_remove(&t->spare);
+        t->client->n_spares--;
+        loop_timer_stop(t->loop, &t->timer);
+    }
+}
+
+static void drop_spare(struct http_transfer *t)
+{
+    take_out(t);
+    stream_abort(t->stream); /* which releases it */
+}
+
+static void finish(struct http_transfer *t, enum err err)
+{
+    struct http_request *request = t->request;
+    bool open = t->stream != NULL;
+    if (err == EA_OK && request->again && t->reply.stays && t->client->n_spares < SPARES_MAX) {
+        keep(t);
+        return;
+    }
+    request->err = err;
+    request->status = t->reply.status;
+    request->body = buf_str(&t->body);
+    if (err != EA_OK) {
+        turn_away(t->client, t->server);
+    }
+    let_go(t);
+    request->done(request);
+    if (!open) {
+        release(t);
+    }
+}
+
+void http_client_place(const struct http_client *client, unsigned server, struct buf *out)
+{
+    http_place_write(&client->servers[server], out);
+}
+
+static void fail(struct http_transfer *t, enum err err, const char *words)
+{
+    struct buf place = BUF_EMPTY;
+    http_client_place(t->client, t->server, &place);
+    (void)error_set(&t->request->error, err, "%.*s: %s", STR_ARG(buf_str(&place)), words);
+    buf_fini(&place);
+    finish(t, err);
+}
+
+/* --- the answer --- */
+
+static void on_piece(void *user, struct str piece)
+{
+    struct http_transfer *t = user;
+    if (t->telling || t->body.n <= HTTP_CLIENT_BODY_MAX) {
+        buf_add_str(&t->body, piece);
+    }
+}
+
+static bool on_event(void *user, const struct sse_event *event)
+{
+    struct http_transfer *t = user;
+    t->request->event(t->request, event);
+    return t->request != NULL;
+}
+
+/* What has arrived of a stream of events. False: the transfer is over. */
+static bool tell_events(struct http_transfer *t)
+{
+    enum err err = sse_reader_read(&t->events, buf_str(&t->body), on_event, t);
+    buf_clear(&t->body);
+    if (t->request != NULL && err != EA_OK) {
+        fail(t, err, "event is too large");
+    }
+    return t->request != NULL;
+}
+
+static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
+{
+    struct http_transfer *t = stream->user;
+    struct str data = str_from(bytes, n);
+    if (!list_is_empty(&t->spare)) {
+        drop_spare(t); /* nobody has asked */
+        return;
+    }
+    if (t->request == NULL || t->reply.over) {
+        return;
+    }
+    t->reused = false;
+    enum err err =
+        t->request->status_only ? h1_reply_glance(&t->reply, data) : h1_reply_read(&t->reply, data);
+    if (err != EA_OK) {
+        fail(t, err, "invalid HTTP/1.1 response");
+        return;
+    }
+    if (t->request->event != NULL && t->reply.status == 200) {
+        if (!t->telling && !str_starts(str_of(t->reply.type), STR("text/event-stream"))) {
+            fail(t, EA_PROTOCOL, "response is not an event stream");
+            return;
+        }
+        t->telling = true;
+        loop_timer_start(t->loop, &t->timer, mono_add_ms(loop_now(t->loop), t->request->silence_ms));
+        if (!tell_events(t)) {
+            return;
+        }
+    }
+    if (t->body.n > HTTP_CLIENT_BODY_MAX) {
+        fail(t, EA_TOO_LARGE, "response is too large");
+    } else if (t->reply.over && t->telling) {
+        fail(t, EA_CLOSED, "event stream ended");
+    } else if (t->reply.over) {
+        finish(t, EA_OK);
+    }
+}
+
+static void on_end(struct stream *stream)
+{
+    struct http_transfer *t = stream->user;
+    if (!list_is_empty(&t->spare)) {
+        drop_spare(t);
+        return;
+    }
+    if (t->request == NULL) {
+        return;
+    }
+    if (t->reused) {
+        stream_abort(stream); /* see on_closed() */
+    } else if (t->telling) {
+        fail(t, EA_CLOSED, "event stream ended");
+    } else if (h1_reply_end(&t->reply) != EA_OK) {
+        fail(t, EA_CLOSED, "connection closed before the response was complete");
+    } else {
+        finish(t, EA_OK);
+    }
+}
+
+static void try_server(struct http_transfer *t);
+
+static void on_closed(struct stream *stream, enum err why)
+{
+    struct http_transfer *t = stream->user;
+    const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
+    char words[160] = "connection lost";
+    t->stream = NULL;
+    if (t->request == NULL) {
+        take_out(t);
+        release(t);
+        return;
+    }
+    if (t->reused) { /* it was closed before the request came: on to a new one */
+        t->reused = false;
+        t->request->sent = false;
+        try_server(t);
+        return;
+    }
+    if (tls[0] != '\0') {
+        (void)snprintf(words, sizeof words, "TLS: %s", tls);
+        t->request->sent = t->request->sent && why != EA_UNAUTHENTICATED; /* it was told nothing */
+    }
+    fail(t, tls[0] != '\0' ? why : EA_CLOSED, words); /* releases it */
+}
+
+static const struct stream_handler handler = {.on_data = on_data, .on_end = on_end, .on_closed = on_closed};
+
+/* --- the question --- */
+
+static void ask(struct http_transfer *t)
+{
+    const struct http_request *request = t->request;
+    const struct http_place *server = &t->client->servers[t->server];
+    struct buf out = BUF_EMPTY;
+    buf_format(&out, "%s ", request->method);
+    buf_add_str(&out, buf_str(&t->path));
+    buf_add_str(&out, STR(" HTTP/1.1\r\nHost: "));
+    if (server->port != 0) {
+        http_place_write(server, &out);
+    } else {
+        buf_add_str(&out, STR("localhost"));
+    }
+    buf_format(&out, "\r\nUser-Agent: %s\r\nAccept: %s\r\n", t->client->options.name,
+               request->event != NULL ? "text/event-stream"
+               : request->status_only ? "*/*"
+                                      : "application/json");
+    const char *token = http_bearer_get(&t->client->bearer);
+    if (token[0] != '\0') {
+        buf_format(&out, "Authorization: Bearer %s\r\n", token);
+    }
+    if (t->json.n > 0) {
+        buf_format(&out, "Content-Type: application/json\r\nContent-Length: %zu\r\n", t->json.n);
+    }
+    buf_add_str(&out, request->again ? STR("\r\n") : STR("Connection: close\r\n\r\n"));
+    buf_add_str(&out, buf_str(&t->json));
+    stream_write(t->stream, out.p, out.n);
+    buf_fini(&out);
+}
+
+static void connected(void *user, struct stream *stream, enum err err, const struct error *error)
+{
+    struct http_transfer *t = user;
+    t->connect = NULL;
+    if (err == EA_OK) {
+        t->stream = stream;
+        t->request->sent = true;
+        stream_start(stream, &handler, t);
+        ask(t);
+        return;
+    }
+    t->request->error = *error;
+    if (t->tried < t->client->n && mono_before(loop_now(t->loop), t->request->deadline)) {
+        turn_away(t->client, t->server);
+        t->server = (t->server + 1) % t->client->n;
+        try_server(t);
+    } else {
+        finish(t, err);
+    }
+}
+
+/* Each server that is left has its share of the time to take the connection. */
+static void try_server(struct http_transfer *t)
+{
+    const struct http_place *server = &t->client->servers[t->server];
+    struct mono now = loop_now(t->loop);
+    struct mono deadline = t->request->deadline;
+    unsigned left = t->client->n - t->tried++;
+    t->request->server = t->server;
+    if (deadline.us != MONO_NEVER.us) {
+        deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)left);
+    }
+    struct tls_context *tls = server->tls ? identity_now(t->client->tls) : NULL;
+    t->connect =
+        connect_open(t->loop, &(struct connect_options){.host = str_of(server->host),
+                                                        .port = server->port,
+                                                        .tls = tls,
+                                                        .server_name = str_of(t->client->server_name),
+                                                        .deadline = deadline,
+                                                        .done = connected,
+                                                        .user = t});
+    if (tls != NULL) {
+        tls_context_release(tls);
+    }
+}
+
+static void too_late(struct loop *loop, struct loop_timer *timer)
+{
+    struct http_transfer *t = CONTAINER_OF(timer, struct http_transfer, timer);
+    if (t->request == NULL) {
+        drop_spare(t);
+        return;
+    }
+    fail(t, EA_TIMEOUT,
+         t->telling ? "event stream timed out; if a proxy is in the path, disable response buffering"
+                    : "request timed out");
+}
+
+/* A connection to the present server; NULL: there is none left over. */
+static struct http_transfer *take_spare(struct http_client *client)
+{
+    for (struct list *at = client->spares.next; at != &client->spares; at = at->next) {
+        struct http_transfer *t = CONTAINER_OF(at, struct http_transfer, spare);
+        if (t->server == client->present) {
+            take_out(t);
+            buf_clear(&t->path);
+            buf_clear(&t->json);
+            return t;
+        }
+    }
+    return NULL;
+}
+
+void http_send(struct http_client *client, struct http_request *request)
+{
+    struct http_transfer *spare = request->again ? take_spare(client) : NULL;
+    struct http_transfer *t = spare != NULL ? spare : mem_zalloc(sizeof *t);
+    t->loop = client->options.loop;
+    t->client = client;
+    t->request = request;
+    t->server = client->present;
+    t->tried = 0;
+    t->reused = spare != NULL;
+    t->timer.fire = too_late;
+    list_init(&t->spare);
+    buf_add_str(&t->path, request->path);
+    buf_add_str(&t->json, request->json);
+    h1_reply_init(&t->reply, on_piece, t);
+    request->transfer = t;
+    request->error = ERROR_NONE;
+    request->status = 0;
+    request->sent = t->reused;
+    loop_timer_start(t->loop, &t->timer, request->deadline);
+    if (t->reused) {
+        request->server = t->server;
+        ask(t);
+    } else {
+        try_server(t);
+    }
+}
+
+void http_cancel(struct http_request *request)
+{
+    struct http_transfer *t = request->transfer;
+    if (t == NULL) {
+        return;
+    }
+    bool open = t->stream != NULL;
+    let_go(t);
+    if (!open) {
+        release(t);
+    }
+}
+
+/* --- servers --- */
+
+static enum err take_tls(struct http_client *client, const struct http_client_options *options,
+                         struct error *error)
+{
+    bool wanted = false;
+    if (options->server_name.n >= sizeof client->server_name) {
+        return error_set(error, EA_CONFIG, "TLS server name is too long");
+    }
+    memcpy(client->server_name, options->server_name.n > 0 ? options->server_name.p : "",
+           options->server_name.n);
+    for (unsigned i = 0; i < client->n; i++) {
+        client->servers[i].tls |= options->always_tls;
+        wanted = wanted || client->servers[i].tls;
+    }
+    return wanted ? identity_new(&client->tls, options->tls != NULL ? options->tls : &(struct tls_options){0},
+                                 "tls", error)
+                  : EA_OK;
+}
+
+enum err http_client_open(struct http_client **out, const struct http_client_options *options,
+                          struct error *error)
+{
+    struct http_client *client = mem_zalloc(sizeof *client);
+    list_init(&client->spares);
+    client->options = *options;
+    enum err err = http_places_read(client->servers, &client->n, options->servers, options->port, error);
+    err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
+    err = err == EA_OK ? take_tls(client, options, error) : err;
+    /* Not kept. */
+    client->options.servers = client->options.server_name = client->options.token = STR("");
+    client->options.tls = NULL;
+    client->options.token_file = NULL;
+    if (err != EA_OK) {
+        http_client_close(client);
+        return err;
+    }
+    *out = client;
+    return EA_OK;
+}
+
+void http_client_close(struct http_client *client)
+{
+    while (!list_is_empty(&client->spares)) {
+        drop_spare(CONTAINER_OF(client->spares.next, struct http_transfer, spare));
+    }
+    http_bearer_fini(&client->bearer);
+    identity_free(client->tls);
+    mem_free(client);
+}
+
+unsigned http_client_servers(const struct http_client *client)
+{
+    return client->n;
+}
+
+void http_client_avoid(struct http_client *client, const struct http_request *request)
+{
+    turn_away(client, request->server);
+}
+
+void http_escape(struct buf *out, struct str text)
+{
+    for (size_t i = 0; i < text.n; i++) {
+        unsigned char c = (unsigned char)text.p[i];
+        bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+                     c == '_' || c == '.' || c == '~';
+        if (plain) {
+            buf_add(out, &text.p[i], 1);
+        } else {
+            buf_format(out, "%%%02X", c);
+        }
+    }
+}

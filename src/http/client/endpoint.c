@@ -1,0 +1,98 @@
+#include "http/client/endpoint.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/secret.h"
+
+#define UNIX_BYTES 107 /* of a path: what the kernel takes */
+
+/* Takes the scheme off, which tells the port. */
+static void take_scheme(struct http_place *place, struct str *text, int32_t *port)
+{
+    static const struct {
+        struct str scheme;
+        int32_t port;
+        bool tls;
+    } schemes[] = {{STR_INIT("http://"), 80, false}, {STR_INIT("https://"), 443, true}};
+    for (size_t i = 0; i < ARRAY_LENGTH(schemes); i++) {
+        if (str_starts(*text, schemes[i].scheme)) {
+            *text = str_from(text->p + schemes[i].scheme.n, text->n - schemes[i].scheme.n);
+            text->n -= text->n > 0 && text->p[text->n - 1] == '/';
+            *port = schemes[i].port;
+            place->tls = schemes[i].tls;
+        }
+    }
+}
+
+/* NULL, or what is wrong. */
+static const char *take_place(struct http_place *place, struct str text, int32_t port)
+{
+    struct str host = text;
+    int32_t said = 0;
+    if (str_starts(text, STR("unix:"))) {
+        port = 0;
+        if (text.n < sizeof "unix:/" || text.p[sizeof "unix:" - 1] != '/' ||
+            text.n > sizeof "unix:" - 1 + UNIX_BYTES) {
+            return "expected unix:/path of at most 107 bytes";
+        }
+    } else {
+        take_scheme(place, &text, &port);
+        const char *wrong = str_split_host(text, &host, &said);
+        if (wrong != NULL) {
+            return wrong;
+        }
+        port = said < 0 ? port : said;
+        if (port == 0 || memchr(host.p, '/', host.n) != NULL || memchr(host.p, ' ', host.n) != NULL) {
+            return "expected host:port";
+        }
+    }
+    if (host.n == 0 || host.n >= HTTP_HOST_BYTES || str_has_control(host)) {
+        return "expected host:port";
+    }
+    memcpy(place->host, host.p, host.n);
+    place->port = (uint16_t)port;
+    return NULL;
+}
+
+static enum err add_place(struct http_place *place, struct str text, uint16_t port, struct error *error)
+{
+    *place = (struct http_place){.port = 0};
+    if (text.n > 0 && memchr(text.p, '@', text.n) != NULL) {
+        struct buf shown = BUF_EMPTY;
+        secret_add_url(&shown, text);
+        (void)error_set_str(error, EA_CONFIG, "expected host:port without a user name or password",
+                            buf_str(&shown));
+        buf_fini(&shown);
+        return EA_CONFIG;
+    }
+    const char *wrong = take_place(place, text, port);
+    return wrong != NULL ? error_set_str(error, EA_CONFIG, wrong, text) : EA_OK;
+}
+
+enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n, struct str list,
+                          uint16_t port, struct error *error)
+{
+    struct str part;
+    *n = 0;
+    while (str_split(&list, ',', &part)) {
+        if (*n == HTTP_PLACES_MAX) {
+            return error_set(error, EA_CONFIG, "too many servers: at most %d are supported", HTTP_PLACES_MAX);
+        }
+        enum err err = add_place(&places[*n], str_trim(part), port, error);
+        if (err != EA_OK) {
+            return err;
+        }
+        ++*n;
+    }
+    return *n > 0 ? EA_OK : error_set(error, EA_CONFIG, "expected host:port");
+}
+
+void http_place_write(const struct http_place *place, struct buf *out)
+{
+    bool v6 = place->port != 0 && strchr(place->host, ':') != NULL;
+    buf_format(out, "%s%s%s", v6 ? "[" : "", place->host, v6 ? "]" : "");
+    if (place->port != 0) {
+        buf_format(out, ":%u", (unsigned)place->port);
+    }
+}

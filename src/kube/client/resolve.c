@@ -1,0 +1,232 @@
+/*
+ * curl as Debian builds it starts a thread to resolve a name, and waits for it when it ends. So names are looked up as
+ * everywhere here, and handed to curl as addresses (CURLOPT_RESOLVE); in a cluster the API server is an address anyway.
+ */
+#include <arpa/inet.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "kube/client/internal.h"
+
+#define GOOD_MS       60000
+#define ADDRESSES_MAX 16
+
+/* --- what is to be connected to --- */
+
+struct place {
+    struct str scheme;
+    struct str host; /* without brackets */
+    struct str rest; /* from the first '/', or empty */
+    uint16_t port;
+    bool brackets;
+};
+
+static bool split(struct str url, struct place *out)
+{
+    *out = (struct place){.port = 0};
+    const char *colon = memmem(url.p, url.n, "://", 3);
+    if (colon == NULL) {
+        return false;
+    }
+    out->scheme = str_from(url.p, (size_t)(colon - url.p));
+    struct str rest = str_from(colon + 3, url.n - out->scheme.n - 3);
+    const char *slash = memchr(rest.p, '/', rest.n);
+    size_t n = slash != NULL ? (size_t)(slash - rest.p) : rest.n;
+    struct str authority = str_from(rest.p, n);
+    out->rest = str_from(rest.p + n, rest.n - n);
+    const char *at = memrchr(authority.p, '@', authority.n); /* a proxy's */
+    if (at != NULL) {
+        authority = str_from(at + 1, authority.n - (size_t)(at + 1 - authority.p));
+    }
+    int32_t port;
+    if (str_split_host(authority, &out->host, &port) != NULL || port == 0) {
+        return false;
+    }
+    out->brackets = authority.n > 0 && authority.p[0] == '[';
+    out->port = port > 0 ? (uint16_t)port : str_eq(out->scheme, STR("https")) ? 443 : 80;
+    return out->host.n > 0 && out->host.n <= KUBE_NAME_BYTES_MAX;
+}
+
+static bool is_address(struct str host)
+{
+    char text[INET6_ADDRSTRLEN + 16];
+    unsigned char address[16];
+    if (host.n == 0 || host.n >= sizeof text) {
+        return false;
+    }
+    memcpy(text, host.p, host.n);
+    text[host.n] = '\0';
+    return inet_pton(AF_INET, text, address) == 1 || inet_pton(AF_INET6, text, address) == 1;
+}
+
+/* curl resolves for socks4 and socks5 itself, and knows more schemes than we want. */
+static enum err take_proxy(struct kube *kube, struct place *place, struct error *error)
+{
+    struct kube_access *access = &kube->access;
+    struct str proxy = str_of(access->proxy);
+    if (str_starts(proxy, STR("socks5://"))) {
+        struct buf text = BUF_EMPTY;
+        buf_format(&text, "socks5h%s", access->proxy + strlen("socks5"));
+        buf_add(&text, "", 1);
+        mem_free(access->proxy);
+        access->proxy = text.p;
+        proxy = str_of(text.p);
+    }
+    if (!split(proxy, place) || !(str_eq(place->scheme, STR("http")) || str_eq(place->scheme, STR("https")) ||
+                                  str_eq(place->scheme, STR("socks5h")))) {
+        return error_set(error, EA_CONFIG,
+                         "the proxy (proxy-url, HTTPS_PROXY) must be http, https or socks5");
+    }
+    return EA_OK;
+}
+
+enum err kube_resolver_init(struct kube *kube, const struct kube_options *options, struct error *error)
+{
+    struct kube_resolver *resolver = &kube->resolver;
+    struct kube_access *access = &kube->access;
+    struct place server;
+    struct buf base = BUF_EMPTY;
+    if (!split(str_of(access->server), &server)) {
+        return error_set_str(error, EA_CONFIG, "the API server's URL is invalid", str_of(access->server));
+    }
+    struct place peer = server;
+    if (access->proxy == NULL) {
+        access->proxy = kube_proxy_from_env(options, server.scheme, server.host, server.port);
+    }
+    if (access->proxy != NULL) {
+        enum err err = take_proxy(kube, &peer, error);
+        if (err != EA_OK) {
+            return err;
+        }
+        if (access->server_name != NULL) {
+            return error_set(error, EA_CONFIG,
+                             "the kubeconfig's tls-server-name cannot be used with a proxy");
+        }
+    }
+    const char *name = access->server_name;
+    struct str asked = name != NULL ? str_of(name) : peer.host;
+    if (name != NULL) {
+        buf_format(&base, "%.*s://%s:%u%.*s", STR_ARG(server.scheme), name, (unsigned)server.port,
+                   STR_ARG(server.rest));
+    } else {
+        buf_add_str(&base, str_of(access->server));
+    }
+    buf_add(&base, "", 1);
+    resolver->base = base.p;
+    resolver->port = peer.port;
+    if (name != NULL || !is_address(peer.host)) {
+        resolver->host = mem_text(peer.host);
+        resolver->entry_name = mem_text(asked);
+    }
+    return EA_OK;
+}
+
+void kube_resolver_fini(struct kube *kube)
+{
+    mem_free(kube->resolver.base);
+    mem_free(kube->resolver.host);
+    mem_free(kube->resolver.entry_name);
+    buf_fini(&kube->resolver.entry);
+}
+
+/* --- asking --- */
+
+static unsigned add_addresses(struct buf *entry, const struct addrinfo *info)
+{
+    unsigned n = 0;
+    for (; info != NULL && n < ADDRESSES_MAX; info = info->ai_next) {
+        char text[INET6_ADDRSTRLEN];
+        if (getnameinfo(info->ai_addr, info->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) == 0 &&
+            strchr(text, '%') == NULL) { /* curl takes no scope here */
+            buf_format(entry, info->ai_family == AF_INET6 ? "%s[%s]" : "%s%s", n > 0 ? "," : "", text);
+            n++;
+        }
+    }
+    return n;
+}
+
+static void take_addresses(struct kube *kube, struct error *error)
+{
+    struct kube_resolver *resolver = &kube->resolver;
+    struct addrinfo *info = lookup_take(resolver->lookup, error);
+    buf_clear(&resolver->entry);
+    buf_format(&resolver->entry, "+%s:%u:", resolver->entry_name, (unsigned)resolver->port);
+    if (info != NULL && add_addresses(&resolver->entry, info) > 0) {
+        buf_add(&resolver->entry, "", 1);
+        resolver->good_until = mono_add_ms(loop_now(kube->loop), GOOD_MS);
+    } else {
+        buf_clear(&resolver->entry);
+        if (info != NULL) {
+            (void)error_set(error, EA_IO, "cannot resolve host %s: no address found", resolver->host);
+        }
+    }
+    if (info != NULL) {
+        freeaddrinfo(info);
+    }
+}
+
+/* libuv has let go of the descriptor. */
+static void on_poll_closed(uv_handle_t *handle)
+{
+    struct kube *kube = handle->data;
+    struct kube_resolver *resolver = &kube->resolver;
+    struct error error = ERROR_NONE;
+    loop_enter(kube->loop);
+    if (!kube->closing) {
+        take_addresses(kube, &error);
+    }
+    lookup_close(resolver->lookup);
+    resolver->lookup = NULL;
+    if (!kube->closing && resolver->entry.n > 0) {
+        kube_transfers_go(kube);
+    } else if (!kube->closing) {
+        kube_transfers_fail(kube, &error);
+    }
+    kube_release(kube);
+}
+
+static void on_over(uv_poll_t *poll, int status, int events)
+{
+    uv_close((uv_handle_t *)poll, on_poll_closed);
+}
+
+enum err kube_resolver_get(struct kube *kube, struct error *error)
+{
+    struct kube_resolver *resolver = &kube->resolver;
+    if (resolver->host == NULL ||
+        (resolver->entry.n > 0 && mono_before(loop_now(kube->loop), resolver->good_until))) {
+        return EA_OK;
+    }
+    if (resolver->lookup != NULL) {
+        return EA_AGAIN;
+    }
+    enum err err = lookup_open(&resolver->lookup, resolver->host, error);
+    if (err != EA_OK) {
+        return err;
+    }
+    int rc = uv_poll_init(loop_uv(kube->loop), &resolver->poll, lookup_fd(resolver->lookup));
+    if (rc != 0) {
+        lookup_close(resolver->lookup);
+        resolver->lookup = NULL;
+        return error_set_errno(error, EA_IO, -rc, "cannot look up the host %s", resolver->host);
+    }
+    resolver->poll.data = kube;
+    (void)uv_poll_start(&resolver->poll, UV_READABLE, on_over); /* fails on a closed handle only */
+    kube->handles++;
+    return EA_AGAIN;
+}
+
+void kube_resolver_cancel(struct kube *kube)
+{
+    uv_handle_t *poll = (uv_handle_t *)&kube->resolver.poll;
+    if (kube->resolver.lookup != NULL && !uv_is_closing(poll)) {
+        uv_close(poll, on_poll_closed);
+    }
+}
+
+void kube_resolver_stale(struct kube *kube)
+{
+    kube->resolver.good_until = (struct mono){0};
+}

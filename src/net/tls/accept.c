@@ -1,0 +1,108 @@
+/* How a connection of TLS begins: whose name is expected, who is told that this is no place for plain text, and whose turn it
+ * is to shake hands. */
+#include <arpa/inet.h>
+#include <string.h>
+
+#include <openssl/x509v3.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "net/loop_private.h"
+#include "net/tls/internal.h"
+
+/* Steps of servers' handshakes, see struct loop_toil. One with a key of RSA 2048 takes 1 ms. */
+#define STEPS_PER_TURN 4
+
+#define RECORD_HANDSHAKE 22 /* RFC 8446, 5.1: what a client of TLS begins with */
+#define PLAIN_BYTES      512
+
+bool tls_refuses_plain(struct tls *t)
+{
+    char answer[PLAIN_BYTES];
+
+    if (t->spoken || !t->context->server) {
+        return false;
+    }
+    t->spoken = true;
+    if (t->in[0] == RECORD_HANDSHAKE) {
+        return false;
+    }
+    if (t->context->plain != NULL) {
+        stream_write(t->inner, answer, t->context->plain(t->in, t->in_n, answer, sizeof answer));
+    }
+    return true;
+}
+
+void tls_report_rejection(struct tls *t)
+{
+    char peer[INET6_ADDRSTRLEN + sizeof "[]:65535"];
+    uint64_t suppressed;
+
+    t->rejected = true;
+    if (log_limit_allow(&t->context->failures, loop_now(t->stream.loop), &suppressed)) {
+        (void)stream_peer(t->inner, peer, sizeof peer);
+        log_warning("tls", "TLS handshake failed; connection closed", LOG_TEXT("peer", peer),
+                    LOG_TEXT("why", t->failure), LOG_UINT("suppressed", suppressed));
+    }
+}
+
+bool tls_must_wait(struct tls *t)
+{
+    struct loop *loop = t->stream.loop;
+    struct loop_toil *toil = loop_toil(loop);
+    bool waits = t->early != NULL;
+
+    if (sm_now(&t->sm) != TLS_HANDSHAKE || !t->context->server) {
+        return false;
+    }
+    if (toil->done == 0) {
+        toil->end = loop_spell(loop);
+    }
+    if ((toil->done == 0 || (toil->done < STEPS_PER_TURN && !loop_spell_is_over(loop, toil->end))) &&
+        (waits || toil->waiting == 0)) {
+        toil->done++;
+        return false;
+    }
+    if (!waits) {
+        t->early = mem_dup(t->in, t->in_n);
+        t->in = t->early;
+        toil->waiting++;
+    }
+    return true;
+}
+
+void tls_forget_early(struct tls *t)
+{
+    if (t->early != NULL) {
+        loop_toil(t->stream.loop)->waiting--;
+        mem_free(t->early);
+        t->early = NULL;
+    }
+}
+
+bool tls_expect_name(SSL *ssl, struct str server_name)
+{
+    char name[256];
+    struct in6_addr address;
+
+    if (server_name.n == 0 || server_name.n >= sizeof name ||
+        memchr(server_name.p, '\0', server_name.n) != NULL) {
+        return false;
+    }
+    memcpy(name, server_name.p, server_name.n);
+    name[server_name.n] = '\0';
+    if (inet_pton(AF_INET, name, &address) == 1 || inet_pton(AF_INET6, name, &address) == 1) {
+        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
+    }
+    return SSL_set_tlsext_host_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1;
+}
+
+SSL *tls_client_new(struct tls_context *context, struct str server_name)
+{
+    SSL *ssl = SSL_new(context->ctx);
+    if (ssl != NULL && !tls_expect_name(ssl, server_name)) {
+        SSL_free(ssl);
+        return NULL;
+    }
+    return ssl;
+}

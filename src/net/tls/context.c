@@ -1,0 +1,302 @@
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+#include "base/mem.h"
+#include "net/tls/internal.h"
+#include "net/tls/tls.h"
+
+/* TLS 1.2 with forward secrecy and authenticated encryption only, as HTTP/2 wants it (RFC 9113, 9.2.2). */
+static const char ciphers_tls12[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
+
+/* Sessions resumed by ticket belong to this service; needed as soon as clients are verified. */
+static const unsigned char session_context[] = "election-agent";
+
+static const char *words_of(unsigned long code, const char *otherwise)
+{
+    const char *words = NULL;
+
+    if (code != 0) {
+        words =
+            ERR_SYSTEM_ERROR(code) ? strerrordesc_np(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
+    }
+    return words != NULL ? words : otherwise;
+}
+
+const char *tls_error_words(const char *otherwise)
+{
+    const char *words = words_of(ERR_get_error(), otherwise);
+
+    ERR_clear_error();
+    return words;
+}
+
+/* Empties OpenSSL's error queue. A failed allocation may be anywhere in it, or missing because recording it failed too. */
+static bool ran_out_of_memory(void)
+{
+    bool memory = errno == ENOMEM;
+    unsigned long code;
+
+    while ((code = ERR_get_error()) != 0) {
+        memory = memory || ERR_GET_REASON(code) == (ERR_SYSTEM_ERROR(code) ? ENOMEM : ERR_R_MALLOC_FAILURE);
+    }
+    return memory;
+}
+
+static enum err setup_failed(struct error *error, const char *what)
+{
+    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+
+    return ran_out_of_memory() ? error_set(error, EA_NOMEM, "cannot %s: out of memory", what)
+                               : error_set(error, EA_CONFIG, "cannot %s: %s", what, cause);
+}
+
+static enum err load_failed(struct error *error, enum tls_file type, const char *file)
+{
+    static const char *const names[] = {
+        [TLS_FILE_CERTIFICATE] = "certificate", [TLS_FILE_KEY] = "key", [TLS_FILE_CA] = "CA file"};
+    int reason = ERR_GET_REASON(ERR_peek_error());
+    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+
+    if (ran_out_of_memory()) {
+        return error_set(error, EA_NOMEM, "cannot load %s \"%s\": out of memory", names[type], file);
+    }
+    const char *diagnosis = tls_diagnose_file(type, file);
+    if (diagnosis != NULL) {
+        cause = diagnosis;
+    } else if (reason == ERR_R_UNSUPPORTED) {
+        cause = "the PEM data is damaged or of an unsupported type";
+    } else if (type == TLS_FILE_KEY &&
+               (reason == X509_R_KEY_VALUES_MISMATCH || reason == SSL_R_NO_CERTIFICATE_ASSIGNED)) {
+        cause = "it does not match the certificate; the leaf certificate must be first in its file";
+    }
+    return error_set(error, EA_CONFIG, "cannot load %s \"%s\": %s", names[type], file, cause);
+}
+
+/* A key that is encrypted must not make the daemon ask for a password on the terminal. */
+static int no_password(char *out, int cap, int writing, void *user)
+{
+    return 0;
+}
+
+static int choose_alpn(SSL *ssl, const unsigned char **chosen, unsigned char *chosen_n,
+                       const unsigned char *offered, unsigned offered_n, void *user)
+{
+    const struct tls_context *context = user;
+    unsigned char *found;
+
+    if (SSL_select_next_proto(&found, chosen_n, context->alpn, context->alpn_n, offered, offered_n) !=
+        OPENSSL_NPN_NEGOTIATED) {
+        /* Who comes for another protocol (or is made to come, ALPACA) is told so: RFC 7301, 3.2. */
+        return SSL_TLSEXT_ERR_ALERT_FATAL;
+    }
+    *chosen = found;
+    return SSL_TLSEXT_ERR_OK;
+}
+
+static enum err set_alpn(struct tls_context *context, const struct tls_options *options, struct error *error)
+{
+    for (size_t i = 0; i < ARRAY_LENGTH(options->alpn) && options->alpn[i] != NULL; i++) {
+        size_t n = strlen(options->alpn[i]);
+
+        if (n == 0 || context->alpn_n + 1 + n > sizeof context->alpn) {
+            return error_set(error, EA_CONFIG, "invalid ALPN protocol name: %s", options->alpn[i]);
+        }
+        context->alpn[context->alpn_n] = (unsigned char)n;
+        memcpy(context->alpn + context->alpn_n + 1, options->alpn[i], n);
+        context->alpn_n += 1 + (unsigned)n;
+    }
+    if (context->alpn_n > 0 && context->server) {
+        SSL_CTX_set_alpn_select_cb(context->ctx, choose_alpn, context);
+    } else if (context->alpn_n > 0 &&
+               SSL_CTX_set_alpn_protos(context->ctx, context->alpn, context->alpn_n) != 0) {
+        return error_set(error, EA_NOMEM, "cannot set up TLS: out of memory");
+    }
+    return EA_OK;
+}
+
+static enum err load_identity(SSL_CTX *ctx, const struct tls_options *options, struct error *error)
+{
+    if (options->cert_file == NULL) {
+        return options->server ? error_set(error, EA_CONFIG, "a TLS server needs a certificate") : EA_OK;
+    }
+    if (options->key_file == NULL) {
+        return error_set(error, EA_CONFIG, "the certificate %s needs a key", options->cert_file);
+    }
+    if (SSL_CTX_use_certificate_chain_file(ctx, options->cert_file) != 1) {
+        return load_failed(error, TLS_FILE_CERTIFICATE, options->cert_file);
+    }
+    if (SSL_CTX_use_PrivateKey_file(ctx, options->key_file, SSL_FILETYPE_PEM) != 1 ||
+        SSL_CTX_check_private_key(ctx) != 1) {
+        return load_failed(error, TLS_FILE_KEY, options->key_file);
+    }
+    return EA_OK;
+}
+
+static int64_t end_of(const X509 *certificate)
+{
+    struct tm tm;
+
+    return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &tm) == 1 ? timegm(&tm) : 0;
+}
+
+/* The first to end, of the certificate and of those that it stands on. */
+static int64_t first_end(SSL_CTX *ctx)
+{
+    const X509 *own = SSL_CTX_get0_certificate(ctx);
+    STACK_OF(X509) *chain = NULL;
+    int64_t first = own != NULL ? end_of(own) : 0;
+
+    (void)SSL_CTX_get0_chain_certs(ctx, &chain);
+    for (int i = 0; own != NULL && i < sk_X509_num(chain); i++) {
+        int64_t end = end_of(sk_X509_value(chain, i));
+
+        first = end < first ? end : first;
+    }
+    return first;
+}
+
+static bool is_expired(const X509 *certificate)
+{
+    return certificate != NULL && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
+}
+
+/* A CRL is optional for each CA. An outdated one still revokes what it lists, but does not lock out all other clients. */
+static int verify_client(int valid, X509_STORE_CTX *store)
+{
+    int code = X509_STORE_CTX_get_error(store);
+
+    if (!valid && (code == X509_V_ERR_UNABLE_TO_GET_CRL || code == X509_V_ERR_CRL_HAS_EXPIRED ||
+                   code == X509_V_ERR_CRL_NOT_YET_VALID)) {
+        X509_STORE_CTX_set_error(store, X509_V_OK);
+        return 1;
+    }
+    return valid;
+}
+
+/* Resumption skips verification, so force a full handshake once the client certificate has expired. A new CRL needs no
+ * such check: reloading creates a context with new ticket keys. */
+static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
+                                      size_t key_name_n, SSL_TICKET_STATUS status, void *user)
+{
+    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) ||
+        is_expired(SSL_SESSION_get0_peer(session))) {
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    }
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
+
+static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, struct error *error)
+{
+    int mode = SSL_VERIFY_NONE;
+
+    if (options->ca_file != NULL && SSL_CTX_load_verify_file(ctx, options->ca_file) != 1) {
+        return load_failed(error, TLS_FILE_CA, options->ca_file);
+    }
+    if (options->ca_file != NULL) {
+        /* An intermediate CA is a trust anchor too. Requiring its root would admit everything that the root signs. */
+        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
+    }
+    if (!options->server) {
+        if (options->skip_verify) {
+            return EA_OK;
+        }
+        mode = SSL_VERIFY_PEER;
+        if (options->ca_file == NULL && SSL_CTX_set_default_verify_paths(ctx) != 1) {
+            return setup_failed(error, "load the system CA certificates");
+        }
+    } else if (options->ca_file != NULL) {
+        STACK_OF(X509_NAME) *names = SSL_load_client_CA_file(options->ca_file);
+
+        if (names == NULL) {
+            return load_failed(error, TLS_FILE_CA, options->ca_file);
+        }
+        SSL_CTX_set_client_CA_list(ctx, names); /* owns the names */
+        (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx),
+                                          X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+        (void)SSL_CTX_set_session_ticket_cb(ctx, NULL, check_ticket, NULL);
+        mode = SSL_VERIFY_PEER | (options->ca_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT);
+    }
+    SSL_CTX_set_verify(ctx, mode, options->server ? verify_client : NULL);
+    return EA_OK;
+}
+
+static bool set_rules(SSL_CTX *ctx)
+{
+    SSL_CTX_set_default_passwd_cb(ctx, no_password);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
+                                 SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+    /* An idle connection gives its record buffers back. */
+    SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE |
+                              SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+    /* Resumption by ticket costs us no memory. */
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    return SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION) == 1 &&
+           SSL_CTX_set_cipher_list(ctx, ciphers_tls12) == 1 && SSL_CTX_set_num_tickets(ctx, 1) == 1 &&
+           SSL_CTX_set_session_id_context(ctx, session_context, sizeof session_context - 1) == 1;
+}
+
+enum err tls_context_new(struct tls_context **out, const struct tls_options *options, struct error *error)
+{
+    struct tls_context *context = mem_zalloc(sizeof *context);
+    enum err err;
+
+    *out = NULL;
+    ERR_clear_error();
+    errno = 0;
+    atomic_init(&context->references, 1);
+    context->server = options->server;
+    context->plain = options->plain;
+    context->bio = tls_bio_method();
+    context->ctx = SSL_CTX_new(options->server ? TLS_server_method() : TLS_client_method());
+    if (context->bio == NULL || context->ctx == NULL || !set_rules(context->ctx)) {
+        err = setup_failed(error, "set up TLS");
+        goto fail;
+    }
+    err = load_identity(context->ctx, options, error);
+    if (err == EA_OK) {
+        context->expiry = first_end(context->ctx);
+        err = load_trust(context->ctx, options, error);
+    }
+    if (err == EA_OK) {
+        err = set_alpn(context, options, error);
+    }
+    if (err != EA_OK) {
+        goto fail;
+    }
+    *out = context;
+    return EA_OK;
+
+fail:
+    tls_context_release(context);
+    return err;
+}
+
+int64_t tls_context_expiry(const struct tls_context *context)
+{
+    return context->expiry;
+}
+
+bool tls_context_is_expired(const struct tls_context *context)
+{
+    return is_expired(SSL_CTX_get0_certificate(context->ctx));
+}
+
+void tls_context_hold(struct tls_context *context)
+{
+    (void)atomic_fetch_add_explicit(&context->references, 1, memory_order_relaxed);
+}
+
+void tls_context_release(struct tls_context *context)
+{
+    if (atomic_fetch_sub_explicit(&context->references, 1, memory_order_acq_rel) != 1) {
+        return;
+    }
+    SSL_CTX_free(context->ctx);
+    BIO_meth_free(context->bio);
+    mem_free(context);
+}

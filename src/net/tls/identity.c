@@ -1,0 +1,154 @@
+#include "net/tls/identity.h"
+
+#include <string.h>
+
+#include <uv.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/stamp.h"
+
+enum { CA, CERT, KEY, FILES };
+
+struct identity {
+    struct tls_options options; /* but for the files */
+    char *files[FILES];
+    char *owner;
+    uv_mutex_t lock; /* guards what follows */
+    struct stamp stamps[FILES];
+    struct tls_context *context;
+};
+
+static void look(const struct identity *identity, struct stamp stamps[FILES])
+{
+    for (unsigned i = 0; i < FILES; i++) {
+        stamps[i] = stamp_of(identity->files[i]);
+    }
+}
+
+static bool have_changed(const struct identity *identity, const struct stamp stamps[FILES])
+{
+    bool changed = false;
+    for (unsigned i = 0; i < FILES; i++) {
+        changed = changed || !stamp_equal(&stamps[i], &identity->stamps[i]);
+    }
+    return changed;
+}
+
+static enum err read_files(const struct identity *identity, struct tls_context **out, struct error *error)
+{
+    struct tls_options options = identity->options;
+    options.ca_file = identity->files[CA];
+    options.cert_file = identity->files[CERT];
+    options.key_file = identity->files[KEY];
+    enum err err = tls_context_new(out, &options, error);
+    return err == EA_OK ? EA_OK : error_wrap(error, "%s", identity->owner);
+}
+
+static enum err check_expiry(const struct identity *identity, const struct tls_context *context,
+                             struct error *error)
+{
+    return tls_context_is_expired(context)
+               ? error_set(error, EA_CONFIG, "%s: certificate \"%s\" has expired; renew it", identity->owner,
+                           identity->files[CERT])
+               : EA_OK;
+}
+
+/* With the lock. */
+static void renew(struct identity *identity, const struct stamp stamps[FILES])
+{
+    struct tls_context *fresh;
+    struct error error = ERROR_NONE;
+    memcpy(identity->stamps, stamps, sizeof identity->stamps);
+    enum err err = read_files(identity, &fresh, &error);
+    /* If both have expired, the new files may still carry a CA or CRL change. */
+    if (err == EA_OK && !tls_context_is_expired(identity->context)) {
+        err = check_expiry(identity, fresh, &error);
+        if (err != EA_OK) {
+            tls_context_release(fresh);
+        }
+    }
+    if (err != EA_OK) {
+        log_warning("tls", "cannot reload TLS files; the previous ones remain in use",
+                    LOG_TEXT("why", error.text));
+        return;
+    }
+    tls_context_release(identity->context);
+    identity->context = fresh;
+    log_info("tls", "TLS files reloaded; new connections use them", LOG_TEXT("setting", identity->owner));
+}
+
+enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
+                      struct error *error)
+{
+    const char *const files[FILES] = {
+        [CA] = options->ca_file, [CERT] = options->cert_file, [KEY] = options->key_file};
+    struct identity *identity = mem_zalloc(sizeof *identity);
+    *out = NULL;
+    identity->options = *options;
+    identity->owner = mem_dup(owner, strlen(owner) + 1);
+    for (unsigned i = 0; i < FILES; i++) {
+        identity->files[i] = files[i] != NULL ? mem_dup(files[i], strlen(files[i]) + 1) : NULL;
+    }
+    int failed = uv_mutex_init(&identity->lock);
+    if (failed != 0) {
+        identity_free(identity);
+        return error_set(error, EA_IO, "cannot create mutex: %s", uv_strerror(failed));
+    }
+    look(identity, identity->stamps);
+    enum err err = read_files(identity, &identity->context, error);
+    if (err != EA_OK) {
+        uv_mutex_destroy(&identity->lock);
+        identity_free(identity);
+        return err;
+    }
+    *out = identity;
+    return EA_OK;
+}
+
+void identity_free(struct identity *identity)
+{
+    if (identity == NULL) {
+        return;
+    }
+    if (identity->context != NULL) { /* else it was never whole */
+        tls_context_release(identity->context);
+        uv_mutex_destroy(&identity->lock);
+    }
+    for (unsigned i = 0; i < FILES; i++) {
+        mem_free(identity->files[i]);
+    }
+    mem_free(identity->owner);
+    mem_free(identity);
+}
+
+struct tls_context *identity_now(struct identity *identity)
+{
+    struct stamp stamps[FILES];
+    uv_mutex_lock(&identity->lock);
+    look(identity, stamps);
+    if (have_changed(identity, stamps)) {
+        renew(identity, stamps);
+    }
+    struct tls_context *context = identity->context;
+    tls_context_hold(context);
+    uv_mutex_unlock(&identity->lock);
+    return context;
+}
+
+void identity_reload(struct identity *identity)
+{
+    struct stamp stamps[FILES];
+    uv_mutex_lock(&identity->lock);
+    look(identity, stamps);
+    renew(identity, stamps);
+    uv_mutex_unlock(&identity->lock);
+}
+
+enum err identity_check_expiry(struct identity *identity, struct error *error)
+{
+    struct tls_context *context = identity_now(identity);
+    enum err err = check_expiry(identity, context, error);
+    tls_context_release(context);
+    return err;
+}

@@ -1,0 +1,694 @@
+/*
+ * TLS over a stream, by OpenSSL with a BIO of our own: OpenSSL reads ciphertext out of the inner stream's
+ * input as it comes (no copy in between) and writes records straight into the inner stream's output.
+ *
+ *     NEW ──start──► HANDSHAKE ──done──► OPEN ──close──► CLOSING ──all written──► ENDING ──► freed
+ *      │                 │ │               │                │                        ▲
+ *      │                 │ └────close──────┼───────────────►│                        │
+ *      └─────────────────┴─────────────────┴────────────────┴── failure, abort, inner stream gone
+ *
+ * ENDING waits for the inner stream's on_closed; out of it, by way of the turn's end, comes ours.
+ *
+ * Memory is bounded: plaintext is encrypted only while the inner backlog is at most STREAM_HIGH_BYTES;
+ * ciphertext that can't be decrypted now (paused; or too much that must be written first) is held, one read
+ * buffer's worth, with the inner stream paused.
+ *
+ * A server takes a few steps of handshakes a turn. The others' bytes are kept, and they have their step in the order in which
+ * they came.
+ */
+#include "net/tls/tls.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+#include "base/mem.h"
+#include "net/loop_private.h"
+#include "net/stream_ops.h"
+#include "net/tls/internal.h"
+
+static const struct sm_state states[TLS_STATES] = {
+    [TLS_NEW] = {"new", SM_TO(TLS_HANDSHAKE) | SM_TO(TLS_ENDING), false},
+    [TLS_HANDSHAKE] = {"handshake", SM_TO(TLS_OPEN) | SM_TO(TLS_CLOSING) | SM_TO(TLS_ENDING), false},
+    [TLS_OPEN] = {"open", SM_TO(TLS_CLOSING) | SM_TO(TLS_ENDING), false},
+    [TLS_CLOSING] = {"closing", SM_TO(TLS_ENDING), false},
+    [TLS_ENDING] = {"ending", 0, true},
+};
+
+/* What TLS itself answers (key updates, alerts) without the peer reading it: then no more is read. */
+#define ANSWERS_MAX_BYTES (2 * STREAM_HIGH_BYTES)
+
+/* Longest time a client has for the handshake. */
+#define HANDSHAKE_MS 10000
+
+static struct tls *tls_of(const struct stream *stream)
+{
+    return CONTAINER_OF(stream, struct tls, stream);
+}
+
+static unsigned state(const struct tls *t)
+{
+    return sm_now(&t->sm);
+}
+
+/* --- the BIO: OpenSSL's side of the inner stream --- */
+
+static size_t take_held(struct tls *t, char *out, size_t cap)
+{
+    struct iovec piece;
+    size_t n;
+
+    if (output_peek(&t->held, &piece, 1, &n) == 0) {
+        return 0;
+    }
+    n = n < cap ? n : cap;
+    memcpy(out, piece.iov_base, n);
+    output_consume(&t->held, t->stream.loop, n);
+    return n;
+}
+
+static int bio_read(BIO *bio, char *out, size_t cap, size_t *got)
+{
+    struct tls *t = BIO_get_data(bio);
+
+    BIO_clear_retry_flags(bio);
+    *got = take_held(t, out, cap);
+    if (*got == 0 && t->in_n > 0) {
+        *got = t->in_n < cap ? t->in_n : cap;
+        memcpy(out, t->in, *got);
+        t->in += *got;
+        t->in_n -= *got;
+    }
+    if (*got == 0) {
+        BIO_set_retry_read(bio);
+        return 0;
+    }
+    return 1;
+}
+
+static int bio_write(BIO *bio, const char *bytes, size_t n, size_t *written)
+{
+    struct tls *t = BIO_get_data(bio);
+
+    BIO_clear_retry_flags(bio);
+    if (t->inner != NULL) {
+        stream_write(t->inner, bytes, n);
+    }
+    *written = n;
+    return 1;
+}
+
+static long bio_ctrl(BIO *bio, int command, long number, void *pointer)
+{
+    return command == BIO_CTRL_FLUSH ? 1 : 0;
+}
+
+BIO_METHOD *tls_bio_method(void)
+{
+    /* No BIO_get_new_index(): a process has only 127 indexes, and nothing looks this BIO up by type. */
+    BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream");
+
+    if (method != NULL) {
+        (void)BIO_meth_set_read_ex(method, bio_read);
+        (void)BIO_meth_set_write_ex(method, bio_write);
+        (void)BIO_meth_set_ctrl(method, bio_ctrl);
+    }
+    return method;
+}
+
+/* --- the end --- */
+
+static void run_gone(struct loop *loop, struct loop_task *task)
+{
+    struct tls *t = CONTAINER_OF(task, struct tls, gone);
+
+    if (t->write.queued || t->read.queued) {
+        loop_at_end(loop, LOOP_STAGE_FREE, task);
+        return;
+    }
+    if (t->stream.handler != NULL) {
+        t->stream.handler->on_closed(&t->stream, t->why);
+    }
+    SSL_free(t->ssl);
+    tls_context_release(t->context);
+    mem_free(t->failure);
+    mem_free(t->names);
+    mem_free(t);
+}
+
+/* Nothing goes in or out any more; the inner stream's end is under way. */
+static void to_ending(struct tls *t, enum err why)
+{
+    struct loop *loop = t->stream.loop;
+
+    sm_move(&t->sm, TLS_ENDING);
+    t->why = why;
+    output_clear(&t->out, loop);
+    output_clear(&t->held, loop);
+    tls_forget_early(t);
+    t->in_n = 0;
+    loop_timer_stop(loop, &t->timer);
+}
+
+static void note_failure(struct tls *t, const char *words)
+{
+    mem_free(t->failure);
+    t->failure = mem_dup(words, strlen(words) + 1);
+}
+
+/* What OpenSSL wrote last, an alert most likely, still goes out. */
+static void fail(struct tls *t, enum err why, const char *words)
+{
+    note_failure(t, words);
+    if (t->context->server && state(t) == TLS_HANDSHAKE && why != EA_CLOSED) {
+        tls_report_rejection(t);
+    }
+    to_ending(t, why);
+    stream_close(t->inner);
+}
+
+/* OpenSSL has refused something; its errors say what. */
+static void fail_by_openssl(struct tls *t)
+{
+    long verified = SSL_get_verify_result(t->ssl);
+
+    if (verified != X509_V_OK && SSL_get_verify_mode(t->ssl) != SSL_VERIFY_NONE &&
+        !SSL_is_init_finished(t->ssl)) {
+        ERR_clear_error();
+        fail(t, EA_UNAUTHENTICATED, X509_verify_cert_error_string(verified));
+    } else {
+        fail(t, EA_PROTOCOL, tls_error_words("unknown TLS error"));
+    }
+}
+
+static void begin_close(struct tls *t, enum err why)
+{
+    struct loop *loop = t->stream.loop;
+
+    sm_move(&t->sm, TLS_CLOSING);
+    t->why = why;
+    loop_timer_start(loop, &t->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
+    loop_at_end(loop, LOOP_STAGE_STREAM, &t->write);
+}
+
+static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
+{
+    struct tls *t = CONTAINER_OF(timer, struct tls, timer);
+
+    if (state(t) == TLS_HANDSHAKE) {
+        note_failure(t, "handshake timed out");
+    }
+    to_ending(t, EA_TIMEOUT);
+    stream_abort(t->inner);
+}
+
+/* --- input --- */
+
+static bool may_read(const struct tls *t)
+{
+    return state(t) == TLS_OPEN && !t->paused && !t->ended && stream_backlog(t->inner) <= ANSWERS_MAX_BYTES;
+}
+
+static void peer_ended(struct tls *t)
+{
+    t->ended = true;
+    if (t->stream.handler->on_end != NULL) {
+        t->stream.handler->on_end(&t->stream);
+    } else {
+        begin_close(t, EA_CLOSED);
+    }
+}
+
+/* True once the handshake is over and well. */
+static bool shake_hands(struct tls *t)
+{
+    int rc;
+
+    if (SSL_is_init_finished(t->ssl)) {
+        return true;
+    }
+    ERR_clear_error();
+    rc = SSL_do_handshake(t->ssl);
+    if (rc == 1) {
+        if (state(t) == TLS_HANDSHAKE) {
+            sm_move(&t->sm, TLS_OPEN);
+            loop_timer_stop(t->stream.loop, &t->timer);
+        }
+        loop_at_end(t->stream.loop, LOOP_STAGE_STREAM, &t->write);
+        return true;
+    }
+    if (SSL_get_error(t->ssl, rc) != SSL_ERROR_WANT_READ) {
+        fail_by_openssl(t);
+    }
+    return false;
+}
+
+/* Decrypts one record's worth into `chunk` and pushes it. False if there is nothing more to get. */
+static bool read_record(struct tls *t, uint8_t *chunk)
+{
+    size_t n;
+    int rc;
+
+    ERR_clear_error();
+    rc = SSL_read_ex(t->ssl, chunk, LOOP_CHUNK_BYTES, &n);
+    if (rc == 1) {
+        t->stream.handler->on_data(&t->stream, chunk, n);
+        return true;
+    }
+    switch (SSL_get_error(t->ssl, rc)) {
+    case SSL_ERROR_WANT_READ:
+        break;
+    case SSL_ERROR_ZERO_RETURN:
+        peer_ended(t);
+        break;
+    default:
+        fail_by_openssl(t);
+    }
+    return false;
+}
+
+static void process(struct tls *t)
+{
+    struct loop *loop = t->stream.loop;
+    uint8_t *chunk;
+
+    if ((state(t) != TLS_HANDSHAKE && state(t) != TLS_OPEN && state(t) != TLS_CLOSING) || !shake_hands(t) ||
+        !may_read(t)) {
+        return;
+    }
+    chunk = loop_chunk_borrow(loop);
+    while (may_read(t) && read_record(t, chunk)) {
+    }
+    loop_chunk_return(loop, chunk);
+}
+
+/* Works on what is at `in`. */
+static void take(struct tls *t)
+{
+    if (tls_refuses_plain(t)) {
+        fail(t, EA_PROTOCOL, "client sent plaintext to a TLS port");
+        return;
+    }
+    if (tls_must_wait(t)) {
+        loop_at_start(t->stream.loop, &t->read);
+        t->inner_paused = true;
+        stream_pause(t->inner);
+        return;
+    }
+    process(t);
+    if (t->in_n > 0 && state(t) == TLS_OPEN && !t->ended) {
+        output_write(&t->held, t->stream.loop, t->in, t->in_n);
+        t->inner_paused = true;
+        stream_pause(t->inner);
+    }
+    tls_forget_early(t);
+    t->in = NULL;
+    t->in_n = 0; /* what else is there came after close_notify or after our close */
+}
+
+static void inner_on_data(struct stream *inner, const uint8_t *bytes, size_t n)
+{
+    struct tls *t = inner->user;
+
+    t->in = bytes;
+    t->in_n = n;
+    take(t);
+}
+
+static void run_read(struct loop *loop, struct loop_task *task)
+{
+    struct tls *t = CONTAINER_OF(task, struct tls, read);
+
+    if (t->early != NULL) {
+        take(t);
+    } else {
+        process(t);
+    }
+    if (t->inner_paused && t->early == NULL && t->inner != NULL &&
+        (may_read(t) || t->ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
+        t->inner_paused = false;
+        output_clear(&t->held, loop); /* empty, unless nobody wants it any more */
+        stream_resume(t->inner);
+    }
+}
+
+static void inner_on_end(struct stream *inner)
+{
+    struct tls *t = inner->user;
+
+    if (state(t) == TLS_HANDSHAKE) {
+        fail(t, EA_CLOSED, "the peer closed the connection during the handshake");
+    } else if (state(t) == TLS_OPEN && !t->ended) {
+        /* Bytes may have been cut off by somebody in between. */
+        fail(t, EA_CLOSED, "the peer closed the connection without close_notify");
+    }
+}
+
+static void inner_on_drain(struct stream *inner)
+{
+    struct tls *t = inner->user;
+
+    loop_at_end(t->stream.loop, LOOP_STAGE_STREAM, &t->write);
+    if (t->inner_paused) {
+        loop_at_start(t->stream.loop, &t->read);
+    }
+}
+
+static void inner_on_closed(struct stream *inner, enum err why)
+{
+    struct tls *t = inner->user;
+
+    t->inner = NULL;
+    if (state(t) != TLS_ENDING) {
+        to_ending(t, why);
+    } else if (t->why == EA_OK) {
+        t->why = why;
+    }
+    loop_at_end(t->stream.loop, LOOP_STAGE_FREE, &t->gone);
+}
+
+static const struct stream_handler inner_handler = {
+    .on_data = inner_on_data,
+    .on_end = inner_on_end,
+    .on_flush = NULL,
+    .on_drain = inner_on_drain,
+    .on_closed = inner_on_closed,
+};
+
+static void tls_start(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    if (state(t) == TLS_NEW) {
+        sm_move(&t->sm, TLS_HANDSHAKE);
+        stream_start(t->inner, &inner_handler, t);
+        if (t->context->server) {
+            loop_timer_start(stream->loop, &t->timer, mono_add_ms(loop_now(stream->loop), HANDSHAKE_MS));
+        } else {
+            process(t); /* a client speaks first */
+        }
+    }
+}
+
+static void tls_pause(struct stream *stream)
+{
+    tls_of(stream)->paused = true;
+}
+
+static void tls_resume(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    t->paused = false;
+    if (state(t) == TLS_OPEN && t->inner_paused) {
+        loop_at_start(stream->loop, &t->read);
+    }
+}
+
+/* --- output --- */
+
+static void encrypt(struct tls *t)
+{
+    bool moved = false;
+
+    while (t->out.bytes > 0 && stream_backlog(t->inner) <= STREAM_HIGH_BYTES) {
+        struct iovec piece;
+        size_t n;
+
+        (void)output_peek(&t->out, &piece, 1, &n);
+        ERR_clear_error();
+        if (SSL_write_ex(t->ssl, piece.iov_base, n, &n) != 1) {
+            fail_by_openssl(t);
+            return;
+        }
+        output_consume(&t->out, t->stream.loop, n);
+        moved = true;
+    }
+    if (moved && state(t) == TLS_CLOSING) {
+        loop_timer_start(t->stream.loop, &t->timer,
+                         mono_add_ms(loop_now(t->stream.loop), STREAM_FLUSH_STALL_MS));
+    }
+}
+
+static size_t tls_backlog(const struct stream *stream)
+{
+    const struct tls *t = tls_of(stream);
+
+    return t->out.bytes + (t->inner != NULL ? stream_backlog(t->inner) : 0);
+}
+
+static void see_to_drain(struct tls *t)
+{
+    if (state(t) != TLS_OPEN || !t->above_high) {
+        return;
+    }
+    if (tls_backlog(&t->stream) > STREAM_LOW_BYTES) {
+        t->inner->ops->expect_drain(t->inner);
+        return;
+    }
+    t->above_high = false;
+    if (t->stream.handler->on_drain != NULL) {
+        t->stream.handler->on_drain(&t->stream);
+    }
+}
+
+static void end_our_side(struct tls *t)
+{
+    if (SSL_is_init_finished(t->ssl)) {
+        ERR_clear_error();
+        (void)SSL_shutdown(t->ssl); /* only writes close_notify; the peer's answer is not waited for */
+        ERR_clear_error();
+    }
+    to_ending(t, t->why);
+    stream_close(t->inner);
+}
+
+static void run_write(struct loop *loop, struct loop_task *task)
+{
+    struct tls *t = CONTAINER_OF(task, struct tls, write);
+
+    if (state(t) == TLS_OPEN && t->flush_wanted) {
+        t->flush_wanted = false;
+        t->stream.handler->on_flush(&t->stream);
+    }
+    if ((state(t) == TLS_OPEN || state(t) == TLS_CLOSING) && SSL_is_init_finished(t->ssl)) {
+        encrypt(t);
+    }
+    if (t->out.bytes == 0) {
+        output_clear(&t->out, loop); /* what was reserved and not used */
+    }
+    see_to_drain(t);
+    if (state(t) == TLS_CLOSING && t->out.bytes == 0) {
+        end_our_side(t);
+    }
+}
+
+static bool takes_output(const struct tls *t)
+{
+    return state(t) == TLS_NEW || state(t) == TLS_HANDSHAKE || state(t) == TLS_OPEN;
+}
+
+static uint8_t *tls_reserve(struct stream *stream, size_t min, size_t *room)
+{
+    struct tls *t = tls_of(stream);
+
+    if (!takes_output(t)) {
+        *room = LOOP_CHUNK_BYTES;
+        return loop_scratch(stream->loop);
+    }
+    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &t->write);
+    return output_reserve(&t->out, stream->loop, min, room);
+}
+
+static void tls_commit(struct stream *stream, size_t n)
+{
+    struct tls *t = tls_of(stream);
+
+    if (takes_output(t)) {
+        output_commit(&t->out, n);
+        t->above_high = t->above_high || tls_backlog(stream) > STREAM_HIGH_BYTES;
+    }
+}
+
+static void tls_flush_later(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    if ((state(t) == TLS_HANDSHAKE || state(t) == TLS_OPEN) && stream->handler->on_flush != NULL) {
+        t->flush_wanted = true;
+        loop_at_end(stream->loop, LOOP_STAGE_STREAM, &t->write);
+    }
+}
+
+static void tls_expect_drain(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    t->above_high = true;
+    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &t->write);
+}
+
+/* --- closing --- */
+
+/* Before the start: so that the inner stream has somebody to tell its end to. */
+static void take_inner(struct tls *t)
+{
+    if (state(t) == TLS_NEW) {
+        stream_start(t->inner, &inner_handler, t);
+    }
+}
+
+static void tls_close(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    if (state(t) == TLS_HANDSHAKE || state(t) == TLS_OPEN) {
+        begin_close(t, EA_OK);
+        if (t->inner_paused) {
+            loop_at_start(stream->loop, &t->read);
+        }
+    } else if (state(t) == TLS_NEW) {
+        take_inner(t);
+        to_ending(t, EA_OK);
+        stream_close(t->inner);
+    }
+}
+
+static void tls_abort(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+
+    take_inner(t);
+    if (state(t) != TLS_ENDING) {
+        to_ending(t, EA_OK);
+    }
+    if (t->inner != NULL) {
+        stream_abort(t->inner);
+    }
+}
+
+/* --- facts --- */
+
+static bool tls_has_ended(const struct stream *stream)
+{
+    const struct tls *t = tls_of(stream);
+    return t->inner == NULL || stream_has_ended(t->inner);
+}
+
+static bool tls_has_more(const struct stream *stream)
+{
+    const struct tls *t = tls_of(stream);
+    return t->inner != NULL && stream_has_more(t->inner);
+}
+
+static void tls_patience(struct stream *stream, int64_t ms)
+{
+    struct tls *t = tls_of(stream);
+    if (t->inner != NULL) {
+        stream_patience(t->inner, ms);
+    }
+}
+
+static size_t tls_peer(const struct stream *stream, char *out, size_t cap)
+{
+    const struct tls *t = tls_of(stream);
+
+    if (t->inner != NULL) {
+        return stream_peer(t->inner, out, cap);
+    }
+    assert(cap > 0);
+    out[0] = '\0';
+    return 0;
+}
+
+static struct str tls_alpn(const struct stream *stream)
+{
+    const unsigned char *name;
+    unsigned n;
+
+    SSL_get0_alpn_selected(tls_of(stream)->ssl, &name, &n);
+    return str_from(name, n);
+}
+
+static const struct stream_ops tls_ops = {
+    .start = tls_start,
+    .reserve = tls_reserve,
+    .commit = tls_commit,
+    .backlog = tls_backlog,
+    .flush_later = tls_flush_later,
+    .pause = tls_pause,
+    .resume = tls_resume,
+    .close = tls_close,
+    .abort = tls_abort,
+    .has_ended = tls_has_ended,
+    .has_more = tls_has_more,
+    .patience = tls_patience,
+    .peer = tls_peer,
+    .alpn = tls_alpn,
+    .expect_drain = tls_expect_drain,
+    .tls = true,
+};
+
+const char *tls_stream_failure(const struct stream *stream)
+{
+    assert(stream->ops == &tls_ops);
+    return tls_of(stream)->failure != NULL ? tls_of(stream)->failure : "";
+}
+
+bool tls_stream_was_rejected(const struct stream *stream)
+{
+    return stream->ops == &tls_ops && tls_of(stream)->rejected;
+}
+
+struct str tls_stream_names(struct stream *stream)
+{
+    struct tls *t = tls_of(stream);
+    X509 *certificate;
+
+    if (stream->ops != &tls_ops || !SSL_is_init_finished(t->ssl)) {
+        return STR("");
+    }
+    if (t->names == NULL) {
+        certificate = SSL_get0_peer_certificate(t->ssl);
+        t->names = certificate != NULL && SSL_get_verify_result(t->ssl) == X509_V_OK
+                       ? tls_certificate_names(certificate)
+                       : mem_zalloc(1);
+    }
+    return str_of(t->names);
+}
+
+/* --- life --- */
+
+struct stream *tls_stream(struct stream *inner, struct tls_context *context, struct str server_name)
+{
+    struct tls *t = mem_zalloc(sizeof *t);
+    BIO *bio = BIO_new(context->bio);
+
+    t->stream = (struct stream){.ops = &tls_ops, .loop = inner->loop};
+    t->inner = inner;
+    t->context = context;
+    tls_context_hold(context);
+    t->write.run = run_write;
+    t->read.run = run_read;
+    t->gone.run = run_gone;
+    t->timer.fire = on_time_is_up;
+    sm_init(&t->sm, states, TLS_STATES, TLS_NEW);
+    t->ssl = SSL_new(context->ctx);
+    assert(t->ssl != NULL && bio != NULL); /* out of memory ends the daemon, see base/mem.h */
+    BIO_set_data(bio, t);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(t->ssl, bio, bio);
+    if (context->server) {
+        SSL_set_accept_state(t->ssl);
+    } else {
+        SSL_set_connect_state(t->ssl);
+        if (!tls_expect_name(t->ssl, server_name)) {
+            /* A name that cannot be verified must not pass: ask for one that no certificate has. */
+            (void)SSL_set1_host(t->ssl, "name.invalid");
+        }
+    }
+    return &t->stream;
+}

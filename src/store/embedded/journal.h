@@ -1,0 +1,68 @@
+/*
+ * A journal beside the database for what its format has no place for: election options, a running lock_delay, leader metadata
+ * and checkpoints. Losing it never causes two leaders.
+ *
+ * A line for each change, the last one of an election counts:
+ *
+ *   CHECK KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n     16 hexadecimal digits of XXH64 over what follows them and the space
+ *
+ * OPTIONS as strategy_write() writes them, nothing if the election is forgotten; LOCKED until when only LEADER is elected, in
+ * microseconds since 1970, or 0. No name contains a control character. Lines that are not exactly so are left out.
+ *
+ * Attachments (store/embedded/table/lease_table.h) have lines of their own, which older agents skip. TEXT is percent-encoded, and empty if deleted:
+ *
+ *   CHECK KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
+ */
+#ifndef EA_STORE_EMBEDDED_MEMORIES_H
+#define EA_STORE_EMBEDDED_MEMORIES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "core/names.h"
+#include "core/options.h"
+#include "store/embedded/table/lease_table.h"
+
+#define MEMORY_OPTIONS 0 /* the type of a line that is not an attachment */
+
+struct memory_line {
+    struct str kind;
+    struct str election;
+    struct strategy options; /* all 0: forgotten */
+    struct wall locked;      /* 0: it is not */
+    struct str leader;       /* the last */
+    enum book_attachment_type type;
+    uint64_t stamp;
+    struct str text;
+};
+
+void memory_line_write(const struct memory_line *line, struct buf *out);
+/* `text` without its end. Slices point into it, so out->text is still encoded. */
+bool memory_line_read(struct str text, struct memory_line *out) __attribute__((warn_unused_result));
+
+/* Visits the last line of each election and type in `text` that is not forgotten, in their order. */
+void memory_lines_each(struct str text, void (*visit)(void *arg, const struct memory_line *line), void *arg);
+
+/* The file. One thread at a time. What fails is said in the log, once, and tried again with what comes next. */
+struct memories {
+    char path[4096 + 32];
+    int fd; /* -1: not open yet */
+    size_t bytes;
+    size_t bytes_compact; /* after it was written anew */
+    bool sync;            /* each write to the disk */
+    bool linked;          /* the directory entry is on the disk */
+    bool failed;          /* and that was said */
+};
+
+/* Reads what is there. */
+void memories_open(struct memories *memories, const char *directory, bool sync,
+                   void (*visit)(void *arg, const struct memory_line *line), void *arg);
+/* Whole lines, as memory_line_write() writes them. Returns 0 or an errno. */
+int memories_add(struct memories *memories, struct str lines);
+void memories_close(struct memories *memories);
+
+#endif

@@ -1,0 +1,12 @@
+foreach path : [
+  'test_response',
+]
+  name = path.replace('test_', '').replace('/', '_')
+  test(
+    'unit-agent_client-' + name,
+    executable('test_agent_client_' + name, path + '.c', dependencies: [agent_client_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+    timeout: 120,
+  )
+endforeach

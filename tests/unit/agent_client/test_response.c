@@ -1,0 +1,111 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "agent_client/response.h"
+
+static void what_an_agent_says_is_read(void **state)
+{
+    struct remote_answer a;
+    assert_true(
+        remote_answer_read(&a, STR("{\"elected\":true,\"leader\":\"a\",\"token\":\"1797563337198076\","
+                                   "\"expires_in\":2947,\"more\":[]}")));
+    assert_true(a.elected);
+    assert_string_equal(a.leader, "a");
+    assert_int_equal(a.token, 1797563337198076);
+    assert_int_equal(a.expires_in_ms, 2947);
+    assert_string_equal(a.action, "");
+    assert_true(remote_answer_read(&a, STR("{\"action\":\"handed_over\",\"leader\":\"\xc3\xa9\"}")));
+    assert_string_equal(a.action, "handed_over");
+    assert_true(remote_answer_read(&a, STR("{\"message\":\"the agent shuts down\"}")));
+    assert_string_equal(a.message, "the agent shuts down");
+    assert_true(remote_answer_read(&a, STR("{}")));
+    assert_string_equal(a.message, "");
+    assert_false(a.elected);
+}
+
+static void what_else_comes_is_no_answer(void **state)
+{
+    static const char *const rows[] = {
+        "",
+        "[]",
+        "null",
+        "{",
+        "<html>",
+        "{\"token\":5}",
+        "{\"token\":\"-1\"}",
+        "{\"token\":\"99999999999999999999\"}",
+        "{\"leader\":null}",
+        "{\"leader\":\"a\\u0000b\"}",
+        "{\"expires_in\":\"5\"}",
+        "{\"expires_in\":-1}",
+        "{\"expires_in\":9223372036854775807}",
+        "{\"action\":\"longer than any that there is\"}",
+    };
+    struct remote_answer a;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        if (remote_answer_read(&a, str_of(rows[i]))) {
+            fail_msg("%s", rows[i]);
+        }
+    }
+}
+
+static void note(void *user, struct str candidate, int32_t priority, int64_t age_us)
+{
+    *(int64_t *)user += (int64_t)candidate.n * 1000000 + priority * 1000 + age_us / 1000;
+}
+
+static void candidates_are_read_one_by_one(void **state)
+{
+    static const char *const wrong[] = {
+        "",
+        "{}",
+        "{\"candidates\":{}}",
+        "{\"candidates\":[{\"name\":\"\",\"priority\":1,\"age\":1}]}",
+        "{\"candidates\":[{\"name\":\"a\",\"priority\":1}]}",
+        "{\"candidates\":[{\"name\":\"a\",\"priority\":-1,\"age\":1}]}",
+        "{\"candidates\":[{\"name\":\"a\",\"priority\":1,\"age\":99999999999}]}",
+    };
+    int64_t sum = 0;
+    assert_true(remote_candidates_read(STR("{\"candidates\":[{\"name\":\"abc\",\"priority\":4,\"age\":5},"
+                                           "{\"name\":\"d\",\"priority\":2,\"age\":1}]}"),
+                                       note, &sum));
+    assert_int_equal(sum, 4006006);
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        if (remote_candidates_read(str_of(wrong[i]), note, &sum)) {
+            fail_msg("%s", wrong[i]);
+        }
+    }
+    assert_int_equal(sum, 4006006);
+}
+
+static enum err result_of(int status, const char *body)
+{
+    struct remote_answer answer;
+    return remote_answer_result(remote_answer_read(&answer, str_of(body)) ? &answer : NULL, status);
+}
+
+static void error_code_overrides_status_and_text(void **state)
+{
+    assert_int_equal(result_of(404, "{\"code\":\"UNKNOWN_METHOD\"}"), EA_UNKNOWN_METHOD);
+    assert_int_equal(result_of(400, "{\"code\":\"STANDBY\"}"), EA_STANDBY);
+    assert_int_equal(result_of(400, "{\"code\":\"INVALID\",\"message\":\"stands by\"}"), EA_INVALID);
+    assert_int_equal(result_of(400, "{\"message\":\"this agent stands by\"}"), EA_STANDBY);
+    assert_int_equal(result_of(404, "{}"), EA_NOT_FOUND);
+    assert_int_equal(result_of(404, "<html>"), EA_PROTOCOL);
+    assert_int_equal(result_of(500, "{\"code\":\"OK\"}"), EA_INTERNAL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(error_code_overrides_status_and_text),
+        cmocka_unit_test(what_an_agent_says_is_read),
+        cmocka_unit_test(what_else_comes_is_no_answer),
+        cmocka_unit_test(candidates_are_read_one_by_one),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,107 @@
+/* Words between agents: what is written is read, and nothing else is. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "core/peer_message.h"
+
+static const struct plea plea = {
+    .what = PLEA_MOVE,
+    .kind = {"default", 7},
+    .election = {"a b", 3},
+    .token = 1234567890123,
+    .candidate = {"m\xc3\xa4x", 4},
+    .priority = 3,
+    .named = true,
+    .alive_ms = 4000,
+    .drain_ms = 500,
+};
+
+static void what_is_written_is_read(void **state)
+{
+    (void)state;
+    struct buf text = BUF_EMPTY;
+    struct plea out;
+    plea_write(&plea, &text);
+    assert_true(plea_read(buf_str(&text), &out));
+    assert_int_equal(out.what, plea.what);
+    assert_true(str_eq(out.kind, plea.kind) && str_eq(out.election, plea.election) &&
+                str_eq(out.candidate, plea.candidate));
+    assert_true(out.token == plea.token && out.priority == 3 && out.named);
+    assert_int_equal(out.alive_ms, 4000);
+    assert_int_equal(out.drain_ms, 500);
+    for (size_t n = 0; n < text.n; n++) { /* the last number may be shorter */
+        assert_true(!plea_read(str_from(text.p, n), &out) || n > text.n - 3);
+    }
+    buf_fini(&text);
+}
+
+static void a_version_goes_with_it(void **state)
+{
+    (void)state;
+    struct buf text = BUF_EMPTY;
+    struct plea out;
+    struct plea bound = plea;
+    bound.version = (struct tenure_version){.at = 1234567890123456, .by = UINT64_MAX};
+    plea_write(&bound, &text);
+    assert_true(plea_read(buf_str(&text), &out));
+    assert_true(tenure_version_is(out.version, bound.version) && out.drain_ms == 500);
+    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7"), &out));
+    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t0"), &out));
+    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t8\t9"), &out));
+    assert_true(plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0"), &out) && out.version.by == 0);
+    buf_fini(&text);
+}
+
+static void every_word_is_read(void **state)
+{
+    (void)state;
+    static const char *const words[] = {"move", "who", "take", "give", "here", "done"};
+    for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++) {
+        struct buf text = BUF_EMPTY;
+        struct plea out;
+        const char *candidate = i == PLEA_WHO ? "" : "a";
+        buf_format(&text, "plea\t%s\t5\tdefault\te\t%s\t1\t0\t0\t0", words[i], candidate);
+        assert_true(plea_read(buf_str(&text), &out));
+        assert_int_equal(out.what, i);
+        buf_fini(&text);
+    }
+}
+
+static void what_is_no_plea_is_refused(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {
+        "",
+        "elected\t5\t1\tdefault\te\ta\t\t1000",
+        "plea\tmove\t0\tdefault\te\ta\t1\t0\t0\t0",
+        "plea\tmove\t9007199254740992\tdefault\te\ta\t1\t0\t0\t0",
+        "plea\tgo\t5\tdefault\te\ta\t1\t0\t0\t0",
+        "plea\tmove\t5\tde fault\te\ta\t1\t0\t0\t0",
+        "plea\tmove\t5\tdefault\t\ta\t1\t0\t0\t0",
+        "plea\tmove\t5\tdefault\te\t\t1\t0\t0\t0",
+        "plea\twho\t5\tdefault\te\ta\t1\t0\t0\t0",
+        "plea\tmove\t5\tdefault\te\ta\t-1\t0\t0\t0",
+        "plea\tmove\t5\tdefault\te\ta\t1\t2\t0\t0",
+        "plea\tmove\t5\tdefault\te\ta\t1\t0\t0\t2147483648",
+        "plea\tmove\t5\tdefault\te\ta\t1\t0\t0\t0\t0",
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        struct plea out;
+        assert_false(plea_read(str_of(texts[i]), &out));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(what_is_written_is_read),
+        cmocka_unit_test(a_version_goes_with_it),
+        cmocka_unit_test(every_word_is_read),
+        cmocka_unit_test(what_is_no_plea_is_refused),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

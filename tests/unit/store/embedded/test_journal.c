@@ -1,0 +1,136 @@
+/* Options of elections in their file: what is read back, whatever stands there. */
+#include "store/embedded/journal.h"
+
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+
+struct shelf {
+    char directory[32];
+    char file[64];
+    struct memories memories;
+    char seen[512]; /* "default/a 1 0 leader; " */
+};
+
+static void see(void *arg, const struct memory_line *line)
+{
+    struct shelf *shelf = arg;
+    size_t n = strlen(shelf->seen);
+    (void)snprintf(shelf->seen + n, sizeof shelf->seen - n, "%.*s/%.*s %d %lld %.*s; ", STR_ARG(line->kind),
+                   STR_ARG(line->election), line->options.lock_delay_ms, (long long)line->locked.us,
+                   STR_ARG(line->leader));
+}
+
+static const char *open_again(struct shelf *shelf)
+{
+    memories_close(&shelf->memories);
+    shelf->seen[0] = '\0';
+    memories_open(&shelf->memories, shelf->directory, false, see, shelf);
+    return shelf->seen;
+}
+
+static void add(struct shelf *shelf, const char *election, int32_t lock_delay_ms, int64_t locked_us)
+{
+    struct buf text = BUF_EMPTY;
+    memory_line_write(&(struct memory_line){.kind = STR("default"),
+                                            .election = str_of(election),
+                                            .options = {.lock_delay_ms = lock_delay_ms},
+                                            .locked = {locked_us},
+                                            .leader = STR("the leader")},
+                      &text);
+    memories_add(&shelf->memories, buf_str(&text));
+    buf_fini(&text);
+}
+
+static off_t size_of(const struct shelf *shelf)
+{
+    struct stat stat_of;
+    return stat(shelf->file, &stat_of) == 0 ? stat_of.st_size : -1;
+}
+
+static int set_up(void **state)
+{
+    struct shelf *shelf = mem_zalloc(sizeof *shelf);
+    (void)snprintf(shelf->directory, sizeof shelf->directory, "/tmp/ea-memories-XXXXXX");
+    assert_non_null(mkdtemp(shelf->directory));
+    (void)snprintf(shelf->file, sizeof shelf->file, "%s/leases.options", shelf->directory);
+    shelf->memories.fd = -1;
+    *state = shelf;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct shelf *shelf = *state;
+    memories_close(&shelf->memories);
+    (void)unlink(shelf->file);
+    assert_int_equal(rmdir(shelf->directory), 0); /* nothing else is left there */
+    mem_free(shelf);
+    return 0;
+}
+
+static void the_last_word_of_each_election_counts(void **state)
+{
+    struct shelf *shelf = *state;
+    assert_string_equal(open_again(shelf), "");
+    assert_int_equal(size_of(shelf), -1); /* who has no options has no file */
+    add(shelf, "a/b c", 1, 0);
+    add(shelf, "gone", 5, 0);
+    add(shelf, "z", 2, 0);
+    add(shelf, "a/b c", 3, 77);
+    add(shelf, "gone", 0, 0);
+    const char *expected = "default/z 2 0 the leader; default/a/b c 3 77 the leader; ";
+    assert_string_equal(open_again(shelf), expected);
+    assert_string_equal(open_again(shelf), expected);
+}
+
+static void damaged_lines_are_left_out(void **state)
+{
+    struct shelf *shelf = *state;
+    (void)open_again(shelf);
+    add(shelf, "a", 1, 0);
+    off_t first = size_of(shelf);
+    add(shelf, "b", 2, 0);
+    add(shelf, "c", 3, 0);
+    int fd = open(shelf->file, O_WRONLY);
+    assert_int_equal(pwrite(fd, "x", 1, first + 30), 1);
+    assert_int_equal(ftruncate(fd, size_of(shelf) - 3), 0); /* the machine lost its power */
+    (void)close(fd);
+    assert_string_equal(open_again(shelf), "default/a 1 0 the leader; ");
+    add(shelf, "d", 4, 0);
+    assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/d 4 0 the leader; ");
+}
+
+static void it_does_not_grow_without_end(void **state)
+{
+    struct shelf *shelf = *state;
+    (void)open_again(shelf);
+    for (int i = 0; i < 40000; i++) {
+        add(shelf, i % 2 == 0 ? "a" : "b", 1, i + 1);
+    }
+    assert_in_range(size_of(shelf), 1, 1100000);
+    assert_string_equal(open_again(shelf), "default/a 1 39999 the leader; default/b 1 40000 the leader; ");
+}
+
+#define HOLDS(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        HOLDS(the_last_word_of_each_election_counts),
+        HOLDS(damaged_lines_are_left_out),
+        HOLDS(it_does_not_grow_without_end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,316 @@
+/*
+ * Writes the configuration, metrics and errors pages in docs/reference, and the lists in two manual pages, from
+ * the tables the code is made of. electctl.c does so for electctl, file.c has what both do.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "config/config.h"
+#include "config/row.h"
+#include "config/show.h"
+#include "config/value.h"
+#include "docgen.h"
+#include "metrics/family.h"
+#include "metrics/metrics.h"
+
+/* The first error that never goes over the wire under its own name (base/error.def). */
+#define FIRST_INTERNAL_ERROR EA_NOMEM
+/* In the example of a whole file. */
+#define EXAMPLE_PROCESSORS 4
+
+static void add(struct buf *out, const char *text)
+{
+    buf_add_str(out, str_of(text));
+}
+
+void gen_docs_notice(struct buf *out, const char *title, const char *table)
+{
+    buf_format(out, "# %s\n\n<!-- Generated from %s by `make docs`. -->\n\n", title, table);
+}
+
+static const char configuration_head[] =
+    "Every setting is available as an environment variable, a YAML key and a flag. Later sources in this\n"
+    "table override earlier ones.\n"
+    "\n"
+    "| Source | Example |\n"
+    "| --- | --- |\n"
+    "| `.env` in the working directory | `EA_GRPC_PORT=50051` |\n"
+    "| Environment | `EA_GRPC_PORT=50051` |\n"
+    "| YAML file given by `EA_CONFIG_FILE` | `grpc: {port: 50051}` or `grpc.port: 50051` |\n"
+    "| Flag | `--grpc.port=50051` or `--grpc.port 50051` |\n"
+    "\n"
+    "SIGHUP reloads `.env` and the YAML file. Settings marked ↻ take effect immediately. For any other\n"
+    "change, the agent logs that a restart is required.\n"
+    "\n"
+    "## Validation\n"
+    "\n"
+    "```sh\n"
+    "election-agent --check-config   # exit status 0 if valid, otherwise 78\n"
+    "election-agent --print-config   # effective settings and their sources, secrets masked\n"
+    "```\n"
+    "\n"
+    "`--check-config` also parses URLs, reads the TLS files and the kubeconfig, and checks the embedded\n"
+    "store's directory. Run it as the agent's user. Overridden values are not validated.\n"
+    "\n"
+    "An unknown key or flag, an invalid value or a conflict between settings stops the agent with exit\n"
+    "status 78. An unknown `EA_` variable only causes a warning, because Kubernetes adds variables named\n"
+    "after services. Settings of other election agents also cause a warning, except `zone.enable`, which\n"
+    "is rejected.\n"
+    "\n"
+    "## Syntax\n"
+    "\n"
+    "- Durations need a unit: `300ms`, `10s`, `5m`, `1h30m`.\n"
+    "- Lists are comma-separated. YAML sequences also work.\n"
+    "- Booleans are `true` or `false`. `yes`, `no`, `on`, `off`, `1` and `0` are accepted.\n"
+    "- An empty value is treated as unset. Trailing newlines are removed.\n"
+    "- Surrounding spaces and quotes are removed, except from names and paths, where they cause a\n"
+    "  warning. In a variable or flag for `key_prefix` or `embedded.path` they are an error, because\n"
+    "  they would select a different set of elections.\n"
+    "- `.env` can be shared with other programs: only `EA_` lines must be valid. `${NAME}` and\n"
+    "  `${NAME:-default}` are expanded outside single quotes. No other source expands variables.\n"
+    "- Files can be UTF-8 or UTF-16, with any line endings.\n"
+    "- The YAML file holds one document of at most 1 MiB, without duplicate keys, anchors, aliases or\n"
+    "  tags.\n"
+    "- In flags, `-` and `_` are interchangeable.\n";
+
+static void configuration_row(const struct config_row *row, struct buf *out)
+{
+    struct buf words = BUF_EMPTY;
+    bool reloadable = (row->flags & CONFIG_RELOADABLE) != 0;
+    buf_format(out, "- **`%s`**%s, `%s`: ", row->key, reloadable ? " ↻" : "", row->variable);
+    config_value_expected(row, &words);
+    buf_add_str(out, buf_str(&words));
+    buf_clear(&words);
+    config_show_default(row, &words);
+    if (row->computed != NULL) {
+        buf_format(out, " (default: %.*s)", (int)words.n, words.p);
+    } else if (words.n > 0) {
+        /* "443; 50051 in development": what is behind the first semicolon is words. */
+        const char *semicolon = memchr(words.p, ';', words.n);
+        int n = (int)(semicolon != NULL ? (size_t)(semicolon - words.p) : words.n);
+        buf_format(out, " (default: `%.*s`%.*s)", n, words.p, (int)words.n - n, words.p + n);
+    }
+    buf_format(out, ". %s\n", row->help);
+    buf_fini(&words);
+}
+
+/* All settings with their defaults of production, as --print-config shows them. */
+static enum err configuration_example(struct buf *out)
+{
+    char program[] = "election-agent";
+    char *argv[] = {program, NULL};
+    const struct config_io io = {.argc = 1, .argv = argv, .processors = EXAMPLE_PROCESSORS};
+    struct config *config;
+    enum config_action action;
+    struct error error = ERROR_NONE;
+    enum err e = config_load(&config, &io, &action, &error);
+    if (e != EA_OK) {
+        fprintf(stderr, "gen_docs: %s\n", error.text);
+        return e;
+    }
+    add(out,
+        "\n## Example file\n\nThese are the production defaults on a machine with four CPUs:\n\n```yaml\n");
+    config_print(config, out);
+    add(out, "```\n");
+    config_free(config);
+    return EA_OK;
+}
+
+static enum err write_configuration(struct buf *out)
+{
+    gen_docs_notice(out, "Configuration", "src/config/config.def");
+    add(out, configuration_head);
+    const struct config_group *group = NULL;
+    for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
+        if (config_group_of(&config_rows[i]) != group) {
+            group = config_group_of(&config_rows[i]);
+            buf_format(out, "\n## %s\n\n%s\n\n", group->title, group->text);
+        }
+        configuration_row(&config_rows[i], out);
+    }
+    return configuration_example(out);
+}
+
+static const char metrics_foot[] =
+    "\n"
+    "## Labels\n"
+    "\n"
+    "- **`agent`**, on every metric: the setting `name`\n"
+    "- **`zone`**, on every metric: the setting `zone.name`, if there is one\n"
+    "- **`status`**: `success`, `fail` (the store was unavailable; a lost campaign counts as a success)\n";
+
+static const char metrics_examples[] =
+    "- **`kind`**: the election kind; kinds beyond the first 100 are reported as `other`\n"
+    "- **`reason`** of a vacancy: `hold_off`, `lock_delay`, `store_error`, `store_full`, `unknown`\n"
+    "- **`election`**: the name of an election or job\n"
+    "- **`store`**, **`store_id`**: the type of the store and its ID\n"
+    "- **`protocol`**: `http1`, `http2`\n"
+    "- **`tls`**: `true`, `false`\n"
+    "- **`node`**, **`operation`**: the store node and the operation sent to it\n"
+    "- **`state`**: `up`, `recovering` or `down` for a store node; `ok`, `running`, `failed` or `overdue`\n"
+    "  for a job\n"
+    "\n"
+    "## Examples\n"
+    "\n"
+    "Scrape configuration:\n"
+    "\n"
+    "```yaml\n"
+    "scrape_configs:\n"
+    "  - job_name: election-agent\n"
+    "    static_configs:\n"
+    "      - targets: [\"127.0.0.1:8080\"]\n"
+    "```\n"
+    "\n"
+    "Queries:\n"
+    "\n"
+    "```\n"
+    "# p99 campaign latency over the last five minutes\n"
+    "histogram_quantile(0.99, sum by (le) (\n"
+    "  rate(election_agent_request_duration_seconds_bucket{action=\"campaign\"}[5m])))\n"
+    "\n"
+    "# fraction of requests that failed because the store was unavailable\n"
+    "sum(rate(election_agent_request_duration_seconds_count{status=\"fail\"}[5m]))\n"
+    "  / sum(rate(election_agent_request_duration_seconds_count[5m]))\n"
+    "\n"
+    "# expired leases per hour, by kind\n"
+    "max by (kind) (increase(election_agent_leader_changes_total{reason=\"expired\"}[1h]))\n"
+    "```\n";
+
+static void add_words(struct buf *out, const char *label, const char *const *words, size_t n)
+{
+    buf_format(out, "- **`%s`**: ", label);
+    for (size_t i = 0; i < n; i++) {
+        buf_format(out, "%s`%s`", i > 0 ? ", " : "", words[i]);
+    }
+    add(out, "\n");
+}
+
+/* "action,status" as `action`, `status`. */
+static void add_labels(struct buf *out, struct str labels)
+{
+    const char *separator = "";
+    for (struct str label; labels.n > 0 && str_split(&labels, ',', &label); separator = ", ") {
+        buf_format(out, "%s`%.*s`", separator, STR_ARG(label));
+    }
+}
+
+static enum err write_metrics(struct buf *out)
+{
+    static const char *const actions[] = {
+#define A(name, label) (label),
+        METRICS_ACTIONS(A)
+#undef A
+    };
+    static const char *const reasons[] = {
+#define R(name, label) (label),
+        ELECTION_ACTIONS(R)
+#undef R
+    };
+    gen_docs_notice(out, "Metrics", "src/metrics/metrics.def");
+    add(out, "`GET /metrics` returns the Prometheus text format, or OpenMetrics 1.0 if the client accepts\n"
+             "`application/openmetrics-text`. It is served on the HTTP listener, and on `admin.port` where "
+             "that is set.\n"
+             "\n");
+    for (size_t i = 0; i < METRICS_FAMILY_COUNT; i++) {
+        const struct metrics_family *family = &metrics_families[i];
+        buf_format(out, "- **`%s`**, a %s", family->name, metrics_type_name(family->type));
+        add(out, family->labels[0] != '\0' ? " by " : "");
+        add_labels(out, str_of(family->labels));
+        buf_format(out, ": %s\n", family->help);
+    }
+    add(out, metrics_foot);
+    add_words(out, "action", actions, ARRAY_LENGTH(actions));
+    add_words(out, "reason", reasons, ARRAY_LENGTH(reasons));
+    add(out, metrics_examples);
+    return EA_OK;
+}
+
+static const char *grpc_name(int code)
+{
+    static const char *const names[] = {
+        "OK",        "CANCELLED",       "UNKNOWN",           "INVALID_ARGUMENT",   "DEADLINE_EXCEEDED",
+        "NOT_FOUND", "ALREADY_EXISTS",  "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION",
+        "ABORTED",   "OUT_OF_RANGE",    "UNIMPLEMENTED",     "INTERNAL",           "UNAVAILABLE",
+        "DATA_LOSS", "UNAUTHENTICATED",
+    };
+    return code >= 0 && (size_t)code < ARRAY_LENGTH(names) ? names[code] : "UNKNOWN";
+}
+
+static void errors_wire(struct buf *out)
+{
+    add(out, "## API errors\n"
+             "\n"
+             "An HTTP error has the body `{\"code\":\"NOT_FOUND\",\"message\":\"...\"}`. Branch on the code "
+             "or the\n"
+             "status, because messages can change. gRPC returns the message in `grpc-message`.\n"
+             "\n"
+             "| Code | Meaning | gRPC | HTTP | Retry |\n"
+             "| --- | --- | --- | --- | --- |\n");
+    for (int e = EA_OK; e < FIRST_INTERNAL_ERROR; e++) {
+        buf_format(out, "| `%s` | %s | %s (%d) | %d | %s |\n", err_name((enum err)e), err_text((enum err)e),
+                   grpc_name(err_grpc((enum err)e)), err_grpc((enum err)e), err_http((enum err)e),
+                   err_retryable((enum err)e) ? "yes" : "no");
+    }
+    add(out,
+        "\n"
+        "\"Retry\" means that the same request can succeed later or at another agent. Any other failure is\n"
+        "reported as INTERNAL (13) or 500. Losing a campaign is not an error. An invalid URL returns "
+        "`UNKNOWN_METHOD`. Errors in the HTTP request itself use the usual status, such as 408 for "
+        "`DEADLINE` and 414 or 431 for `TOO_LARGE`.\n"
+        "\n"
+        "Two mappings exist for compatibility with existing clients:\n"
+        "\n"
+        "- `UNAVAILABLE` uses FAILED_PRECONDITION and 412, although it is retryable.\n"
+        "- A standby agent responds to a campaign with 200 and `elected: false`, and to a renewal or "
+        "handover over\n"
+        "  HTTP with 400 and the code `STANDBY`.\n");
+}
+
+static void errors_exit(struct buf *out)
+{
+    add(out, "\n## Exit codes\n\n"
+             "These apply to `election-agent` and `elector`. [electctl](electctl.md) has its own.\n\n");
+    for (int code = 0; code < 256; code++) {
+        bool any = false;
+        for (int e = 0; e < EA_COUNT; e++) {
+            if (err_exit((enum err)e) != code) {
+                continue;
+            }
+            if (any) {
+                add(out, "; ");
+            } else {
+                buf_format(out, "- **%d**: ", code);
+            }
+            any = true;
+            add(out, err_text((enum err)e));
+        }
+        add(out, any ? "\n" : "");
+    }
+}
+
+static enum err write_errors(struct buf *out)
+{
+    gen_docs_notice(out, "Errors", "src/base/error.def");
+    errors_wire(out);
+    errors_exit(out);
+    return EA_OK;
+}
+
+static const struct gen_document documents[] = {
+    {"reference/configuration.md", write_configuration},
+    {"reference/metrics.md", write_metrics},
+    {"reference/errors.md", write_errors},
+    {NULL, NULL},
+};
+
+static const struct gen_document parts[] = {
+    {"man/elector.1", gen_docs_man_elector},
+    {"man/election-agent.yaml.5", gen_docs_man_settings},
+    {NULL, NULL},
+};
+
+int main(int argc, char **argv)
+{
+    return gen_docs_main(argc, argv, documents, parts);
+}
