@@ -4,8 +4,7 @@
  *
  * Threads: new, run and free on the main thread, which is also the thread of the first loop.
  */
-#ifndef EA_AGENT_AGENT_H
-#define EA_AGENT_AGENT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -46,5 +45,3 @@ void agent_run(struct agent *agent);
 /* After agent_run(), or instead of it: ends what is open (the store decides nothing any more) and frees all, the
  * configuration too. */
 void agent_free(struct agent *agent);
-
-#endif

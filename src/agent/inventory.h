@@ -2,8 +2,7 @@
  * Lists the jobs in the store in the background, so that a scrape never waits for the store. On a store that cannot count the
  * elections of other agents, it counts them too. It starts with the first scrape: an agent that nobody monitors sends no queries.
  */
-#ifndef EA_AGENT_INVENTORY_H
-#define EA_AGENT_INVENTORY_H
+#pragma once
 
 #include "metrics/metrics.h"
 #include "net/loop.h"
@@ -27,5 +26,3 @@ bool inventory_is_failing(const struct inventory *inventory);
 /* Like store_count(), for the elections of all agents. */
 void inventory_count(struct inventory *inventory, void (*row)(void *arg, struct str kind, uint64_t elections),
                      void *arg);
-
-#endif

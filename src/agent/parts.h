@@ -1,6 +1,5 @@
 /* What agent.c, worker.c and signals.c share. Internal to agent/. */
-#ifndef EA_AGENT_PARTS_H
-#define EA_AGENT_PARTS_H
+#pragma once
 
 #include <signal.h>
 #include <stdatomic.h>
@@ -186,5 +185,3 @@ void signals_close(struct agent *agent);
 /* On loop 0: begins to drain, or, asked a second time, ends at once. */
 void agent_shutdown(struct agent *agent);
 void agent_reload(struct agent *agent);
-
-#endif

@@ -1,6 +1,5 @@
 /* The program election-agent: reads its configuration, assembles the agent, runs it. */
-#ifndef EA_AGENT_PROGRAM_H
-#define EA_AGENT_PROGRAM_H
+#pragma once
 
 #include "agent/agent.h"
 
@@ -9,5 +8,3 @@
  * configuration. Called once, on the main thread.
  */
 int agent_program(int argc, char **argv, const struct agent_seams *seams);
-
-#endif

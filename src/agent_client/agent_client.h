@@ -6,8 +6,7 @@
  * one is asked until it fails, then the next, and what may be asked twice is asked again there while there is time. Tenures
  * and tokens are the store's, so that a leader goes on with them at any agent.
  */
-#ifndef EA_REMOTE_REMOTE_H
-#define EA_REMOTE_REMOTE_H
+#pragma once
 
 #include "agent_client/encode.h"
 #include "base/error.h"
@@ -116,5 +115,3 @@ struct remote_watch {
 
 void remote_watch(struct remote *remote, struct remote_watch *watch);
 void remote_unwatch(struct remote_watch *watch); /* harmless if it does not watch */
-
-#endif

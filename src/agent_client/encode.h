@@ -1,6 +1,5 @@
 /* Encodes election requests for the agent's HTTP API. */
-#ifndef EA_REMOTE_ENCODE_H
-#define EA_REMOTE_ENCODE_H
+#pragma once
 
 #include "base/buf.h"
 #include "core/request.h"
@@ -22,5 +21,3 @@ void remote_encode_path(struct buf *path, const char *root, struct str kind, str
 /* Appends the path and the body, if any, and returns the HTTP method. Not for paged operations. */
 const char *remote_encode(const struct election_request *request, const struct remote_fields *fields,
                           struct buf *path, struct buf *json);
-
-#endif

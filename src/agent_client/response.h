@@ -1,6 +1,5 @@
 /* Parses an agent's JSON responses. */
-#ifndef EA_REMOTE_ANSWER_H
-#define EA_REMOTE_ANSWER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,5 +39,3 @@ enum err remote_answer_result(const struct remote_answer *answer, int status);
 bool remote_candidates_read(struct str json,
                             void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us),
                             void *user) __attribute__((warn_unused_result));
-
-#endif

@@ -11,8 +11,7 @@
  * Threads: new, free and lane on the main thread while no loop runs; handlers on their lane's loop; the rest
  * as marked.
  */
-#ifndef EA_API_API_H
-#define EA_API_API_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -82,5 +81,3 @@ void api_set_rate(struct api *api, uint64_t rate);
 /* Any thread. Whether the agent takes elections: the store is up and the agent is not draining. Else `why`
  * says what is missing in a few words. */
 bool api_ready(const struct api *api, char why[API_WHY_BYTES]);
-
-#endif

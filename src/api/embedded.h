@@ -1,6 +1,5 @@
 /* What embed.py puts into the program at build time: our protos' descriptors, and the API description. */
-#ifndef EA_API_EMBEDDED_H
-#define EA_API_EMBEDDED_H
+#pragma once
 
 #include <stddef.h>
 
@@ -39,5 +38,3 @@ struct embedded_web {
 
 extern const struct embedded_web embedded_web[];
 extern const size_t embedded_n_web;
-
-#endif

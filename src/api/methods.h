@@ -1,6 +1,5 @@
 /* The rows of methods.def as immutable tables. */
-#ifndef EA_API_METHODS_H
-#define EA_API_METHODS_H
+#pragma once
 
 #include "api/call/method.h"
 
@@ -10,5 +9,3 @@ extern const struct api_page api_pages[API_PAGES];
 /* What gRPC serves; `id` of a unary method is its method_id. */
 extern const struct grpc_method *const api_grpc_methods[];
 extern const size_t api_n_grpc_methods;
-
-#endif

@@ -6,8 +6,7 @@
  * NAME, KIND, ELECTION and CANDIDATE are patterns: a `*` in them stands for any text. Several lines may be about one caller;
  * what one of them allows is allowed. Deciding code: no I/O, no clock. Rules are immutable and counted; any thread.
  */
-#ifndef EA_AUTH_AUTH_H
-#define EA_AUTH_AUTH_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -79,5 +78,3 @@ void auth_show(const struct auth *auth, const struct auth_caller *caller, const 
 #define AUTH_TOKEN_BYTES 48
 enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct str rule,
                          struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -5,8 +5,7 @@
  * blocks come from the heap and are freed at reset. One thread. Alignment is 16. Never returns NULL (see
  * mem.h).
  */
-#ifndef EA_BASE_ARENA_H
-#define EA_BASE_ARENA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -55,5 +54,3 @@ struct str arena_str(struct arena *arena, struct str s);
 
 /* printf into the arena; the result is terminated. */
 struct str arena_format(struct arena *arena, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * A growing byte buffer for text and messages (commands to servers, metrics page, log lines, files). One owner.
  */
-#ifndef EA_BASE_BUF_H
-#define EA_BASE_BUF_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -41,5 +40,3 @@ static inline struct str buf_str(const struct buf *b)
 {
     return (struct str){b->p, b->n};
 }
-
-#endif

@@ -7,8 +7,7 @@
  *
  * Code that needs the time takes a `struct clock` (the seam that tests replace) or is handed the time.
  */
-#ifndef EA_BASE_CLOCK_H
-#define EA_BASE_CLOCK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -90,5 +89,3 @@ void clock_fake_advance_us(struct clock_fake *fake, int64_t us);
 /* RFC 3339 in UTC with milliseconds, e.g. 2026-11-24T13:10:09.123Z, 24 characters and a terminator. */
 #define WALL_TEXT_BYTES 32
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES]);
-
-#endif

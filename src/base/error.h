@@ -5,8 +5,7 @@
  * words help (NULL is allowed: then only the code is wanted). An error keeps its first cause and gains
  * context on the way up: "cannot open the store: /var/lib/x/leases.mdb: permission denied".
  */
-#ifndef EA_BASE_ERROR_H
-#define EA_BASE_ERROR_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -53,5 +52,3 @@ enum err error_set_errno(struct error *error, enum err code, int errnum, const c
 
 /* Puts context and ": " before the words already there; the code stays. Returns the code. */
 enum err error_wrap(struct error *error, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-#endif

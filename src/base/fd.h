@@ -5,8 +5,7 @@
  * then what is printed goes into a connection or a database, and libuv, which takes such a number for a mistake, ends
  * the program when it closes it.
  */
-#ifndef EA_BASE_FD_H
-#define EA_BASE_FD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -26,5 +25,3 @@ int fd_above_standard(int fd);
  * all was taken. Pipes take at most PIPE_BUF bytes whole or not at all. SIGPIPE is the caller's.
  */
 bool fd_offer(int fd, const void *p, size_t n, int patience_ms);
-
-#endif

@@ -3,8 +3,7 @@
  * connections, late turns), cheap enough to be always on. It is written out when the process dies by an
  * assertion or a fault, and on request (SIGUSR1). Any thread; a record costs one atomic addition.
  */
-#ifndef EA_BASE_FLIGHT_H
-#define EA_BASE_FLIGHT_H
+#pragma once
 
 #include <stdint.h>
 
@@ -34,5 +33,3 @@ void flight_dump_fd(int fd);
  * overflowing stack is written about too; on other threads only faults that leave some stack are.
  */
 void flight_install(void);
-
-#endif

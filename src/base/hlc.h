@@ -5,8 +5,7 @@
  * it does not: values only grow, whatever the wall clock does. They stay below 2^53, since Lua and JavaScript
  * hold numbers as doubles. One thread, caller's memory.
  */
-#ifndef EA_BASE_HLC_H
-#define EA_BASE_HLC_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -33,5 +32,3 @@ uint64_t hlc_next(struct hlc *hlc, struct wall now);
 /* A value was read from elsewhere: everything given out from now on is greater. Values of HLC_SEEN_LIMIT and
  * more are refused (false): no clock of ours comes there. */
 bool hlc_observe(struct hlc *hlc, uint64_t seen) __attribute__((warn_unused_result));
-
-#endif

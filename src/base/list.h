@@ -5,8 +5,7 @@
  *     struct list *at = head.next;
  *     while (at != &head) { struct x *x = CONTAINER_OF(at, struct x, link); at = at->next; ... }
  */
-#ifndef EA_BASE_LIST_H
-#define EA_BASE_LIST_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -48,5 +47,3 @@ static inline void list_move(struct list *head, struct list *element)
     list_remove(element);
     list_insert(head, element);
 }
-
-#endif

@@ -12,8 +12,7 @@
  *
  *     log_info("store", "opened", LOG_STR("path", path), LOG_INT("leases", n));
  */
-#ifndef EA_BASE_LOG_H
-#define EA_BASE_LOG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -92,5 +91,3 @@ void log_write(enum log_level level, const char *part, const char *message, cons
 #define log_info(part, ...)    LOG_AT(LOG_INFO, part, __VA_ARGS__)
 #define log_warning(part, ...) LOG_AT(LOG_WARNING, part, __VA_ARGS__)
 #define log_error(part, ...)   LOG_AT(LOG_ERROR, part, __VA_ARGS__)
-
-#endif

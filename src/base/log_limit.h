@@ -1,6 +1,5 @@
 /* Rate limit for a log message that remote peers can trigger. Any thread. */
-#ifndef EA_BASE_LOG_LIMIT_H
-#define EA_BASE_LOG_LIMIT_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -30,5 +29,3 @@ static inline bool log_limit_allow(struct log_limit *limit, struct mono now, uin
     *suppressed = atomic_exchange(&limit->suppressed, 0);
     return true;
 }
-
-#endif

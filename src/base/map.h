@@ -7,8 +7,7 @@
  *     for (struct map_node *n = map_first(&m, h); n != NULL; n = map_next(n, h)) { compare, use CONTAINER_OF
  * }
  */
-#ifndef EA_BASE_MAP_H
-#define EA_BASE_MAP_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -55,5 +54,3 @@ void map_remove(struct map *map, struct map_node *node);
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg);
-
-#endif

@@ -7,8 +7,7 @@
  * what it was doing is lost, and only its pool can be thrown away. Memory of a pool is freed on a thread that has the
  * same source at that time.
  */
-#ifndef EA_BASE_MEM_H
-#define EA_BASE_MEM_H
+#pragma once
 
 #include <stddef.h>
 
@@ -45,5 +44,3 @@ void *mem_try_realloc(void *p, size_t n);
 /* `member`'s owner. */
 #define CONTAINER_OF(pointer, type, member) ((type *)(void *)((char *)(pointer)-offsetof(type, member)))
 #define ARRAY_LENGTH(a)                     (sizeof(a) / sizeof((a)[0]))
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * What a service manager is told (sd_notify(3)) and wants to hear; without one: nothing. A few lines, so no library.
  */
-#ifndef EA_BASE_NOTIFY_H
-#define EA_BASE_NOTIFY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -16,5 +15,3 @@ bool notify_send(const char *state, int patience_ms);
 
 /* How often it wants to hear "WATCHDOG=1" from this process, in microseconds; 0: never. */
 int64_t notify_watchdog_us(void);
-
-#endif

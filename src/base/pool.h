@@ -5,8 +5,7 @@
  *
  * One thread at a time.
  */
-#ifndef EA_BASE_POOL_H
-#define EA_BASE_POOL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,5 +36,3 @@ static inline bool pool_owns(const struct pool *pool, const void *p)
 {
     return (const char *)p >= pool->first && (const char *)p < pool->end;
 }
-
-#endif

@@ -1,6 +1,5 @@
 /* Recognizes PostgreSQL connection strings, for the modules that select a store or mask its password. */
-#ifndef EA_BASE_POSTGRES_URL_H
-#define EA_BASE_POSTGRES_URL_H
+#pragma once
 
 #include "base/str.h"
 
@@ -13,5 +12,3 @@ enum postgres_form {
 
 /* `scheme` may be NULL. It receives the start of a URL up to and including "://", and is empty for other forms. */
 enum postgres_form postgres_url_form(struct str text, struct str *scheme);
-
-#endif

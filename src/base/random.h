@@ -1,8 +1,7 @@
 /*
  * Seeded random numbers (xoshiro256**), for jitter, simulation and hash seeds. Not for secrets. One thread.
  */
-#ifndef EA_BASE_RANDOM_H
-#define EA_BASE_RANDOM_H
+#pragma once
 
 #include <stdint.h>
 
@@ -24,5 +23,3 @@ uint64_t rng_below(struct rng *rng, uint64_t bound);
 
 /* Evenly in [low, high], both included. */
 int64_t rng_range(struct rng *rng, int64_t low, int64_t high);
-
-#endif

@@ -3,8 +3,7 @@
  * be nothing else (a scheme, a user before a password, a host, a port, the number of a database) is shown, and the
  * rest is SECRET_MASK.
  */
-#ifndef EA_BASE_SECRET_H
-#define EA_BASE_SECRET_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -27,5 +26,3 @@ bool secret_is_likely(struct str text);
 
 /* It is what secret_add_url() makes of a URL with a secret: the secret itself is lost. */
 bool secret_is_masked(struct str url);
-
-#endif

@@ -3,8 +3,7 @@
  * a list and handed out again, last freed first; whole empty pages go back to the heap when more than `keep`
  * objects are idle. One thread. Never returns NULL (see mem.h). Under ASan freed objects are poisoned.
  */
-#ifndef EA_BASE_SLAB_H
-#define EA_BASE_SLAB_H
+#pragma once
 
 #include <stddef.h>
 
@@ -30,5 +29,3 @@ void slab_fini(struct slab *slab);
 /* Not zeroed. */
 void *slab_alloc(struct slab *slab) __attribute__((returns_nonnull, warn_unused_result));
 void slab_free(struct slab *slab, void *object);
-
-#endif

@@ -3,8 +3,7 @@
  * change that the table does not have is a bug and ends the process (in every build). Each machine draws its
  * diagram above its table.
  */
-#ifndef EA_BASE_SM_H
-#define EA_BASE_SM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -37,5 +36,3 @@ static inline unsigned sm_now(const struct sm *sm)
 {
     return sm->now;
 }
-
-#endif

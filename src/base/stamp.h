@@ -1,6 +1,5 @@
 /* What tells one version of a file from the next: also where it was replaced, or a link to it was changed. */
-#ifndef EA_BASE_STAMP_H
-#define EA_BASE_STAMP_H
+#pragma once
 
 #include <stdbool.h>
 #include <sys/stat.h>
@@ -20,5 +19,3 @@ static inline bool stamp_equal(const struct stamp *a, const struct stamp *b)
     return a->device == b->device && a->inode == b->inode && a->bytes == b->bytes &&
            a->changed.tv_sec == b->changed.tv_sec && a->changed.tv_nsec == b->changed.tv_nsec;
 }
-
-#endif

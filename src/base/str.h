@@ -4,8 +4,7 @@
  * Every name that travels through the service (kinds, elections, candidates, header values) is a `struct str`
  * into a buffer whose owner is named where the slice is made. Nothing here allocates.
  */
-#ifndef EA_BASE_STR_H
-#define EA_BASE_STR_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -127,5 +126,3 @@ size_t str_plain(struct str s);
 #define STR_ESCAPED_BYTES_MAX 12
 size_t str_escape_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *written);
 size_t str_json_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *written);
-
-#endif

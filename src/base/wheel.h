@@ -4,8 +4,7 @@
  * millisecond; never before it. No clock, no I/O: time comes in. One thread, intrusive entries, caller's
  * memory.
  */
-#ifndef EA_BASE_WHEEL_H
-#define EA_BASE_WHEEL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -63,5 +62,3 @@ bool wheel_is_due(const struct wheel *wheel);
  * wheel has work with it. MONO_NEVER if there are no timers.
  */
 struct mono wheel_next(const struct wheel *wheel);
-
-#endif

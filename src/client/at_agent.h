@@ -1,6 +1,5 @@
 /* The elections of an agent as a store: what the engine asks goes there over HTTP (agent_client/agent_client.h). */
-#ifndef EA_CLIENT_AT_AGENT_H
-#define EA_CLIENT_AT_AGENT_H
+#pragma once
 
 #include "agent_client/encode.h"
 #include "net/tls/tls.h"
@@ -37,5 +36,3 @@ void at_agent_request_id(struct store *store);
  */
 void at_agent_request_block(struct store *store,
                             void (*done)(void *user, enum election_block block, struct mono until));
-
-#endif

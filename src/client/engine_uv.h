@@ -1,8 +1,5 @@
 /* libelection has libuv and jansson of its own, hidden from the program. They allocate from the instance's pool, because libuv ends
  * the process when an allocation fails. */
-#ifndef EA_CLIENT_ENGINE_UV_H
-#define EA_CLIENT_ENGINE_UV_H
+#pragma once
 
 void engine_own_libuv(void); /* before its first use; any thread, any number of times */
-
-#endif

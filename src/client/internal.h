@@ -22,8 +22,7 @@
  * later can fail for want of memory; the struct itself and its pages are allocated once. See base/mem.h for what
  * happens if that should not suffice: the instance stops, and is never leader again.
  */
-#ifndef EA_CLIENT_INTERNAL_H
-#define EA_CLIENT_INTERNAL_H
+#pragma once
 
 #include <pthread.h>
 #include <setjmp.h>
@@ -192,5 +191,3 @@ void election_release(struct election *e); /* a reference; the last one frees */
 void show_log(struct log_tap *tap, enum log_level level, const char *part, const char *message,
               const struct log_field *fields, size_t n);
 bool show_is_forked(const struct election *e);
-
-#endif

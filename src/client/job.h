@@ -1,6 +1,5 @@
 /* Extensions of libelection for `electctl run`. Not part of the public ABI. Call them from one thread, outside callbacks. */
-#ifndef EA_CLIENT_JOB_H
-#define EA_CLIENT_JOB_H
+#pragma once
 
 #include "base/error.h"
 #include "election.h"
@@ -36,5 +35,3 @@ void job_declare_unique_name(struct election *e);
 
 /* Resigns and stops campaigning, but keeps the store open until election_close(). Call it at most once. */
 void job_retire(struct election *e);
-
-#endif

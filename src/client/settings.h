@@ -1,6 +1,5 @@
 /* A validated copy of struct election_config (config.c), and the store that it selects (drivers.c). */
-#ifndef EA_CLIENT_SETTINGS_H
-#define EA_CLIENT_SETTINGS_H
+#pragma once
 
 #include "client/at_agent.h"
 #include "client/failover/failover.h"
@@ -41,5 +40,3 @@ enum err drivers_select(struct election_settings *out, const struct election_con
 /* Opens the selected store. The configuration's strings must still be valid. */
 enum err drivers_open(struct store **out, const struct election_settings *settings,
                       struct store_options options, struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -6,8 +6,7 @@
  * Once a deadline has passed and somebody was told so, the leadership is over for good: a renewal that comes later does
  * not bring it back. Otherwise on_start could see the end and return, and the node would lead on with nobody at work.
  */
-#ifndef EA_CLIENT_TERM_H
-#define EA_CLIENT_TERM_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -41,5 +40,3 @@ int64_t term_until_us(struct election_term *term, struct mono now);
 uint64_t term_token(struct election_term *term, struct mono now);
 
 bool term_is_forked(const struct election_term *term);
-
-#endif

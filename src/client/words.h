@@ -1,6 +1,5 @@
 /* Translates names of settings in messages from the agent's (redis.urls) to those of struct election_config (redis_urls). */
-#ifndef EA_CLIENT_WORDS_H
-#define EA_CLIENT_WORDS_H
+#pragma once
 
 #include <stddef.h>
 
@@ -15,5 +14,3 @@ struct words_pair {
 
 /* The same with another table. */
 void words_replace(char *out, size_t bytes, const char *from, const struct words_pair *pairs);
-
-#endif

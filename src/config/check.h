@@ -1,8 +1,7 @@
 /*
  * What must hold between settings, once each is right by itself.
  */
-#ifndef EA_CONFIG_CHECK_H
-#define EA_CONFIG_CHECK_H
+#pragma once
 
 #include "config/config.h"
 
@@ -12,5 +11,3 @@
  */
 enum err config_check(struct config *config, const struct config_io *io, bool in_cluster,
                       struct error *error) EA_MUST_CHECK;
-
-#endif

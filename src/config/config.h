@@ -5,8 +5,7 @@
  * A `struct config` is read-only after config_load() and may be read on any thread. A reload makes a second
  * one; config_diff() says what of it can be taken over.
  */
-#ifndef EA_CONFIG_CONFIG_H
-#define EA_CONFIG_CONFIG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -109,5 +108,3 @@ void config_diff(const struct config *running, const struct config *fresh,
 
 /* SIGHUP: gives `running` what of `fresh` can change while it runs; `fresh` has the old values then. */
 void config_take(struct config *running, struct config *fresh);
-
-#endif

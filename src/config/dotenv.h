@@ -9,8 +9,7 @@
  * References are replaced outside single quotes, by the environment first, then by earlier lines. $OTHER without
  * braces stays: passwords have such signs.
  */
-#ifndef EA_CONFIG_DOTENV_H
-#define EA_CONFIG_DOTENV_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -31,5 +30,3 @@ struct dotenv_reader {
  * `file` is for messages. */
 enum err dotenv_parse(struct str text, const char *file, const struct dotenv_reader *reader,
                       struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * Whole small files.
  */
-#ifndef EA_CONFIG_FILE_H
-#define EA_CONFIG_FILE_H
+#pragma once
 
 #include "base/buf.h"
 #include "base/error.h"
@@ -18,5 +17,3 @@ enum err config_file_read(const char *path, struct buf *out, struct error *error
 /* A path fit for a message: printable, and short enough to leave room for the words. */
 #define CONFIG_SHOWN_PATH_BYTES 72
 void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES]);
-
-#endif

@@ -2,8 +2,7 @@
  * The command line: --key=value or --key value. `-` in a key is taken as `_`, and a switch (--grpc.enable)
  * needs no value. The last of several wins.
  */
-#ifndef EA_CONFIG_FLAGS_H
-#define EA_CONFIG_FLAGS_H
+#pragma once
 
 #include "config/row.h"
 
@@ -21,5 +20,3 @@ struct flags_sink {
  */
 enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum config_action *action,
                      struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * Which of the known words somebody may have meant.
  */
-#ifndef EA_CONFIG_NEAR_H
-#define EA_CONFIG_NEAR_H
+#pragma once
 
 #include "base/str.h"
 
@@ -20,5 +19,3 @@ void near_try(struct near *near, const char *word);
  * '_' equal. More than `limit`: limit + 1. Words longer than NEAR_BYTES_MAX are never near. */
 #define NEAR_BYTES_MAX 63
 unsigned near_distance(struct str a, struct str b, unsigned limit);
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * The rows of config.def as data, for the code of this room and for the generator of docs/reference/configuration.md.
  */
-#ifndef EA_CONFIG_ROW_H
-#define EA_CONFIG_ROW_H
+#pragma once
 
 #include "config/config.h"
 
@@ -106,5 +105,3 @@ bool config_key_is_group(struct str prefix);
 /* The known name nearest to a misspelt one; NULL when none is near. */
 const char *config_suggest_key(struct str key);
 const char *config_suggest_variable(struct str variable);
-
-#endif

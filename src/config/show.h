@@ -1,8 +1,7 @@
 /*
  * Settings in words, for --help and for docs/reference/configuration.md.
  */
-#ifndef EA_CONFIG_SHOW_H
-#define EA_CONFIG_SHOW_H
+#pragma once
 
 #include "config/row.h"
 
@@ -11,5 +10,3 @@ void config_show_default(const struct config_row *row, struct buf *out);
 
 /* A YAML scalar that reads back as exactly `text`: plain where that is safe, else in double quotes. */
 void config_show_yaml(struct str text, struct buf *out);
-
-#endif

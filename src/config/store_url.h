@@ -1,6 +1,5 @@
 /* Translates store.url (EA_STORE, --store) into the driver and that driver's own settings. */
-#ifndef EA_CONFIG_STORE_URL_H
-#define EA_CONFIG_STORE_URL_H
+#pragma once
 
 #include "config/config.h"
 
@@ -12,5 +11,3 @@ enum err config_store_apply(struct config *config, struct error *error) EA_MUST_
 
 /* Whether `text` is a value without credentials, such as "embedded:/data", that needs no masking. */
 bool config_store_is_name(struct str text);
-
-#endif

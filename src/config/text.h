@@ -1,8 +1,7 @@
 /*
  * Text files as editors and shells save them.
  */
-#ifndef EA_CONFIG_TEXT_H
-#define EA_CONFIG_TEXT_H
+#pragma once
 
 #include "base/buf.h"
 
@@ -15,5 +14,3 @@ void text_normalise(struct buf *text);
 
 /* The number, from 1, of the line that has this byte. */
 unsigned text_line_of(struct str text, size_t offset);
-
-#endif

@@ -2,8 +2,7 @@
  * One setting's value: from text, to text, compared, freed; by the type of its row. Nothing here knows where
  * a value comes from.
  */
-#ifndef EA_CONFIG_VALUE_H
-#define EA_CONFIG_VALUE_H
+#pragma once
 
 #include "config/row.h"
 
@@ -50,5 +49,3 @@ void config_value_fini(const struct config_row *row, void *member);
 
 /* One of the ways to write it. */
 bool config_value_is_false(struct str text);
-
-#endif

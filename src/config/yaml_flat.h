@@ -3,8 +3,7 @@
  * commas. The file is hostile until proven otherwise: its size, depth and number of keys are bounded,
  * duplicate keys, anchors, aliases, tags and second documents are refused. libyaml stays behind this header.
  */
-#ifndef EA_CONFIG_YAML_FLAT_H
-#define EA_CONFIG_YAML_FLAT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -36,5 +35,3 @@ typedef enum err (*yaml_entry_fn)(void *arg, const struct yaml_entry *entry, str
 /* EA_CONFIG: "agent.yaml:3:9: what is wrong". An empty document has no entries. `file` is for messages. */
 enum err yaml_parse_flat(struct str text, const char *file, yaml_entry_fn entry, void *arg,
                          struct error *error) EA_MUST_CHECK;
-
-#endif

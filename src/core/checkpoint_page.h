@@ -2,8 +2,7 @@
  * Builds one page of OP_LIST_CHECKPOINTS from rows that arrive in any order. Memory use depends on the page size, not on the number
  * of rows. Pure logic.
  */
-#ifndef EA_CORE_CHECKPOINT_PAGE_H
-#define EA_CORE_CHECKPOINT_PAGE_H
+#pragma once
 
 #include "core/request.h"
 
@@ -25,5 +24,3 @@ void checkpoint_page_finish(struct checkpoint_page *page);
 
 /* The value of `after` that continues behind this row. */
 struct str checkpoint_page_cursor(const struct election_leader *row, struct arena *arena);
-
-#endif

@@ -2,8 +2,7 @@
  * An in-memory table of checkpoints (request.h). It is separate from the elections, because those are forgotten soon after they
  * become vacant. Pure logic, single-threaded.
  */
-#ifndef EA_CORE_CHECKPOINTS_H
-#define EA_CORE_CHECKPOINTS_H
+#pragma once
 
 #include "base/list.h"
 #include "base/map.h"
@@ -35,5 +34,3 @@ enum err checkpoints_get(const struct checkpoints *table, struct election_reques
 
 /* OP_LIST_CHECKPOINTS, without the leaders. */
 void checkpoints_list(const struct checkpoints *table, struct election_request *request);
-
-#endif

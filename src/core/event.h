@@ -1,6 +1,5 @@
 /* What happens to elections: every change of leader is an event (DESIGN.md, "Events"). */
-#ifndef EA_CORE_EVENT_H
-#define EA_CORE_EVENT_H
+#pragma once
 
 #include <stdint.h>
 
@@ -38,5 +37,3 @@ struct election_event {
     uint64_t token;      /* of `leader`'s tenure */
     struct str metadata; /* elected, handed_over: the new leader's; not kept in an election's history */
 };
-
-#endif

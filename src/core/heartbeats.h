@@ -4,8 +4,7 @@
  *
  * Bounded: silent ones are forgotten, and where too many speak those that were silent the longest.
  */
-#ifndef EA_CORE_ALIVE_H
-#define EA_CORE_ALIVE_H
+#pragma once
 
 #include "base/clock.h"
 #include "base/list.h"
@@ -27,5 +26,3 @@ void alive_fini(struct alive *alive);
 
 /* As a server of store_beat(): takes the sign, and tells of all who gave one lately, the candidate among them. */
 void alive_beat(struct alive *alive, const struct election_beat *beat, struct mono now);
-
-#endif

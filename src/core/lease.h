@@ -1,8 +1,7 @@
 /*
  * The arithmetic of leases: what a term is worth. Deciding code.
  */
-#ifndef EA_CORE_LEASE_H
-#define EA_CORE_LEASE_H
+#pragma once
 
 #include <stdint.h>
 
@@ -23,5 +22,3 @@ int64_t lease_left_ms(struct mono valid_until, struct mono now);
 /* An operation never shortens what was promised: the later of now + term and the present expiry (invariant
  * L3). */
 struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono present);
-
-#endif

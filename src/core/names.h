@@ -2,8 +2,7 @@
  * What clients may send (N1): each check names the field and the rule in its
  * message. Deciding code; no allocation.
  */
-#ifndef EA_CORE_NAMES_H
-#define EA_CORE_NAMES_H
+#pragma once
 
 #include <stdint.h>
 
@@ -32,5 +31,3 @@ enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
 /* The same for a duration; the message includes the unit. */
 enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max,
                         struct error *error) EA_MUST_CHECK;
-
-#endif

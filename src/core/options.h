@@ -2,8 +2,7 @@
  * The strategy `priority`: when a leader makes place for a candidate that is preferred to it. A lower number is
  * preferred; equal ones never move anything. Deciding code.
  */
-#ifndef EA_CORE_STRATEGY_H
-#define EA_CORE_STRATEGY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -41,5 +40,3 @@ struct claim {
 /* When `leader` is to be asked to make place for `rival`, if both are still there then; MONO_NEVER: it is not. */
 struct mono strategy_due(const struct strategy *strategy, const struct claim *leader,
                          const struct claim *rival);
-
-#endif

@@ -2,8 +2,7 @@
  * What agents that share a store tell each other about a tenure, since its leader's stream may be at any of them. Nothing is
  * decided by it: it may be lost, come late, or twice. Deciding code.
  */
-#ifndef EA_CORE_PLEA_H
-#define EA_CORE_PLEA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -43,5 +42,3 @@ void plea_write(const struct plea *plea, struct buf *out);
 
 /* Slices of `text`. False: that is none. */
 bool plea_read(struct str text, struct plea *out) EA_MUST_CHECK;
-
-#endif

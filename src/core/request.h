@@ -3,8 +3,7 @@
  * the rules (store/embedded/table/lease_table.h) and back. The caller's memory from submission until its `done` is called, exactly
  * once. Slices in the answer belong to who decided and are valid only during `done`.
  */
-#ifndef EA_CORE_REQUEST_H
-#define EA_CORE_REQUEST_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -204,5 +203,3 @@ static inline void election_request_block(struct election_request *request, enum
 /* N1, L4: what reaches a store has been checked by the service; only a bug ends here. Any thread. */
 void election_request_assert_checked(const struct election_request *request, unsigned n_lanes,
                                      int64_t max_term_ms);
-
-#endif

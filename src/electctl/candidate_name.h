@@ -1,6 +1,5 @@
 /* Resolves the name that an operator types to a candidate. The client libraries and `electctl run` append a random suffix to names. */
-#ifndef EA_ELECTCTL_CANDIDATE_NAME_H
-#define EA_ELECTCTL_CANDIDATE_NAME_H
+#pragma once
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -15,5 +14,3 @@ bool candidate_name_matches(const char *candidate, const char *name);
  * other candidates are waiting. If several do, it prints them and returns NULL. `info` may be NULL.
  */
 const char *candidate_name_resolve(const json_t *info, const char *name, struct wall now);
-
-#endif

@@ -12,8 +12,7 @@
  *     {
  *         const struct campaign *campaign = call->own;
  */
-#ifndef EA_ELECTCTL_COMMAND_H
-#define EA_ELECTCTL_COMMAND_H
+#pragma once
 
 #include "base/buf.h"
 #include "base/error.h"
@@ -82,5 +81,3 @@ int command_print(struct buf *text, int code);
     int command_##function(const struct call *call);
 #include "electctl/commands.def"
 #undef C
-
-#endif

@@ -1,11 +1,8 @@
 /* What may be typed next, from the table of commands: shells ask for it through `electctl completion words`. */
-#ifndef EA_ELECTCTL_COMPLETION_H
-#define EA_ELECTCTL_COMPLETION_H
+#pragma once
 
 #include "base/buf.h"
 
 /* `words` are typed behind "electctl"; the last one is being typed, and may be empty. Adds lines "word\twhat it is". Nothing fits:
  * the shell offers files. */
 void completion_add(char *const *words, struct buf *out);
-
-#endif

@@ -1,6 +1,5 @@
 /* Blocking requests to a store, without an agent. The results have the JSON shape of the agent's responses. */
-#ifndef EA_ELECTCTL_DIRECT_H
-#define EA_ELECTCTL_DIRECT_H
+#pragma once
 
 #include "electctl/request.h"
 #include "election.h"
@@ -26,5 +25,3 @@ bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 /* Like request_election(). Of the fields, only drain_ms applies. OP_LIST_CHECKPOINTS returns jobs, with a cursor as page token. */
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct remote_fields *fields, struct response *answer);
-
-#endif

@@ -1,6 +1,5 @@
 /* A command that asks agents, from its first question to its exit code. */
-#ifndef EA_ELECTCTL_ELECT_H
-#define EA_ELECTCTL_ELECT_H
+#pragma once
 
 #include "electctl/direct.h"
 #include "electctl/output.h"
@@ -35,5 +34,3 @@ enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char
 enum err inquiry_submit(struct inquiry *inquiry, struct election_request request);
 
 int inquiry_end(struct inquiry *inquiry, enum outcome outcome);
-
-#endif

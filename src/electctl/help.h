@@ -1,8 +1,7 @@
 /*
  * What --help says.
  */
-#ifndef EA_ELECTCTL_HELP_H
-#define EA_ELECTCTL_HELP_H
+#pragma once
 
 #include "base/buf.h"
 #include "electctl/command.h"
@@ -12,5 +11,3 @@ void help_write(const struct command *command, struct buf *out);
 
 /* The commands that begin with this word; false: there are none. */
 bool help_write_group(const char *first, struct buf *out);
-
-#endif

@@ -1,6 +1,5 @@
 /* Shows the records of jobs, in `electctl jobs` and `elect info`. */
-#ifndef EA_ELECTCTL_JOBS_H
-#define EA_ELECTCTL_JOBS_H
+#pragma once
 
 #include <jansson.h>
 
@@ -12,5 +11,3 @@ void jobs_add_record(json_t *info, const struct job_record *record);
 /* Describes a last_attempt object, such as "failed with status 42 after 3.0 s (attempt 2)". Not escaped. */
 #define JOBS_RESULT_BYTES 128
 const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BYTES]);
-
-#endif

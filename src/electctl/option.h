@@ -2,8 +2,7 @@
  * Options of commands: tables of settings as src/config has them, with a letter. A value's type, bounds and words, and so
  * its messages, are those of config_value_parse().
  */
-#ifndef EA_ELECTCTL_OPTION_H
-#define EA_ELECTCTL_OPTION_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -61,5 +60,3 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
 enum option_source { OPTION_DEFAULT, OPTION_VARIABLE, OPTION_ARGUMENT };
 
 enum option_source option_source(const struct option_target *target, const char *key);
-
-#endif

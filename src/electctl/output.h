@@ -1,6 +1,5 @@
 /* Output for terminals and scripts: aligned tables, escaping of untrusted text, JSON and error reports. */
-#ifndef EA_ELECTCTL_OUTPUT_H
-#define EA_ELECTCTL_OUTPUT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -63,5 +62,3 @@ json_t *output_json_string(struct str text);
 
 /* A line of standard output. */
 void output_json(const json_t *value);
-
-#endif

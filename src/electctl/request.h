@@ -1,6 +1,5 @@
 /* Blocking HTTP requests to agents, for commands that send one request at a time. */
-#ifndef EA_ELECTCTL_REQUEST_H
-#define EA_ELECTCTL_REQUEST_H
+#pragma once
 
 #include <jansson.h>
 
@@ -50,5 +49,3 @@ void response_fini(struct response *answer);
 const char *response_text(const struct response *answer, const char *name);
 int64_t response_number(const struct response *answer, const char *name);
 bool response_is(const struct response *answer, const char *name); /* true */
-
-#endif

@@ -1,6 +1,5 @@
 /* Resolves options and variables to the agents or the store that a command uses. Options override variables. */
-#ifndef EA_ELECTCTL_TARGET_H
-#define EA_ELECTCTL_TARGET_H
+#pragma once
 
 #include "electctl/command.h"
 #include "election.h"
@@ -18,5 +17,3 @@ void target_translate(const struct call *call, char *out, size_t bytes, const ch
 
 /* command_fail() for such a message. */
 int target_fail(const struct call *call, const struct error *error);
-
-#endif

@@ -5,8 +5,7 @@
  * Lease and a pod whose application is down poll. Other pods read their state just before they campaign. Polling has
  * its own request, so that a slow response cannot delay a renewal.
  */
-#ifndef EA_ELECTOR_APPLICATION_H
-#define EA_ELECTOR_APPLICATION_H
+#pragma once
 
 #include "kube/pod.h"
 
@@ -46,5 +45,3 @@ void application_see(struct application *application, const struct kube_pod_call
 
 /* Starts or stops polling. Call it after application_see() and whenever `holds` may have changed. */
 void application_follow(struct application *application, bool holds);
-
-#endif

@@ -16,8 +16,7 @@
  * We lead until what the agent granted is over, counted from before we asked. A grant that comes after a long wait may be
  * over by then: it is extended before we lead.
  */
-#ifndef EA_ELECTOR_CANDIDACY_H
-#define EA_ELECTOR_CANDIDACY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -132,5 +131,3 @@ static inline bool candidacy_is_over(const struct candidacy *c)
 {
     return sm_now(&c->state) == CANDIDACY_OVER;
 }
-
-#endif

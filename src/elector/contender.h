@@ -3,8 +3,7 @@
  *
  *     open ──► start ──► stop ──► over() ──► close ──► free, when the loop has run on
  */
-#ifndef EA_ELECTOR_CONTENDER_H
-#define EA_ELECTOR_CONTENDER_H
+#pragma once
 
 #include "base/error.h"
 #include "elector/options.h"
@@ -50,5 +49,3 @@ struct contender_ops {
 
 extern const struct contender_ops contender_by_lease;
 extern const struct contender_ops contender_by_agent;
-
-#endif

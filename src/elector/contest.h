@@ -16,8 +16,7 @@
  * A Lease that carries our name but is none of our own doing (a pod of the same name before us, this program before it
  * crashed) is not ours: nobody is shown as the leader then.
  */
-#ifndef EA_ELECTOR_CONTEST_H
-#define EA_ELECTOR_CONTEST_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -199,5 +198,3 @@ static inline bool contest_knows_pod(const struct contest *contest)
 {
     return contest->settings.strategy == CONTEST_RENEW || contest->pod[0] != '\0';
 }
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * The elector: what the contest decides is done here, on one loop. No thread but its own.
  */
-#ifndef EA_ELECTOR_ELECTOR_H
-#define EA_ELECTOR_ELECTOR_H
+#pragma once
 
 #include "base/error.h"
 #include "elector/options.h"
@@ -18,5 +17,3 @@ void elector_run(struct elector *elector);
 
 /* After elector_run(), or instead of it. */
 void elector_free(struct elector *elector);
-
-#endif

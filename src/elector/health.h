@@ -2,8 +2,7 @@
  * Whether the application is well: its health page answers 2xx, its file is touched in time. Looked at every second;
  * three failures in a row make it sick, one success makes it well. It begins sick. Loop thread.
  */
-#ifndef EA_ELECTOR_HEALTH_H
-#define EA_ELECTOR_HEALTH_H
+#pragma once
 
 #include "base/error.h"
 #include "net/loop.h"
@@ -25,5 +24,3 @@ enum err health_open(struct health **out, const struct health_options *options,
 
 /* The memory goes with the last connection, in one of the loop's next turns. */
 void health_close(struct health *health);
-
-#endif

@@ -5,8 +5,7 @@
  * it owns, for as long as it likes. It terminates: its node ends it within its grace period; if it is still there long
  * after, the node is lost. It is gone: the garbage collector removes the Lease that it owned; one that stays is free.
  */
-#ifndef EA_ELECTOR_HOLDER_H
-#define EA_ELECTOR_HOLDER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,5 +39,3 @@ static inline bool holder_is_over(const struct holder *holder, struct mono now)
 {
     return !mono_before(now, holder->free_from);
 }
-
-#endif

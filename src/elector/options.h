@@ -1,8 +1,7 @@
 /*
  * The elector's flags and variables; one row of options.def each.
  */
-#ifndef EA_ELECTOR_OPTIONS_H
-#define EA_ELECTOR_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -52,5 +51,3 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
 
 /* Appends what --help prints. */
 void options_help(struct buf *out);
-
-#endif

@@ -2,8 +2,7 @@
  * What the elector answers: who leads (GET /, /sse, /leader), probes, metrics; each group on an address of its own. One loop,
  * its thread. A subscriber that reads too slowly is sent the newest state when it reads again, not all in between.
  */
-#ifndef EA_ELECTOR_PAGES_H
-#define EA_ELECTOR_PAGES_H
+#pragma once
 
 #include "base/error.h"
 #include "elector/options.h"
@@ -42,5 +41,3 @@ void pages_changed(struct pages *pages);
 
 /* Ends all subscriptions and connections, within a second; then calls `closed` and is gone. */
 void pages_close(struct pages *pages, void (*closed)(void *user));
-
-#endif

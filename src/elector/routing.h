@@ -5,8 +5,7 @@
  * selector. One selector matches one pod, so a former leader needs no cleanup. Each write is conditional on the
  * Service's resourceVersion, so a delayed write of a former leader cannot replace its successor's.
  */
-#ifndef EA_ELECTOR_ROUTING_H
-#define EA_ELECTOR_ROUTING_H
+#pragma once
 
 #include "kube/kube.h"
 
@@ -29,5 +28,3 @@ void routing_follow(struct routing *routing, bool leads);
 
 /* Cancels all requests. Accepts NULL. */
 void routing_free(struct routing *routing);
-
-#endif

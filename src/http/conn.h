@@ -5,8 +5,7 @@
  * drain; h1/h1.c and h2/h2.c own what the bytes mean. A connection embeds `struct http_conn` first and is freed by
  * its own `closed`.
  */
-#ifndef EA_HTTP_CONN_H
-#define EA_HTTP_CONN_H
+#pragma once
 
 #include "base/list.h"
 #include "http/exchange.h"
@@ -105,5 +104,3 @@ void http_exchange_gone(struct exchange *ex);
 
 /* Tells the handler of an exchange that is not over that its connection drains. */
 void http_exchange_drain(struct exchange *ex);
-
-#endif

@@ -7,8 +7,7 @@
  * the answer is finished, or the client is gone, *and* all holds are released: whoever waits for a store
  * holds it, and may answer a client that has gone (nothing happens then).
  */
-#ifndef EA_HTTP_EXCHANGE_H
-#define EA_HTTP_EXCHANGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -194,5 +193,3 @@ void exchange_forget(struct exchange *ex);
 /* Copies what `path`, `query`, `host`, `header` and `body` point to into the arena unless it is stable
  * already. Call before returning from a handler without having answered. */
 void exchange_keep(struct exchange *ex);
-
-#endif

@@ -3,8 +3,7 @@
  * pattern of n segments is matched only by paths of n segments; a literal segment wins over a parameter.
  * Deciding code; the table is built once and shared by loops.
  */
-#ifndef EA_HTTP_ROUTER_H
-#define EA_HTTP_ROUTER_H
+#pragma once
 
 #include "base/arena.h"
 #include "base/error.h"
@@ -40,5 +39,3 @@ void router_add(struct router *router, enum http_method method, const char *patt
  */
 enum err router_match(const struct router *router, enum http_method method, struct str path,
                       struct arena *arena, struct route_match *match, struct error *error) EA_MUST_CHECK;
-
-#endif

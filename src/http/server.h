@@ -2,8 +2,7 @@
  * The HTTP side of a listener: takes accepted streams, tells HTTP/2 (preface or ALPN) from HTTP/1.1, makes
  * exchanges, enforces limits and timeouts, drains. One per loop. Loop thread.
  */
-#ifndef EA_HTTP_SERVER_H
-#define EA_HTTP_SERVER_H
+#pragma once
 
 #include "http/exchange.h"
 #include "net/stream.h"
@@ -78,5 +77,3 @@ void http_server_free(struct http_server *server);
 
 /* What a client is sent that speaks plain text where TLS is expected, in its own version of HTTP (tls_options.plain). */
 size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap);
-
-#endif

@@ -7,8 +7,7 @@
  *     ...
  *     exchange_finish(ex, NULL, 0);
  */
-#ifndef EA_HTTP_SSE_H
-#define EA_HTTP_SSE_H
+#pragma once
 
 #include "base/buf.h"
 #include "http/exchange.h"
@@ -32,5 +31,3 @@ size_t sse_keep_awake(struct exchange *ex);
 
 /* The id of the last event that a client which comes back has seen; empty if it said none. */
 struct str sse_last_id(const struct exchange *ex);
-
-#endif

@@ -7,8 +7,7 @@
  *
  * Earlier versions of electctl take a top-level "invoked_at" for a success, ignore "job", and drop it when they write.
  */
-#ifndef EA_JOBS_RECORD_H
-#define EA_JOBS_RECORD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -88,5 +87,3 @@ const char *job_result_name(enum job_result result);
 
 /* "ok", "running", "failed" or "overdue". */
 const char *job_state_name(enum job_state state);
-
-#endif

@@ -3,8 +3,7 @@
  * of its own, the rest (kind, metadata) is kept as a small document with an empty array. So a list of 50 MB never is in
  * memory at once, and no turn of the loop decodes more than what has just arrived. Deciding code.
  */
-#ifndef EA_KUBE_ITEMS_H
-#define EA_KUBE_ITEMS_H
+#pragma once
 
 #include <jansson.h>
 
@@ -44,5 +43,3 @@ enum err kube_items_end(struct kube_items *items, json_t **shell, struct error *
 
 /* Parses one document strictly: no duplicate keys, bounded depth. EA_PROTOCOL with `what` and where. */
 enum err kube_json_parse(struct str text, json_t **out, struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -8,8 +8,7 @@
  * A kube_request is the caller's memory from kube_send() until its `done` is called, exactly once, or until
  * kube_cancel(); `done` is never called inside kube_send().
  */
-#ifndef EA_KUBE_KUBE_H
-#define EA_KUBE_KUBE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -122,5 +121,3 @@ void kube_cancel(struct kube *kube, struct kube_request *request);
 
 /* Appends s as one path segment or query value. */
 void kube_escape(struct buf *out, struct str s);
-
-#endif

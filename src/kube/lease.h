@@ -7,8 +7,7 @@
  * a second renewal within one second is no change to it, and it counts from the first. An annotation says which write
  * has that second in it; programs that know it take it off again, and for all others the holder ends a second early.
  */
-#ifndef EA_KUBE_LEASE_H
-#define EA_KUBE_LEASE_H
+#pragma once
 
 #include "kube/kube.h"
 #include "kube/pod.h"
@@ -97,5 +96,3 @@ void kube_lease_watch_stop(struct kube_lease_watch *watch);
 /* As kube_watch_relist() and kube_watch_error(). */
 void kube_lease_watch_relist(struct kube_lease_watch *watch);
 const struct error *kube_lease_watch_error(const struct kube_lease_watch *watch);
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * A pod, as far as elections look: whether it still lives. Loop thread.
  */
-#ifndef EA_KUBE_POD_H
-#define EA_KUBE_POD_H
+#pragma once
 
 #include <jansson.h>
 
@@ -47,5 +46,3 @@ struct kube_pod_call {
 };
 void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns, const char *name);
 void kube_pod_cancel(struct kube_pod_call *call);
-
-#endif

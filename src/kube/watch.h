@@ -1,8 +1,7 @@
 /*
  * Lists in pages, and watches that keep a list true. Loop thread.
  */
-#ifndef EA_KUBE_WATCH_H
-#define EA_KUBE_WATCH_H
+#pragma once
 
 #include <jansson.h>
 
@@ -97,5 +96,3 @@ void kube_watch_relist(struct kube_watch *watch);
 
 /* Why it is broken; words are empty when it is not. */
 const struct error *kube_watch_error(const struct kube_watch *watch);
-
-#endif

@@ -2,8 +2,7 @@
  * The state behind the series that name an election. Clients choose the names, so both the memory and the number of
  * series are bounded, and the series that matter most to an operator are kept. Any thread.
  */
-#ifndef EA_METRICS_ELECTIONS_H
-#define EA_METRICS_ELECTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -74,5 +73,3 @@ void metrics_elections_leaderless(struct metrics_elections *elections, struct mo
 /* The same for shard groups, with the group's name in `election`. */
 void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,
                                      struct arena *arena, struct metrics_election_list *out);
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * The rows of metrics.def as data, for the page and for the generator of docs/reference/metrics.md.
  */
-#ifndef EA_METRICS_FAMILY_H
-#define EA_METRICS_FAMILY_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -25,5 +24,3 @@ const char *metrics_type_name(enum metrics_type type); /* "counter" */
 
 /* The lines that introduce a family. OpenMetrics names a counter's family without _total, and its unit. */
 void metrics_family_head(const struct metrics_family *family, bool openmetrics, struct buf *out);
-
-#endif

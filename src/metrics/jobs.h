@@ -1,6 +1,5 @@
 /* The jobs of one listing of the store, reduced to what their series need. One thread at a time. */
-#ifndef EA_METRICS_JOBS_H
-#define EA_METRICS_JOBS_H
+#pragma once
 
 #include "base/arena.h"
 #include "jobs/record.h"
@@ -33,5 +32,3 @@ void metrics_jobs_free(struct metrics_jobs *jobs); /* NULL is allowed */
 /* If the list is full, a job with a problem replaces a healthy one. */
 void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str election,
                       const struct job_record *record, bool has_leader, struct wall now);
-
-#endif

@@ -5,8 +5,7 @@
  * Any thread. Looking up a known kind takes no lock; adding one, which happens at most METRICS_KINDS_MAX
  * times in a process, does.
  */
-#ifndef EA_METRICS_KINDS_H
-#define EA_METRICS_KINDS_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -39,5 +38,3 @@ unsigned kinds_index(struct kinds *kinds, struct str name);
 /* Of an index below the count. */
 struct str kinds_name(struct kinds *kinds, unsigned index);
 unsigned kinds_count(struct kinds *kinds);
-
-#endif

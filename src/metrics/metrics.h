@@ -5,8 +5,7 @@
  * scrape adds the lanes up. Leaf room: base only; what other rooms know (connections, elections) comes in
  * through the gather hook at the scrape.
  */
-#ifndef EA_METRICS_METRICS_H
-#define EA_METRICS_METRICS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -137,5 +136,3 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
 
 #define METRICS_TEXT_TYPE        "text/plain; version=0.0.4; charset=utf-8"
 #define METRICS_OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
-
-#endif

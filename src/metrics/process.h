@@ -1,8 +1,7 @@
 /*
  * What the system knows of this process.
  */
-#ifndef EA_METRICS_PROCESS_H
-#define EA_METRICS_PROCESS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -21,5 +20,3 @@ void process_read(struct process_facts *out);
 /* How many file descriptors the directory /proc/self/fd lists, without the one that lists them: what is left
  * before Linux 6.2. Below 0: cannot be listed. */
 int64_t process_list_fds(const char *directory);
-
-#endif

@@ -2,8 +2,7 @@
  * A lane's counters. Its thread alone writes them, a scrape on any thread reads: atomics without order, and a
  * plain add instead of a locked one. Nothing of another lane lies on the same cache line.
  */
-#ifndef EA_METRICS_LANE_H
-#define EA_METRICS_LANE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -70,5 +69,3 @@ extern const char *const metrics_action_names[METRICS_ACTION_COUNT];
 /* A label's value: backslash, quote and line feed escaped, bytes that are no UTF-8 replaced. */
 struct buf;
 void metrics_add_label_value(struct buf *out, struct str value);
-
-#endif

@@ -1,6 +1,5 @@
 /* Outgoing connections: names are looked up (dns.h) and their addresses tried one by one. Loop thread. */
-#ifndef EA_NET_CONNECT_H
-#define EA_NET_CONNECT_H
+#pragma once
 
 #include "base/error.h"
 #include "net/loop.h"
@@ -33,5 +32,3 @@ bool connect_is_resolving(const struct connect *connect);
 
 /* done is not called any more. Only before it was, not inside it. */
 void connect_cancel(struct connect *connect);
-
-#endif

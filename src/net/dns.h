@@ -5,8 +5,7 @@
  *
  * Loop thread. Its memory is the heap's, since the thread outlives who asked.
  */
-#ifndef EA_NET_LOOKUP_H
-#define EA_NET_LOOKUP_H
+#pragma once
 
 #include <netdb.h>
 
@@ -25,5 +24,3 @@ struct addrinfo *lookup_take(struct lookup *lookup, struct error *error);
 
 /* At any time; does not wait. */
 void lookup_close(struct lookup *lookup);
-
-#endif

@@ -2,8 +2,7 @@
  * Listening sockets. Each loop has a listener of its own on the same address (SO_REUSEPORT), and the kernel
  * spreads connections. For a unix socket, loops share the one socket.
  */
-#ifndef EA_NET_LISTENER_H
-#define EA_NET_LISTENER_H
+#pragma once
 
 #include "base/error.h"
 #include "net/loop.h"
@@ -56,5 +55,3 @@ void listener_take_last(struct listener *listener);
 /* Stops accepting; the listener's memory goes at the end of the turn. Accepted streams live on. The first
  * of siblings removes a unix socket from the file system. */
 void listener_close(struct listener *listener);
-
-#endif

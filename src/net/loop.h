@@ -8,8 +8,7 @@
  *
  * A loop made with a fake clock never sleeps longer than the test's hand moves the clock: see loop_step().
  */
-#ifndef EA_NET_LOOP_H
-#define EA_NET_LOOP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -146,5 +145,3 @@ struct loop_late {
     void (*late)(struct loop *loop, struct loop_late *self, int64_t late_us);
 };
 void loop_on_late(struct loop *loop, struct loop_late *watcher);
-
-#endif

@@ -1,6 +1,5 @@
 /* What the loop lends to the other files of net/ and to nobody else. Loop thread. */
-#ifndef EA_NET_LOOP_PRIVATE_H
-#define EA_NET_LOOP_PRIVATE_H
+#pragma once
 
 #include "base/slab.h"
 #include "net/loop.h"
@@ -39,5 +38,3 @@ void loop_at_leisure(struct loop *loop, struct loop_task *task);
 bool loop_is_behind(struct loop *loop);
 
 struct tasks *loop_tasks(struct loop *loop);
-
-#endif

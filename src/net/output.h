@@ -2,8 +2,7 @@
  * Output in flight: a queue of bytes in chunks borrowed from the loop, and the loop's pool of such chunks.
  * Internal to net/. Loop thread.
  */
-#ifndef EA_NET_OUTPUT_H
-#define EA_NET_OUTPUT_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -56,5 +55,3 @@ unsigned output_peek(const struct output *out, struct iovec *pieces, unsigned ma
 /* Drops n bytes from the front, and every chunk that holds none. */
 void output_consume(struct output *out, struct loop *loop, size_t n);
 void output_clear(struct output *out, struct loop *loop);
-
-#endif

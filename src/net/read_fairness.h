@@ -3,8 +3,7 @@
  * waits for one at most, however many there are. While there is somebody else, what is read of it at a time is as much as
  * keeps turns short.
  */
-#ifndef EA_NET_READ_FAIRNESS_H
-#define EA_NET_READ_FAIRNESS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -31,5 +30,3 @@ void read_fairness_end_turn(struct read_fairness *fairness, struct mono now);
 
 /* One of the crowd has something to read: true if it is its turn. If not, it is asked about again in the next. */
 bool read_fairness_may_read(struct read_fairness *fairness);
-
-#endif

@@ -1,6 +1,5 @@
 /* Streams over the kernel's sockets (TCP, unix). Internal to net/. */
-#ifndef EA_NET_PLAIN_H
-#define EA_NET_PLAIN_H
+#pragma once
 
 #include "net/stream.h"
 
@@ -13,5 +12,3 @@ void plain_stream_share(struct stream *stream);
 
 /* Closes one that was not started, without a word: its peer sees an end. */
 void plain_stream_drop(struct stream *stream);
-
-#endif

@@ -6,8 +6,7 @@
  * buffer. Closing is asynchronous: on_closed is the last call, and the stream's memory is gone when it
  * returns.
  */
-#ifndef EA_NET_STREAM_H
-#define EA_NET_STREAM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -98,5 +97,3 @@ struct str stream_alpn(const struct stream *stream);
 
 /* Whether bytes are encrypted on their way. */
 bool stream_is_tls(const struct stream *stream);
-
-#endif

@@ -1,6 +1,5 @@
 /* What an implementation of struct stream provides. See net/stream.h for the meaning of each call. */
-#ifndef EA_NET_STREAM_OPS_H
-#define EA_NET_STREAM_OPS_H
+#pragma once
 
 #include "base/sm.h"
 #include "net/stream.h"
@@ -40,5 +39,3 @@ extern const struct sm_state stream_states[STREAM_STATES];
 
 /* After stream_close(): a peer that takes nothing for so long is cut off. */
 #define STREAM_FLUSH_STALL_MS 10000
-
-#endif

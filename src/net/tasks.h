@@ -1,6 +1,5 @@
 /* What a loop does at the beginning and at the end of its turns: see loop_at_start(), loop_at_end(), loop_at_leisure(). */
-#ifndef EA_NET_TASKS_H
-#define EA_NET_TASKS_H
+#pragma once
 
 #include "net/loop.h"
 
@@ -24,5 +23,3 @@ void tasks_end_turn(struct tasks *tasks, struct loop *loop);
 
 /* The loop must not sleep. */
 bool tasks_wait(const struct tasks *tasks);
-
-#endif

@@ -10,8 +10,7 @@
  * both. A handover repeats MOVE until it sends DONE; without drain it only sends TAKE. A waiter that missed the TAKE sees a
  * leader with its own name, and sends MOVE to ask whether the lease is meant for it.
  */
-#ifndef EA_SCHEDULER_PEERS_H
-#define EA_SCHEDULER_PEERS_H
+#pragma once
 
 #include "scheduler/queue.h"
 
@@ -27,5 +26,3 @@ void peers_announce(struct waiter *waiter, const struct election_tenure *tenure)
 void peers_retract(const struct waiter *waiter, bool elected);
 /* Sends a PLEA_TAKE for a completed handover, and remembers it for a target that asks later. */
 void peers_give(const struct scheduler_lane *lane, const struct plea *plea);
-
-#endif

@@ -4,8 +4,7 @@
  * One lock protects it, because the candidates of an election are spread over all lanes. Changes reach a waiter as a wake-up
  * on its own lane.
  */
-#ifndef EA_SCHEDULER_QUEUE_H
-#define EA_SCHEDULER_QUEUE_H
+#pragma once
 
 #include <stdatomic.h>
 #include <uv.h>
@@ -116,5 +115,3 @@ void queue_forget(struct waiter *waiter);
 bool queue_return_grant(struct waiter *waiter, uint64_t token);
 
 void waiter_lane_init(struct scheduler_lane *lane);
-
-#endif

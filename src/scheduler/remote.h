@@ -2,8 +2,7 @@
  * A bounded table of the waiters or handovers that other agents have announced. Entries can be stale or missing, so they
  * affect only order and timing, never safety. Private to src/scheduler; protected by its lock.
  */
-#ifndef EA_SCHEDULER_REMOTE_H
-#define EA_SCHEDULER_REMOTE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -48,5 +47,3 @@ void remote_expire(struct remotes *handovers, struct mono now);
 bool remote_is_live(const struct remote *handover, struct mono now);
 /* Whether a live handover to another candidate blocks this campaign or renewal. */
 bool remote_blocks(const struct remotes *handovers, const struct election_request *request, struct mono now);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Functions that take a `struct scheduler` may be called on any thread, unless noted.
  */
-#ifndef EA_SCHEDULER_SCHEDULER_H
-#define EA_SCHEDULER_SCHEDULER_H
+#pragma once
 
 #include "core/request.h"
 #include "net/loop.h"
@@ -53,5 +52,3 @@ void scheduler_each_waiting(struct scheduler *scheduler,
 
 /* For tests: describes the first violated invariant, or returns NULL. No lane may be running. */
 const char *scheduler_check(const struct scheduler *scheduler);
-
-#endif

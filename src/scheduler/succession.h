@@ -2,8 +2,7 @@
  * The leader's side of the scheduler: finds the candidate that should replace a leader, by priority or by handover, and passes
  * the lease to it once the leader has stopped. Call these functions on the lane of their first argument.
  */
-#ifndef EA_SCHEDULER_SUCCESSION_H
-#define EA_SCHEDULER_SUCCESSION_H
+#pragma once
 
 #include "scheduler/waiter.h"
 
@@ -43,5 +42,3 @@ struct str succession_successor(struct scheduler_lane *lane, const struct electi
                                 const struct strategy *options);
 /* After a successful handover: lets the target claim the lease, wherever it waits. */
 void succession_handed_over(struct scheduler_lane *lane, const struct election_request *request);
-
-#endif

@@ -3,8 +3,7 @@
  * goes first; of equal ones, who came first. Only the first of a line campaigns, so that nobody passes those before
  * him. Deciding code; one thread at a time.
  */
-#ifndef EA_CORE_LINE_H
-#define EA_CORE_LINE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -55,5 +54,3 @@ static inline bool line_is_first(const struct line_place *place)
 {
     return place->line != NULL && place->line->places.next == &place->link;
 }
-
-#endif

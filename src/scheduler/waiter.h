@@ -8,8 +8,7 @@
  *      ▲ ▲───────┴─────────────┴──────────────────────┴──────────────────────────────┘
  *      └──► LEADING (succession.h)
  */
-#ifndef EA_SCHEDULER_WAITER_H
-#define EA_SCHEDULER_WAITER_H
+#pragma once
 
 #include "base/sm.h"
 #include "scheduler/scheduler.h"
@@ -135,5 +134,3 @@ static inline bool waiter_is(const struct waiter *waiter, enum waiter_state stat
 {
     return sm_now(&waiter->state) == state;
 }
-
-#endif

@@ -1,6 +1,5 @@
 /* The interface that a store implements. Each hook backs the store_*() function of the same name in store.h. */
-#ifndef EA_STORE_DRIVER_H
-#define EA_STORE_DRIVER_H
+#pragma once
 
 #include "store/store.h"
 
@@ -70,5 +69,3 @@ void store_fini(struct store *store);
 void store_id_format(uint64_t bits, char out[STORE_ID_BYTES]);
 void store_id_generate(char out[STORE_ID_BYTES]);
 bool store_id_parse(struct str text, char out[STORE_ID_BYTES]);
-
-#endif

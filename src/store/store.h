@@ -14,8 +14,7 @@
  * Deciding is the store's, checking of what clients sent is not: names, terms and numbers have been checked
  * (core/names.h) before a request gets here, and stores assert it.
  */
-#ifndef EA_STORE_STORE_H
-#define EA_STORE_STORE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -174,5 +173,3 @@ void store_note_candidate(struct store *store, unsigned lane, const struct elect
  * in store_close(). If the store keeps no heartbeats, only those sent through this process are reported.
  */
 void store_beat(struct store *store, unsigned lane, const struct election_beat *beat);
-
-#endif

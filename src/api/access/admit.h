@@ -1,6 +1,5 @@
 /* Admission: the limits and permission checks that a call passes before its handler runs. */
-#ifndef EA_API_ACCESS_ADMIT_H
-#define EA_API_ACCESS_ADMIT_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -9,5 +8,3 @@ bool admit_call(struct call *call);
 
 /* Authorizes the decoded request, applies the stream and election limits, and runs the method's handler. */
 void admit_run(struct call *call);
-
-#endif

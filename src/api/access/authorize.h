@@ -1,6 +1,5 @@
 /* Authentication and authorization of requests. All functions run on the lane's thread. */
-#ifndef EA_API_ACCESS_AUTHORIZE_H
-#define EA_API_ACCESS_AUTHORIZE_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -33,5 +32,3 @@ void authorize_audit(const struct call *call, enum err err);
 
 /* Takes ownership of new rules (NULL allows everything) and aborts long-lived calls that they do not allow. */
 void authorize_set_rules(struct api_lane *lane, struct auth *auth, bool bind);
-
-#endif

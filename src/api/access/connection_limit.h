@@ -3,8 +3,7 @@
  * for one request, so that probes, renewals and resignations succeed and other requests get an error that
  * names the limit. Further connections are closed.
  */
-#ifndef EA_API_ACCESS_CONNECTION_LIMIT_H
-#define EA_API_ACCESS_CONNECTION_LIMIT_H
+#pragma once
 
 #include "api/call/worker.h"
 
@@ -14,5 +13,3 @@ void connection_limit_leave(const struct api_lane *lane, const struct http_guest
 
 /* The caller of this request is known, by a token or a certificate: its connection counts for it from now on, not for an address. */
 void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint64_t who);
-
-#endif

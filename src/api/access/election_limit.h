@@ -2,8 +2,7 @@
  * Enforces limits.elections, so that a client cannot fill the memory or the store with new names. At the
  * limit, a request is admitted only if a store lookup shows that its election already exists.
  */
-#ifndef EA_API_ACCESS_ELECTION_LIMIT_H
-#define EA_API_ACCESS_ELECTION_LIMIT_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -13,5 +12,3 @@ bool election_limit_admit(struct call *call);
 
 /* Counts one new election, for a handler that creates it itself. Returns false at the limit. Any thread. */
 bool election_limit_take(struct api *api, struct mono now);
-
-#endif

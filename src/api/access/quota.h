@@ -2,8 +2,7 @@
  * Counts request rates, streams and connections, per caller and in total. A caller is identified by a
  * 64-bit key and forgotten once it is idle. Thread-safe.
  */
-#ifndef EA_API_ACCESS_QUOTA_H
-#define EA_API_ACCESS_QUOTA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -34,5 +33,3 @@ enum quota_verdict quota_enter(struct quotas *quotas, uint64_t who, uint32_t mos
 void quota_leave(struct quotas *quotas, uint64_t who);
 bool quota_enter_spare(struct quotas *quotas, uint64_t who, uint32_t most, uint32_t most_all);
 void quota_leave_spare(struct quotas *quotas, uint64_t who);
-
-#endif

@@ -4,8 +4,7 @@
  * A call and its request live in the exchange's arena. It must be completed exactly once, on the lane's
  * thread, during its handler or later. If the client has disconnected by then, the response is dropped.
  */
-#ifndef EA_API_CALL_CALL_H
-#define EA_API_CALL_CALL_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 #include <uv.h>
@@ -125,5 +124,3 @@ void call_finish(struct call *call);
 
 /* A terminated copy, as protobuf-c wants its strings. */
 char *call_text(const struct call *call, struct str text);
-
-#endif

@@ -1,6 +1,5 @@
 /* The types that describe a row of methods.def. */
-#ifndef EA_API_CALL_METHOD_H
-#define EA_API_CALL_METHOD_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -68,5 +67,3 @@ struct api_page {
     enum auth_role role;
     void (*handle)(struct exchange *ex, struct api_lane *lane);
 };
-
-#endif

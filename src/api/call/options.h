@@ -1,6 +1,5 @@
 /* The settings of the API, fixed when it is created. */
-#ifndef EA_API_CALL_OPTIONS_H
-#define EA_API_CALL_OPTIONS_H
+#pragma once
 
 #include "metrics/metrics.h"
 #include "net/loop.h"
@@ -48,5 +47,3 @@ struct api_options {
 
 /* So many may be there beyond limits.connections, for a moment. */
 #define API_SPARE_CONNECTIONS 64
-
-#endif

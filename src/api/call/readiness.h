@@ -1,6 +1,5 @@
 /* Whether the agent is ready for requests, and whether it is active or in standby. Thread-safe. */
-#ifndef EA_API_CALL_READINESS_H
-#define EA_API_CALL_READINESS_H
+#pragma once
 
 #include "api/call/worker.h"
 
@@ -13,5 +12,3 @@ enum err readiness_check(const struct api *api, char why[API_WHY_BYTES]) EA_MUST
 
 /* Notifies every lane that readiness may have changed. */
 void readiness_changed(struct api *api);
-
-#endif

@@ -2,8 +2,7 @@
  * The state of the API: one `struct api` per process, and one lane per event loop, which only that loop's
  * thread may use.
  */
-#ifndef EA_API_CALL_LANE_H
-#define EA_API_CALL_LANE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -71,5 +70,3 @@ struct api {
     atomic_uint_fast64_t limited[METRICS_LIMITS]; /* calls that met a limit */
     struct api_lane lanes[];
 };
-
-#endif

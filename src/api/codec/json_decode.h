@@ -7,8 +7,7 @@
  * jansson's allocator is process-wide. json_decode_setup() installs one that uses a thread-local arena
  * during json_decode() and the heap otherwise. This is safe because no JSON value outlives json_decode().
  */
-#ifndef EA_API_CODEC_JSON_DECODE_H
-#define EA_API_CODEC_JSON_DECODE_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -28,5 +27,3 @@ enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *said,
 /* The same from "page_size=10&page_token=a+b", as forms are encoded. Errors begin with "query: ". */
 enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
                            struct error *error) EA_MUST_CHECK;
-
-#endif

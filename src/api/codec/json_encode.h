@@ -1,6 +1,5 @@
 /* Encodes protobuf messages as JSON, using the field names of the .proto file. */
-#ifndef EA_API_CODEC_JSON_ENCODE_H
-#define EA_API_CODEC_JSON_ENCODE_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -16,5 +15,3 @@ void json_encode_value(struct json_writer *json, const ProtobufCMessage *message
 
 /* Adds the fields to an object that is already open. */
 void json_encode_members(struct json_writer *json, const ProtobufCMessage *message);
-
-#endif

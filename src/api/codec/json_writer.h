@@ -1,6 +1,5 @@
 /* A streaming JSON writer that inserts commas and escapes values. Keys must need no escaping. */
-#ifndef EA_API_CODEC_JSON_WRITER_H
-#define EA_API_CODEC_JSON_WRITER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -39,5 +38,3 @@ static inline struct str json_writer_str(const struct json_writer *json)
 {
     return str_from(json->p, json->n);
 }
-
-#endif

@@ -5,8 +5,7 @@
  * A name of such characters alone is its own token, which every version understands. Any other is written as "x", its
  * bytes and a check of them, all in hexadecimal digits; what only looks like that is a name.
  */
-#ifndef EA_API_CODEC_PAGE_TOKEN_H
-#define EA_API_CODEC_PAGE_TOKEN_H
+#pragma once
 
 #include "base/arena.h"
 #include "base/str.h"
@@ -16,5 +15,3 @@ struct str page_token_of(struct str name, struct arena *arena);
 
 /* The name behind a token; any other text is the name itself, as clients of earlier versions have it. */
 struct str page_token_name(struct str token, struct arena *arena);
-
-#endif

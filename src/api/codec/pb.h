@@ -1,6 +1,5 @@
 /* Short aliases for the names that protobuf-c generates. */
-#ifndef EA_API_CODEC_PB_H
-#define EA_API_CODEC_PB_H
+#pragma once
 
 #include "election_agent.pb-c.h"
 #include "health.pb-c.h"
@@ -11,5 +10,3 @@
 /* The descriptor, by the message's name in snake case. */
 #define EA_PB(message)     (&grpc__election_agent__v1__##message##__descriptor)
 #define HEALTH_PB(message) (&grpc__health__v1__##message##__descriptor)
-
-#endif

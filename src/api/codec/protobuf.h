@@ -3,8 +3,7 @@
  * protobuf-c would accept: strings with a NUL byte or invalid UTF-8, and messages with so many fields
  * that they expand in memory.
  */
-#ifndef EA_API_CODEC_PROTOBUF_H
-#define EA_API_CODEC_PROTOBUF_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -50,5 +49,3 @@ void protobuf_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor
 
 /* Sets a uint64 field. */
 void protobuf_set_token(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, uint64_t value);
-
-#endif

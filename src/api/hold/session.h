@@ -9,8 +9,7 @@
  *
  * A session can end in any state. A lease belongs to the session that won it: another session with the same name waits.
  */
-#ifndef EA_API_SERVICE_HOLD_SESSION_H
-#define EA_API_SERVICE_HOLD_SESSION_H
+#pragma once
 
 #include "api/call/call.h"
 #include "api/hold/timing.h"
@@ -102,5 +101,3 @@ void hold_event_elected(struct hold_session *session, const struct strategy *opt
 void hold_event_renewed(struct hold_session *session);
 void hold_event_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms);
 void hold_event_lost(struct hold_session *session, enum hold_code code);
-
-#endif

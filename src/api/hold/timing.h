@@ -9,8 +9,7 @@
  * A client that sends heartbeats counts its validity from when it sent the last one, on its own clock: whatever was late
  * on the way, it stops in time. One that sends none is there as long as its connection is.
  */
-#ifndef EA_CORE_HOLD_H
-#define EA_CORE_HOLD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -69,5 +68,3 @@ hold_next(const struct hold *hold); /* when to ask again; MONO_NEVER: not before
 /* For how long the client may believe in its leadership, in ms, counted from its last heartbeat, or from `now` if it
  * sends none. */
 int64_t hold_left_ms(const struct hold *hold, struct mono now);
-
-#endif

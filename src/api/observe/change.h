@@ -1,6 +1,5 @@
 /* An Observe event, encoded once for all observers. Immutable and reference-counted. */
-#ifndef EA_API_OBSERVE_CHANGE_H
-#define EA_API_OBSERVE_CHANGE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -50,5 +49,3 @@ void change_drop(struct change *change);
 
 /* False: that is no id of ours. */
 bool change_id_read(struct str text, struct change_id *out);
-
-#endif

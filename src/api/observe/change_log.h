@@ -4,8 +4,7 @@
  * The store reports a change and completes the request behind it in either order, and possibly on different threads. A line is
  * therefore held back for half a second, and then joined with its caller. Changes that other agents made have no caller here.
  */
-#ifndef EA_API_OBSERVE_CHANGE_LOG_H
-#define EA_API_OBSERVE_CHANGE_LOG_H
+#pragma once
 
 #include "core/request.h"
 #include "net/loop.h"
@@ -26,5 +25,3 @@ void change_log_event(struct change_log *log, const struct election_event *event
 /* On the call's lane: its campaign, handover or resignation has changed the leader. */
 void change_log_cause(struct change_log *log, const struct call *call,
                       const struct election_request *request);
-
-#endif

@@ -6,8 +6,7 @@
  * One lock protects topics and queues; it is not taken while there are no observers. An observer gets its
  * snapshot only when its lane's queue is empty, so that exactly the later changes follow.
  */
-#ifndef EA_API_OBSERVE_INTERNAL_H
-#define EA_API_OBSERVE_INTERNAL_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -181,5 +180,3 @@ void subscribers_reauthorize(struct observe_lane *lane);
 
 /* The agent drains: all the lane's observers go elsewhere. */
 void subscribers_finish(struct observe_lane *lane);
-
-#endif

@@ -6,8 +6,7 @@
  * before its end, and both before a tenure with a greater token. What is not later than what is known already is no
  * news.
  */
-#ifndef EA_CORE_STANDINGS_H
-#define EA_CORE_STANDINGS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -57,5 +56,3 @@ bool standings_is_led(const struct standings *standings, struct str kind, struct
  */
 uint64_t standings_walk(const struct standings *standings, uint64_t cursor,
                         void (*visit)(void *arg, const struct standing *standing), void *arg);
-
-#endif

@@ -1,6 +1,5 @@
 /* The Observe method: streams a snapshot of the leaders, then every change. */
-#ifndef EA_API_OBSERVE_OBSERVE_H
-#define EA_API_OBSERVE_OBSERVE_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -20,5 +19,3 @@ struct observe *observe_new(struct api *api);
 /* Whether the lane's loop still has to do something for it. */
 bool observe_is_busy(struct observe *observe, const struct api_lane *lane);
 void observe_free(struct observe *observe);
-
-#endif

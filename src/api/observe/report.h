@@ -1,6 +1,5 @@
 /* Passes the results of campaigns, handovers and resignations to the metrics and to the log of leader changes. */
-#ifndef EA_API_OBSERVE_REPORT_H
-#define EA_API_OBSERVE_REPORT_H
+#pragma once
 
 #include "api/call/call.h"
 #include "core/request.h"
@@ -10,5 +9,3 @@ void report_result(const struct call *call, const struct election_request *reque
 
 /* scheduler_options.on_attempt: a waiting candidate has campaigned, or has read the leader. */
 void report_attempt(void *user, const struct election_request *request, struct mono now);
-
-#endif

@@ -3,8 +3,7 @@
  * memo, so it applies to all agents of the same name and survives restarts. Without a memo, default_state
  * applies. The agent elects nobody until it has read the memo.
  */
-#ifndef EA_API_SERVICE_CONTROL_H
-#define EA_API_SERVICE_CONTROL_H
+#pragma once
 
 #include "api/call/readiness.h"
 
@@ -20,5 +19,3 @@ void control_free(struct control *control);
 
 /* True: the call was answered, since the agent decides nothing. For what elects, extends and ends. */
 bool control_refuses(struct call *call);
-
-#endif

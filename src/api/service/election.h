@@ -1,6 +1,5 @@
 /* What the files of the service Election share. Internal to them. */
-#ifndef EA_API_SERVICE_ELECTION_H
-#define EA_API_SERVICE_ELECTION_H
+#pragma once
 
 #include "api/call/call.h"
 #include "core/names.h"
@@ -51,5 +50,3 @@ struct str election_store_error(const struct call *call, const struct election_r
 /* Answers the call with what the store knows. `left_ms`: of the leader's lease. */
 void info_answer_election(struct election_call *state, int64_t left_ms);
 void info_answer_list(struct election_call *state);
-
-#endif

@@ -5,8 +5,7 @@
  * `struct groups` belongs to the API. A record is freed a term after its last group_close(). Unless noted,
  * functions run on the thread of the record's lane.
  */
-#ifndef EA_API_SERVICE_GROUP_H
-#define EA_API_SERVICE_GROUP_H
+#pragma once
 
 #include "api/call/worker.h"
 #include "core/shards/vacancy.h"
@@ -55,5 +54,3 @@ void groups_close(struct groups *groups);
 /* Whether that lane's loop must run again before groups_free(). */
 bool groups_is_busy(struct groups *groups, const struct api_lane *lane);
 void groups_free(struct groups *groups);
-
-#endif

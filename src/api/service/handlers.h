@@ -1,6 +1,5 @@
 /* The handlers that methods.def refers to. */
-#ifndef EA_API_SERVICE_HANDLERS_H
-#define EA_API_SERVICE_HANDLERS_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -54,5 +53,3 @@ void pages_readyz(struct exchange *ex, struct api_lane *lane);
 void pages_metrics(struct exchange *ex, struct api_lane *lane);
 void pages_openapi(struct exchange *ex, struct api_lane *lane);
 void pages_status(struct exchange *ex, struct api_lane *lane);
-
-#endif

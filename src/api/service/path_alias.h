@@ -6,12 +6,9 @@
  * After granting a new lease over HTTP, the agent reads the other name. Both sides write before they
  * read, so at least one sees the other and releases its lease before responding.
  */
-#ifndef EA_API_SERVICE_PATH_ALIAS_H
-#define EA_API_SERVICE_PATH_ALIAS_H
+#pragma once
 
 #include "api/service/election.h"
 
 /* Of a granted request. True: it goes on with done(state), or the call is failed. False: there is nothing to look at. */
 bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state));
-
-#endif

@@ -1,6 +1,5 @@
 /* Calls that wait in the scheduler: campaigns with `wait`, and handovers that involve a leader or a waiter. */
-#ifndef EA_API_SERVICE_WAIT_H
-#define EA_API_SERVICE_WAIT_H
+#pragma once
 
 #include "api/service/election.h"
 
@@ -10,5 +9,3 @@ void wait_begin(struct election_call *state, void (*decided)(struct election_req
 
 /* The agent drains: who waits on the lane goes elsewhere. */
 void wait_drain(struct api_lane *lane);
-
-#endif

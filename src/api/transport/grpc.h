@@ -1,10 +1,7 @@
 /* The gRPC transport: turns gRPC requests into calls, and their results into gRPC responses. */
-#ifndef EA_API_TRANSPORT_GRPC_H
-#define EA_API_TRANSPORT_GRPC_H
+#pragma once
 
 #include "api/call/method.h"
 
 /* Decodes the request and runs the method. `message` is needed only until this returns. */
 void grpc_bind(const struct api_method *method, struct grpc_call *grpc, struct str message);
-
-#endif

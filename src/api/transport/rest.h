@@ -1,6 +1,5 @@
 /* The HTTP transport: routes requests to calls and pages, and encodes responses as JSON. */
-#ifndef EA_API_TRANSPORT_REST_H
-#define EA_API_TRANSPORT_REST_H
+#pragma once
 
 #include "api/call/method.h"
 #include "api/call/worker.h"
@@ -23,5 +22,3 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane 
 
 /* Responds with {"code": ..., "message": ...}. */
 void rest_fail(struct exchange *ex, int status, enum err err, struct str message);
-
-#endif

@@ -1,6 +1,5 @@
 /* Sends the responses of a streaming call as server-sent events. */
-#ifndef EA_API_TRANSPORT_SSE_H
-#define EA_API_TRANSPORT_SSE_H
+#pragma once
 
 #include "api/call/call.h"
 
@@ -19,5 +18,3 @@ size_t sse_call_send(struct call *call, struct str packed, struct str event);
 
 /* The end of an answer that sse_call_send() has begun. A failure is sent as a last event. */
 void sse_call_end(struct call *call, enum err err, struct str message);
-
-#endif

@@ -11,8 +11,7 @@
  *   F4  A node leads only under a lease that its own request created, because another process may have the same name. It
  *       claims a lease that was handed to its name with a compare-and-set, which only one such process can win.
  */
-#ifndef EA_CLIENT_FAILOVER_H
-#define EA_CLIENT_FAILOVER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -231,5 +230,3 @@ static inline enum election_state failover_state(const struct failover *f)
 {
     return (enum election_state)sm_now(&f->state);
 }
-
-#endif

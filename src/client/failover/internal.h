@@ -1,6 +1,5 @@
 /* The state changes in failover.c that requests.c triggers. */
-#ifndef EA_CLIENT_FAILOVER_INTERNAL_H
-#define EA_CLIENT_FAILOVER_INTERNAL_H
+#pragma once
 
 #include "client/failover/failover.h"
 
@@ -16,5 +15,3 @@ void failover_begin_leading(struct failover *f, uint64_t token, struct mono now,
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms);
 const struct failover_node *failover_better_node(const struct failover *f, struct mono now);
 void failover_preempt(struct failover *f, const char *heir, struct mono now);
-
-#endif

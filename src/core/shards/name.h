@@ -2,8 +2,7 @@
  * The names of the elections in a shard group: GROUP.I-of-N for a shard, and GROUP.member-K for the slot
  * that a member holds. Pure logic, for any thread. Parsed names point into the caller's text.
  */
-#ifndef EA_CORE_SHARDS_NAME_H
-#define EA_CORE_SHARDS_NAME_H
+#pragma once
 
 #include "base/arena.h"
 #include "base/error.h"
@@ -37,5 +36,3 @@ enum err shard_group_check(struct str group, struct error *error) EA_MUST_CHECK;
  * and is empty when the group is complete. The result is in the arena, or is `last`.
  */
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena);
-
-#endif

@@ -3,8 +3,7 @@
  * leases (DESIGN.md, A3 and A6). A pure function, for any thread. The plan is the caller's memory, and its
  * strings point into the rows.
  */
-#ifndef EA_CORE_SHARDS_PLAN_H
-#define EA_CORE_SHARDS_PLAN_H
+#pragma once
 
 #include "core/request.h"
 #include "core/shards/name.h"
@@ -37,5 +36,3 @@ struct shard_plan {
 /* `rows` are sorted by election name. Rows that are not shards or slots of `group` are ignored. */
 void shard_plan_compute(struct shard_plan *plan, struct str group, const struct election_leader *rows,
                         size_t n_rows);
-
-#endif

@@ -3,8 +3,7 @@
  * second member, its substitute (DESIGN.md, A4). Pure logic. The state is the caller's memory, is zeroed
  * before first use, and belongs to one thread.
  */
-#ifndef EA_CORE_SHARDS_VACANCY_H
-#define EA_CORE_SHARDS_VACANCY_H
+#pragma once
 
 #include "core/shards/plan.h"
 
@@ -34,5 +33,3 @@ struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, 
 /* Writes the member's shards, planned or as a substitute, in ascending order. Returns their number. */
 size_t shard_assignment(const struct shard_vacancies *vacancies, const struct shard_plan *plan, int member,
                         int32_t out[SHARDS_MAX]);
-
-#endif

@@ -1,6 +1,5 @@
 /* A fixed-size latency histogram from one microsecond to one hour, with 1% precision. */
-#ifndef EA_ELECTCTL_HISTOGRAM_H
-#define EA_ELECTCTL_HISTOGRAM_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -23,5 +22,3 @@ int64_t histogram_at(const struct histogram *histogram, unsigned ppm);
 
 /* The longest time that a bucket counts. */
 int64_t histogram_end(size_t bucket);
-
-#endif

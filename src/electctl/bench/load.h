@@ -4,8 +4,7 @@
  *
  * At a fixed rate, latency counts from the time a request was due, which avoids coordinated omission.
  */
-#ifndef EA_ELECTCTL_LOAD_H
-#define EA_ELECTCTL_LOAD_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -64,5 +63,3 @@ enum err load_listen(struct load *load, int64_t until_ns, struct error *error) E
 
 unsigned load_in_flight(const struct load *load);
 int64_t load_now(void); /* CLOCK_MONOTONIC in ns */
-
-#endif

@@ -1,6 +1,5 @@
 /* Connection state shared by the load generator and its protocols. */
-#ifndef EA_ELECTCTL_LOAD_PRIVATE_H
-#define EA_ELECTCTL_LOAD_PRIVATE_H
+#pragma once
 
 #include "electctl/bench/load.h"
 
@@ -71,5 +70,3 @@ void load_grpc_write(struct load_conn *conn, struct load_client *client);
 /* What has arrived. */
 void load_grpc_read(struct load_conn *conn, struct str input);
 void load_http_read(struct load_conn *conn, struct str input);
-
-#endif

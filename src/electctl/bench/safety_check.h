@@ -2,8 +2,7 @@
  * Checks the responses of one election as they arrive: leases never overlap, fencing tokens increase, and a
  * released lease is never granted again. Pure logic; all clients share one clock.
  */
-#ifndef EA_ELECTCTL_JUDGE_H
-#define EA_ELECTCTL_JUDGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -42,5 +41,3 @@ void safety_check_leads(struct safety_check *judge, const char *who, uint64_t to
 
 /* It takes itself for the leader no more, from now on. */
 void safety_check_gives_up(struct safety_check *judge, uint64_t token, struct mono now);
-
-#endif

@@ -1,6 +1,5 @@
 /* State shared by the simulation driver (simulate.c) and its candidates (candidate.c). */
-#ifndef EA_ELECTCTL_SIMULATE_H
-#define EA_ELECTCTL_SIMULATE_H
+#pragma once
 
 #include "agent_client/agent_client.h"
 #include "base/random.h"
@@ -74,5 +73,3 @@ void candidate_start(struct candidate *candidate);
 /* Asks nothing more; a leader resigns, which candidate_is_over() waits for. */
 void candidate_stop(struct candidate *candidate);
 bool candidate_is_over(const struct candidate *candidate);
-
-#endif

@@ -1,6 +1,5 @@
 /* The findings of electctl doctor. */
-#ifndef EA_ELECTCTL_DOCTOR_H
-#define EA_ELECTCTL_DOCTOR_H
+#pragma once
 
 #include <jansson.h>
 
@@ -25,5 +24,3 @@ bool doctor_agent(struct doctor *doctor, struct str host);
 
 /* Checks with a test election that two working agents share a store. Equal IDs do not prove it: a restored backup has the same ID. */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second);
-
-#endif

@@ -1,6 +1,5 @@
 /* Parses samples in the Prometheus text format. */
-#ifndef EA_ELECTCTL_SAMPLE_H
-#define EA_ELECTCTL_SAMPLE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -18,5 +17,3 @@ bool metrics_parser_next(struct str *rest, const char *name, struct sample *out)
 
 /* The value of a label; empty: it has none, or a longer one. Returns `out`. */
 const char *metrics_parser_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES]);
-
-#endif

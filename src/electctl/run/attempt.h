@@ -1,6 +1,5 @@
 /* Reads and writes the record of a --schedule or --once-per job around each attempt, and reports what it shows. */
-#ifndef EA_ELECTCTL_RUN_ATTEMPT_H
-#define EA_ELECTCTL_RUN_ATTEMPT_H
+#pragma once
 
 #include "electctl/run/leadership.h"
 
@@ -26,5 +25,3 @@ void attempt_end(struct attempt *attempt, enum job_result result, int status, in
 /* Reports that this invocation's period has no success. */
 void attempt_report_missed(const struct attempt *attempt, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-
-#endif

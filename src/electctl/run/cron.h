@@ -1,6 +1,5 @@
 /* Cron expressions as in crontab(5), and the times that they select in the process's time zone. */
-#ifndef EA_ELECTCTL_RUN_CRON_H
-#define EA_ELECTCTL_RUN_CRON_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -34,5 +33,3 @@ bool cron_previous(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK
 
 /* The shortest interval between two scheduled times, up to one day. Clock changes are ignored. */
 int64_t cron_shortest_interval_s(const struct cron *cron);
-
-#endif

@@ -5,8 +5,7 @@
  *      |---------------------|-----------------------|--------|-------------|
  *             proof                 kill_after         margin   clock drift
  */
-#ifndef EA_ELECTCTL_RUN_TIMES_H
-#define EA_ELECTCTL_RUN_TIMES_H
+#pragma once
 
 #include <stdint.h>
 
@@ -34,5 +33,3 @@ struct mono deadlines_ask(const struct deadlines *times, struct mono end);
 /* When to look again at processes that must be dead by `due`. Long after it seldom, since one that waits for a broken disk
  * may live for hours. */
 struct mono deadlines_look(struct mono due, struct mono now);
-
-#endif

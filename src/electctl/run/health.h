@@ -1,6 +1,5 @@
 /* Runs --health-cmd periodically. A check fails if it exits nonzero or outlasts the interval. */
-#ifndef EA_ELECTCTL_HEALTH_H
-#define EA_ELECTCTL_HEALTH_H
+#pragma once
 
 #include <signal.h>
 #include <stdbool.h>
@@ -34,5 +33,3 @@ struct mono health_wake(const struct health *health);
 
 /* A process has ended. */
 void health_ended(struct health *health, pid_t pid, bool well);
-
-#endif

@@ -1,6 +1,5 @@
 /* Adapts libelection's threads and callbacks to the supervisor's single-threaded poll loop. */
-#ifndef EA_ELECTCTL_LEADERSHIP_H
-#define EA_ELECTCTL_LEADERSHIP_H
+#pragma once
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -38,5 +37,3 @@ void leadership_release(struct leadership *l, bool stays);
 
 /* Copies who leads. */
 void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES]);
-
-#endif

@@ -1,6 +1,5 @@
 /* The periods of --once-per. */
-#ifndef EA_ELECTCTL_RUN_ONCE_PER_H
-#define EA_ELECTCTL_RUN_ONCE_PER_H
+#pragma once
 
 #include <stdint.h>
 #include <time.h>
@@ -16,5 +15,3 @@ struct period {
  * through daylight saving changes, so a day can have 23 or 25 hours.
  */
 struct period once_per_period(time_t now, int64_t length_s);
-
-#endif

@@ -1,6 +1,5 @@
 /* Assigns an invocation of a job to its period, and decides from the job's record what the invocation has to do. No I/O. */
-#ifndef EA_ELECTCTL_RUN_PLAN_H
-#define EA_ELECTCTL_RUN_PLAN_H
+#pragma once
 
 #include "electctl/run/cron.h"
 #include "electctl/run/once_per.h"
@@ -60,5 +59,3 @@ void plan_start(const struct plan *plan, struct job_record *record, uint32_t num
 
 /* Completes that attempt. The caller has set its result, status and duration. */
 void plan_finish(const struct plan *plan, struct job_record *record, const char *candidate, struct wall now);
-
-#endif

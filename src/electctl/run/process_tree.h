@@ -2,8 +2,7 @@
  * Finds and signals all descendants of this process, including those in other process groups or sessions (`su -c`,
  * `setsid`). The caller is a subreaper (PR_SET_CHILD_SUBREAPER), so orphans remain its descendants.
  */
-#ifndef EA_ELECTCTL_FAMILY_H
-#define EA_ELECTCTL_FAMILY_H
+#pragma once
 
 #include <stdbool.h>
 #include <sys/types.h>
@@ -29,5 +28,3 @@ void process_tree_end_boost(void);
 
 /* Whether the process is running the program `name`, or was when it exited and has not been reaped. */
 bool process_has_name(pid_t pid, const char *name);
-
-#endif

@@ -10,8 +10,7 @@
  * is killed or suspended. They share the deadline in memory (struct bond) and exchange notes over a socket.
  * If both are killed, the kernel kills the command, and a third process, the witness, kills its group.
  */
-#ifndef EA_ELECTCTL_RUN_H
-#define EA_ELECTCTL_RUN_H
+#pragma once
 
 #include <signal.h>
 #include <stdatomic.h>
@@ -137,5 +136,3 @@ void run_say(const struct run *run, enum run_voice voice, const char *format, ..
 
 /* A timer of CLOCK_BOOTTIME, readable from `at` on; MONO_NEVER: never. */
 void run_set_timer(int fd, struct mono at);
-
-#endif

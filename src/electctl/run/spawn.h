@@ -1,8 +1,7 @@
 /*
  * Starts a program in a process group of its own, which dies with the thread that started it.
  */
-#ifndef EA_ELECTCTL_SPAWN_H
-#define EA_ELECTCTL_SPAWN_H
+#pragma once
 
 #include <signal.h>
 #include <stdatomic.h>
@@ -39,5 +38,3 @@ int spawn_check(const char *program);
 /* A copy of `env` without the variables in `without` (names, ending with NULL), and with those in `with` ("NAME=value").
  * One block: mem_free(). */
 char **spawn_env(char *const *env, const char *const *without, char *const *with);
-
-#endif

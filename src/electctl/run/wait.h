@@ -1,6 +1,5 @@
 /* Decides whether `electctl run` keeps waiting for the lease, starts the command, or exits without running it. */
-#ifndef EA_ELECTCTL_RUN_WAIT_H
-#define EA_ELECTCTL_RUN_WAIT_H
+#pragma once
 
 #include "client/job.h"
 #include "electctl/run/attempt.h"
@@ -32,5 +31,3 @@ int wait_check(struct wait *wait, struct mono now);
 
 /* Call it when the command starts. --wait limits only the first start. */
 void wait_started(struct wait *wait);
-
-#endif

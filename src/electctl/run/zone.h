@@ -1,6 +1,5 @@
 /* Time zones. The C library silently uses UTC for a zone that it cannot load. */
-#ifndef EA_ELECTCTL_RUN_ZONE_H
-#define EA_ELECTCTL_RUN_ZONE_H
+#pragma once
 
 #include "base/error.h"
 
@@ -9,5 +8,3 @@ enum err zone_check(const char *name, struct error *error) EA_MUST_CHECK;
 
 /* Calls `function` with localtime_r() set to that zone, and leaves the environment unchanged. No other thread may be running. */
 void zone_call(const char *name, void (*function)(void *arg), void *arg);
-
-#endif

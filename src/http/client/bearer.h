@@ -1,6 +1,5 @@
 /* The bearer token of an HTTP client: a fixed value, or a file that may be rotated. Loop thread. */
-#ifndef EA_HTTP_BEARER_H
-#define EA_HTTP_BEARER_H
+#pragma once
 
 #include "base/error.h"
 #include "base/stamp.h"
@@ -18,5 +17,3 @@ void http_bearer_fini(struct http_bearer *bearer);
 
 /* The current token, empty if there is none; valid until the next call. An unusable file leaves the previous token. */
 const char *http_bearer_get(struct http_bearer *bearer);
-
-#endif

@@ -9,8 +9,7 @@
  * A request that may be carried out twice uses the connection of the one before, if that was one, too: where the server
  * closes it at that moment, it is sent anew. Others, and streams, have a connection of their own.
  */
-#ifndef EA_HTTP_CLIENT_H
-#define EA_HTTP_CLIENT_H
+#pragma once
 
 #include "base/buf.h"
 #include "base/error.h"
@@ -91,5 +90,3 @@ void http_client_avoid(struct http_client *client, const struct http_request *re
 
 /* Adds a text as a part of a path. */
 void http_escape(struct buf *out, struct str text);
-
-#endif

@@ -1,6 +1,5 @@
 /* Where servers are, as people write it. Deciding code. */
-#ifndef EA_HTTP_PLACE_H
-#define EA_HTTP_PLACE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,5 +23,3 @@ enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n
 
 /* Adds "host:port", "[::1]:port" or "unix:/path". */
 void http_place_write(const struct http_place *place, struct buf *out);
-
-#endif

@@ -2,8 +2,7 @@
  * A server's answer over HTTP/1.1, as it arrives: llhttp reads it, strictly. Interim answers (1xx) are skipped. Deciding
  * code; no allocation.
  */
-#ifndef EA_HTTP_H1_REPLY_H
-#define EA_HTTP_H1_REPLY_H
+#pragma once
 
 #include <stdalign.h>
 #include <stdbool.h>
@@ -47,5 +46,3 @@ enum err h1_reply_glance(struct h1_reply *reply, struct str bytes) EA_MUST_CHECK
 
 /* The server has ended its side, which ends a body without length. EA_CLOSED: something is missing. */
 enum err h1_reply_end(struct h1_reply *reply) EA_MUST_CHECK;
-
-#endif

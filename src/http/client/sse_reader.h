@@ -2,8 +2,7 @@
  * Server-sent events (HTML standard, 9.2) from the bytes of a stream, in whatever pieces they arrive: the other side of
  * sse_encode(). Deciding code.
  */
-#ifndef EA_HTTP_SSE_READER_H
-#define EA_HTTP_SSE_READER_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -29,5 +28,3 @@ void sse_reader_fini(struct sse_reader *reader);
 /* Each event goes to `event`, valid during the call; false: no more of them. EA_TOO_LARGE. */
 enum err sse_reader_read(struct sse_reader *reader, struct str bytes,
                          bool (*event)(void *user, const struct sse_event *event), void *user) EA_MUST_CHECK;
-
-#endif

@@ -1,7 +1,6 @@
 /* What grpc.c and response.c share: a call with what is not its service's business. Internal to
  * http/grpc*.c. */
-#ifndef EA_HTTP_GRPC_CALL_H
-#define EA_HTTP_GRPC_CALL_H
+#pragma once
 
 #include "http/grpc/grpc.h"
 #include "http/grpc/message.h"
@@ -27,5 +26,3 @@ void grpc_call_time(struct grpc_state *state, struct mono at);
 void grpc_call_end(struct grpc_state *state);
 /* Tells the service, once. */
 void grpc_call_cancelled(struct grpc_state *state);
-
-#endif

@@ -2,8 +2,7 @@
  * gRPC over HTTP/2, server side (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md): framing,
  * status, deadlines, compression. Knows nothing of protobuf: messages are bytes. Loop thread.
  */
-#ifndef EA_HTTP_GRPC_H
-#define EA_HTTP_GRPC_H
+#pragma once
 
 #include "base/error.h"
 #include "http/exchange.h"
@@ -106,5 +105,3 @@ void grpc_consumed(struct grpc_call *call, size_t message_bytes);
 
 /* Parses a grpc-timeout value ("100m", "5S", at most 8 digits). EA_INVALID otherwise. */
 enum err grpc_timeout_us(struct str value, int64_t *us) EA_MUST_CHECK;
-
-#endif

@@ -1,6 +1,5 @@
 /* gzip of gRPC messages, in only: answers are small and go as they are. Bounded: a bomb ends at the limit. */
-#ifndef EA_HTTP_GRPC_GZIP_H
-#define EA_HTTP_GRPC_GZIP_H
+#pragma once
 
 #include <stddef.h>
 
@@ -12,5 +11,3 @@
  * length; EA_CORRUPT: not that; EA_TOO_LARGE: more than `limit` bytes.
  */
 enum err grpc_gunzip(struct str message, size_t limit, char **out, size_t *n) EA_MUST_CHECK;
-
-#endif

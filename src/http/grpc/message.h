@@ -2,8 +2,7 @@
  * The bytes of gRPC (PROTOCOL-HTTP2.md): message prefixes, grpc-timeout, grpc-message. Deciding code: no I/O,
  * no clock.
  */
-#ifndef EA_HTTP_GRPC_MESSAGE_H
-#define EA_HTTP_GRPC_MESSAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -54,5 +53,3 @@ size_t grpc_percent_encode(struct str text, char *out);
 
 /* At most `most` bytes of text, cut between two characters if it is UTF-8. */
 struct str grpc_cut(struct str text, size_t most);
-
-#endif

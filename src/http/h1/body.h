@@ -1,6 +1,5 @@
 /* The body of an HTTP/1.1 request out of its bytes: so many of them, or chunks. Deciding code. */
-#ifndef EA_HTTP_H1_BODY_H
-#define EA_HTTP_H1_BODY_H
+#pragma once
 
 #include "http/h1/head.h"
 #include "http/h1/scan.h"
@@ -25,5 +24,3 @@ void h1_body_init(struct h1_body *body, const struct h1_head *head);
  */
 size_t h1_body_take(struct h1_body *body, struct h1_llhttp *parser, const struct http_limits *limits,
                     const uint8_t *bytes, size_t n, h1_on_piece *on_piece, void *user, enum h1_fault *fault);
-
-#endif

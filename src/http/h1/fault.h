@@ -1,6 +1,5 @@
 /* What can be wrong with a request of HTTP/1.1 (some of it over HTTP/2, too), and what the client is told. */
-#ifndef EA_HTTP_H1_FAULT_H
-#define EA_HTTP_H1_FAULT_H
+#pragma once
 
 #include <stddef.h>
 
@@ -54,5 +53,3 @@ size_t h1_fault_text(enum h1_fault fault, const struct http_limits *limits, char
 /* The same as the JSON body that answers it, in both versions of HTTP. */
 #define H1_FAULT_TYPE STR("application/json; charset=utf-8")
 struct str h1_fault_body(enum h1_fault fault, const struct http_limits *limits, struct arena *arena);
-
-#endif

@@ -5,8 +5,7 @@
  *     input.c   bytes to requests
  *     output.c  answers to bytes
  */
-#ifndef EA_HTTP_H1_H
-#define EA_HTTP_H1_H
+#pragma once
 
 #include <stdalign.h>
 
@@ -112,5 +111,3 @@ extern const struct exchange_ops h1_exchange_ops;
 
 /* The request broke a rule: answers if that is still possible, lets the exchange go, and closes. */
 void h1_refuse(struct h1_conn *h1, enum h1_fault fault);
-
-#endif

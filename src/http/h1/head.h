@@ -2,8 +2,7 @@
  * What the head of an HTTP/1.1 request means: llhttp's parse, and the rules of RFC 9110 and 9112 that it
  * leaves to us. Deciding code.
  */
-#ifndef EA_HTTP_H1_HEAD_H
-#define EA_HTTP_H1_HEAD_H
+#pragma once
 
 #include "http/exchange.h"
 #include "http/h1/fault.h"
@@ -28,5 +27,3 @@ struct h1_head {
  */
 enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, const uint8_t *bytes, size_t n,
                             struct str header[HTTP_HEADERS], struct arena *arena);
-
-#endif

@@ -2,8 +2,7 @@
  * llhttp, strict, behind a small door: its header is included by parser.c alone, since its names for
  * methods (HTTP_GET...) are those of http/exchange.h. Deciding code.
  */
-#ifndef EA_HTTP_H1_LLHTTP_H
-#define EA_HTTP_H1_LLHTTP_H
+#pragma once
 
 #include <stdalign.h>
 #include <stdbool.h>
@@ -51,5 +50,3 @@ size_t h1_llhttp_chunks(struct h1_llhttp *parser, const char *bytes, size_t n, u
 
 /* After the last chunk: checks n bytes of trailers. *end: and those were all. */
 enum h1_fault h1_llhttp_trailers(struct h1_llhttp *parser, const char *bytes, size_t n, bool *end);
-
-#endif

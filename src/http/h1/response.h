@@ -1,6 +1,5 @@
 /* The head of an HTTP/1.1 answer, as bytes. Deciding code. */
-#ifndef EA_HTTP_H1_ANSWER_H
-#define EA_HTTP_H1_ANSWER_H
+#pragma once
 
 #include "http/exchange.h"
 
@@ -35,5 +34,3 @@ bool h1_answer_has_body(int status);
 
 /* "Not Found"; empty for a status that has no registered name. */
 struct str h1_reason(int status);
-
-#endif

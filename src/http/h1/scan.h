@@ -6,8 +6,7 @@
  * request means the same however its bytes were cut. RFC 9112, 2.2 lets a server take a bare LF for a line's
  * end; we don't, since another server on the way may not (request smuggling, RFC 9112, 11.2).
  */
-#ifndef EA_HTTP_H1_SCAN_H
-#define EA_HTTP_H1_SCAN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -38,5 +37,3 @@ size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uin
 
 /* What methods and field names are made of (RFC 9110, 5.6.2). */
 bool h1_is_token_char(uint8_t c);
-
-#endif

@@ -16,8 +16,7 @@
  *   has an allowance of them that grows with time, with requests and with what we send it, so that a client pays
  *   for its noise with real work.
  */
-#ifndef EA_HTTP_H2_GUARD_H
-#define EA_HTTP_H2_GUARD_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -72,5 +71,3 @@ void h2_guard_answered(struct h2_guard *guard);
 
 /* The debug data of GOAWAY ENHANCE_YOUR_CALM. gRPC's clients know "too_many_pings" and ping less. */
 const char *h2_verdict_text(enum h2_verdict verdict);
-
-#endif

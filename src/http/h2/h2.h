@@ -17,8 +17,7 @@
  * Ownership: an exchange (struct h2_stream) lives in the shared slab. The connection holds it until nghttp2
  * closes the stream; after that it lives as long as others hold it, with `conn` NULL.
  */
-#ifndef EA_HTTP_H2_H
-#define EA_HTTP_H2_H
+#pragma once
 
 #include <nghttp2/nghttp2.h>
 
@@ -223,5 +222,3 @@ void h2_time_send_off(struct h2_conn *conn);
 void h2_time_announced(struct h2_conn *conn);
 /* A PING of ours was acknowledged. */
 void h2_time_pong(struct h2_conn *conn, const uint8_t opaque[8]);
-
-#endif

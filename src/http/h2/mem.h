@@ -6,8 +6,7 @@
  * The sessions also share one frame buffer (16 KiB). It holds a frame from when nghttp2 packs it until
  * nghttp2_session_mem_send() returns it, and the caller copies the bytes immediately. All other memory comes from the heap.
  */
-#ifndef EA_HTTP_H2_MEM_H
-#define EA_HTTP_H2_MEM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -42,5 +41,3 @@ void h2_mem_fini(struct h2_mem *mem);
 nghttp2_session *h2_mem_session(struct h2_session_mem *session_mem, struct h2_mem *mem,
                                 const nghttp2_session_callbacks *callbacks, void *user,
                                 const nghttp2_option *option);
-
-#endif

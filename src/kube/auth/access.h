@@ -2,8 +2,7 @@
  * How the API server is reached and who we are there: from a pod's service account or a kubeconfig. Internal to kube/.
  * Reads files; what it reads is bounded.
  */
-#ifndef EA_KUBE_ACCESS_H
-#define EA_KUBE_ACCESS_H
+#pragma once
 
 #include <jansson.h>
 
@@ -69,5 +68,3 @@ struct kubeconfig_text {
 /* Fills access from the current context. EA_CONFIG. */
 enum err kubeconfig_read(struct kube_access *access, const struct kubeconfig_text *texts, size_t n,
                          struct error *error) EA_MUST_CHECK;
-
-#endif

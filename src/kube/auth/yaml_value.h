@@ -1,8 +1,7 @@
 /*
  * What kubeconfigs need of YAML, as kubectl reads it. Internal to kube/. Deciding code.
  */
-#ifndef EA_KUBE_YAML_VALUE_H
-#define EA_KUBE_YAML_VALUE_H
+#pragma once
 
 #include <jansson.h>
 #include <yaml.h>
@@ -26,5 +25,3 @@ json_t *kube_yaml_json(yaml_document_t *doc, yaml_node_t *node);
 
 /* true, yes, on and their opposites, in any case. False if it is no such word. */
 bool kube_yaml_bool(struct str text, bool *out) EA_MUST_CHECK;
-
-#endif

@@ -1,6 +1,5 @@
 /* What the files of the client share. Internal to kube/. Loop thread. */
-#ifndef EA_KUBE_INTERNAL_H
-#define EA_KUBE_INTERNAL_H
+#pragma once
 
 #include <curl/curl.h>
 
@@ -158,5 +157,3 @@ int64_t kube_retry_after_us(int64_t s);
 bool kube_time_parse(struct str text, struct wall *out) EA_MUST_CHECK;
 #define KUBE_TIME_BYTES 32
 void kube_time_format(struct wall t, char out[KUBE_TIME_BYTES]); /* MicroTime */
-
-#endif

@@ -1,6 +1,5 @@
 /* The cache behind GetPods: see pods.h. Internal to kube/. */
-#ifndef EA_KUBE_CACHE_H
-#define EA_KUBE_CACHE_H
+#pragma once
 
 #include "kube/pods/pods.h"
 #include "kube/pods/workload.h"
@@ -17,5 +16,3 @@ bool cache_look(struct kube_cache *cache, const char *ns, struct cache_view *out
  * words. */
 enum err cache_find(const struct cache_view *view, const struct kube_pods_query *query, json_t **deployment,
                     struct error *error) EA_MUST_CHECK;
-
-#endif

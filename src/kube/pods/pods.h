@@ -2,8 +2,7 @@
  * The pods of a Deployment, with what a client needs to tell newer ones from older ones in a rolling update.
  * Loop thread.
  */
-#ifndef EA_KUBE_PODS_H
-#define EA_KUBE_PODS_H
+#pragma once
 
 #include <jansson.h>
 
@@ -73,5 +72,3 @@ void kube_pods_cancel(struct kube_pods_query *query);
  */
 struct kube_cache *kube_cache_new(struct kube *kube);
 void kube_cache_free(struct kube_cache *cache);
-
-#endif

@@ -1,6 +1,5 @@
 /* Label selectors (metav1.LabelSelector): as text for the API server, and matched here for the cache. Deciding code. */
-#ifndef EA_KUBE_SELECTOR_H
-#define EA_KUBE_SELECTOR_H
+#pragma once
 
 #include <jansson.h>
 
@@ -17,5 +16,3 @@ enum err selector_text(const json_t *selector, struct buf *out, struct error *er
 
 /* Whether an object with these labels (NULL: none) is selected. `selector` has passed selector_text(). */
 bool selector_matches(const json_t *selector, const json_t *labels);
-
-#endif

@@ -1,8 +1,7 @@
 /*
  * What GetPods needs of pods, ReplicaSets and Deployments, cut out of their JSON. Deciding code; internal to kube/.
  */
-#ifndef EA_KUBE_WORKLOAD_H
-#define EA_KUBE_WORKLOAD_H
+#pragma once
 
 #include "kube/pods/pods.h"
 
@@ -19,5 +18,3 @@ const char *workload_owner(const json_t *object, const char *kind);
 void workload_read_pod(const json_t *pod, struct kube_pod *out);
 /* ... and what its ReplicaSet tells (NULL: it is gone, its numbers are 0). */
 void workload_read_replica_set(const json_t *replica_set, struct kube_pod *out);
-
-#endif

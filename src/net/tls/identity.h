@@ -2,8 +2,7 @@
  * Who we are and whom we trust in TLS, read from files that are renewed while we run: each new connection uses them as they
  * are then. Files may be written over, replaced by a rename, or stand behind links that are changed. Any thread.
  */
-#ifndef EA_NET_IDENTITY_H
-#define EA_NET_IDENTITY_H
+#pragma once
 
 #include "base/error.h"
 #include "net/tls/tls.h"
@@ -25,5 +24,3 @@ void identity_reload(struct identity *identity);
 
 /* EA_CONFIG if the certificate in use has expired. */
 enum err identity_check_expiry(struct identity *identity, struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -1,6 +1,5 @@
 /* What the files of TLS share. */
-#ifndef EA_NET_TLS_PRIVATE_H
-#define EA_NET_TLS_PRIVATE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -84,5 +83,3 @@ void tls_forget_early(struct tls *t);
 
 /* Which name the server's certificate must have. False: out of memory, or a name that is none. Then no certificate fits it. */
 bool tls_expect_name(SSL *ssl, struct str server_name);
-
-#endif

@@ -1,7 +1,6 @@
 /* TLS contexts (OpenSSL 3): certificates, verification, ALPN. A context may be shared by loops; a reload
  * makes a new one. */
-#ifndef EA_NET_TLS_H
-#define EA_NET_TLS_H
+#pragma once
 
 #include "base/error.h"
 #include "net/stream.h"
@@ -54,5 +53,3 @@ bool tls_stream_was_rejected(const struct stream *stream);
 /* The names in the certificate that the peer showed and that was verified, each ended by a newline: the subject's alternative
  * names (DNS, URI, email, IP), or its common name if it has none. Empty: no certificate, no TLS, or no handshake yet. The stream's. */
 struct str tls_stream_names(struct stream *stream);
-
-#endif

@@ -2,8 +2,7 @@
  * The file of leases: LMDB, written by one process and one thread at a time. The environment is always one
  * that this process made itself, from checked records (reader.h says why): LMDB trusts its pages.
  */
-#ifndef EA_STORE_EMBEDDED_DATABASE_H
-#define EA_STORE_EMBEDDED_DATABASE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,5 +49,3 @@ void database_set_sync(struct database *db, bool sync);
 enum err database_each(struct database *db,
                        enum err (*visit)(void *arg, struct str key, struct str value, struct error *error),
                        void *arg, struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -5,8 +5,7 @@
  *
  * The loops outlive the store: close it after they have stopped and before they are freed.
  */
-#ifndef EA_STORE_EMBEDDED_EMBEDDED_H
-#define EA_STORE_EMBEDDED_EMBEDDED_H
+#pragma once
 
 #include "base/error.h"
 #include "store/driver.h"
@@ -24,5 +23,3 @@ struct embedded_seams {
  */
 enum err embedded_open(struct store **out, const struct store_options *options,
                        const struct embedded_seams *seams, struct error *error) EA_MUST_CHECK;
-
-#endif

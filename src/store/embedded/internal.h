@@ -10,8 +10,7 @@
  *               in a file beside it
  *   kind_counts.c     elections led, per kind
  */
-#ifndef EA_STORE_EMBEDDED_INTERNAL_H
-#define EA_STORE_EMBEDDED_INTERNAL_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -186,5 +185,3 @@ void hop_fini(struct lane *lane);
 /* --- list.c --- */
 
 void list_submit(struct lane *lane, struct election_request *request);
-
-#endif

@@ -13,8 +13,7 @@
  *
  *   CHECK KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
  */
-#ifndef EA_STORE_EMBEDDED_MEMORIES_H
-#define EA_STORE_EMBEDDED_MEMORIES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -64,5 +63,3 @@ void memories_open(struct memories *memories, const char *directory, bool sync,
 /* Whole lines, as memory_line_write() writes them. Returns 0 or an errno. */
 int memories_add(struct memories *memories, struct str lines);
 void memories_close(struct memories *memories);
-
-#endif

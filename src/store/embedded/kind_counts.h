@@ -2,8 +2,7 @@
  * How many elections are led, per kind, for any thread. Each lane has one and changes it; a number is one
  * atomic store, the mutex is taken only when a kind comes or goes, and by readers. Off the request path.
  */
-#ifndef EA_STORE_EMBEDDED_TALLY_H
-#define EA_STORE_EMBEDDED_TALLY_H
+#pragma once
 
 #include <stdint.h>
 
@@ -28,5 +27,3 @@ void tally_set(struct tally *tally, void **slot, struct str kind, uint64_t led);
 
 /* A row for each kind. Any thread. */
 void tally_tell(struct tally *tally, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
-
-#endif

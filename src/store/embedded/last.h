@@ -6,8 +6,7 @@
  * database with the ceiling that it names. So after a power cut, a restored copy or a run of an agent that doesn't know of
  * it, the ceiling counts. Two records take turns, since the database changes its ceiling at another moment than this file.
  */
-#ifndef EA_STORE_EMBEDDED_LAST_H
-#define EA_STORE_EMBEDDED_LAST_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -36,5 +35,3 @@ uint64_t last_read(struct last_token *last, uint64_t ceiling);
  */
 enum err last_note(struct last_token *last, uint64_t token, uint64_t ceiling,
                    struct error *error) EA_MUST_CHECK;
-
-#endif

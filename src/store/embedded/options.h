@@ -1,6 +1,5 @@
 /* What the embedded store is told by configuration (EA_EMBEDDED_*). */
-#ifndef EA_STORE_EMBEDDED_OPTIONS_H
-#define EA_STORE_EMBEDDED_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -13,5 +12,3 @@ struct embedded_options {
 };
 
 void *embedded_settings(const struct config *config, struct arena *arena);
-
-#endif

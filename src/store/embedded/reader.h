@@ -4,8 +4,7 @@
  * parent believes only what comes through a pipe and passes record_stream's checks, within limits of time and
  * bytes. Whatever happens to the child, the file is not written.
  */
-#ifndef EA_STORE_EMBEDDED_READER_H
-#define EA_STORE_EMBEDDED_READER_H
+#pragma once
 
 #include <stddef.h>
 
@@ -15,5 +14,3 @@
 /* Feeds `stream` (its callbacks set) with everything in the file. EA_CORRUPT, with words that say what to do;
  * EA_CONFIG if it may not be read; EA_IO if the machine lacks something, which says nothing about the file. */
 enum err reader_run(const char *path, struct record_stream *stream, struct error *error) EA_MUST_CHECK;
-
-#endif

@@ -12,8 +12,7 @@
  *
  * Numbers are little-endian; check is XXH64 over key and value before it.
  */
-#ifndef EA_STORE_EMBEDDED_RECORD_H
-#define EA_STORE_EMBEDDED_RECORD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -87,5 +86,3 @@ void record_stream_fini(struct record_stream *stream);
 /* The sending end. */
 void record_stream_add(struct buf *out, struct str key, struct str value);
 void record_stream_add_end(struct buf *out, uint64_t leases);
-
-#endif

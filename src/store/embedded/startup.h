@@ -3,8 +3,7 @@
  * what has to be known of the time before. DESIGN.md has the order of steps, and what a crash between any two
  * of them leaves.
  */
-#ifndef EA_STORE_EMBEDDED_STARTUP_H
-#define EA_STORE_EMBEDDED_STARTUP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -72,5 +71,3 @@ void startup_fini(struct startup *startup);
 
 /* The ceiling to write when tokens up to `token` have been given out and the time is `now`. */
 uint64_t startup_ceiling(uint64_t token, struct wall now);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * It has a descriptor of its own: LMDB's may be closed after a failed write.
  */
-#ifndef EA_STORE_EMBEDDED_SYNCER_H
-#define EA_STORE_EMBEDDED_SYNCER_H
+#pragma once
 
 #include <stdint.h>
 
@@ -23,5 +22,3 @@ uint64_t syncer_done(struct syncer *syncer);
 
 /* Does not do what is still asked for. NULL is fine. */
 void syncer_stop(struct syncer *syncer);
-
-#endif

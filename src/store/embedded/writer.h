@@ -4,8 +4,7 @@
  *
  * A batch belongs to its lane, but between writer_post() and its delivery: then it is the writer's.
  */
-#ifndef EA_STORE_EMBEDDED_WRITER_H
-#define EA_STORE_EMBEDDED_WRITER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -77,5 +76,3 @@ enum err writer_write(struct writer *writer, struct batch *batch, struct error *
 
 /* After writer_stop(). `complete`: everything decided is in the file, which is marked as closed in order. */
 void writer_free(struct writer *writer, bool complete);
-
-#endif

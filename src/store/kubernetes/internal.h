@@ -10,8 +10,7 @@
  *   candidates.c    messages that list an agent's waiting candidates
  *   standby_state.c          the state shared by agents of one name, and the store ID
  */
-#ifndef EA_STORE_KUBERNETES_INTERNAL_H
-#define EA_STORE_KUBERNETES_INTERNAL_H
+#pragma once
 
 #include "base/mem.h"
 #include "store/kubernetes/words.h"
@@ -109,5 +108,3 @@ void check_again(struct kubernetes *store);
 void check_close(struct kubernetes *store);
 /* Derives the status from the watch, the check and the probe. */
 void check_report(struct kubernetes *store);
-
-#endif

@@ -4,8 +4,7 @@
  * The fencing token is leaseTransitions. Everything else that the Lease spec lacks is an annotation. Other programs preserve
  * annotations when they take a Lease, so those that describe one leader include its token.
  */
-#ifndef EA_STORE_KUBERNETES_LEASE_RECORD_H
-#define EA_STORE_KUBERNETES_LEASE_RECORD_H
+#pragma once
 
 #include "kube/lease.h"
 #include "store/kubernetes/name.h"
@@ -24,5 +23,3 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out);
 /* Release `out` with kube_lease_fini(). */
 void lease_from_record(const struct cas_record *record, const struct election_id *id, const char *ns,
                        struct kube_lease *out);
-
-#endif

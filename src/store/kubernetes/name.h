@@ -13,8 +13,7 @@
  *
  * A name that is read counts only if the election that it means is written exactly so.
  */
-#ifndef EA_STORE_KUBERNETES_NAME_H
-#define EA_STORE_KUBERNETES_NAME_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -32,5 +31,3 @@ bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_
 /* The election of a Lease of this name and with these annotations (empty: none). False if it is none of ours. */
 bool lease_name_read(struct str name, struct str kind_note, struct str election_note, struct election_id *out)
     __attribute__((warn_unused_result));
-
-#endif

@@ -1,6 +1,5 @@
 /* What the Kubernetes store is told by configuration (docs/reference/configuration.md, EA_KUBE_*). */
-#ifndef EA_STORE_KUBERNETES_OPTIONS_H
-#define EA_STORE_KUBERNETES_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -14,5 +13,3 @@ struct kubernetes_options {
 };
 
 void *kubernetes_settings(const struct config *config, struct arena *arena);
-
-#endif

@@ -2,8 +2,7 @@
  * Words between agents (store.h, say) on Kubernetes: an annotation of one Lease that is no election, and that all agents
  * watch with the others. A Lease of an election would not do: whoever sees it change takes that for a renewal. Lane 0.
  */
-#ifndef EA_STORE_KUBERNETES_WORDS_H
-#define EA_STORE_KUBERNETES_WORDS_H
+#pragma once
 
 #include "kube/lease.h"
 
@@ -35,5 +34,3 @@ void words_write(struct kubernetes *store, struct kube_lease_call *call, const s
 
 /* The Lease was seen so; `first`: it was there before we were. */
 void words_see(struct kubernetes *store, const struct kube_lease *lease, bool first);
-
-#endif

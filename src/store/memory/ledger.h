@@ -6,8 +6,7 @@
  *
  * Deciding code: time comes in, nothing else is touched. One thread.
  */
-#ifndef EA_STORE_MEMORY_LEDGER_H
-#define EA_STORE_MEMORY_LEDGER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -58,5 +57,3 @@ void ledger_count(const struct ledger *ledger, struct mono now,
 /* Asserts the invariants that a look at everything can tell; `now` is the time of the last call, or later
  * after a sweep. */
 void ledger_check(const struct ledger *ledger, struct mono now);
-
-#endif

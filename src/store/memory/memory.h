@@ -6,8 +6,7 @@
  * Events are told on the lane whose request made or noticed the change, with the mutex held: on_event must
  * not submit.
  */
-#ifndef EA_STORE_MEMORY_MEMORY_H
-#define EA_STORE_MEMORY_MEMORY_H
+#pragma once
 
 #include "store/driver.h"
 
@@ -19,5 +18,3 @@ extern const struct store_ops store_memory_ops;
 /* Tells of every expiry that is due by the clock now, as events on lane 0; without it an expiry is told when
  * its election is asked for next. */
 void memory_sweep(struct store *store);
-
-#endif

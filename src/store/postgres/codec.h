@@ -1,6 +1,5 @@
 /* Keys and values of the records table. Both are printable ASCII, so the database's encoding does not matter. Pure logic. */
-#ifndef EA_STORE_POSTGRES_CODEC_H
-#define EA_STORE_POSTGRES_CODEC_H
+#pragma once
 
 #include "base/buf.h"
 #include "store/record/record.h"
@@ -22,5 +21,3 @@ void pg_key_prefix(const char *space, struct str kind, struct str election, stru
 void pg_value_write(const struct cas_record *record, struct buf *out);
 /* Sets out->invalid if the value cannot be used. Release `out` with cas_record_fini(). */
 void pg_value_read(struct str value, struct cas_record *out);
-
-#endif

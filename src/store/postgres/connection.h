@@ -1,6 +1,5 @@
 /* One connection to PostgreSQL on an event loop, with one message in flight. */
-#ifndef EA_STORE_POSTGRES_CONNECTION_H
-#define EA_STORE_POSTGRES_CONNECTION_H
+#pragma once
 
 #include "net/loop.h"
 #include "store/postgres/failure.h"
@@ -57,5 +56,3 @@ void pg_send(struct pg_connection *connection, const char *sql);
 void pg_fail(struct pg_connection *connection, const struct pg_failure *failure);
 /* No callback follows. */
 void pg_close(struct pg_connection *connection);
-
-#endif

@@ -1,6 +1,5 @@
 /* Classifies the errors of libpq, the server and poolers, and adds the fix to their text. Pure logic. */
-#ifndef EA_STORE_POSTGRES_FAILURE_H
-#define EA_STORE_POSTGRES_FAILURE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -26,5 +25,3 @@ void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const
 
 /* A failed connection attempt, from libpq's verbose message. `reached`: the server accepted the socket. */
 void pg_failure_of_login(struct pg_failure *failure, const char *message, bool reached);
-
-#endif

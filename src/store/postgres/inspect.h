@@ -1,6 +1,5 @@
 /* The first message on a connection: the role of the server, and the schema that holds the tables. It writes nothing. */
-#ifndef EA_STORE_POSTGRES_INSPECT_H
-#define EA_STORE_POSTGRES_INSPECT_H
+#pragma once
 
 #include "store/postgres/connection.h"
 #include "store/postgres/sql.h"
@@ -29,5 +28,3 @@ bool pg_server_is_primary(const struct pg_server *server, bool has_alternative,
                           struct pg_failure *failure) EA_MUST_CHECK;
 bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *sql,
                           struct pg_failure *failure) EA_MUST_CHECK;
-
-#endif

@@ -7,8 +7,7 @@
  *   batch.c       queued reads and writes as one transaction
  *   peers.c       messages, heartbeats and the memo
  */
-#ifndef EA_STORE_POSTGRES_INTERNAL_H
-#define EA_STORE_POSTGRES_INTERNAL_H
+#pragma once
 
 #include "base/mem.h"
 #include "store/postgres/codec.h"
@@ -170,5 +169,3 @@ void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candi
 void pg_load_candidates(struct cas_store *cas, struct str kind, struct str election);
 /* peers.c: queues the read of the store ID, which the first writer creates. */
 void pg_identify(struct postgres *pg);
-
-#endif

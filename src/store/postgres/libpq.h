@@ -1,6 +1,5 @@
 /* libpq, loaded on first use: it needs some twenty other libraries, which users of other stores should not have to install. */
-#ifndef EA_STORE_POSTGRES_LIBPQ_H
-#define EA_STORE_POSTGRES_LIBPQ_H
+#pragma once
 
 #include <libpq-fe.h>
 
@@ -38,5 +37,3 @@ static inline bool pg_is_true(const PGresult *rows, int row, int column)
 {
     return str_eq(pg_field(rows, row, column), STR("t"));
 }
-
-#endif

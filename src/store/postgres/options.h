@@ -1,6 +1,5 @@
 /* Options and entry points of the PostgreSQL store (docs/stores/postgresql.md). */
-#ifndef EA_STORE_POSTGRES_OPTIONS_H
-#define EA_STORE_POSTGRES_OPTIONS_H
+#pragma once
 
 #include "base/buf.h"
 #include "store/store.h"
@@ -34,5 +33,3 @@ typedef void postgres_finding(void *user, enum postgres_grade grade, const char 
 /* Checks every host of the URL without writing. Blocks for some seconds per host. EA_CONFIG: invalid options. */
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
                           struct error *error) EA_MUST_CHECK;
-
-#endif

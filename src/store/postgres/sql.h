@@ -1,6 +1,5 @@
 /* Builds SQL messages from templates. */
-#ifndef EA_STORE_POSTGRES_SQL_H
-#define EA_STORE_POSTGRES_SQL_H
+#pragma once
 
 #include "base/buf.h"
 #include "store/postgres/libpq.h"
@@ -42,5 +41,3 @@ extern const char pg_sql_upgrade[];
 /* A restored dump copies `xact` but not `xmin`. A crash or promotion empties the unlogged table. */
 #define PG_EPOCH_IS_VALID "e.xmin = e.xact::xid"
 #define PG_AGE_US(column) "(extract(epoch FROM clock_timestamp() - " column ") * 1000000)::int8"
-
-#endif

@@ -1,6 +1,5 @@
 /* The servers to connect to, and libpq's parameters for them: the URL combined with PG* variables and service files. */
-#ifndef EA_STORE_POSTGRES_TARGET_H
-#define EA_STORE_POSTGRES_TARGET_H
+#pragma once
 
 #include "base/arena.h"
 #include "store/postgres/options.h"
@@ -40,5 +39,3 @@ void pg_target_fini(struct pg_target *target);
 
 /* PQconnectStartParams() for one host. `address` is numeric, or empty for a Unix socket. */
 PGconn *pg_target_connect(struct pg_target *target, const struct pg_host *host, const char *address);
-
-#endif

@@ -1,6 +1,5 @@
 /* Parses the connection strings of libpq, JDBC, SQLAlchemy, Prisma and Rails into libpq's parameters. Reads no files. */
-#ifndef EA_STORE_POSTGRES_URL_H
-#define EA_STORE_POSTGRES_URL_H
+#pragma once
 
 #include "base/buf.h"
 #include "store/postgres/libpq.h"
@@ -18,5 +17,3 @@ void pg_url_fini(struct pg_url *url);
 
 /* NULL if the parameter is unset or empty. */
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword);
-
-#endif

@@ -2,8 +2,7 @@
  * The interface between the record engine and a back end that offers read, compare-and-swap and a change feed (DESIGN.md).
  * Everything runs on lane 0 unless noted otherwise.
  */
-#ifndef EA_STORE_RECORD_BACKEND_H
-#define EA_STORE_RECORD_BACKEND_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -158,5 +157,3 @@ void cas_cache_see_gone(struct cas_store *store, const char *key, const char *ui
 void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch);
 
 #define CAS_CLOSING_TEXT "the store is shutting down"
-
-#endif

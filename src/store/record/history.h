@@ -2,8 +2,7 @@
  * What an agent remembers of an election beside its record: who stood for it lately, and the changes of leader it has
  * seen (core/DESIGN.md, "Candidates", "Events"). For display, nothing is decided by it. Deciding code.
  */
-#ifndef EA_STORE_RECORD_HISTORY_H
-#define EA_STORE_RECORD_HISTORY_H
+#pragma once
 
 #include "base/buf.h"
 #include "core/event.h"
@@ -46,5 +45,3 @@ void cas_history_event(struct cas_history *history, const struct election_event 
 /* Fills request->info; `leader` is told among the candidates where it belongs (NULL: nobody leads). */
 void cas_history_show(struct cas_history *history, const struct election_candidate *leader,
                       struct mono leader_seen, struct mono now, struct election_request *request);
-
-#endif

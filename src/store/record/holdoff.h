@@ -1,6 +1,5 @@
 /* The rules that keep one leader after the back end may have lost writes (DESIGN.md, H1 to H3). Pure logic. */
-#ifndef EA_STORE_RECORD_HOLDOFF_H
-#define EA_STORE_RECORD_HOLDOFF_H
+#pragma once
 
 #include "store/record/view.h"
 
@@ -9,5 +8,3 @@ struct mono holdoff_until(const struct view *view, const struct election_request
 
 /* H4: this process should copy the inherited lease into the current epoch. */
 bool holdoff_wants_write_back(const struct view *view, struct mono now);
-
-#endif

@@ -1,6 +1,5 @@
 /* What the files of the record engine share. See DESIGN.md. */
-#ifndef EA_STORE_RECORD_INTERNAL_H
-#define EA_STORE_RECORD_INTERNAL_H
+#pragma once
 
 #include "store/record/backend.h"
 #include "store/record/rules.h"
@@ -115,5 +114,3 @@ struct mono retention_due(const struct entry *entry);
 void retention_update(struct entry *entry);
 void retention_forget(struct entry *entry);
 bool retention_is_full(const struct cas_store *store);
-
-#endif

@@ -1,6 +1,5 @@
 /* The stored state of one election, independent of the back end's format. Pure logic. */
-#ifndef EA_STORE_RECORD_RECORD_H
-#define EA_STORE_RECORD_RECORD_H
+#pragma once
 
 #include <jansson.h>
 
@@ -76,5 +75,3 @@ enum election_action cas_action_parse(struct str word);
 
 /* Only numeric versions are ordered. */
 bool cas_version_is_older(const char *version, const char *than);
-
-#endif

@@ -3,8 +3,7 @@
  *
  * A plan is written only if the record still has the version that the view shows. After a conflict, the request is decided again.
  */
-#ifndef EA_STORE_RECORD_RULES_H
-#define EA_STORE_RECORD_RULES_H
+#pragma once
 
 #include "store/record/view.h"
 
@@ -57,5 +56,3 @@ void plan_done(const struct plan *plan, struct view *view);
 
 /* The answer to the request whose plan was carried out. */
 void plan_answer(const struct plan *plan, struct election_request *request);
-
-#endif

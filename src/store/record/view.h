@@ -5,8 +5,7 @@
  * A record that is deleted or rolled back takes nothing from its leader. The view keeps the lease until it expires, and a renewal
  * writes it again.
  */
-#ifndef EA_STORE_RECORD_VIEW_H
-#define EA_STORE_RECORD_VIEW_H
+#pragma once
 
 #include "store/record/history.h"
 #include "store/record/record.h"
@@ -115,5 +114,3 @@ void view_end(struct view *view, struct mono now, struct wall wall);
 
 /* Who leads, for an answer; all zero if nobody does. Slices point into the view. */
 struct election_tenure view_tenure(const struct view *view, struct mono now);
-
-#endif

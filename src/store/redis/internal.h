@@ -5,8 +5,7 @@
  * A lane (worker thread) has one quorum object per group of servers that decide together: one in single mode,
  * one per shard, or one per cluster slot in use. A lane's state is accessed only on its own loop.
  */
-#ifndef EA_STORE_REDIS_INTERNAL_H
-#define EA_STORE_REDIS_INTERNAL_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -492,5 +491,3 @@ void redis_lock_delay_campaign(struct redis_lane *lane, struct election_request 
 /* The end of the delay after the last expired lease of another candidate in this history; 0 if none is running. */
 struct mono redis_lock_delay_end(const struct redis_lane *lane, const struct election_info *info,
                                  int32_t lock_delay_ms, struct str candidate);
-
-#endif

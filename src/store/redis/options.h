@@ -1,6 +1,5 @@
 /* What the Redis store is told by configuration (docs/reference/configuration.md, EA_REDIS_*). */
-#ifndef EA_STORE_REDIS_OPTIONS_H
-#define EA_STORE_REDIS_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -43,5 +42,3 @@ struct redis_options {
 };
 
 void *redis_settings(const struct config *config, struct arena *arena);
-
-#endif

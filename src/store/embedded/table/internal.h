@@ -13,8 +13,7 @@
  * a second one, the trail, made when first needed. An election without a leader whose history is kept is the
  * same object, in the map and on the list of vacant ones only.
  */
-#ifndef EA_CORE_BOOK_INTERNAL_H
-#define EA_CORE_BOOK_INTERNAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -228,5 +227,3 @@ int32_t candidates_take(struct book *book, struct book_lease *lease, struct str 
 
 void candidates_list(const struct book_lease *lease, struct mono now, struct arena *arena,
                      struct election_info *info);
-
-#endif

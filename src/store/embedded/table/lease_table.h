@@ -6,8 +6,7 @@
  * A store adds what the book has not: durability, other lanes, waiting for a commit. The invariants
  * (../../../core/DESIGN.md) are asserted here.
  */
-#ifndef EA_CORE_BOOK_H
-#define EA_CORE_BOOK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -140,5 +139,3 @@ void book_each(const struct book *book, void (*visit)(void *arg, const struct bo
 
 /* Walks everything and asserts the structural invariants; for tests. */
 void book_check(const struct book *book);
-
-#endif

@@ -2,8 +2,7 @@
  * The set of elections on the servers, used for listing. It is built by one key scan and then maintained
  * from pub/sub, so the cost of a list does not depend on the size of the database.
  */
-#ifndef EA_STORE_REDIS_CATALOG_CATALOG_H
-#define EA_STORE_REDIS_CATALOG_CATALOG_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -31,5 +30,3 @@ const char *catalog_why(const struct redis_catalog *catalog);
 void catalog_heard(struct redis_catalog *catalog, const struct merge_notice *notice);
 /* One of the ears knows more, or less. */
 void catalog_changed(struct redis_catalog *catalog, bool began_to_hear);
-
-#endif

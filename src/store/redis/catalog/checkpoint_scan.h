@@ -2,8 +2,7 @@
  * Finds the elections that have a checkpoint by scanning the keys. Checkpoints publish no notices, and a stored index would miss
  * the writes of earlier versions. Each lane has its own state and uses it only on its own thread.
  */
-#ifndef EA_STORE_REDIS_CATALOG_CHECKPOINT_SCAN_H
-#define EA_STORE_REDIS_CATALOG_CHECKPOINT_SCAN_H
+#pragma once
 
 #include "core/request.h"
 
@@ -18,5 +17,3 @@ bool checkpoint_scan_page(struct redis_lane *lane, struct mono asked, struct ele
 
 /* After the lane's connections have closed. `scan` may be NULL. */
 void checkpoint_scan_free(struct checkpoint_scan *scan);
-
-#endif

@@ -2,8 +2,7 @@
  * Counts the leases that one lane granted or renewed, per kind, for metrics. The lane's thread writes; any
  * thread may read.
  */
-#ifndef EA_STORE_REDIS_CATALOG_COUNTS_H
-#define EA_STORE_REDIS_CATALOG_COUNTS_H
+#pragma once
 
 #include <stdint.h>
 
@@ -43,5 +42,3 @@ void redis_counts_sweep(struct redis_counts *tally, struct mono now);
 /* A row for each kind. */
 void redis_counts_tell(struct redis_counts *tally, void (*row)(void *arg, struct str kind, uint64_t n),
                        void *arg);
-
-#endif

@@ -2,8 +2,7 @@
  * A sorted set of election names per kind, filled by catalog.c. It may contain elections that no longer have
  * a leader. Thread-safe.
  */
-#ifndef EA_STORE_REDIS_CATALOG_NAMES_H
-#define EA_STORE_REDIS_CATALOG_NAMES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -49,5 +48,3 @@ size_t redis_names_page(struct redis_names *roster, struct str kind, struct str 
                         size_t n, struct arena *arena);
 size_t redis_names_kinds(struct redis_names *roster, struct str after, struct str *out, size_t n,
                          struct arena *arena);
-
-#endif

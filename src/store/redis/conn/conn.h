@@ -10,8 +10,7 @@
  *
  * A call is written once and never repeated. If the connection ends, its outcome is unknown.
  */
-#ifndef EA_STORE_REDIS_CONN_CONN_H
-#define EA_STORE_REDIS_CONN_CONN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -164,5 +163,3 @@ void conn_do_without_expiry(struct redis_conn *conn);
 
 /* The connection must end: for a reply that does not fit. Counted. */
 void conn_misfit(struct redis_conn *conn, const char *why);
-
-#endif

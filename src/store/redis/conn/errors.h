@@ -1,6 +1,5 @@
 /* Classifies Redis error replies and provides the advice for each. */
-#ifndef EA_STORE_REDIS_CONN_ERRORS_H
-#define EA_STORE_REDIS_CONN_ERRORS_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -29,5 +28,3 @@ bool redis_error_is_permanent(const struct redis_error *failure);
 /* The server's own words, printable, without what it adds about scripts and arguments. */
 #define REDIS_WORDS_BYTES 120
 void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES]);
-
-#endif

@@ -2,8 +2,7 @@
  * The commands and replies that prepare a new connection: authenticate, identify the server, terminate the
  * previous connection and load the scripts. conn.c does the I/O.
  */
-#ifndef EA_STORE_REDIS_CONN_HANDSHAKE_H
-#define EA_STORE_REDIS_CONN_HANDSHAKE_H
+#pragma once
 
 #include "store/redis/conn/conn.h"
 
@@ -33,5 +32,3 @@ void handshake_write_recheck(struct buf *out);
 bool handshake_renews(struct redis_conn *conn, const struct resp_value *value);
 /* What has changed, in words; NULL: nothing. So is what is no answer. */
 const char *handshake_difference(const struct redis_conn *conn, const struct resp_value *value);
-
-#endif

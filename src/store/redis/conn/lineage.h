@@ -5,8 +5,7 @@
  * Two primaries are a normal, temporary state of a replicated Redis: the former one lingers after a failover, or
  * restarts before it is reconfigured. Any other pair is a load balancer over independent servers.
  */
-#ifndef EA_STORE_REDIS_CONN_LINEAGE_H
-#define EA_STORE_REDIS_CONN_LINEAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -59,5 +58,3 @@ void lineage_observe(struct redis_lineage *lineage, const struct lineage_server 
 void lineage_lost(struct redis_lineage *lineage, uint64_t id);
 
 enum lineage_verdict lineage_judge(const struct redis_lineage *lineage, uint64_t id, struct mono now);
-
-#endif

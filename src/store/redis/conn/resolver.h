@@ -5,8 +5,7 @@
  * All data connections of a node share one resolver. It runs on one loop; resolver_primary() and
  * resolver_version() may be called from any thread.
  */
-#ifndef EA_STORE_REDIS_CONN_RESOLVER_H
-#define EA_STORE_REDIS_CONN_RESOLVER_H
+#pragma once
 
 #include "store/redis/conn/conn.h"
 #include "store/redis/conn/sentinel.h"
@@ -34,5 +33,3 @@ struct redis_address *resolver_primary(struct redis_resolver *resolver, unsigned
 void resolver_disable_logging(struct redis_resolver *resolver);
 struct redis_conn *resolver_conn(struct redis_resolver *resolver, size_t index);
 const struct sentinel_vote *resolver_votes(const struct redis_resolver *resolver);
-
-#endif

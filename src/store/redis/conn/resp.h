@@ -3,8 +3,7 @@
  * limit on every size. Commands are written directly to the output buffer, because the hiredis formatter
  * allocates for each one.
  */
-#ifndef EA_STORE_REDIS_CONN_RESP_H
-#define EA_STORE_REDIS_CONN_RESP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -71,5 +70,3 @@ static inline bool resp_is_text(const struct resp_value *value)
 {
     return value->type == RESP_STRING || value->type == RESP_STATUS;
 }
-
-#endif

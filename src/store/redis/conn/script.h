@@ -4,8 +4,7 @@
  * The handshake loads them, and commands call them by SHA-1. After NOSCRIPT, a script is reloaded and
  * retried once. Scripts that must not be dropped, such as rollbacks, are sent in full.
  */
-#ifndef EA_STORE_REDIS_CONN_SCRIPT_H
-#define EA_STORE_REDIS_CONN_SCRIPT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -53,5 +52,3 @@ struct redis_script {
 };
 
 extern const struct redis_script redis_scripts[REDIS_SCRIPT_COUNT];
-
-#endif

@@ -1,6 +1,5 @@
 /* The Sentinel protocol and the majority rule, without I/O. resolver.c applies them. */
-#ifndef EA_STORE_REDIS_CONN_SENTINEL_H
-#define EA_STORE_REDIS_CONN_SENTINEL_H
+#pragma once
 
 #include "store/redis/conn/resp.h"
 #include "store/redis/conn/url.h"
@@ -24,5 +23,3 @@ enum err sentinel_take_primary(const struct resp_value *value, struct redis_addr
  * Otherwise returns NULL, and sets `error` unless a first result is still outstanding.
  */
 const struct redis_address *sentinel_tally(const struct sentinel_vote *votes, size_t n, struct error *error);
-
-#endif

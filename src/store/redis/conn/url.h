@@ -6,8 +6,7 @@
  *       [&sentinel_tls=BOOL]
  *   unix://[user:password@]/path[?db=N]
  */
-#ifndef EA_STORE_REDIS_CONN_URL_H
-#define EA_STORE_REDIS_CONN_URL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -74,5 +73,3 @@ bool redis_urls_skip_verify(const struct redis_url *urls, size_t n);
 
 /* The URL as it may be shown: no password, no value of an unknown parameter, printable. Terminated. */
 void redis_url_show(struct str text, char *out, size_t cap);
-
-#endif

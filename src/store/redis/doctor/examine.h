@@ -1,6 +1,5 @@
 /* A read-only check of a Redis deployment for `electctl doctor`. Runs on the loop thread. */
-#ifndef EA_STORE_REDIS_DOCTOR_EXAMINE_H
-#define EA_STORE_REDIS_DOCTOR_EXAMINE_H
+#pragma once
 
 #include "base/error.h"
 #include "net/loop.h"
@@ -30,5 +29,3 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
 
 /* After `done`, not inside it. */
 void redis_examination_free(struct redis_examination *x);
-
-#endif

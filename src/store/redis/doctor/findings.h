@@ -1,6 +1,5 @@
 /* Turns the facts collected by examine.c into findings. Pure logic. */
-#ifndef EA_STORE_REDIS_DOCTOR_FINDINGS_H
-#define EA_STORE_REDIS_DOCTOR_FINDINGS_H
+#pragma once
 
 #include "store/redis/doctor/examine.h"
 #include "store/redis/quorum/quorum.h"
@@ -61,5 +60,3 @@ enum layout_word findings_layout(const struct examined *seen, size_t n);
 /* Tells what is wrong with the n servers, node by node, of which each has so many, and of all together. */
 void findings_report(const struct examined *seen, size_t n, size_t shards,
                      const struct redis_examine_options *options);
-
-#endif

@@ -1,6 +1,5 @@
 /* Examines every Sentinel of one URL, over the connections of its resolver. */
-#ifndef EA_STORE_REDIS_DOCTOR_SENTINELS_H
-#define EA_STORE_REDIS_DOCTOR_SENTINELS_H
+#pragma once
 
 #include "store/redis/conn/resolver.h"
 #include "store/redis/doctor/examine.h"
@@ -23,5 +22,3 @@ bool sentinels_examine(struct examined_sentinel *seen, size_t n, struct redis_re
 
 void sentinels_report(const struct examined_sentinel *seen, const struct sentinel_vote *votes,
                       const struct redis_url *url, const struct redis_examine_options *options);
-
-#endif

@@ -9,8 +9,7 @@
  * Each node publishes in fencing token order. A notice that can no longer reach a majority belongs to a
  * failed grant and is discarded.
  */
-#ifndef EA_STORE_REDIS_EVENTS_MERGE_H
-#define EA_STORE_REDIS_EVENTS_MERGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -96,5 +95,3 @@ void merge_listening(struct merge *news, struct merge_now now);
 
 void merge_timer(struct merge *news, struct merge_now now);
 struct mono merge_next(const struct merge *news); /* MONO_NEVER: no timer */
-
-#endif

@@ -1,6 +1,5 @@
 /* Sends one command to every reachable node of a group and collects the replies. Leases do not use this; see store/redis/quorum. */
-#ifndef EA_STORE_REDIS_METADATA_BROADCAST_H
-#define EA_STORE_REDIS_METADATA_BROADCAST_H
+#pragma once
 
 #include "store/redis/internal.h"
 
@@ -26,5 +25,3 @@ static inline struct str broadcast_script(enum redis_script_name name)
 {
     return redis_scripts[name].edition[REDIS_EDITION_6].text;
 }
-
-#endif

@@ -5,8 +5,7 @@
  * leases that a quorum can have held, in fencing token order. An expiry is recorded by the next grant
  * (history.lua); until then it is inferred from a last lease that has no end and no leader.
  */
-#ifndef EA_STORE_REDIS_METADATA_HISTORY_H
-#define EA_STORE_REDIS_METADATA_HISTORY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -57,5 +56,3 @@ enum err redis_history_take_fence(struct redis_history *recall, const struct res
 /* Fills tenure (beyond leader, token and expires, which the quorum told) and info of the request. */
 void redis_history_answer(struct redis_history *recall, struct quorum_now now,
                           struct election_request *request);
-
-#endif

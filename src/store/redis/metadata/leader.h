@@ -2,8 +2,7 @@
  * The leader's metadata. It is stored in the election's meta hash as "TOKEN LEADER\tTEXT", because older agents rewrite the lease keys
  * when they renew. Readers fetch it after the lease, together with the election's options, and cache both by lease.
  */
-#ifndef EA_STORE_REDIS_METADATA_LEADER_H
-#define EA_STORE_REDIS_METADATA_LEADER_H
+#pragma once
 
 #include "store/redis/internal.h"
 
@@ -26,5 +25,3 @@ void leader_metadata_fill(struct redis_lane *lane, struct election_request *requ
                           void (*done)(struct election_request *request));
 
 void leader_metadata_fini(struct redis_lane *lane);
-
-#endif

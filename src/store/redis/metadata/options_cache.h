@@ -2,8 +2,7 @@
  * A fixed-size, expiring cache of election options (core/options.h). Nodes store them as "SINCE OPTIONS";
  * if nodes disagree, the earliest entry applies. Pure logic, single-threaded.
  */
-#ifndef EA_STORE_REDIS_METADATA_OPTIONS_CACHE_H
-#define EA_STORE_REDIS_METADATA_OPTIONS_CACHE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -47,5 +46,3 @@ struct kept_strategy options_cache_find(const struct options_cache *known, uint6
 
 /* Whether the nodes are to be told now, and that is remembered. */
 bool options_cache_tell(struct options_cache *known, uint64_t hash, struct mono now);
-
-#endif

@@ -2,8 +2,7 @@
  * Limits how often candidates are recorded, per candidate and in total. The table has a fixed size; a
  * candidate evicted from it may pass early. Pure logic, single-threaded.
  */
-#ifndef EA_STORE_REDIS_METADATA_THROTTLE_H
-#define EA_STORE_REDIS_METADATA_THROTTLE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -28,5 +27,3 @@ struct throttle {
 
 /* All zero is a new one. True: pass, and that is remembered. */
 bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now);
-
-#endif

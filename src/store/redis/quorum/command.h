@@ -21,8 +21,7 @@
  * then quorum_node_down() is called. What was sent may have run, or may still run later, at any time. The
  * next connection tries to kill the old one (CLIENT KILL ID), but safety does not depend on that.
  */
-#ifndef EA_CORE_QUORUM_COMMAND_H
-#define EA_CORE_QUORUM_COMMAND_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -331,5 +330,3 @@ struct quorum_reply {
     const struct quorum_election *elections;
     size_t n_elections;
 };
-
-#endif

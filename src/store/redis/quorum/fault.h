@@ -3,8 +3,7 @@
  * lie in the simulated nodes). The simulation breaks one rule at a time with them and asserts
  * that it is noticed. Nobody else includes this; in production all are false.
  */
-#ifndef EA_CORE_QUORUM_FAULT_H
-#define EA_CORE_QUORUM_FAULT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -50,5 +49,3 @@ struct quorum_faults {
 
 /* Copied. */
 void quorum_set_faults(struct quorum *quorum, const struct quorum_faults *faults);
-
-#endif

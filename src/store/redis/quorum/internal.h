@@ -19,8 +19,7 @@
  * node runs in order and its outcome is known, or known to be unknown, before the next: all bookkeeping of
  * undos rests on that (I9).
  */
-#ifndef EA_CORE_QUORUM_INTERNAL_H
-#define EA_CORE_QUORUM_INTERNAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -598,5 +597,3 @@ void admission_census(struct quorum *q);
 bool admission_census_over(const struct quorum *q);
 /* Uses what the present census knows to bring recovering nodes on. */
 void admission_judge(struct quorum *q);
-
-#endif

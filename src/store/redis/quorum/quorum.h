@@ -14,8 +14,7 @@
  * Hooks. `send` must not call back into the quorum (queue the command). A request's `done` is called at the
  * end of quorum_submit(), quorum_reply(), quorum_node_*(), quorum_timer(), and may submit again.
  */
-#ifndef EA_CORE_QUORUM_QUORUM_H
-#define EA_CORE_QUORUM_QUORUM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -184,5 +183,3 @@ enum quorum_node_state quorum_node_state(const struct quorum *quorum, unsigned n
 
 /* Asserts what must hold between two calls; slow, for tests. */
 void quorum_check(const struct quorum *quorum);
-
-#endif

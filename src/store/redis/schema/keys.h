@@ -15,8 +15,7 @@
  * a node) there are p/info/node, a hash of marker, floor, ceiling and max_term, and p/info/shards; in cluster
  * mode p/info/node/{TAG} with the least number TAG that falls into the slot.
  */
-#ifndef EA_STORE_REDIS_SCHEMA_KEYS_H
-#define EA_STORE_REDIS_SCHEMA_KEYS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -96,5 +95,3 @@ uint64_t redis_hash(struct str kind, struct str election);
 
 /* Which of n shards an election lives on: the same in every agent and release. */
 unsigned redis_shard_of(const struct redis_keys *keys, struct str kind, struct str election, unsigned n);
-
-#endif

@@ -3,8 +3,7 @@
  * older than that field are flat. The layout never changes: the first agent writes it to the first reachable
  * server, and every agent copies it to the others. Pure logic; topology/layout_probe.c does the I/O.
  */
-#ifndef EA_STORE_REDIS_SCHEMA_LAYOUT_H
-#define EA_STORE_REDIS_SCHEMA_LAYOUT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -39,5 +38,3 @@ struct layout_verdict layout_judge(const enum layout_word *words, unsigned n, bo
 /* Whether a key, without the prefix and its slash, is what another election agent leaves: a lease with its kind, or the agent's
  * state. Of a deployment without anything of ours. */
 bool layout_is_foreign(struct str key);
-
-#endif

@@ -2,8 +2,7 @@
  * Translates quorum commands (store/redis/quorum/command.h) to Redis commands, and validates and translates the
  * replies. No I/O.
  */
-#ifndef EA_STORE_REDIS_SCHEMA_WIRE_H
-#define EA_STORE_REDIS_SCHEMA_WIRE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -103,5 +102,3 @@ struct quorum_holdoff wire_holdoff_read(struct str text);
 #define WIRE_OWNER_BYTES 33
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1]);
 bool wire_owner_read(struct str text, struct quorum_owner *owner);
-
-#endif

@@ -1,11 +1,8 @@
 /* The slot map operations that redirect.c needs. Other code uses topology.h. */
-#ifndef EA_STORE_REDIS_TOPOLOGY_CLUSTER_H
-#define EA_STORE_REDIS_TOPOLOGY_CLUSTER_H
+#pragma once
 
 #include "store/redis/internal.h"
 
 /* Finds or connects to another server in the cluster of `server`. NULL if the address is invalid. */
 struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port);
 void cluster_set_owner(struct redis_server *owner, unsigned slot);
-
-#endif

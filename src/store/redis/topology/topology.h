@@ -2,8 +2,7 @@
  * Maps a lane's groups to servers. static.c uses the configured addresses, and cluster.c follows a Redis
  * Cluster's slot map. A Sentinel URL is a static address that each connection resolves (conn/sentinel.h).
  */
-#ifndef EA_STORE_REDIS_TOPOLOGY_TOPOLOGY_H
-#define EA_STORE_REDIS_TOPOLOGY_TOPOLOGY_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -30,5 +29,3 @@ struct redis_topology_ops {
 
 extern const struct redis_topology_ops redis_topology_static;
 extern const struct redis_topology_ops redis_topology_cluster;
-
-#endif
