@@ -135,7 +135,7 @@ static void bench_book(size_t leases)
         {"losing campaign, first time", OP_CAMPAIGN, "loser"},
         {"losing campaign, known candidate", OP_CAMPAIGN, "loser"},
         {"own campaign", OP_CAMPAIGN, NULL},
-        {"extend", OP_EXTEND, NULL},
+        {"extend", OP_RENEW, NULL},
         {"get", OP_GET, NULL},
     };
     static const struct work grant = {"grant", OP_CAMPAIGN, NULL};
@@ -194,14 +194,14 @@ struct stream {
     char candidate[NAME_BYTES + 1];
 };
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct stream *stream = user;
     if (event->action == ACTION_EXPIRED) {
         stream->last_ns = now_ns();
         stream->first_ns = stream->expired++ == 0 ? stream->last_ns : stream->first_ns;
     }
-    (void)lane;
+    (void)worker;
 }
 
 static void on_answer(struct election_request *request)
@@ -297,8 +297,8 @@ static void bench_store(const char *path, const char *title)
         fprintf(stderr, "%s\n", error.text);
         exit(1);
     }
-    struct store_options options = {.lanes = &stream.loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &stream.loop,
+                                    .n_workers = 1,
                                     .clock = &clock_system,
                                     .max_term_ms = 3600000,
                                     .on_event = on_event,
@@ -328,8 +328,8 @@ static struct store *open_again(struct stream *stream, const char *path)
 {
     struct store *store;
     struct error error = ERROR_NONE;
-    struct store_options options = {.lanes = &stream->loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &stream->loop,
+                                    .n_workers = 1,
                                     .clock = &clock_system,
                                     .max_term_ms = 3600000,
                                     .own = &(struct embedded_options){.path = path}};

@@ -62,11 +62,11 @@ static uint64_t refused(const struct agent *agent)
 
 /* --- hooks --- */
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct agent *agent = user;
     struct mono now = clock_mono(&clock_system);
-    metrics_leader_change(metrics_lane(agent->metrics, lane), event->kind, event->action);
+    metrics_leader_change(metrics_worker(agent->metrics, worker), event->kind, event->action);
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         metrics_elections_new_leader(metrics_elections(agent->metrics), event->kind, event->election, now);
     }
@@ -84,7 +84,7 @@ static void on_lagged(void *user, struct str kind, struct str election)
     }
 }
 
-static void on_say(void *user, struct str text)
+static void on_message(void *user, struct str text)
 {
     struct agent *agent = user;
     if (agent->api != NULL) {
@@ -122,7 +122,7 @@ static void on_status(void *user)
         }
     } else if (status.state != STORE_CLOSING) {
         log_warning("store", "store is unavailable or degraded; requests may fail",
-                    LOG_TEXT("why", status.why));
+                    LOG_TEXT("why", status.reason));
     }
     if (agent->api != NULL) {
         api_readiness_changed(agent->api);
@@ -204,11 +204,11 @@ static void raise_descriptors(const struct config *config)
     }
 }
 
-static void on_operation(void *user, unsigned lane, const char *node, const char *operation, bool success,
+static void on_operation(void *user, unsigned worker, const char *node, const char *operation, bool success,
                          int64_t duration_us)
 {
     struct agent *agent = user;
-    metrics_store_operation(metrics_lane(agent->metrics, lane), node, operation, success, duration_us);
+    metrics_store_operation(metrics_worker(agent->metrics, worker), node, operation, success, duration_us);
 }
 
 /* `check`: whether the store would open, instead of opening it. */
@@ -224,13 +224,13 @@ static enum err open_store(struct agent *agent, const struct agent_seams *seams,
     }
     struct store_options options = {
         .driver = config->driver,
-        .lanes = agent->loops,
-        .n_lanes = agent->n_workers,
+        .workers = agent->loops,
+        .n_workers = agent->n_workers,
         .clock = &clock_system,
         .max_term_ms = config->lease_max_term_us / 1000,
         .on_event = on_event,
         .on_lagged = on_lagged,
-        .on_say = on_say,
+        .on_message = on_message,
         .on_status = on_status,
         .user = agent,
         .own = own,
@@ -252,7 +252,7 @@ static struct metrics *make_metrics(const struct agent *agent)
     struct rng rng;
     rng_seed_system(&rng);
     return metrics_new(&(struct metrics_options){
-        .lanes = agent->n_workers,
+        .workers = agent->n_workers,
         .agent = str_of(config->name),
         .zone = str_of(config->zone_name),
         .buckets = config->metric_request_duration_buckets.seconds,
@@ -274,7 +274,7 @@ static struct api *make_api(struct agent *agent)
         .metrics = agent->metrics,
         .change_log = agent->change_log,
         .loops = agent->loops,
-        .n_lanes = agent->n_workers,
+        .n_workers = agent->n_workers,
         .min_term_ms = config->lease_min_term_us / 1000,
         .max_term_ms = config->lease_max_term_us / 1000,
         .operation_timeout_ms = store_operation_timeout_ms(agent->store),

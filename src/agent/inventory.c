@@ -105,7 +105,7 @@ static void succeed(struct inventory *self)
 }
 
 /* Stale series from one agent would keep an alert firing that the other agents have resolved. */
-static void fail(struct inventory *self, struct str why)
+static void fail(struct inventory *self, struct str reason)
 {
     struct store_status status;
     store_status(self->store, &status);
@@ -119,7 +119,7 @@ static void fail(struct inventory *self, struct str why)
         }
         if (status.state == STORE_UP && !atomic_exchange(&self->failing, true)) {
             log_warning("metrics", "cannot list jobs and elections; their metrics and alerts are missing",
-                        LOG_STR("why", why));
+                        LOG_STR("why", reason));
         }
     }
     finish(self, INTERVAL_MIN_MS);
@@ -166,7 +166,7 @@ static void on_page(struct election_request *request)
         return;
     }
     if (request->err != EA_OK) {
-        fail(self, request->why);
+        fail(self, request->reason);
         return;
     }
     for (size_t i = 0; i < list->n; i++) {

@@ -7,7 +7,7 @@
 enum err agent_open_kube(struct agent *agent, struct error *error)
 {
     const struct config *config = agent->config;
-    struct error why = ERROR_NONE;
+    struct error reason = ERROR_NONE;
     if (!config->kube_enable) {
         return EA_OK;
     }
@@ -17,18 +17,19 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
                                  .from = config->kube_in_cluster ? KUBE_FROM_POD : KUBE_FROM_FILE,
                                  .kubeconfig = config->kube_config,
                              },
-                             &why);
+                             &reason);
     if (err == EA_NOT_ENABLED && config->kube_config != NULL) {
         log_warning("kube", "pod lookup is disabled: cannot use the configured kubeconfig",
-                    LOG_TEXT("kube.config", config->kube_config), LOG_TEXT("why", why.text));
+                    LOG_TEXT("kube.config", config->kube_config), LOG_TEXT("why", reason.text));
         return EA_OK;
     }
     if (err == EA_NOT_ENABLED) {
-        log_info("kube", "pod lookup is disabled: no cluster configuration found", LOG_TEXT("why", why.text));
+        log_info("kube", "pod lookup is disabled: no cluster configuration found",
+                 LOG_TEXT("why", reason.text));
         return EA_OK;
     }
     if (err != EA_OK) {
-        return error_set(error, err, "kube: %s", why.text);
+        return error_set(error, err, "kube: %s", reason.text);
     }
     if (config->kube_cache) {
         agent->kube_cache = kube_cache_new(agent->kube);

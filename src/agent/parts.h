@@ -39,7 +39,7 @@ struct worker {
     struct http_server *admin;  /* probes and metrics on a port of their own; NULL: none */
     struct listener *listeners[WORKER_LISTENERS_MAX];
     size_t n_listeners;
-    struct http_guest guest; /* who was admitted, and is accepted at once */
+    struct http_caller guest; /* who was admitted, and is accepted at once */
     struct loop_late late;
     struct loop_message drain_message;
     struct loop_message alive_message; /* the watchdog's */

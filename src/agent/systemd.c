@@ -106,8 +106,9 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 static void look_whether_ready(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, begin_timer);
-    char why[API_WHY_BYTES];
-    if (agent->n_passed > 0 && !api_ready(agent->api, why) && mono_before(loop_now(loop), agent->begin_by)) {
+    char reason[API_REASON_BYTES];
+    if (agent->n_passed > 0 && !api_ready(agent->api, reason) &&
+        mono_before(loop_now(loop), agent->begin_by)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), BEGIN_LOOK_MS));
         return;
     }

@@ -33,7 +33,7 @@ enum err worker_open(struct agent *agent, struct worker *worker, unsigned index,
 static bool admit(void *user, const struct stream *stream)
 {
     struct worker *worker = user;
-    return api_enter(api_lane(worker->agent->api, worker->index), http_peer(stream), &worker->guest);
+    return api_enter(api_worker(worker->agent->api, worker->index), http_peer(stream), &worker->guest);
 }
 
 static void accept_client(struct stream *stream, void *user)
@@ -91,7 +91,7 @@ static struct http_server *make_server(struct worker *worker, const struct http_
         .loop = worker->loop,
         .limits = agent_limits(worker->agent->config),
         .handler = handler,
-        .user = api_lane(worker->agent->api, worker->index),
+        .user = api_worker(worker->agent->api, worker->index),
         .on_leave = api_leave,
     });
 }

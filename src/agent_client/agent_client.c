@@ -12,34 +12,35 @@
 #define LISTEN_AGAIN_US INT64_C(500000)
 #define REFUSED_US      INT64_C(5000000)
 #define LIVE_MAX_MS     60000
-#define WHY_BYTES       1500
+#define REASON_BYTES    1500
 
-struct remote {
-    struct remote_options options;
+struct agent_client {
+    struct agent_client_options options;
     struct http_client *client;
-    struct remote_watch *watch; /* NULL: nobody watches */
-    enum remote_state state;
+    struct agent_watch *watch; /* NULL: nobody watches */
+    enum agent_client_state state;
     enum err failure; /* of the last request */
-    char why[WHY_BYTES];
-    struct election_beat sign; /* the last one; its texts are gone */
-    struct http_request beat;
+    char reason[REASON_BYTES];
+    struct election_heartbeat sign; /* the last one; its texts are gone */
+    struct http_request heartbeat;
     bool old; /* an agent that does not know of signs of life was told of */
 };
 
 /* --- whether they help: told when it changes, not at every try and not for each agent --- */
 
-static void set_state(struct remote *remote, enum remote_state state, enum err failure, const char *why)
+static void set_state(struct agent_client *remote, enum agent_client_state state, enum err failure,
+                      const char *reason)
 {
     bool news = remote->state != state || remote->failure != failure;
-    bool recovers = remote->state == REMOTE_FAILS && state == REMOTE_HELPS;
+    bool recovers = remote->state == AGENT_CLIENT_FAILING && state == AGENT_CLIENT_HEALTHY;
     remote->state = state;
     remote->failure = failure;
-    (void)snprintf(remote->why, sizeof remote->why, "%s", why);
+    (void)snprintf(remote->reason, sizeof remote->reason, "%s", reason);
     if (!news) {
         return;
     }
-    if (state == REMOTE_FAILS) {
-        log_warning("election", "request to agent failed; retrying", LOG_TEXT("why", why));
+    if (state == AGENT_CLIENT_FAILING) {
+        log_warning("election", "request to agent failed; retrying", LOG_TEXT("why", reason));
     } else if (recovers) {
         log_info("election", "requests to agent succeed again");
     }
@@ -48,9 +49,9 @@ static void set_state(struct remote *remote, enum remote_state state, enum err f
     }
 }
 
-enum remote_state remote_state(const struct remote *remote, const char **why)
+enum agent_client_state agent_client_state(const struct agent_client *remote, const char **reason)
 {
-    *why = remote->why;
+    *reason = remote->reason;
     return remote->state;
 }
 
@@ -59,14 +60,14 @@ static bool is_permanent(enum err err)
     return err == EA_INVALID || err == EA_UNAUTHENTICATED || err == EA_DENIED;
 }
 
-bool remote_is_rejected(const struct remote *remote)
+bool agent_client_is_rejected(const struct agent_client *remote)
 {
     return is_permanent(remote->failure);
 }
 
 /* --- changes --- */
 
-static void listen_after(struct remote_watch *watch, int64_t after_us)
+static void listen_after(struct agent_watch *watch, int64_t after_us)
 {
     struct loop *loop = watch->remote->options.http.loop;
     http_cancel(&watch->http);
@@ -76,10 +77,10 @@ static void listen_after(struct remote_watch *watch, int64_t after_us)
     loop_timer_start(loop, &watch->again, mono_add_us(loop_refresh(loop), after_us));
 }
 
-static void tell_event(struct remote_watch *watch, const struct remote_answer *answer)
+static void tell_event(struct agent_watch *watch, const struct agent_response *answer)
 {
     for (unsigned i = 0; i < ACTION_COUNT; i++) {
-        if (strcmp(answer->action, election_action_word((enum election_action)i)) == 0) {
+        if (strcmp(answer->action, election_action_name((enum election_action)i)) == 0) {
             watch->event(watch, &(struct election_event){.action = (enum election_action)i,
                                                          .kind = watch->kind,
                                                          .election = watch->election,
@@ -92,15 +93,15 @@ static void tell_event(struct remote_watch *watch, const struct remote_answer *a
 
 static void on_event(struct http_request *http, const struct sse_event *event)
 {
-    struct remote_watch *watch = http->user;
-    struct remote_answer answer;
+    struct agent_watch *watch = http->user;
+    struct agent_response answer;
     if (watch->raw != NULL) {
         buf_clear(&watch->last_id);
         buf_add_str(&watch->last_id, event->id);
         watch->raw(watch, event->data);
         return;
     }
-    if (!remote_answer_read(&answer, event->data)) {
+    if (!agent_response_parse(&answer, event->data)) {
         return;
     }
     if (strcmp(answer.action, "leads") == 0 || strcmp(answer.action, "vacant") == 0) {
@@ -112,7 +113,7 @@ static void on_event(struct http_request *http, const struct sse_event *event)
 
 static void events_over(struct http_request *http)
 {
-    struct remote_watch *watch = http->user;
+    struct agent_watch *watch = http->user;
     if (watch->broken != NULL) {
         watch->broken(watch, http);
     }
@@ -126,9 +127,9 @@ static void events_over(struct http_request *http)
 
 static void on_listen(struct loop *loop, struct loop_timer *timer)
 {
-    struct remote_watch *watch = CONTAINER_OF(timer, struct remote_watch, again);
+    struct agent_watch *watch = CONTAINER_OF(timer, struct agent_watch, again);
     struct buf path = BUF_EMPTY;
-    remote_encode_path(&path, watch->election.n > 0 ? "election" : "elections", watch->kind, watch->election);
+    agent_request_path(&path, watch->election.n > 0 ? "election" : "elections", watch->kind, watch->election);
     buf_add_str(&path, STR("/events"));
     if (watch->last_id.n > 0) {
         buf_add_str(&path, STR("?last_event_id="));
@@ -145,7 +146,7 @@ static void on_listen(struct loop *loop, struct loop_timer *timer)
     buf_fini(&path);
 }
 
-void remote_watch(struct remote *remote, struct remote_watch *watch)
+void agent_watch_start(struct agent_client *remote, struct agent_watch *watch)
 {
     watch->remote = remote;
     watch->again.fire = on_listen;
@@ -153,7 +154,7 @@ void remote_watch(struct remote *remote, struct remote_watch *watch)
     on_listen(remote->options.http.loop, &watch->again);
 }
 
-void remote_unwatch(struct remote_watch *watch)
+void agent_watch_stop(struct agent_watch *watch)
 {
     if (watch->remote != NULL) {
         loop_timer_stop(watch->remote->options.http.loop, &watch->again);
@@ -170,14 +171,14 @@ void remote_unwatch(struct remote_watch *watch)
 static bool is_repeatable(const struct election_request *request)
 {
     return request->op == OP_GET || request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT ||
-           ((request->op == OP_EXTEND || request->op == OP_RESIGN) && request->token != 0);
+           ((request->op == OP_RENEW || request->op == OP_RESIGN) && request->token != 0);
 }
 
 static void answered(struct http_request *http);
 
-static void send_question(struct remote_call *call)
+static void send_question(struct agent_call *call)
 {
-    struct remote *remote = call->remote;
+    struct agent_client *remote = call->remote;
     const struct election_request *request = call->request;
     struct buf path = BUF_EMPTY;
     struct buf json = BUF_EMPTY;
@@ -186,7 +187,7 @@ static void send_question(struct remote_call *call)
     bool last = ++call->tries >= http_client_servers(remote->client) || !is_repeatable(request);
     struct mono deadline =
         last ? request->deadline : mono_add_us(call->sent, mono_sub(request->deadline, call->sent) / 2);
-    const char *method = remote_encode(request, &call->fields, &path, &json);
+    const char *method = agent_request_encode(request, &call->fields, &path, &json);
     call->http = (struct http_request){.method = method,
                                        .path = buf_str(&path),
                                        .json = buf_str(&json),
@@ -200,14 +201,15 @@ static void send_question(struct remote_call *call)
 }
 
 /* Parses the response into `answer` and returns the result of the call. */
-static enum err read_response(const struct remote_call *call, struct remote_answer *answer)
+static enum err read_response(const struct agent_call *call, struct agent_response *answer)
 {
     const struct http_request *http = &call->http;
     enum election_op op = call->request->op;
     if (http->err != EA_OK) {
         return http->err;
     }
-    enum err err = remote_answer_result(remote_answer_read(answer, http->body) ? answer : NULL, http->status);
+    enum err err =
+        agent_response_result(agent_response_parse(answer, http->body) ? answer : NULL, http->status);
     if (op == OP_CAMPAIGN && (err == EA_NOT_FOUND || err == EA_HELD)) {
         return EA_PROTOCOL; /* an agent never responds to a campaign this way */
     }
@@ -218,30 +220,30 @@ static enum err read_response(const struct remote_call *call, struct remote_answ
     return err;
 }
 
-static void tell_refusal(char why[WHY_BYTES], const struct remote *remote, const struct http_request *http,
-                         const char *message)
+static void tell_refusal(char reason[REASON_BYTES], const struct agent_client *remote,
+                         const struct http_request *http, const char *message)
 {
     struct buf place = BUF_EMPTY;
-    char words[sizeof((struct remote_answer){0}).message];
-    http_client_place(remote->client, http->server, &place);
+    char words[sizeof((struct agent_response){0}).message];
+    http_client_endpoint(remote->client, http->server, &place);
     str_escape(str_of(message), words, sizeof words);
-    (void)snprintf(why, WHY_BYTES, "%.*s returned HTTP %d%s%s", STR_ARG(buf_str(&place)), http->status,
+    (void)snprintf(reason, REASON_BYTES, "%.*s returned HTTP %d%s%s", STR_ARG(buf_str(&place)), http->status,
                    words[0] != '\0' ? ": " : "", words);
     buf_fini(&place);
 }
 
 /* True: it is asked again, elsewhere. */
-static bool failed(struct remote_call *call, enum err err, const char *message)
+static bool failed(struct agent_call *call, enum err err, const char *message)
 {
-    struct remote *remote = call->remote;
+    struct agent_client *remote = call->remote;
     const struct http_request *http = &call->http;
-    char why[WHY_BYTES];
-    (void)snprintf(why, sizeof why, "%s", http->error.text);
+    char reason[REASON_BYTES];
+    (void)snprintf(reason, sizeof reason, "%s", http->error.text);
     if (http->err == EA_OK) {
-        tell_refusal(why, remote, http, message);
+        tell_refusal(reason, remote, http, message);
         http_client_avoid(remote->client, http);
     }
-    struct remote_watch *watch = remote->watch;
+    struct agent_watch *watch = remote->watch;
     if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
         listen_after(watch, LISTEN_AGAIN_US); /* where questions go now */
     }
@@ -252,31 +254,31 @@ static bool failed(struct remote_call *call, enum err err, const char *message)
         send_question(call);
         return true;
     }
-    set_state(remote, REMOTE_FAILS, err, why);
+    set_state(remote, AGENT_CLIENT_FAILING, err, reason);
     return false;
 }
 
 static void answered(struct http_request *http)
 {
-    struct remote_call *call = http->user;
+    struct agent_call *call = http->user;
     struct election_request *request = call->request;
-    struct remote_answer answer = {.elected = false};
+    struct agent_response answer = {.elected = false};
     enum err err = read_response(call, &answer);
     bool campaign = request->op == OP_CAMPAIGN;
     bool decided = err == EA_OK || err == EA_NOT_FOUND || err == EA_HELD;
     call->unsure = http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
     if (decided) {
-        set_state(call->remote, REMOTE_HELPS, EA_OK, "");
+        set_state(call->remote, AGENT_CLIENT_HEALTHY, EA_OK, "");
     } else if (failed(call, err, answer.message)) {
         return;
     }
-    election_request_clear(request, err, decided ? STR("") : str_of(call->remote->why));
+    election_request_clear(request, err, decided ? STR("") : str_of(call->remote->reason));
     if (err == EA_OK) {
         bool own = !campaign || answer.elected;
         request->elected = campaign && answer.elected;
-        request->tenure = (struct election_tenure){
-            .leader = request->op == OP_EXTEND || request->op == OP_HANDOVER ? request->candidate
-                                                                             : str_of(answer.leader),
+        request->lease = (struct election_lease){
+            .leader = request->op == OP_RENEW || request->op == OP_HANDOVER ? request->candidate
+                                                                            : str_of(answer.leader),
             .token = answer.token,
             .expires = own && request->op != OP_GET ? mono_add_ms(call->sent, answer.expires_in_ms)
                                                     : (struct mono){0},
@@ -289,7 +291,7 @@ static void answered(struct http_request *http)
     call->done(call);
 }
 
-void remote_ask(struct remote *remote, struct remote_call *call)
+void agent_client_send(struct agent_client *remote, struct agent_call *call)
 {
     call->remote = remote;
     call->tries = 0;
@@ -297,13 +299,13 @@ void remote_ask(struct remote *remote, struct remote_call *call)
     send_question(call);
 }
 
-void remote_cancel(struct remote_call *call)
+void agent_call_cancel(struct agent_call *call)
 {
     call->unsure = call->http.transfer != NULL && call->http.sent;
     http_cancel(&call->http);
 }
 
-void remote_inspect(struct remote *remote, struct http_request *request, struct str path)
+void agent_client_inspect(struct agent_client *remote, struct http_request *request, struct str path)
 {
     request->method = "GET";
     request->path = path;
@@ -314,7 +316,7 @@ void remote_inspect(struct remote *remote, struct http_request *request, struct 
 
 /* --- signs of life --- */
 
-static void end_beat(struct remote *remote)
+static void end_heartbeat(struct agent_client *remote)
 {
     void (*done)(void *user) = remote->sign.done;
     remote->sign.done = NULL;
@@ -323,27 +325,27 @@ static void end_beat(struct remote *remote)
     }
 }
 
-static void beat_over(struct http_request *http)
+static void heartbeat_over(struct http_request *http)
 {
-    struct remote *remote = http->user;
+    struct agent_client *remote = http->user;
     bool good = http->err == EA_OK && http->status == 200 &&
-                remote_candidates_read(http->body, remote->sign.seen, remote->sign.user);
+                agent_candidates_parse(http->body, remote->sign.seen, remote->sign.user);
     if (!good && http->err == EA_OK && http->status == 404 && !remote->old) {
         remote->old = true;
         log_warning("election",
                     "agent does not support heartbeats; priorities have no effect until it is upgraded");
     }
-    end_beat(remote);
+    end_heartbeat(remote);
 }
 
-void remote_beat(struct remote *remote, const struct election_beat *sign)
+void agent_client_heartbeat(struct agent_client *remote, const struct election_heartbeat *sign)
 {
     struct buf path = BUF_EMPTY;
     struct buf json = BUF_EMPTY;
-    http_cancel(&remote->beat);
-    end_beat(remote);
+    http_cancel(&remote->heartbeat);
+    end_heartbeat(remote);
     remote->sign = *sign;
-    remote_encode_path(&path, "elections", sign->kind, sign->election);
+    agent_request_path(&path, "elections", sign->kind, sign->election);
     buf_add_str(&path, STR("/candidates"));
     buf_add_str(&json, STR("{\"candidate\":"));
     buf_add_json(&json, sign->candidate);
@@ -351,27 +353,28 @@ void remote_beat(struct remote *remote, const struct election_beat *sign)
     live_ms = live_ms < 1 ? 1 : live_ms > LIVE_MAX_MS ? LIVE_MAX_MS : live_ms;
     buf_format(&json, ",\"priority\":%d,\"absent\":%s,\"live\":%lld}", (int)sign->priority,
                sign->stands ? "false" : "true", (long long)live_ms);
-    remote->beat =
+    remote->heartbeat =
         (struct http_request){.method = "POST",
                               .path = buf_str(&path),
                               .json = buf_str(&json),
                               .deadline = mono_add_us(loop_refresh(remote->options.http.loop), HEAD_US),
                               .again = true,
-                              .done = beat_over,
+                              .done = heartbeat_over,
                               .user = remote};
-    http_send(remote->client, &remote->beat);
+    http_send(remote->client, &remote->heartbeat);
     buf_fini(&path);
     buf_fini(&json);
 }
 
 /* --- life --- */
 
-enum err remote_open(struct remote **out, const struct remote_options *options, struct error *error)
+enum err agent_client_open(struct agent_client **out, const struct agent_client_options *options,
+                           struct error *error)
 {
-    struct remote *remote = mem_zalloc(sizeof *remote);
+    struct agent_client *remote = mem_zalloc(sizeof *remote);
     remote->options = *options;
     if (remote->options.http.port == 0) {
-        remote->options.http.port = REMOTE_PORT;
+        remote->options.http.port = AGENT_DEFAULT_PORT;
     }
     enum err err = http_client_open(&remote->client, &remote->options.http, error);
     if (err != EA_OK) {
@@ -384,9 +387,9 @@ enum err remote_open(struct remote **out, const struct remote_options *options, 
     return EA_OK;
 }
 
-void remote_close(struct remote *remote)
+void agent_client_close(struct agent_client *remote)
 {
-    http_cancel(&remote->beat);
+    http_cancel(&remote->heartbeat);
     http_client_close(remote->client);
     mem_free(remote);
 }

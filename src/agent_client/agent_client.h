@@ -13,105 +13,105 @@
 #include "core/request.h"
 #include "http/client/client.h"
 
-#define REMOTE_PORT 8080 /* of agents, where none is said */
+#define AGENT_DEFAULT_PORT 8080 /* of agents, where none is said */
 
-struct remote;
+struct agent_client;
 
-struct remote_options {
-    struct http_client_options http; /* see there; `port` may be 0: REMOTE_PORT */
+struct agent_client_options {
+    struct http_client_options http; /* see there; `port` may be 0: AGENT_DEFAULT_PORT */
     /* Whether an agent helps has changed: see remote_trouble(). NULL: not wanted. */
     void (*changed)(void *user);
     void *user;
 };
 
 /* EA_CONFIG: as http_client_open(). */
-enum err remote_open(struct remote **out, const struct remote_options *options,
-                     struct error *error) EA_MUST_CHECK;
+enum err agent_client_open(struct agent_client **out, const struct agent_client_options *options,
+                           struct error *error) EA_MUST_CHECK;
 
 /* Its questions are answered or cancelled, nobody watches. */
-void remote_close(struct remote *remote);
+void agent_client_close(struct agent_client *remote);
 
-enum remote_state {
-    REMOTE_UNKNOWN, /* none has answered yet */
-    REMOTE_HELPS,
-    REMOTE_FAILS
+enum agent_client_state {
+    AGENT_CLIENT_UNKNOWN, /* none has answered yet */
+    AGENT_CLIENT_HEALTHY,
+    AGENT_CLIENT_FAILING
 };
 
 /* Of the last answer. *why in words, without secrets, until the next one; empty if it helps. */
-enum remote_state remote_state(const struct remote *remote, const char **why);
+enum agent_client_state agent_client_state(const struct agent_client *remote, const char **reason);
 
 /* True if the last request failed for a reason that retrying cannot fix, such as rejected credentials. */
-bool remote_is_rejected(const struct remote *remote);
+bool agent_client_is_rejected(const struct agent_client *remote);
 
 /* --- questions --- */
 
-/* The caller's memory from remote_ask() until `done` or remote_cancel(). */
-struct remote_call {
+/* The caller's memory from agent_client_send() until `done` or agent_call_cancel(). */
+struct agent_call {
     /*
-     * The question, and where the answer goes; its own `done` is not called. Any operation that remote_encode() supports.
+     * The question, and where the answer goes; its own `done` is not called. Any operation that agent_request_encode() supports.
      * Of the tenure the answer has the leader (valid during the call; not if it is another's that keeps us from
      * extending), the token, and for a granted one in `expires` until when to believe in it, counted from before it was
      * asked for.
      *
-     * Besides the errors of a store: EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED, and with `why` those of the way.
+     * Besides the errors of a store: EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED, and with `reason` those of the way.
      */
     struct election_request *request;
-    struct remote_fields fields;
-    void (*done)(struct remote_call *call);
+    struct agent_request_fields fields;
+    void (*done)(struct agent_call *call);
     void *user;
 
     bool unsure;           /* it may have been carried out, whatever the error says */
     const char *successor; /* named by a renewal, or empty; valid during `done` */
 
     /* --- its own --- */
-    struct remote *remote;
+    struct agent_client *remote;
     struct http_request http;
     struct mono sent;
     unsigned tries;
 };
 
 /* `done` is not called inside. */
-void remote_ask(struct remote *remote, struct remote_call *call);
+void agent_client_send(struct agent_client *remote, struct agent_call *call);
 
 /* Harmless if it is not under way. `unsure` says whether it may be carried out. */
-void remote_cancel(struct remote_call *call);
+void agent_call_cancel(struct agent_call *call);
 
-/* As store_beat(), on the way of the questions. A sign that the agent has not answered by the next one is forgotten. */
-void remote_beat(struct remote *remote, const struct election_beat *sign);
+/* As store_heartbeat(), on the way of the questions. A sign that the agent has not answered by the next one is forgotten. */
+void agent_client_heartbeat(struct agent_client *remote, const struct election_heartbeat *sign);
 
 /*
- * Sends a GET for information only. Its outcome does not affect remote_state(). The caller sets the request's `done` and `user`,
+ * Sends a GET for information only. Its outcome does not affect agent_client_state(). The caller sets the request's `done` and `user`,
  * and can cancel it with http_cancel().
  */
-void remote_inspect(struct remote *remote, struct http_request *request, struct str path);
+void agent_client_inspect(struct agent_client *remote, struct http_request *request, struct str path);
 
 /* --- changes --- */
 
 /*
  * What happens to an election, from the agent that questions go to. When the stream breaks it is begun anew by itself. One
- * at a time; the caller's memory until remote_unwatch().
+ * at a time; the caller's memory until agent_watch_stop().
  */
-struct remote_watch {
+struct agent_watch {
     struct str kind; /* both outlive it */
     struct str election;
     /* The present state, at the beginning and after a break; empty, 0: nobody leads. */
-    void (*state)(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata);
-    void (*event)(struct remote_watch *watch, const struct election_event *event);
+    void (*state)(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata);
+    void (*event)(struct agent_watch *watch, const struct election_event *event);
     /* Nothing is heard until there is a state again. NULL: not wanted. */
-    void (*deaf)(struct remote_watch *watch);
+    void (*deaf)(struct agent_watch *watch);
     /* Optional. Receives each event's JSON in place of `state` and `event`. A broken stream then resumes after the last
      * event, and `election` may be empty to watch a whole kind. */
-    void (*raw)(struct remote_watch *watch, struct str json);
+    void (*raw)(struct agent_watch *watch, struct str json);
     /* Optional. The stream ended or was rejected, and will be reopened. */
-    void (*broken)(struct remote_watch *watch, const struct http_request *http);
+    void (*broken)(struct agent_watch *watch, const struct http_request *http);
     void *user;
 
     /* --- its own --- */
-    struct remote *remote;
+    struct agent_client *remote;
     struct http_request http;
     struct loop_timer again;
     struct buf last_id;
 };
 
-void remote_watch(struct remote *remote, struct remote_watch *watch);
-void remote_unwatch(struct remote_watch *watch); /* harmless if it does not watch */
+void agent_watch_start(struct agent_client *remote, struct agent_watch *watch);
+void agent_watch_stop(struct agent_watch *watch); /* harmless if it does not watch */

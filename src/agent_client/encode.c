@@ -11,7 +11,7 @@ static const struct route {
     const char *suffix;
 } routes[OP_COUNT] = {
     [OP_CAMPAIGN] = {"POST", "election", ""},
-    [OP_EXTEND] = {"PATCH", "election", ""},
+    [OP_RENEW] = {"PATCH", "election", ""},
     [OP_RESIGN] = {"DELETE", "election", ""},
     [OP_HANDOVER] = {"PUT", "election", ""},
     [OP_GET] = {"GET", "election", ""},
@@ -21,7 +21,7 @@ static const struct route {
     [OP_GET_CHECKPOINT] = {"GET", "elections", "/checkpoint"},
 };
 
-void remote_encode_path(struct buf *path, const char *root, struct str kind, struct str election)
+void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election)
 {
     buf_format(path, "/%s/", root);
     http_escape(path, kind);
@@ -55,16 +55,16 @@ static void add_token(struct buf *json, const char *name, uint64_t value)
 }
 
 static void add_body(struct buf *json, const struct election_request *request,
-                     const struct remote_fields *fields)
+                     const struct agent_request_fields *fields)
 {
     enum election_op op = request->op;
     buf_format(json, "{\"%s\":", op == OP_CAMPAIGN ? "candidate" : "leader");
     buf_add_json(json, request->candidate);
-    if (op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_HANDOVER) {
+    if (op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER) {
         add_number(json, "term", request->term_ms);
         add_text(json, "metadata", request->metadata);
     }
-    if (op == OP_CAMPAIGN || (op == OP_EXTEND && fields->preemptible)) {
+    if (op == OP_CAMPAIGN || (op == OP_RENEW && fields->preemptible)) {
         buf_format(json, ",\"priority\":%" PRId32, request->priority);
     }
     if (op == OP_CAMPAIGN) {
@@ -83,12 +83,13 @@ static void add_body(struct buf *json, const struct election_request *request,
     buf_add_str(json, STR("}"));
 }
 
-const char *remote_encode(const struct election_request *request, const struct remote_fields *fields,
-                          struct buf *path, struct buf *json)
+const char *agent_request_encode(const struct election_request *request,
+                                 const struct agent_request_fields *fields, struct buf *path,
+                                 struct buf *json)
 {
     const struct route *route = &routes[request->op];
     assert(route->method != NULL);
-    remote_encode_path(path, route->root, request->kind, request->election);
+    agent_request_path(path, route->root, request->kind, request->election);
     buf_add_str(path, str_of(route->suffix));
     if (request->op == OP_SET_OPTIONS) {
         buf_format(json, "{\"fail_back_delay\":%d,\"min_tenure\":%d,\"lock_delay\":%d}",

@@ -5,7 +5,7 @@
 #include "core/request.h"
 
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
-struct remote_fields {
+struct agent_request_fields {
     int64_t wait_ms;           /* campaign: long poll */
     int64_t waited_ms;         /* campaign: duration of the candidacy so far */
     bool exclusive;            /* campaign: never adopt a lease of another process with the same name */
@@ -16,8 +16,9 @@ struct remote_fields {
 };
 
 /* Appends "/ROOT/KIND/ELECTION", escaped. An empty election is omitted. */
-void remote_encode_path(struct buf *path, const char *root, struct str kind, struct str election);
+void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election);
 
 /* Appends the path and the body, if any, and returns the HTTP method. Not for paged operations. */
-const char *remote_encode(const struct election_request *request, const struct remote_fields *fields,
-                          struct buf *path, struct buf *json);
+const char *agent_request_encode(const struct election_request *request,
+                                 const struct agent_request_fields *fields, struct buf *path,
+                                 struct buf *json);

@@ -27,7 +27,7 @@ static bool read_int(const json_t *doc, const char *name, int64_t max, int64_t *
 static int32_t read_option(const json_t *doc, const char *name)
 {
     int64_t ms;
-    return read_int(doc, name, STRATEGY_MS_MAX, &ms) ? (int32_t)ms : 0;
+    return read_int(doc, name, ELECTION_OPTION_MS_MAX, &ms) ? (int32_t)ms : 0;
 }
 
 static enum err read_code(const json_t *doc)
@@ -41,11 +41,11 @@ static enum err read_code(const json_t *doc)
     return EA_OK;
 }
 
-bool remote_answer_read(struct remote_answer *answer, struct str json)
+bool agent_response_parse(struct agent_response *answer, struct str json)
 {
     json_t *doc = json_loadb(json.n > 0 ? json.p : "", json.n, JSON_REJECT_DUPLICATES, NULL);
     char token[24];
-    *answer = (struct remote_answer){.elected = json_is_true(json_object_get(doc, "elected"))};
+    *answer = (struct agent_response){.elected = json_is_true(json_object_get(doc, "elected"))};
     bool good = json_is_object(doc) && read_text(doc, "action", answer->action, sizeof answer->action) &&
                 read_text(doc, "leader", answer->leader, sizeof answer->leader) &&
                 read_text(doc, "token", token, sizeof token) &&
@@ -60,8 +60,8 @@ bool remote_answer_read(struct remote_answer *answer, struct str json)
     good = good && read_text(doc, "successor", answer->successor, sizeof answer->successor);
     (void)read_text(doc, "metadata", answer->metadata, sizeof answer->metadata);
     (void)read_text(doc, "value", answer->checkpoint, sizeof answer->checkpoint);
-    answer->options = (struct strategy){read_option(doc, "fail_back_delay"), read_option(doc, "min_tenure"),
-                                        read_option(doc, "lock_delay")};
+    answer->options = (struct election_options){
+        read_option(doc, "fail_back_delay"), read_option(doc, "min_tenure"), read_option(doc, "lock_delay")};
     (void)read_text(doc, "store_id", answer->store_id, sizeof answer->store_id);
     answer->blocked = election_block_parse(str_of(json_string_value(json_object_get(doc, "blocked"))));
     if (!read_int(doc, "blocked_for", INT32_MAX, &answer->blocked_for_ms)) {
@@ -72,7 +72,7 @@ bool remote_answer_read(struct remote_answer *answer, struct str json)
     return good;
 }
 
-enum err remote_answer_result(const struct remote_answer *answer, int status)
+enum err agent_response_result(const struct agent_response *answer, int status)
 {
     static const enum err by_status[] = {EA_INVALID,  EA_UNAUTHENTICATED, EA_DENIED,     EA_UNAVAILABLE,
                                          EA_STANDBY,  EA_EXHAUSTED,       EA_LEAVING,    EA_DEADLINE,
@@ -97,7 +97,7 @@ enum err remote_answer_result(const struct remote_answer *answer, int status)
     return EA_PROTOCOL;
 }
 
-bool remote_candidates_read(struct str json,
+bool agent_candidates_parse(struct str json,
                             void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us),
                             void *user)
 {

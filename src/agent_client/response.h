@@ -11,7 +11,7 @@
 
 #define REMOTE_NAME_BYTES 254 /* of a leader, with a terminator */
 
-struct remote_answer {
+struct agent_response {
     bool elected;
     char action[16]; /* of an event */
     char leader[REMOTE_NAME_BYTES];
@@ -20,7 +20,7 @@ struct remote_answer {
     char successor[REMOTE_NAME_BYTES];
     char metadata[METADATA_BYTES_MAX + 1];
     char checkpoint[CHECKPOINT_BYTES_MAX + 1];
-    struct strategy options;
+    struct election_options options;
     enum election_block blocked;
     int64_t blocked_for_ms;
     char store_id[32];
@@ -29,13 +29,13 @@ struct remote_answer {
 };
 
 /* What is not said is empty. False: this is none, or something in it is of another kind or too long. */
-bool remote_answer_read(struct remote_answer *answer, struct str json) __attribute__((warn_unused_result));
+bool agent_response_parse(struct agent_response *answer, struct str json) __attribute__((warn_unused_result));
 
 /* The result of a response. `answer` is NULL if the body could not be parsed. EA_PROTOCOL: not an agent's response. */
-enum err remote_answer_result(const struct remote_answer *answer, int status);
+enum err agent_response_result(const struct agent_response *answer, int status);
 
 /* What it says to a sign of life: each candidate that lives, its name terminated. False: this is no such answer, and perhaps
  * some of it was told. */
-bool remote_candidates_read(struct str json,
+bool agent_candidates_parse(struct str json,
                             void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us),
                             void *user) __attribute__((warn_unused_result));

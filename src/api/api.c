@@ -23,17 +23,17 @@
 
 static void readiness_deliver(struct loop *loop, struct loop_message *message)
 {
-    struct api_lane *lane = CONTAINER_OF(message, struct api_lane, readiness);
+    struct api_worker *worker = CONTAINER_OF(message, struct api_worker, readiness);
     /* First this, then look: a change after the look posts again. */
-    atomic_store(&lane->readiness_posted, false);
-    health_notify(lane);
-    groups_check_readiness(lane->api->groups, lane);
-    if (atomic_load(&lane->api->draining)) {
-        observe_drain(lane->api->observe, lane);
-        wait_drain(lane);
-        hold_drain(lane);
-    } else if (lane->index == 0) {
-        observe_store_changed(lane->api->observe);
+    atomic_store(&worker->readiness_posted, false);
+    health_notify(worker);
+    groups_check_readiness(worker->api->groups, worker);
+    if (atomic_load(&worker->api->draining)) {
+        observe_drain(worker->api->observe, worker);
+        wait_drain(worker);
+        hold_drain(worker);
+    } else if (worker->index == 0) {
+        observe_store_changed(worker->api->observe);
     }
 }
 
@@ -48,17 +48,17 @@ void api_set_draining(struct api *api)
     api_readiness_changed(api);
 }
 
-bool api_ready(const struct api *api, char why[API_WHY_BYTES])
+bool api_ready(const struct api *api, char reason[API_REASON_BYTES])
 {
-    return readiness_check(api, why) == EA_OK;
+    return readiness_check(api, reason) == EA_OK;
 }
 
-bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
+bool api_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest)
 {
-    return connection_limit_enter(lane, who, guest);
+    return connection_limit_enter(worker, who, guest);
 }
 
-void api_leave(void *user, const struct http_guest *guest)
+void api_leave(void *user, const struct http_caller *guest)
 {
     connection_limit_leave(user, guest);
 }
@@ -91,7 +91,7 @@ void api_set_rate(struct api *api, uint64_t rate)
 /* A message of its own each time: the last one may still be under way. */
 struct auth_message {
     struct loop_message message;
-    struct api_lane *lane;
+    struct api_worker *worker;
     struct auth *auth;
     bool bind;
 };
@@ -99,19 +99,19 @@ struct auth_message {
 static void take_auth(struct loop *loop, struct loop_message *message)
 {
     struct auth_message *self = CONTAINER_OF(message, struct auth_message, message);
-    authorize_set_rules(self->lane, self->auth, self->bind);
-    observe_reauthorize(self->lane->api->observe, self->lane);
+    authorize_set_rules(self->worker, self->auth, self->bind);
+    observe_reauthorize(self->worker->api->observe, self->worker);
     mem_free(self);
 }
 
 void api_set_auth(struct api *api, struct auth *auth, bool bind)
 {
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
+    for (unsigned i = 0; i < api->options.n_workers; i++) {
         struct auth_message *self = mem_zalloc(sizeof *self);
         auth_hold(auth);
         *self = (struct auth_message){
-            .message.deliver = take_auth, .lane = &api->lanes[i], .auth = auth, .bind = bind};
-        loop_post(api->lanes[i].loop, &self->message);
+            .message.deliver = take_auth, .worker = &api->workers[i], .auth = auth, .bind = bind};
+        loop_post(api->workers[i].loop, &self->message);
     }
     auth_release(auth);
 }
@@ -126,26 +126,26 @@ void api_set_limits(struct api *api, const struct api_limits *limits)
     atomic_store_explicit(&api->election_limit.most, limits->elections, memory_order_relaxed);
 }
 
-static void lane_init(struct api *api, unsigned index)
+static void worker_init(struct api *api, unsigned index)
 {
-    struct api_lane *lane = &api->lanes[index];
-    lane->api = api;
-    lane->index = index;
-    lane->loop = api->options.loops[index];
-    lane->store = api->options.store;
-    lane->metrics = metrics_lane(api->options.metrics, index);
-    lane->grpc = grpc_server_new(api_grpc_methods, api_n_grpc_methods, lane);
-    lane->bind = api->options.bind;
-    lane->auth = api->options.auth;
-    if (lane->auth != NULL) {
-        auth_hold(lane->auth);
+    struct api_worker *worker = &api->workers[index];
+    worker->api = api;
+    worker->index = index;
+    worker->loop = api->options.loops[index];
+    worker->store = api->options.store;
+    worker->metrics = metrics_worker(api->options.metrics, index);
+    worker->grpc = grpc_server_new(api_grpc_methods, api_n_grpc_methods, worker);
+    worker->bind = api->options.bind;
+    worker->auth = api->options.auth;
+    if (worker->auth != NULL) {
+        auth_hold(worker->auth);
     }
-    list_init(&lane->calls);
-    list_init(&lane->waiting);
-    list_init(&lane->holds);
-    list_init(&lane->watches);
-    lane->readiness.deliver = readiness_deliver;
-    atomic_init(&lane->readiness_posted, false);
+    list_init(&worker->calls);
+    list_init(&worker->waiting);
+    list_init(&worker->holds);
+    list_init(&worker->watches);
+    worker->readiness.deliver = readiness_deliver;
+    atomic_init(&worker->readiness_posted, false);
 }
 
 static bool is_active(void *api)
@@ -156,9 +156,9 @@ static bool is_active(void *api)
 struct api *api_new(const struct api_options *options)
 {
     json_decode_setup();
-    struct api *api = mem_zalloc(sizeof *api + options->n_lanes * sizeof api->lanes[0]);
+    struct api *api = mem_zalloc(sizeof *api + options->n_workers * sizeof api->workers[0]);
     api->options = *options;
-    api->options.loops = mem_dup(options->loops, options->n_lanes * sizeof(void *));
+    api->options.loops = mem_dup(options->loops, options->n_workers * sizeof(void *));
     if (api->options.operation_timeout_ms == 0) {
         api->options.operation_timeout_ms = API_OPERATION_TIMEOUT_MS;
     }
@@ -167,14 +167,14 @@ struct api *api_new(const struct api_options *options)
     api->quotas = quotas_new();
     api->rest = rest_new(api_methods, api_pages, false, options->metrics_page);
     api->admin = rest_new(api_methods, api_pages, true, true);
-    for (unsigned i = 0; i < options->n_lanes; i++) {
-        lane_init(api, i);
+    for (unsigned i = 0; i < options->n_workers; i++) {
+        worker_init(api, i);
     }
     api->observe = observe_new(api);
     api->scheduler = scheduler_new(&(struct scheduler_options){
         .store = options->store,
         .loops = api->options.loops,
-        .n_lanes = options->n_lanes,
+        .n_workers = options->n_workers,
         .operation_timeout_ms = api->options.operation_timeout_ms,
         .is_active = is_active,
         .on_attempt = report_attempt,
@@ -193,11 +193,11 @@ void api_end_pods(struct api *api)
 /* What was posted to a loop that has stopped since is delivered now, while there is somebody to take it. */
 static void settle(struct api *api)
 {
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
-        struct api_lane *lane = &api->lanes[i];
-        while (atomic_load(&lane->readiness_posted) || observe_is_busy(api->observe, lane) ||
-               scheduler_is_busy(api->scheduler, i) || groups_is_busy(api->groups, lane)) {
-            (void)loop_step(lane->loop);
+    for (unsigned i = 0; i < api->options.n_workers; i++) {
+        struct api_worker *worker = &api->workers[i];
+        while (atomic_load(&worker->readiness_posted) || observe_is_busy(api->observe, worker) ||
+               scheduler_is_busy(api->scheduler, i) || groups_is_busy(api->groups, worker)) {
+            (void)loop_step(worker->loop);
         }
     }
 }
@@ -210,9 +210,9 @@ void api_free(struct api *api)
     control_free(api->control);
     observe_free(api->observe);
     scheduler_free(api->scheduler);
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
-        grpc_server_free(api->lanes[i].grpc);
-        auth_release(api->lanes[i].auth);
+    for (unsigned i = 0; i < api->options.n_workers; i++) {
+        grpc_server_free(api->workers[i].grpc);
+        auth_release(api->workers[i].auth);
     }
     quotas_free(api->quotas);
     rest_free(api->rest);
@@ -221,27 +221,27 @@ void api_free(struct api *api)
     mem_free(api);
 }
 
-struct api_lane *api_lane(struct api *api, unsigned lane)
+struct api_worker *api_worker(struct api *api, unsigned worker)
 {
-    return &api->lanes[lane];
+    return &api->workers[worker];
 }
 
 /* --- the handlers --- */
 
 static enum http_intake on_head(struct exchange *ex, void *user)
 {
-    struct api_lane *lane = user;
+    struct api_worker *worker = user;
     if (!grpc_is(ex)) {
         return HTTP_BUFFER;
     }
     bool is_probe = str_starts(ex->path, STR("/grpc.health.v1.Health/"));
-    return is_probe || authorize_caller(lane, ex) ? grpc_on_head(lane->grpc, ex) : HTTP_DONE;
+    return is_probe || authorize_caller(worker, ex) ? grpc_on_head(worker->grpc, ex) : HTTP_DONE;
 }
 
 static void on_request(struct exchange *ex, void *user)
 {
-    struct api_lane *lane = user;
-    rest_request(lane->api->rest, ex, lane);
+    struct api_worker *worker = user;
+    rest_request(worker->api->rest, ex, worker);
 }
 
 const struct http_handler api_handler = {.on_head = on_head, .on_request = on_request};
@@ -253,8 +253,8 @@ static enum http_intake on_admin_head(struct exchange *ex, void *user)
 
 static void on_admin_request(struct exchange *ex, void *user)
 {
-    struct api_lane *lane = user;
-    rest_request(lane->api->admin, ex, lane);
+    struct api_worker *worker = user;
+    rest_request(worker->api->admin, ex, worker);
 }
 
 const struct http_handler api_admin_handler = {.on_head = on_admin_head, .on_request = on_admin_request};

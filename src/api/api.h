@@ -2,11 +2,11 @@
  * The API: elections, control, health and reflection over gRPC, the same elections over REST, and the pages
  * for probes and metrics. What main and tests need; everything else in this room is internal.
  *
- * One `struct api` a process, one `struct api_lane` an event loop. A lane's handler is given to the HTTP
+ * One `struct api` a process, one `struct api_worker` an event loop. A lane's handler is given to the HTTP
  * servers of its loop:
  *
  *     http_server_new(&(struct http_server_options){
- *         .loop = loops[i], .limits = limits, .handler = &api_handler, .user = api_lane(api, i)});
+ *         .loop = loops[i], .limits = limits, .handler = &api_handler, .user = api_worker(api, i)});
  *
  * Threads: new, free and lane on the main thread while no loop runs; handlers on their lane's loop; the rest
  * as marked.
@@ -29,9 +29,9 @@ void api_end_pods(struct api *api);
 void api_free(struct api *api);
 
 /* What serves one loop: the `user` of its http_server. The api's; any thread may ask for it. */
-struct api_lane *api_lane(struct api *api, unsigned lane);
+struct api_worker *api_worker(struct api *api, unsigned worker);
 
-/* Everything: gRPC, REST, probes, the metrics page. `user` is a struct api_lane. */
+/* Everything: gRPC, REST, probes, the metrics page. `user` is a struct api_worker. */
 extern const struct http_handler api_handler;
 
 /* For a port of its own (admin.port): probes and the metrics page, no elections. `user` as above. */
@@ -52,7 +52,7 @@ void api_event(struct api *api, const struct election_event *event);
  * An empty kind means all elections. Bursts are coalesced. On lane 0. */
 void api_lagged(struct api *api, struct str kind, struct str election);
 
-/* What an agent on the same store said (store_options.on_say). On lane 0. */
+/* What an agent on the same store said (store_options.on_message). On lane 0. */
 void api_said(struct api *api, struct str text);
 
 /* Any thread, while the loops run. Other rules from now on, which the api takes over. Streams of those who have lost their
@@ -72,12 +72,12 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
 
 /* Any thread. Somebody (http_peer()) wants a connection. False: there is no room, not even for a word; else it is the lane's guest,
  * until its server says that it has left (http_server_options.on_leave). */
-bool api_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest);
-void api_leave(void *user, const struct http_guest *guest);
+bool api_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest);
+void api_leave(void *user, const struct http_caller *guest);
 
 /* Any thread. limits.rate was reloaded; 0: no limit. */
 void api_set_rate(struct api *api, uint64_t rate);
 
-/* Any thread. Whether the agent takes elections: the store is up and the agent is not draining. Else `why`
+/* Any thread. Whether the agent takes elections: the store is up and the agent is not draining. Else `reason`
  * says what is missing in a few words. */
-bool api_ready(const struct api *api, char why[API_WHY_BYTES]);
+bool api_ready(const struct api *api, char reason[API_REASON_BYTES]);

@@ -13,11 +13,11 @@
 struct at_agent {
     struct store store;
     struct store_options options;
-    struct remote *remote;
-    struct remote_call call;
-    struct remote_watch watch;
-    struct remote_call checkpoint_call;
-    struct remote_fields fields;
+    struct agent_client *remote;
+    struct agent_call call;
+    struct agent_watch watch;
+    struct agent_call checkpoint_call;
+    struct agent_request_fields fields;
 
     struct http_request id_request;
     char store_id[STORE_ID_BYTES];
@@ -33,22 +33,22 @@ static struct at_agent *at_agent_of(struct store *store)
 
 /* --- questions --- */
 
-static void answered(struct remote_call *call)
+static void answered(struct agent_call *call)
 {
     call->request->done(call->request);
 }
 
-static void submit(struct store *store, unsigned lane, struct election_request *request)
+static void submit(struct store *store, unsigned worker, struct election_request *request)
 {
     struct at_agent *at = at_agent_of(store);
     bool checkpoint = request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT;
-    struct remote_call *call = checkpoint ? &at->checkpoint_call : &at->call;
+    struct agent_call *call = checkpoint ? &at->checkpoint_call : &at->call;
     assert(call->http.transfer == NULL);
-    *call = (struct remote_call){.request = request, .fields = at->fields, .done = answered};
-    remote_ask(at->remote, call);
+    *call = (struct agent_call){.request = request, .fields = at->fields, .done = answered};
+    agent_client_send(at->remote, call);
 }
 
-void at_agent_set_fields(struct store *store, struct remote_fields fields)
+void at_agent_set_fields(struct store *store, struct agent_request_fields fields)
 {
     at_agent_of(store)->fields = fields;
 }
@@ -60,23 +60,23 @@ const char *at_agent_successor(struct store *store)
 
 void at_agent_cancel_campaign(struct store *store)
 {
-    struct remote_call *call = &at_agent_of(store)->call;
-    remote_cancel(call);
+    struct agent_call *call = &at_agent_of(store)->call;
+    agent_call_cancel(call);
     election_request_clear(call->request, EA_CANCELLED, STR(""));
     answered(call);
 }
 
 /* --- diagnosis --- */
 
-static bool read_answer(const struct http_request *http, struct remote_answer *answer)
+static bool read_answer(const struct http_request *http, struct agent_response *answer)
 {
-    return http->err == EA_OK && http->status == 200 && remote_answer_read(answer, http->body);
+    return http->err == EA_OK && http->status == 200 && agent_response_parse(answer, http->body);
 }
 
 static void on_id(struct http_request *http)
 {
     struct at_agent *at = http->user;
-    struct remote_answer answer;
+    struct agent_response answer;
     if (read_answer(http, &answer) && store_id_parse(str_of(answer.store_id), at->store_id)) {
         at->options.on_status(at->options.user);
     }
@@ -87,16 +87,16 @@ void at_agent_request_id(struct store *store)
     struct at_agent *at = at_agent_of(store);
     if (at->id_request.transfer == NULL) {
         at->id_request = (struct http_request){.done = on_id, .user = at};
-        remote_inspect(at->remote, &at->id_request, STR("/status"));
+        agent_client_inspect(at->remote, &at->id_request, STR("/status"));
     }
 }
 
 static void on_election(struct http_request *http)
 {
     struct at_agent *at = http->user;
-    struct remote_answer answer;
+    struct agent_response answer;
     if (!read_answer(http, &answer)) {
-        answer = (struct remote_answer){.blocked = BLOCK_NONE};
+        answer = (struct agent_response){.blocked = BLOCK_NONE};
     }
     struct mono until = mono_add_ms(clock_mono(at->options.clock), answer.blocked_for_ms);
     at->on_block(at->options.user, answer.blocked, answer.blocked_for_ms > 0 ? until : (struct mono){0});
@@ -111,24 +111,24 @@ void at_agent_request_block(struct store *store,
         return;
     }
     struct buf path = BUF_EMPTY;
-    remote_encode_path(&path, "elections", at->watch.kind, at->watch.election);
+    agent_request_path(&path, "elections", at->watch.kind, at->watch.election);
     at->on_block = done;
     at->block_request_at = mono_add_ms(now, INSPECT_MS);
     at->block_request = (struct http_request){.done = on_election, .user = at};
-    remote_inspect(at->remote, &at->block_request, buf_str(&path));
+    agent_client_inspect(at->remote, &at->block_request, buf_str(&path));
     buf_fini(&path);
 }
 
 /* --- news --- */
 
-static void on_event(struct remote_watch *watch, const struct election_event *event)
+static void on_event(struct agent_watch *watch, const struct election_event *event)
 {
     struct at_agent *at = watch->user;
     at->options.on_event(at->options.user, 0, event);
 }
 
 /* What was missed, if anything was. */
-static void on_state(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata)
+static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
     on_event(watch, &(struct election_event){.action = leader.n > 0 ? ACTION_ELECTED : ACTION_EXPIRED,
                                              .kind = watch->kind,
@@ -144,23 +144,24 @@ static void subscribe(struct store *store, unsigned mask)
     at->watch.state = on_state;
     at->watch.event = on_event;
     at->watch.user = at;
-    remote_watch(at->remote, &at->watch);
+    agent_watch_start(at->remote, &at->watch);
 }
 
-static void beat(struct store *store, unsigned lane, const struct election_beat *sign)
+static void heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *sign)
 {
-    remote_beat(at_agent_of(store)->remote, sign);
+    agent_client_heartbeat(at_agent_of(store)->remote, sign);
 }
 
 static void status(struct store *store, struct store_status *out)
 {
-    static const enum store_state states[] = {
-        [REMOTE_UNKNOWN] = STORE_STARTING, [REMOTE_HELPS] = STORE_UP, [REMOTE_FAILS] = STORE_DOWN};
-    const char *why;
-    const struct remote *remote = at_agent_of(store)->remote;
-    *out = (struct store_status){.state = states[remote_state(remote, &why)],
-                                 .permanent = remote_is_rejected(remote)};
-    (void)snprintf(out->why, sizeof out->why, "%s", why);
+    static const enum store_state states[] = {[AGENT_CLIENT_UNKNOWN] = STORE_STARTING,
+                                              [AGENT_CLIENT_HEALTHY] = STORE_UP,
+                                              [AGENT_CLIENT_FAILING] = STORE_DOWN};
+    const char *reason;
+    const struct agent_client *remote = at_agent_of(store)->remote;
+    *out = (struct store_status){.state = states[agent_client_state(remote, &reason)],
+                                 .permanent = agent_client_is_rejected(remote)};
+    (void)snprintf(out->reason, sizeof out->reason, "%s", reason);
     memcpy(out->id, at_agent_of(store)->store_id, sizeof out->id);
 }
 
@@ -182,16 +183,17 @@ static enum err open_store(struct store **out, const struct store_options *optio
         mono_add_ms(clock_mono(options->clock), INSPECT_MS); /* most elections are decided by then */
     at->watch.kind = own->kind;
     at->watch.election = own->election;
-    enum err err = remote_open(&at->remote,
-                               &(struct remote_options){.http = {.loop = options->lanes[0],
-                                                                 .servers = str_of(own->servers),
-                                                                 .name = "libelection",
-                                                                 .tls = &own->tls,
-                                                                 .server_name = str_of(own->server_name),
-                                                                 .token = str_of(own->token)},
-                                                        .changed = changed,
-                                                        .user = at},
-                               error);
+    enum err err =
+        agent_client_open(&at->remote,
+                          &(struct agent_client_options){.http = {.loop = options->workers[0],
+                                                                  .servers = str_of(own->servers),
+                                                                  .name = "libelection",
+                                                                  .tls = &own->tls,
+                                                                  .server_name = str_of(own->server_name),
+                                                                  .token = str_of(own->token)},
+                                                         .changed = changed,
+                                                         .user = at},
+                          error);
     if (err != EA_OK) {
         mem_free(at);
         return err;
@@ -204,12 +206,12 @@ static enum err open_store(struct store **out, const struct store_options *optio
 static void close_store(struct store *store)
 {
     struct at_agent *at = at_agent_of(store);
-    remote_cancel(&at->call);
-    remote_cancel(&at->checkpoint_call);
+    agent_call_cancel(&at->call);
+    agent_call_cancel(&at->checkpoint_call);
     http_cancel(&at->id_request);
     http_cancel(&at->block_request);
-    remote_unwatch(&at->watch);
-    remote_close(at->remote);
+    agent_watch_stop(&at->watch);
+    agent_client_close(at->remote);
     mem_free(at);
 }
 
@@ -220,5 +222,5 @@ const struct store_ops at_agent_ops = {
     .submit = submit,
     .status = status,
     .close = close_store,
-    .peers = {.subscribe = subscribe, .beat = beat},
+    .peers = {.subscribe = subscribe, .heartbeat = heartbeat},
 };

@@ -19,7 +19,7 @@ struct at_agent_options {
 extern const struct store_ops at_agent_ops;
 
 /* Sets the fields for the following lease requests. */
-void at_agent_set_fields(struct store *store, struct remote_fields fields);
+void at_agent_set_fields(struct store *store, struct agent_request_fields fields);
 
 /* The successor that a renewal named, or an empty string. Valid during the request's `done`. */
 const char *at_agent_successor(struct store *store);

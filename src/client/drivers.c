@@ -96,7 +96,7 @@ static enum err configure_redis(struct election_settings *out, const struct elec
         .operation_timeout_ms = operation_timeout_ms(out),
         .holdoff_ms = config->store_holdoff_ms,
         .allow_eviction = config->redis_allow_eviction,
-        .beats = true,
+        .heartbeats = true,
         .tls_ca = config->redis_tls_ca,
         .tls_cert = config->redis_tls_cert,
         .tls_key = config->redis_tls_key,

@@ -79,7 +79,7 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
     change->token = token;
 }
 
-static void hook_note(void *arg, enum election_act act, const char *node, uint64_t token, const char *why)
+static void hook_note(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason)
 {
     struct election *e = arg;
     size_t at = e->n_entries % ELECTION_ENTRIES_MAX;
@@ -87,7 +87,7 @@ static void hook_note(void *arg, enum election_act act, const char *node, uint64
     *entry =
         (struct election_entry){.time_ms = clock_wall(&clock_system).us / 1000, .token = token, .act = act};
     (void)snprintf(entry->node_id, sizeof entry->node_id, "%s", node);
-    (void)snprintf(e->whys[at], sizeof e->whys[at], "%s", why);
+    (void)snprintf(e->whys[at], sizeof e->whys[at], "%s", reason);
     e->n_entries++;
 }
 
@@ -106,7 +106,7 @@ static enum log_level level_of(const struct election_entry *entry, bool self)
     }
 }
 
-static void tell_entry(const struct election *e, const struct election_entry *entry, const char *why)
+static void tell_entry(const struct election *e, const struct election_entry *entry, const char *reason)
 {
     bool self = strcmp(entry->node_id, e->settings.node_id) == 0;
     enum log_level level = level_of(entry, self);
@@ -114,8 +114,8 @@ static void tell_entry(const struct election *e, const struct election_entry *en
         return;
     }
     struct log_field fields[] = {LOG_TEXT("node", entry->node_id), LOG_UINT("token", entry->token),
-                                 LOG_TEXT("why", why)};
-    log_write(level, "election", election_act_text(entry->act), fields, why[0] != '\0' ? 3 : 2);
+                                 LOG_TEXT("why", reason)};
+    log_write(level, "election", election_act_text(entry->act), fields, reason[0] != '\0' ? 3 : 2);
 }
 
 static void tell_entries(struct election *e)
@@ -127,10 +127,10 @@ static void tell_entries(struct election *e)
     while (e->n_told < e->n_entries) {
         size_t at = e->n_told++ % ELECTION_ENTRIES_MAX;
         struct election_entry entry = e->entries[at];
-        char why[sizeof e->whys[at]];
-        memcpy(why, e->whys[at], sizeof why);
+        char reason[sizeof e->whys[at]];
+        memcpy(reason, e->whys[at], sizeof reason);
         unlock(e);
-        tell_entry(e, &entry, why);
+        tell_entry(e, &entry, reason);
         lock(e);
     }
     unlock(e);
@@ -183,17 +183,17 @@ static void remember_metadata(struct election *e, uint64_t token, struct str met
 /* With the lock. */
 static void remember(struct election *e, const struct election_request *request)
 {
-    char why[STORE_WHY_BYTES] = "";
+    char reason[STORE_REASON_BYTES] = "";
     e->failure = outcome_of(request) == FAILOVER_UNKNOWN ? request->err : EA_OK;
-    if (e->failure != EA_OK && request->why.n > 0) {
-        (void)snprintf(why, sizeof why, "%.*s", STR_ARG(request->why));
+    if (e->failure != EA_OK && request->reason.n > 0) {
+        (void)snprintf(reason, sizeof reason, "%.*s", STR_ARG(request->reason));
     }
-    words_translate(e->failure_why, sizeof e->failure_why, why);
+    words_translate(e->failure_reason, sizeof e->failure_reason, reason);
     if (request->err == EA_OK) {
-        remember_metadata(e, request->tenure.token, request->tenure.metadata);
+        remember_metadata(e, request->lease.token, request->lease.metadata);
     }
     /* A read that finds no leader says nothing about the next campaign. An agent reports a block only when asked (job.c). */
-    bool has_leader = request->err == EA_OK && request->tenure.leader.n > 0;
+    bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
     if (has_leader || (!e->settings.by_agent && request->err != EA_NOT_FOUND)) {
         e->blocked = request->blocked;
         e->blocked_until = request->blocked_until;
@@ -205,17 +205,17 @@ static void answered(struct election_request *request)
     struct election *e = request->user;
     char leader[ELECTION_NAME_BYTES] = "";
     bool names = (request->err == EA_OK && request->op != OP_RESIGN) || request->err == EA_HELD;
-    if (names && request->tenure.leader.n < sizeof leader && request->tenure.leader.n > 0) {
-        memcpy(leader, request->tenure.leader.p, request->tenure.leader.n);
+    if (names && request->lease.leader.n < sizeof leader && request->lease.leader.n > 0) {
+        memcpy(leader, request->lease.leader.p, request->lease.leader.n);
     }
     struct failover_answer answer = {.outcome = outcome_of(request),
                                      .leader = leader,
                                      .held = request->err == EA_HELD,
-                                     .token = names ? request->tenure.token : 0,
+                                     .token = names ? request->lease.token : 0,
                                      .adopted = request->op == OP_CAMPAIGN && request->renewed,
-                                     .options = request->tenure.options};
+                                     .options = request->lease.options};
     if (e->settings.by_agent && request->err == EA_OK) {
-        answer.until = request->tenure.expires;
+        answer.until = request->lease.expires;
         answer.successor = at_agent_successor(e->store);
     }
     struct mono now = loop_refresh(e->loop);
@@ -231,8 +231,8 @@ static void answered(struct election_request *request)
 static void ask(struct election *e, const struct failover_question *question)
 {
     static const enum election_op ops[] = {
-        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_EXTEND] = OP_EXTEND,
-        [FAILOVER_RESIGN] = OP_RESIGN, [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_EXTEND,
+        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_EXTEND] = OP_RENEW,
+        [FAILOVER_RESIGN] = OP_RESIGN, [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_RENEW,
         [FAILOVER_CLAIM] = OP_HANDOVER};
     const struct failover_settings *settings = &e->settings.failover;
     struct election_request *request = &e->request;
@@ -262,11 +262,11 @@ static void ask(struct election *e, const struct failover_question *question)
         .user = e,
     };
     if (e->settings.by_agent) {
-        at_agent_set_fields(e->store,
-                            (struct remote_fields){.wait_ms = question->wait_ms,
-                                                   .waited_ms = question->waited_ms,
-                                                   .exclusive = question->exclusive,
-                                                   .preemptible = settings->strategy == ELECTION_PRIORITY});
+        at_agent_set_fields(
+            e->store, (struct agent_request_fields){.wait_ms = question->wait_ms,
+                                                    .waited_ms = question->waited_ms,
+                                                    .exclusive = question->exclusive,
+                                                    .preemptible = settings->strategy == ELECTION_PRIORITY});
     }
     store_submit(e->store, 0, request);
 }
@@ -282,9 +282,9 @@ static void seen(void *user, struct str candidate, int32_t priority, int64_t age
     engine_touch(e);
 }
 
-static void beat(struct election *e, bool stands, int32_t priority)
+static void heartbeat(struct election *e, bool stands, int32_t priority)
 {
-    struct election_beat sign = {
+    struct election_heartbeat sign = {
         .kind = str_of(e->settings.kind),
         .election = str_of(e->settings.project),
         .candidate = str_of(e->settings.node_id),
@@ -294,7 +294,7 @@ static void beat(struct election *e, bool stands, int32_t priority)
         .seen = seen,
         .user = e,
     };
-    store_beat(e->store, 0, &sign);
+    store_heartbeat(e->store, 0, &sign);
 }
 
 /* --- the turn --- */
@@ -308,7 +308,7 @@ static void look_at_store(struct election *e)
     e->store_permanent = status.permanent;
     memcpy(e->store_id, status.id, sizeof e->store_id);
     e->store_readmitting = status.readmitting;
-    words_translate(e->store_why, sizeof e->store_why, status.why);
+    words_translate(e->store_why, sizeof e->store_why, status.reason);
     unlock(e);
 }
 
@@ -322,7 +322,7 @@ static void turn(struct loop *loop, struct loop_task *task)
     }
     failover_tick(&e->failover, now);
     struct failover_question question = failover_next(&e->failover, now);
-    bool beats = failover_beat(&e->failover);
+    bool heartbeats = failover_heartbeat(&e->failover);
     bool stands = failover_stands(&e->failover, now);
     bool over = failover_state(&e->failover) == ELECTION_OVER;
     bool cancels = e->settings.by_agent && e->failover.closing && e->failover.queued &&
@@ -339,8 +339,8 @@ static void turn(struct loop *loop, struct loop_task *task)
     if (!stands) {
         peers_leave(e);
     }
-    if (beats) {
-        beat(e, stands, priority);
+    if (heartbeats) {
+        heartbeat(e, stands, priority);
     }
     look_at_store(e);
     tell_entries(e);
@@ -398,7 +398,7 @@ void engine_worker_done(struct loop *loop, struct loop_message *message)
     engine_touch(e);
 }
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct election *e = user;
     if (!str_eq(event->election, str_of(e->settings.project)) ||
@@ -499,14 +499,14 @@ static size_t pool_bytes(const struct election_config *config)
 static enum err open_store(struct election *e, struct error *error)
 {
     struct store_options options = {
-        .lanes = &e->loop,
-        .n_lanes = 1,
+        .workers = &e->loop,
+        .n_workers = 1,
         .clock = &clock_system,
         .max_term_ms = e->settings.failover.ttl_ms,
         .on_event = on_event,
         .on_status = on_status,
         .user = e,
-        .on_say = peers_receive,
+        .on_message = peers_receive,
     };
     enum err err = drivers_open(&e->store, &e->settings, options, error);
     if (err == EA_OK) {

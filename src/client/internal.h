@@ -113,7 +113,7 @@ struct election {
     struct loop_message inspect;
     struct loop_message retire;
     bool close_received;
-    struct mono announce_at; /* earliest time for the next PLEA_MOVE */
+    struct mono announce_at; /* earliest time for the next PEER_STEP_DOWN */
     uint64_t announced;      /* the leader's token in the last one; 0: none was sent */
     uint64_t given;          /* token of the last lease that this node handed over */
 
@@ -135,11 +135,11 @@ struct election {
     struct change changes[CHANGES_MAX];
     unsigned n_changes;
     bool store_up;
-    char store_why[STORE_WHY_BYTES];
+    char store_why[STORE_REASON_BYTES];
     bool store_permanent;
     bool store_readmitting;
     enum err failure; /* of the last request; EA_OK if the store decided it */
-    char failure_why[STORE_WHY_BYTES];
+    char failure_reason[STORE_REASON_BYTES];
     char store_id[STORE_ID_BYTES];
     enum election_block blocked;
     struct mono blocked_until;

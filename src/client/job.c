@@ -74,7 +74,7 @@ void job_status(struct election *e, struct job_status *out)
         .readmitting = e->store_readmitting && !e->failed,
     };
     memcpy(out->leader, f->leader, sizeof out->leader);
-    (void)snprintf(out->why, sizeof out->why, "%s", e->store_up ? e->failure_why : e->store_why);
+    (void)snprintf(out->reason, sizeof out->reason, "%s", e->store_up ? e->failure_reason : e->store_why);
     if (f->leader[0] == '\0' || e->blocked != BLOCK_NONE || out->failing) {
         inspect_agent(e);
     }
@@ -107,9 +107,9 @@ static void release_caller(struct loop *loop, struct loop_message *message)
 static void checkpoint_done(struct election_request *request)
 {
     struct checkpoint_call *call = request->user;
-    struct str text = request->err == EA_OK ? request->info.checkpoint
-                      : request->why.n > 0  ? request->why
-                                            : str_of(err_text(request->err));
+    struct str text = request->err == EA_OK   ? request->info.checkpoint
+                      : request->reason.n > 0 ? request->reason
+                                              : str_of(err_text(request->err));
     (void)snprintf(call->out, ELECTION_TEXT_BYTES, "%.*s", (int)text.n, text.n > 0 ? text.p : "");
     loop_post(call->election->loop, &call->release); /* after the store's call stack has unwound */
 }

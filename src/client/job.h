@@ -12,7 +12,7 @@ struct job_status {
     bool handing_over;                /* the last leadership ended in favor of another candidate */
     bool readmitting;                 /* a Redis node is about to rejoin the quorum */
     char leader[ELECTION_NAME_BYTES]; /* empty: unknown */
-    char why[ELECTION_TEXT_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
     enum election_block blocked; /* can be a second or two old; a hold-off does not set `failing` */
     struct mono blocked_until;   /* 0: no end is known */
 };

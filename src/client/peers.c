@@ -6,39 +6,41 @@
 
 #define ANNOUNCE_MS 1000
 
-static void publish(struct election *e, struct plea plea)
+static void publish(struct election *e, struct peer_message message)
 {
     struct buf text = BUF_EMPTY;
-    plea.kind = str_of(e->settings.kind);
-    plea.election = str_of(e->settings.project);
-    plea_write(&plea, &text);
-    store_publish(e->store, 0, plea.kind, plea.election, buf_str(&text));
+    message.kind = str_of(e->settings.kind);
+    message.election = str_of(e->settings.project);
+    peer_message_format(&message, &text);
+    store_publish(e->store, 0, message.kind, message.election, buf_str(&text));
     buf_fini(&text);
 }
 
 static void offer(struct election *e, struct str heir)
 {
-    publish(e, (struct plea){.what = PLEA_TAKE, .token = e->given, .candidate = heir, .named = true});
+    publish(e, (struct peer_message){
+                   .what = PEER_TAKE_OVER, .token = e->given, .candidate = heir, .named = true});
 }
 
 void peers_receive(void *election, struct str text)
 {
     struct election *e = election;
-    struct plea plea;
-    if (e->store == NULL || !plea_read(text, &plea) || !str_eq(plea.kind, str_of(e->settings.kind)) ||
-        !str_eq(plea.election, str_of(e->settings.project))) {
+    struct peer_message message;
+    if (e->store == NULL || !peer_message_parse(text, &message) ||
+        !str_eq(message.kind, str_of(e->settings.kind)) ||
+        !str_eq(message.election, str_of(e->settings.project))) {
         return;
     }
-    if (plea.what == PLEA_WHO) {
+    if (message.what == PEER_LEADER_PRIORITY) {
         e->announce_at = loop_now(e->loop);
         return;
     }
-    if (plea.what == PLEA_MOVE && !plea.named && plea.token == e->given &&
-        str_eq(plea.candidate, str_of(e->heir))) {
-        offer(e, plea.candidate); /* the heir missed the first offer */
+    if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->given &&
+        str_eq(message.candidate, str_of(e->heir))) {
+        offer(e, message.candidate); /* the heir missed the first offer */
     }
     (void)pthread_mutex_lock(&e->lock);
-    failover_hear(&e->failover, &plea, loop_now(e->loop));
+    failover_hear(&e->failover, &message, loop_now(e->loop));
     (void)pthread_mutex_unlock(&e->lock);
     engine_touch(e);
 }
@@ -63,16 +65,16 @@ static void announce(struct election *e, const struct failover_answer *answer)
     bool needed =
         failover_state(f) == ELECTION_FOLLOWING && failover_stands(f, now) &&
         (f->namesake || (f->settings.strategy == ELECTION_PRIORITY && !sends_heartbeats(f, answer->leader)));
-    struct plea plea = {.what = PLEA_MOVE,
-                        .token = answer->token,
-                        .candidate = str_of(e->settings.node_id),
-                        .priority = failover_priority(f, now),
-                        .alive_ms = failover_waited_ms(f, now)};
+    struct peer_message message = {.what = PEER_STEP_DOWN,
+                                   .token = answer->token,
+                                   .candidate = str_of(e->settings.node_id),
+                                   .priority = failover_priority(f, now),
+                                   .alive_ms = failover_waited_ms(f, now)};
     (void)pthread_mutex_unlock(&e->lock);
     if (needed && (answer->token != e->announced || !mono_before(now, e->announce_at))) {
         e->announced = answer->token;
         e->announce_at = mono_add_ms(now, ANNOUNCE_MS);
-        publish(e, plea);
+        publish(e, message);
     }
 }
 
@@ -92,8 +94,9 @@ void peers_report(struct election *e, enum failover_ask ask, const struct failov
 void peers_leave(struct election *e)
 {
     if (e->announced != 0) {
-        publish(e, (struct plea){
-                       .what = PLEA_GONE, .token = e->announced, .candidate = str_of(e->settings.node_id)});
+        publish(e, (struct peer_message){.what = PEER_WITHDRAWN,
+                                         .token = e->announced,
+                                         .candidate = str_of(e->settings.node_id)});
         e->announced = 0;
     }
 }

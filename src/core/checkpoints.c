@@ -98,7 +98,7 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
 {
     if (table->n >= CHECKPOINTS_MAX && find(table, request->kind, request->election) == NULL) {
-        request->why =
+        request->reason =
             STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days");
         return EA_FULL;
     }

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-const char *election_action_word(enum election_action action)
+const char *election_action_name(enum election_action action)
 {
     static const char *const words[] = {
 #define EVENT(name, word) word,

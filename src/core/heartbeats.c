@@ -15,14 +15,16 @@ struct election {
     char *kind;
     char *name;
     size_t n;
-    struct candidate candidates[ALIVE_CANDIDATES_MAX];
+    struct candidate candidates[HEARTBEAT_CANDIDATES_MAX];
 };
 
-static struct election *find(struct alive *alive, const struct election_beat *beat, uint64_t hash)
+static struct election *find(struct heartbeats *alive, const struct election_heartbeat *heartbeat,
+                             uint64_t hash)
 {
     for (struct map_node *at = map_first(&alive->elections, hash); at != NULL; at = map_next(at, hash)) {
         struct election *election = CONTAINER_OF(at, struct election, node);
-        if (str_eq(str_of(election->name), beat->election) && str_eq(str_of(election->kind), beat->kind)) {
+        if (str_eq(str_of(election->name), heartbeat->election) &&
+            str_eq(str_of(election->kind), heartbeat->kind)) {
             return election;
         }
     }
@@ -35,7 +37,7 @@ static void drop_candidate(struct election *election, size_t i)
     election->candidates[i] = election->candidates[--election->n];
 }
 
-static void drop_election(struct alive *alive, struct election *election)
+static void drop_election(struct heartbeats *alive, struct election *election)
 {
     while (election->n > 0) {
         drop_candidate(election, 0);
@@ -47,22 +49,24 @@ static void drop_election(struct alive *alive, struct election *election)
     mem_free(election);
 }
 
-static void forget(struct alive *alive, struct mono now)
+static void forget(struct heartbeats *alive, struct mono now)
 {
     while (!list_is_empty(&alive->heard)) {
         struct election *oldest = CONTAINER_OF(alive->heard.next, struct election, heard);
-        if (mono_sub(now, oldest->seen) < ALIVE_US && alive->elections.nodes <= ALIVE_ELECTIONS_MAX) {
+        if (mono_sub(now, oldest->seen) < HEARTBEAT_KEPT_US &&
+            alive->elections.nodes <= HEARTBEAT_ELECTIONS_MAX) {
             return;
         }
         drop_election(alive, oldest);
     }
 }
 
-static struct election *add_election(struct alive *alive, const struct election_beat *beat, uint64_t hash)
+static struct election *add_election(struct heartbeats *alive, const struct election_heartbeat *heartbeat,
+                                     uint64_t hash)
 {
     struct election *election = mem_zalloc(sizeof *election);
-    election->kind = mem_text(beat->kind);
-    election->name = mem_text(beat->election);
+    election->kind = mem_text(heartbeat->kind);
+    election->name = mem_text(heartbeat->election);
     list_init(&election->heard);
     map_add(&alive->elections, &election->node, hash);
     return election;
@@ -73,15 +77,16 @@ static void forget_candidates(struct election *election, struct str speaker, str
 {
     for (size_t i = election->n; i > 0; i--) {
         const struct candidate *candidate = &election->candidates[i - 1];
-        if (mono_sub(now, candidate->seen) >= ALIVE_US || str_eq(str_of(candidate->name), speaker)) {
+        if (mono_sub(now, candidate->seen) >= HEARTBEAT_KEPT_US || str_eq(str_of(candidate->name), speaker)) {
             drop_candidate(election, i - 1);
         }
     }
 }
 
-static void add_candidate(struct election *election, const struct election_beat *beat, struct mono now)
+static void add_candidate(struct election *election, const struct election_heartbeat *heartbeat,
+                          struct mono now)
 {
-    if (election->n == ALIVE_CANDIDATES_MAX) {
+    if (election->n == HEARTBEAT_CANDIDATES_MAX) {
         size_t oldest = 0;
         for (size_t i = 1; i < election->n; i++) {
             if (mono_before(election->candidates[i].seen, election->candidates[oldest].seen)) {
@@ -90,26 +95,27 @@ static void add_candidate(struct election *election, const struct election_beat 
         }
         drop_candidate(election, oldest);
     }
-    election->candidates[election->n++] = (struct candidate){mem_text(beat->candidate), beat->priority, now};
+    election->candidates[election->n++] =
+        (struct candidate){mem_text(heartbeat->candidate), heartbeat->priority, now};
 }
 
-void alive_beat(struct alive *alive, const struct election_beat *beat, struct mono now)
+void heartbeats_record(struct heartbeats *alive, const struct election_heartbeat *heartbeat, struct mono now)
 {
-    uint64_t hash = str_hash(beat->election, str_hash(beat->kind, alive->seed));
-    struct election *election = find(alive, beat, hash);
-    if (election == NULL && beat->stands) {
-        election = add_election(alive, beat, hash);
+    uint64_t hash = str_hash(heartbeat->election, str_hash(heartbeat->kind, alive->seed));
+    struct election *election = find(alive, heartbeat, hash);
+    if (election == NULL && heartbeat->stands) {
+        election = add_election(alive, heartbeat, hash);
     }
     if (election != NULL) {
-        forget_candidates(election, beat->candidate, now);
-        if (beat->stands) {
-            add_candidate(election, beat, now);
+        forget_candidates(election, heartbeat->candidate, now);
+        if (heartbeat->stands) {
+            add_candidate(election, heartbeat, now);
         }
         for (size_t i = 0; i < election->n; i++) {
             const struct candidate *candidate = &election->candidates[i];
             int64_t age_us = mono_sub(now, candidate->seen);
-            if (age_us <= beat->live_us) {
-                beat->seen(beat->user, str_of(candidate->name), candidate->priority, age_us);
+            if (age_us <= heartbeat->live_us) {
+                heartbeat->seen(heartbeat->user, str_of(candidate->name), candidate->priority, age_us);
             }
         }
         election->seen = now;
@@ -118,14 +124,14 @@ void alive_beat(struct alive *alive, const struct election_beat *beat, struct mo
     forget(alive, now);
 }
 
-void alive_init(struct alive *alive, uint64_t seed)
+void heartbeats_init(struct heartbeats *alive, uint64_t seed)
 {
     map_init(&alive->elections);
     list_init(&alive->heard);
     alive->seed = seed;
 }
 
-void alive_fini(struct alive *alive)
+void heartbeats_fini(struct heartbeats *alive)
 {
     while (!list_is_empty(&alive->heard)) {
         drop_election(alive, CONTAINER_OF(alive->heard.next, struct election, heard));

@@ -3,34 +3,35 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-size_t strategy_write(const struct strategy *strategy, char out[STRATEGY_TEXT_BYTES])
+size_t election_options_format(const struct election_options *strategy, char out[ELECTION_OPTIONS_TEXT_BYTES])
 {
-    int n = snprintf(out, STRATEGY_TEXT_BYTES, "%" PRId32 " %" PRId32 " %" PRId32,
+    int n = snprintf(out, ELECTION_OPTIONS_TEXT_BYTES, "%" PRId32 " %" PRId32 " %" PRId32,
                      strategy->fail_back_delay_ms, strategy->min_tenure_ms, strategy->lock_delay_ms);
     return (size_t)n;
 }
 
-bool strategy_read(struct str text, struct strategy *out)
+bool election_options_parse(struct str text, struct election_options *out)
 {
     int32_t ms[3];
     for (unsigned i = 0; i < 3; i++) {
         struct str digits;
         uint64_t number;
-        if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &number) || number > STRATEGY_MS_MAX) {
+        if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &number) ||
+            number > ELECTION_OPTION_MS_MAX) {
             return false;
         }
         ms[i] = (int32_t)number;
     }
-    struct strategy strategy = {ms[0], ms[1], ms[2]};
-    if (text.p != NULL || !strategy_is_set(&strategy)) {
+    struct election_options strategy = {ms[0], ms[1], ms[2]};
+    if (text.p != NULL || !election_options_are_set(&strategy)) {
         return false;
     }
     *out = strategy;
     return true;
 }
 
-struct mono strategy_due(const struct strategy *strategy, const struct claim *leader,
-                         const struct claim *rival)
+struct mono preemption_time(const struct election_options *strategy, const struct seniority *leader,
+                            const struct seniority *rival)
 {
     if (rival->priority >= leader->priority) {
         return MONO_NEVER;

@@ -11,32 +11,34 @@
 #include "base/str.h"
 
 /* The options of an election: what keeps its leadership from flapping, and the work of a lost leader from meeting another's. */
-struct strategy {
+struct election_options {
     int32_t fail_back_delay_ms; /* the preferred candidate has been alive for so long, without a break */
     int32_t min_tenure_ms;      /* the leader has led for so long */
     int32_t lock_delay_ms;      /* after an expiry nobody else is elected for so long */
 };
 
-static inline bool strategy_is_set(const struct strategy *strategy)
+static inline bool election_options_are_set(const struct election_options *strategy)
 {
     return strategy->fail_back_delay_ms > 0 || strategy->min_tenure_ms > 0 || strategy->lock_delay_ms > 0;
 }
 
-#define STRATEGY_MS_MAX 3600000 /* of each */
+#define ELECTION_OPTION_MS_MAX 3600000 /* of each */
 
 /* As shared stores keep them: "2000 5000 0", in the order of the struct. Returns the length, without the terminator. */
-#define STRATEGY_TEXT_BYTES 36
-size_t strategy_write(const struct strategy *strategy, char out[STRATEGY_TEXT_BYTES]);
+#define ELECTION_OPTIONS_TEXT_BYTES 36
+size_t election_options_format(const struct election_options *strategy,
+                               char out[ELECTION_OPTIONS_TEXT_BYTES]);
 
 /* False, and *out untouched, if that is not what stands there, or none of them is set. */
-bool strategy_read(struct str text, struct strategy *out) __attribute__((warn_unused_result));
+bool election_options_parse(struct str text, struct election_options *out)
+    __attribute__((warn_unused_result));
 
 /* Who leads or stands, and since when. */
-struct claim {
+struct seniority {
     int32_t priority;
     struct mono since;
 };
 
 /* When `leader` is to be asked to make place for `rival`, if both are still there then; MONO_NEVER: it is not. */
-struct mono strategy_due(const struct strategy *strategy, const struct claim *leader,
-                         const struct claim *rival);
+struct mono preemption_time(const struct election_options *strategy, const struct seniority *leader,
+                            const struct seniority *rival);

@@ -9,17 +9,19 @@
 #define PARTS 10
 
 static const char *const words[] = {
-    [PLEA_MOVE] = "move", [PLEA_WHO] = "who",   [PLEA_TAKE] = "take", [PLEA_GIVE] = "give",
-    [PLEA_HERE] = "here", [PLEA_DONE] = "done", [PLEA_WAIT] = "wait", [PLEA_GONE] = "gone",
+    [PEER_STEP_DOWN] = "move", [PEER_LEADER_PRIORITY] = "who", [PEER_TAKE_OVER] = "take",
+    [PEER_TRANSFER] = "give",  [PEER_STREAM_MOVED] = "here",   [PEER_HANDOVER_DONE] = "done",
+    [PEER_WAITING] = "wait",   [PEER_WITHDRAWN] = "gone",
 };
 
-void plea_write(const struct plea *plea, struct buf *out)
+void peer_message_format(const struct peer_message *message, struct buf *out)
 {
     buf_format(out, "plea\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
-               words[plea->what], plea->token, STR_ARG(plea->kind), STR_ARG(plea->election),
-               STR_ARG(plea->candidate), plea->priority, plea->named, plea->alive_ms, plea->drain_ms);
-    if (plea->version.by != 0) { /* who does not know of it takes nothing */
-        buf_format(out, "\t%" PRIu64 "\t%" PRIu64, plea->version.at, plea->version.by);
+               words[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
+               STR_ARG(message->candidate), message->priority, message->named, message->alive_ms,
+               message->drain_ms);
+    if (message->version.by != 0) { /* who does not know of it takes nothing */
+        buf_format(out, "\t%" PRIu64 "\t%" PRIu64, message->version.at, message->version.by);
     }
 }
 
@@ -33,11 +35,11 @@ static bool read_number(struct str text, int32_t *out)
     return true;
 }
 
-static bool read_what(struct str text, enum plea_what *out)
+static bool read_what(struct str text, enum peer_message_type *out)
 {
     for (unsigned i = 0; i < ARRAY_LENGTH(words); i++) {
         if (str_eq(text, str_of(words[i]))) {
-            *out = (enum plea_what)i;
+            *out = (enum peer_message_type)i;
             return true;
         }
     }
@@ -45,15 +47,15 @@ static bool read_what(struct str text, enum plea_what *out)
 }
 
 /* What is left of the text: nothing, or both numbers. */
-static bool read_version(struct str text, struct tenure_version *out)
+static bool read_version(struct str text, struct lease_version *out)
 {
     struct str at;
-    *out = (struct tenure_version){0};
+    *out = (struct lease_version){0};
     return text.p == NULL || (str_split(&text, '\t', &at) && text.p != NULL && str_to_u64(at, &out->at) &&
                               str_to_u64(text, &out->by) && out->by != 0);
 }
 
-bool plea_read(struct str text, struct plea *out)
+bool peer_message_parse(struct str text, struct peer_message *out)
 {
     struct str part[PARTS];
     struct error ignored = ERROR_NONE;
@@ -75,6 +77,6 @@ bool plea_read(struct str text, struct plea *out)
     out->named = named == 1;
     return name_check_kind(out->kind, &ignored) == EA_OK &&
            name_check("election", out->election, &ignored) == EA_OK &&
-           (out->what == PLEA_WHO ? out->candidate.n == 0
-                                  : name_check("candidate", out->candidate, &ignored) == EA_OK);
+           (out->what == PEER_LEADER_PRIORITY ? out->candidate.n == 0
+                                              : name_check("candidate", out->candidate, &ignored) == EA_OK);
 }

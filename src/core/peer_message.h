@@ -11,34 +11,34 @@
 #include "base/error.h"
 #include "core/request.h"
 
-enum plea_what {
-    PLEA_MOVE, /* `candidate` stands, or is named by a handover: the leader is to make place if it should. Who has just handed
+enum peer_message_type {
+    PEER_STEP_DOWN, /* `candidate` stands, or is named by a handover: the leader is to make place if it should. Who has just handed
                 * that tenure to the candidate leaves it to it. */
-    PLEA_WHO,  /* the leader has this priority: who should lead instead says so */
-    PLEA_TAKE, /* the leader has stopped: where `candidate` stands, it takes the tenure */
-    PLEA_GIVE, /* it stands nowhere: whoever hands over takes it for the candidate */
-    PLEA_HERE, /* the leader goes on with another stream, whose number is `priority`: an older one is over */
-    PLEA_DONE, /* the handover to `candidate` has come to its end */
-    PLEA_WAIT, /* `candidate` waits with this priority, but does not ask the leader to step down */
-    PLEA_GONE, /* `candidate` no longer waits */
+    PEER_LEADER_PRIORITY, /* the leader has this priority: who should lead instead says so */
+    PEER_TAKE_OVER,       /* the leader has stopped: where `candidate` stands, it takes the tenure */
+    PEER_TRANSFER,        /* it stands nowhere: whoever hands over takes it for the candidate */
+    PEER_STREAM_MOVED, /* the leader goes on with another stream, whose number is `priority`: an older one is over */
+    PEER_HANDOVER_DONE, /* the handover to `candidate` has come to its end */
+    PEER_WAITING,       /* `candidate` waits with this priority, but does not ask the leader to step down */
+    PEER_WITHDRAWN,     /* `candidate` no longer waits */
 };
 
-struct plea {
-    enum plea_what what;
+struct peer_message {
+    enum peer_message_type what;
     struct str kind;
     struct str election;
     uint64_t token;       /* of the leader's tenure */
-    struct str candidate; /* empty for PLEA_WHO */
-    int32_t priority;     /* PLEA_HERE: of the stream, any */
-    bool named;           /* PLEA_MOVE: by a handover, which has no priority */
+    struct str candidate; /* empty for PEER_LEADER_PRIORITY */
+    int32_t priority;     /* PEER_STREAM_MOVED: of the stream, any */
+    bool named;           /* PEER_STEP_DOWN: by a handover, which has no priority */
     int32_t alive_ms;     /* the same: it has stood for so long */
     int32_t drain_ms;     /* the same: how long the leader may take to stop */
-    struct tenure_version
-        version; /* PLEA_TAKE, PLEA_GIVE: only if nothing was promised since; none: whatever was */
+    struct lease_version
+        version; /* PEER_TAKE_OVER, PEER_TRANSFER: only if nothing was promised since; none: whatever was */
 };
 
 /* One line of text that no notice of a change looks like. */
-void plea_write(const struct plea *plea, struct buf *out);
+void peer_message_format(const struct peer_message *message, struct buf *out);
 
 /* Slices of `text`. False: that is none. */
-bool plea_read(struct str text, struct plea *out) EA_MUST_CHECK;
+bool peer_message_parse(struct str text, struct peer_message *out) EA_MUST_CHECK;

@@ -9,7 +9,7 @@ const char *election_op_name(enum election_op op)
 {
     static const char *const names[OP_COUNT] = {
         [OP_CAMPAIGN] = "campaign",
-        [OP_EXTEND] = "extend",
+        [OP_RENEW] = "extend",
         [OP_RESIGN] = "resign",
         [OP_HANDOVER] = "handover",
         [OP_GET] = "get",
@@ -42,27 +42,27 @@ enum election_block election_block_parse(struct str name)
     return BLOCK_NONE;
 }
 
-void election_request_clear(struct election_request *request, enum err err, struct str why)
+void election_request_clear(struct election_request *request, enum err err, struct str reason)
 {
     request->err = err;
-    request->why = why;
+    request->reason = reason;
     request->elected = false;
     request->blocked = BLOCK_NONE;
     request->blocked_until = (struct mono){0};
-    request->tenure = (struct election_tenure){.token = 0};
+    request->lease = (struct election_lease){.token = 0};
     request->info = (struct election_info){.n_events = 0};
     request->list = (struct election_list){.n = 0};
 }
 
-void election_request_assert_checked(const struct election_request *request, unsigned n_lanes,
+void election_request_assert_checked(const struct election_request *request, unsigned n_workers,
                                      int64_t max_term_ms)
 {
     enum election_op op = request->op;
-    assert((unsigned)op < OP_COUNT && request->done != NULL && request->lane < n_lanes);
+    assert((unsigned)op < OP_COUNT && request->done != NULL && request->worker < n_workers);
     assert(op == OP_KINDS || op == OP_LIST_CHECKPOINTS ||
            (request->kind.n >= 1 && request->kind.n <= KIND_BYTES_MAX));
     assert(election_op_is_paged(op) || (request->election.n >= 1 && request->election.n <= NAME_BYTES_MAX));
-    if (op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_RESIGN || op == OP_HANDOVER) {
+    if (op == OP_CAMPAIGN || op == OP_RENEW || op == OP_RESIGN || op == OP_HANDOVER) {
         assert(request->candidate.n >= 1 && request->candidate.n <= NAME_BYTES_MAX);
         assert(op == OP_RESIGN || (request->term_ms > 0 && request->term_ms <= max_term_ms));
         assert(request->from.n <= NAME_BYTES_MAX);

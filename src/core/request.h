@@ -17,7 +17,7 @@
 
 enum election_op {
     OP_CAMPAIGN,
-    OP_EXTEND,
+    OP_RENEW,
     OP_RESIGN,
     OP_HANDOVER,
     OP_GET,   /* who leads: leader, token, expires */
@@ -25,7 +25,7 @@ enum election_op {
     OP_LIST,  /* the led elections of one kind, in byte order of their names */
     OP_KINDS, /* like OP_LIST, with a kind in each row's `election`; may include kinds that have no leader */
     OP_SET_OPTIONS, /* replaces the election's options with `options`, whether or not it has a leader */
-    OP_SET_CHECKPOINT, /* stores `checkpoint` durably; fails like OP_EXTEND unless `candidate` (and `token`) leads */
+    OP_SET_CHECKPOINT, /* stores `checkpoint` durably; fails like OP_RENEW unless `candidate` (and `token`) leads */
     OP_GET_CHECKPOINT, /* returns the last checkpoint in info.checkpoint, or EA_NOT_FOUND */
     /* Like OP_LIST, for the elections of all kinds that have a checkpoint. Sorted by kind and name; `after` is "KIND/ELECTION". */
     OP_LIST_CHECKPOINTS,
@@ -59,28 +59,28 @@ enum election_block election_block_parse(struct str name);  /* BLOCK_NONE if it 
  * A tenure as one answer promised it: its grant has one, and each campaign and extension of its leader since another. Said by the
  * answers to those, and to handovers; only the store that made it can read it. All 0: none.
  */
-struct tenure_version {
+struct lease_version {
     uint64_t at;
     uint64_t by;
 };
 
-static inline bool tenure_version_is(struct tenure_version a, struct tenure_version b)
+static inline bool lease_version_is(struct lease_version a, struct lease_version b)
 {
     return a.at == b.at && a.by == b.by;
 }
 
 /* A running tenure, as the store sees it. */
-struct election_tenure {
+struct election_lease {
     struct str leader;
     uint64_t token;
-    struct tenure_version version;
-    struct tenure_version replaced; /* extend: the version that this renewal overwrote */
-    struct mono expires;            /* by our clock; 0: the store does not know */
-    int32_t term_ms;                /* of the last campaign or extension */
+    struct lease_version version;
+    struct lease_version replaced; /* extend: the version that this renewal overwrote */
+    struct mono expires;           /* by our clock; 0: the store does not know */
+    int32_t term_ms;               /* of the last campaign or extension */
     struct wall elected_at;
     struct wall renewed_at;
-    struct strategy options; /* of the election */
-    struct str metadata;     /* the leader's; returned by get, info and a lost campaign */
+    struct election_options options; /* of the election */
+    struct str metadata;             /* the leader's; returned by get, info and a lost campaign */
 };
 
 struct election_candidate {
@@ -96,12 +96,12 @@ struct election_info {
     size_t n_candidates;
     struct election_event *events; /* oldest first, at most ELECTION_EVENTS_KEPT */
     size_t n_events;
-    struct strategy options;
+    struct election_options options;
     struct str checkpoint; /* OP_GET_CHECKPOINT only */
 };
 
-/* A sign of life: see store_beat() in store/store.h. */
-struct election_beat {
+/* A sign of life: see store_heartbeat() in store/store.h. */
+struct election_heartbeat {
     struct str kind;
     struct str election;
     struct str candidate;
@@ -142,12 +142,12 @@ struct election_request {
     /* resign, handover: only if nothing was promised to the leader since; none: whatever was. What a candidate was not told of
      * is given back so, and what one leaves that cannot say whether it has stopped: it may have asked elsewhere meanwhile, and
      * been told there that it leads. */
-    struct tenure_version version;
+    struct lease_version version;
     uint64_t past; /* campaign: the highest token the candidate has given up; never led again */
     int32_t term_ms;
-    int32_t priority;        /* campaign */
-    bool named;              /* campaign: by a handover, which no lock_delay holds back (E10) */
-    struct strategy options; /* campaign: the election's from now on, if it has none; all 0: none */
+    int32_t priority;                /* campaign */
+    bool named;                      /* campaign: by a handover, which no lock_delay holds back (E10) */
+    struct election_options options; /* campaign: the election's from now on, if it has none; all 0: none */
     /* campaign, extend, handover: stored with the lease that `candidate` wins or renews. Empty: a renewal keeps what is stored. */
     struct str metadata;
     struct str checkpoint; /* OP_SET_CHECKPOINT: 1 to CHECKPOINT_BYTES_MAX bytes */
@@ -155,43 +155,43 @@ struct election_request {
     uint32_t page_size;    /* OP_LIST: at most so many; > 0 */
     struct mono start;     /* when the request arrived: validity counts from here */
     struct mono deadline;  /* the answer comes by then, EA_UNAVAILABLE if need be */
-    struct arena *arena;   /* for answers with arrays, and for `why` */
+    struct arena *arena;   /* for answers with arrays, and for `reason` */
     void (*done)(struct election_request *request);
     void *user;
 
     /*
      * --- the answer ---
      *
-     * EA_OK           campaign: see `elected`; `tenure` is who leads, in both cases; with no leader, and not elected:
+     * EA_OK           campaign: see `elected`; `lease` is who leads, in both cases; with no leader, and not elected:
      *                 nobody may be until tenure.expires (lock_delay). extend, handover, get,
      *                 info: tenure. info: tenure.leader is empty if nobody leads and something is remembered.
-     * EA_HELD         extend: by another, in `tenure`; or, with a token, another tenure of the same name.
+     * EA_HELD         extend: by another, in `lease`; or, with a token, another tenure of the same name.
      *                 handover: a condition (`from`, `token`, `version`) does not hold.
      * EA_NOT_FOUND    extend, get: nobody holds it; resign: not the holder, another tenure, or another version of it;
      *                 info: nothing is known.
-     * EA_UNAVAILABLE  the store could not decide; nothing is known about the outcome. `why` in words.
+     * EA_UNAVAILABLE  the store could not decide; nothing is known about the outcome. `reason` in words.
      * EA_FULL         the store is at its limit.
      */
     enum err err;
-    struct str why;
+    struct str reason;
     bool elected;
     bool renewed; /* with `elected`: the tenure ran before, and goes on */
     /* Set by a campaign, by OP_INFO, and by any request that a hold-off fails with EA_UNAVAILABLE, whatever `err` is. */
     enum election_block blocked;
     struct mono blocked_until; /* 0: no end is known */
-    struct election_tenure tenure;
+    struct election_lease lease;
     struct election_info info;
     struct election_list list;
 
     /* --- the store's, from submit to done --- */
     struct election_request *next;
     struct mono decided; /* when the outcome was decided */
-    unsigned lane;
+    unsigned worker;
     uint64_t scratch[6];
 };
 
-/* The answer is `err` and `why` (empty: no words), and nothing else yet. */
-void election_request_clear(struct election_request *request, enum err err, struct str why);
+/* The answer is `err` and `reason` (empty: no words), and nothing else yet. */
+void election_request_clear(struct election_request *request, enum err err, struct str reason);
 
 static inline void election_request_block(struct election_request *request, enum election_block block,
                                           struct mono until)
@@ -201,5 +201,5 @@ static inline void election_request_block(struct election_request *request, enum
 }
 
 /* N1, L4: what reaches a store has been checked by the service; only a bug ends here. Any thread. */
-void election_request_assert_checked(const struct election_request *request, unsigned n_lanes,
+void election_request_assert_checked(const struct election_request *request, unsigned n_workers,
                                      int64_t max_term_ms);

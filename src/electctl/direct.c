@@ -70,16 +70,16 @@ static void add_info(json_t *out, const struct election_request *request)
         const struct election_event *from = &info->events[i];
         json_t *to = new_leader(from->leader, from->token);
         set_time(to, "at", from->at);
-        set_text(to, "action", str_of(election_action_word(from->action)));
+        set_text(to, "action", str_of(election_action_name(from->action)));
         set_text(to, "previous", from->previous);
         (void)json_array_append_new(events, to);
     }
     set_text(out, "kind", request->kind);
     set_text(out, "election", request->election);
-    set_time(out, "elected_at", request->tenure.elected_at);
-    set_time(out, "renewed_at", request->tenure.renewed_at);
+    set_time(out, "elected_at", request->lease.elected_at);
+    set_time(out, "renewed_at", request->lease.renewed_at);
     (void)json_object_update_new(
-        out, json_pack("{s:i,s:o,s:o,s:i,s:i,s:i}", "term", request->tenure.term_ms, "candidates", candidates,
+        out, json_pack("{s:i,s:o,s:o,s:i,s:i,s:i}", "term", request->lease.term_ms, "candidates", candidates,
                        "events", events, "fail_back_delay", info->options.fail_back_delay_ms, "min_tenure",
                        info->options.min_tenure_ms, "lock_delay", info->options.lock_delay_ms));
 }
@@ -125,10 +125,10 @@ static json_t *new_jobs(const struct election_request *request, struct wall now)
     return out;
 }
 
-static void fail(struct direct *direct, enum err err, const char *why)
+static void fail(struct direct *direct, enum err err, const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
-    target_translate(direct->call, text, sizeof text, why);
+    target_translate(direct->call, text, sizeof text, reason);
     response_fini(direct->answer);
     direct->answer->result = err;
     direct->answer->json =
@@ -138,16 +138,17 @@ static void fail(struct direct *direct, enum err err, const char *why)
 static void on_done(struct election_request *request)
 {
     struct direct *direct = request->user;
-    const struct election_tenure *tenure = &request->tenure;
+    const struct election_lease *tenure = &request->lease;
     direct->done = true;
     loop_stop(direct->loop);
     bool is_explained = request->op == OP_INFO && request->blocked != BLOCK_NONE;
     if (request->err != EA_OK && !is_explained) {
-        fail(direct, request->err,
-             request->err == EA_NOT_FOUND ? "the election has no leader"
-             : request->why.n > 0
-                 ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->why)).p
-                 : err_text(request->err));
+        fail(
+            direct, request->err,
+            request->err == EA_NOT_FOUND ? "the election has no leader"
+            : request->reason.n > 0
+                ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->reason)).p
+                : err_text(request->err));
         return;
     }
     response_fini(direct->answer);
@@ -216,18 +217,18 @@ static enum err submit(struct direct *direct, const struct election_request *req
     return copy->err;
 }
 
-static void publish(struct direct *direct, const struct election_request *handover, enum plea_what what,
-                    uint64_t token, int64_t drain_ms)
+static void publish(struct direct *direct, const struct election_request *handover,
+                    enum peer_message_type what, uint64_t token, int64_t drain_ms)
 {
     struct buf text = BUF_EMPTY;
-    plea_write(&(struct plea){.what = what,
-                              .kind = handover->kind,
-                              .election = handover->election,
-                              .token = token,
-                              .candidate = handover->candidate,
-                              .named = true,
-                              .drain_ms = (int32_t)drain_ms},
-               &text);
+    peer_message_format(&(struct peer_message){.what = what,
+                                               .kind = handover->kind,
+                                               .election = handover->election,
+                                               .token = token,
+                                               .candidate = handover->candidate,
+                                               .named = true,
+                                               .drain_ms = (int32_t)drain_ms},
+                        &text);
     store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
     buf_fini(&text);
     run_for(direct->loop, DRAIN_POLL_MS); /* sends it */
@@ -241,7 +242,7 @@ static bool is_leader(const struct direct *direct, struct str name)
 /* Asks the leader to stop until it has passed the lease on or released it. It is never overridden, so nothing overlaps. */
 static void drain(struct direct *direct, const struct election_request *handover, int64_t drain_ms)
 {
-    const struct election_tenure *tenure = &direct->request.tenure;
+    const struct election_lease *tenure = &direct->request.lease;
     const struct election_request campaign = {.kind = handover->kind,
                                               .election = handover->election,
                                               .candidate = handover->candidate,
@@ -276,17 +277,17 @@ static void drain(struct direct *direct, const struct election_request *handover
             break;
         }
         if (tenure->token != 0) {
-            publish(direct, handover, PLEA_MOVE, tenure->token, drain_ms);
+            publish(direct, handover, PEER_STEP_DOWN, tenure->token, drain_ms);
         } else {
             run_for(direct->loop, DRAIN_POLL_MS);
         }
         err = submit(direct, &campaign, OP_GET);
         if (err == EA_NOT_FOUND && submit(direct, &campaign, OP_CAMPAIGN) == EA_OK &&
             direct->request.elected && !direct->request.renewed) {
-            publish(direct, handover, PLEA_TAKE, tenure->token, 0);
+            publish(direct, handover, PEER_TAKE_OVER, tenure->token, 0);
         }
     }
-    publish(direct, handover, PLEA_DONE, 1, 0); /* receivers ignore its token */
+    publish(direct, handover, PEER_HANDOVER_DONE, 1, 0); /* receivers ignore its token */
 }
 
 /* A store asserts what an agent would have validated. */
@@ -304,20 +305,20 @@ static enum err check_handover(const struct election_request *request, struct er
 }
 
 void direct_election(struct direct *direct, const struct election_request *request,
-                     const struct remote_fields *fields, struct response *answer)
+                     const struct agent_request_fields *fields, struct response *answer)
 {
     struct error error;
     direct->answer = answer;
     if (request->op == OP_HANDOVER && check_handover(request, &error) != EA_OK) {
         fail(direct, EA_INVALID, error.text);
     } else if (direct->status.state != STORE_UP) {
-        char why[ELECTION_TEXT_BYTES];
-        (void)snprintf(why, sizeof why, "store unavailable: %s", direct->status.why);
-        fail(direct, direct->status.permanent ? EA_INVALID : EA_UNAVAILABLE, why);
+        char reason[ELECTION_TEXT_BYTES];
+        (void)snprintf(reason, sizeof reason, "store unavailable: %s", direct->status.reason);
+        fail(direct, direct->status.permanent ? EA_INVALID : EA_UNAVAILABLE, reason);
     } else if (request->op == OP_HANDOVER && fields->drain_ms > 0) {
         drain(direct, request, fields->drain_ms);
     } else if (submit(direct, request, request->op) == EA_OK && request->op == OP_HANDOVER) {
-        publish(direct, request, PLEA_TAKE, direct->request.tenure.token, 0);
+        publish(direct, request, PEER_TAKE_OVER, direct->request.lease.token, 0);
     }
 }
 
@@ -334,8 +335,8 @@ enum err direct_open(struct direct **out, const struct call *call, const struct 
         err = loop_new(&direct->loop, &(struct loop_options){0}, error);
     }
     if (err == EA_OK) {
-        struct store_options options = {.lanes = &direct->loop,
-                                        .n_lanes = 1,
+        struct store_options options = {.workers = &direct->loop,
+                                        .n_workers = 1,
                                         .clock = &clock_system,
                                         .max_term_ms = TERM_MAX_MS,
                                         .read_only = access != DIRECT_WRITE};
@@ -355,9 +356,9 @@ enum err direct_open(struct direct **out, const struct call *call, const struct 
         store_status(direct->store, &direct->status);
     } while (direct->status.state != STORE_UP && !direct->status.permanent &&
              mono_before(loop_now(direct->loop), deadline));
-    if (direct->status.state == STORE_UP && direct->status.why[0] != '\0') {
+    if (direct->status.state == STORE_UP && direct->status.reason[0] != '\0') {
         char text[ELECTION_TEXT_BYTES];
-        target_translate(call, text, sizeof text, direct->status.why);
+        target_translate(call, text, sizeof text, direct->status.reason);
         (void)fprintf(stderr, "electctl: %s\n", text);
     }
     *out = direct;

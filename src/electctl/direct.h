@@ -24,4 +24,4 @@ bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
 /* Like request_election(). Of the fields, only drain_ms applies. OP_LIST_CHECKPOINTS returns jobs, with a cursor as page token. */
 void direct_election(struct direct *direct, const struct election_request *request,
-                     const struct remote_fields *fields, struct response *answer);
+                     const struct agent_request_fields *fields, struct response *answer);

@@ -308,8 +308,8 @@ int command_extend(const struct call *call)
 {
     const struct tenure *own = call->own;
     struct inquiry inquiry;
-    struct election_request request = {.op = OP_EXTEND, .candidate = str_of(call->words[1])};
-    struct remote_fields fields = {.retries = 0};
+    struct election_request request = {.op = OP_RENEW, .candidate = str_of(call->words[1])};
+    struct agent_request_fields fields = {.retries = 0};
     if (call->n_words > 3 && !str_to_i64(str_of(call->words[3]), &fields.retries)) {
         (void)reject("retries", call->words[3], "an integer");
         return OUTCOME_WRONG_USE;
@@ -467,7 +467,7 @@ static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *pa
 {
     struct buf next = BUF_EMPTY;
     const char *token = response_text(&inquiry->answer, "next_page_token");
-    remote_encode_path(&next, "elections", str_of(inquiry->kind), STR(""));
+    agent_request_path(&next, "elections", str_of(inquiry->kind), STR(""));
     buf_format(&next, "?page_size=%d", PAGE_SIZE);
     if (token[0] != '\0') {
         buf_format(&next, "&page_token=");

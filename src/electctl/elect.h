@@ -9,7 +9,7 @@ struct inquiry {
     const char *kind;
     struct request_client agent;
     struct direct *direct; /* used instead of `agent`; may be NULL */
-    struct remote_fields fields;
+    struct agent_request_fields fields;
     struct response answer;
 };
 

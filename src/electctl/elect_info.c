@@ -206,18 +206,18 @@ int command_info(const struct call *call)
 
 /* --- options --- */
 
-struct election_options {
+struct options_arguments {
     int64_t us[ARRAY_LENGTH(option_names)];
 };
 
 const struct option options_election[] = {
-    OPTION(DURATION, struct election_options, us[0], 0, "fail-back-delay", "TIME", NULL,
+    OPTION(DURATION, struct options_arguments, us[0], 0, "fail-back-delay", "TIME", NULL,
            "Time that a preferred candidate must wait before it preempts the leader", .high = CONFIG_HOUR_US),
-    OPTION(DURATION, struct election_options, us[1], 0, "min-tenure", "TIME", NULL,
+    OPTION(DURATION, struct options_arguments, us[1], 0, "min-tenure", "TIME", NULL,
            "Time for which a new leader cannot be preempted", .high = CONFIG_HOUR_US),
-    OPTION(DURATION, struct election_options, us[2], 0, "lock-delay", "TIME", NULL,
+    OPTION(DURATION, struct options_arguments, us[2], 0, "lock-delay", "TIME", NULL,
            "Time after a lease expires in which no other candidate is elected", .high = CONFIG_HOUR_US),
-    OPTION_END(struct election_options)};
+    OPTION_END(struct options_arguments)};
 
 static void print_options(const int32_t *ms, enum output output)
 {
@@ -239,7 +239,7 @@ static void print_options(const int32_t *ms, enum output output)
 /* The API replaces all options, so those that are not given are read first. */
 int command_options(const struct call *call)
 {
-    const struct election_options *own = call->own;
+    const struct options_arguments *own = call->own;
     const struct option_target *given = &call->options[OPTIONS_OWN];
     struct inquiry inquiry;
     int32_t ms[ARRAY_LENGTH(option_names)];
@@ -310,7 +310,7 @@ int command_pods(const struct call *call)
         return command_fail(&error);
     }
     inquiry_begin(&inquiry, call, 0);
-    remote_encode_path(&path, "kube", str_of(call->words[0]), str_of(deployment));
+    agent_request_path(&path, "kube", str_of(call->words[0]), str_of(deployment));
     buf_format(&path, "/pods");
     if (call->n_words > 2) {
         buf_format(&path, "?pod_name=");

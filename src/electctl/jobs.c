@@ -158,10 +158,10 @@ static enum outcome list(struct inquiry *inquiry)
 
 /* --- forget --- */
 
-static enum outcome refuse(struct inquiry *inquiry, enum err err, const char *why, const char *name)
+static enum outcome refuse(struct inquiry *inquiry, enum err err, const char *reason, const char *name)
 {
     struct buf text = BUF_EMPTY;
-    buf_format(&text, "cannot forget job \"%s\": %s \"%s\"", inquiry->call->words[0], why, name);
+    buf_format(&text, "cannot forget job \"%s\": %s \"%s\"", inquiry->call->words[0], reason, name);
     struct response answer = {
         .result = err,
         .json = json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(buf_str(&text)))};

@@ -13,7 +13,7 @@ struct http_client_options request_options(struct loop *loop, const struct share
         .ca_file = shared->tls_ca, .cert_file = shared->tls_cert, .key_file = shared->tls_key};
     return (struct http_client_options){.loop = loop,
                                         .servers = servers,
-                                        .port = REMOTE_PORT,
+                                        .port = AGENT_DEFAULT_PORT,
                                         .name = "electctl",
                                         .tls = tls,
                                         .token = str_of(shared->bearer)};
@@ -91,11 +91,11 @@ void request_send(struct request_client *agent, const char *method, struct str p
 }
 
 void request_election(struct request_client *agent, const struct election_request *request,
-                      const struct remote_fields *fields, struct response *answer)
+                      const struct agent_request_fields *fields, struct response *answer)
 {
     struct buf path = BUF_EMPTY;
     struct buf body = BUF_EMPTY;
-    const char *method = remote_encode(request, fields, &path, &body);
+    const char *method = agent_request_encode(request, fields, &path, &body);
     request_send(agent, method, buf_str(&path), buf_str(&body), answer);
     buf_fini(&path);
     buf_fini(&body);
@@ -103,14 +103,14 @@ void request_election(struct request_client *agent, const struct election_reques
 
 void response_init(struct response *answer, const struct http_request *request)
 {
-    struct remote_answer parsed;
+    struct agent_response parsed;
     *answer = (struct response){
         .err = request->err, .result = request->err, .error = request->error, .status = request->status};
     if (request->err != EA_OK) {
         return;
     }
     answer->result =
-        remote_answer_result(remote_answer_read(&parsed, request->body) ? &parsed : NULL, request->status);
+        agent_response_result(agent_response_parse(&parsed, request->body) ? &parsed : NULL, request->status);
     buf_add_str(&answer->text, request->body);
     if (answer->text.n > 0) {
         answer->json = json_loadb(answer->text.p, answer->text.n, 0, NULL);

@@ -39,7 +39,7 @@ struct response {
 void request_send(struct request_client *agent, const char *method, struct str path, struct str body,
                   struct response *answer);
 void request_election(struct request_client *agent, const struct election_request *request,
-                      const struct remote_fields *fields, struct response *answer);
+                      const struct agent_request_fields *fields, struct response *answer);
 
 /* Copies and parses the response to a completed request. */
 void response_init(struct response *answer, const struct http_request *request);

@@ -21,7 +21,7 @@ static enum outcome list_group(struct inquiry *inquiry, struct str group, json_t
     struct str after = shard_group_next_page(group, STR(""), arena);
     while (after.n > 0) {
         struct buf path = BUF_EMPTY;
-        remote_encode_path(&path, "elections", str_of(inquiry->kind), STR(""));
+        agent_request_path(&path, "elections", str_of(inquiry->kind), STR(""));
         buf_format(&path, "?page_size=%d&page_token=", PAGE_SIZE);
         http_escape(&path, after);
         buf_add(&path, "", 1);

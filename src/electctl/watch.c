@@ -89,10 +89,10 @@ static void print_event(const struct watch *watch, const json_t *event)
 
 /* --- the stream --- */
 
-static void report_break(struct watch *watch, const char *why)
+static void report_break(struct watch *watch, const char *reason)
 {
     struct buf text = BUF_EMPTY;
-    output_escape(&text, str_of(why).n > 0 ? why : "agent unavailable");
+    output_escape(&text, str_of(reason).n > 0 ? reason : "agent unavailable");
     if (!watch->broken) {
         (void)fprintf(stderr, "electctl: %.*s; reconnecting\n", STR_ARG(buf_str(&text)));
     }
@@ -100,7 +100,7 @@ static void report_break(struct watch *watch, const char *why)
     buf_fini(&text);
 }
 
-static void on_event(struct remote_watch *stream, struct str json)
+static void on_event(struct agent_watch *stream, struct str json)
 {
     struct watch *watch = stream->user;
     json_t *value = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
@@ -125,7 +125,7 @@ static void on_event(struct remote_watch *stream, struct str json)
     }
 }
 
-static void on_broken(struct remote_watch *stream, const struct http_request *request)
+static void on_broken(struct agent_watch *stream, const struct http_request *request)
 {
     struct watch *watch = stream->user;
     struct response answer;
@@ -143,24 +143,24 @@ int command_watch(const struct call *call)
 {
     struct error error = ERROR_NONE;
     struct watch watch = {.call = call};
-    struct remote_watch stream = {.kind = str_of(call->shared->kind),
-                                  .election = str_of(call->words[0]),
-                                  .raw = on_event,
-                                  .broken = on_broken,
-                                  .user = &watch};
+    struct agent_watch stream = {.kind = str_of(call->shared->kind),
+                                 .election = str_of(call->words[0]),
+                                 .raw = on_event,
+                                 .broken = on_broken,
+                                 .user = &watch};
     struct tls_options tls;
-    struct remote *remote;
+    struct agent_client *remote;
     if (loop_new(&watch.loop, &(struct loop_options){0}, &error) != EA_OK) {
         return command_fail(&error);
     }
-    struct remote_options options = {
+    struct agent_client_options options = {
         .http = request_options(watch.loop, call->shared, str_of(call->shared->host), &tls)};
-    enum err err = remote_open(&remote, &options, &error);
+    enum err err = agent_client_open(&remote, &options, &error);
     if (err == EA_OK) {
-        remote_watch(remote, &stream);
+        agent_watch_start(remote, &stream);
         loop_run(watch.loop);
-        remote_unwatch(&stream);
-        remote_close(remote);
+        agent_watch_stop(&stream);
+        agent_client_close(remote);
     }
     loop_free(watch.loop);
     return err == EA_OK ? (int)watch.outcome : command_fail(&error);

@@ -15,11 +15,11 @@
 
 struct contender {
     struct contender_options to;
-    struct remote *remote;
+    struct agent_client *remote;
     struct candidacy candidacy;
     struct election_request question;
-    struct remote_call call;
-    struct remote_watch watch;
+    struct agent_call call;
+    struct agent_watch watch;
     struct loop_timer timer;
     bool started;
     bool closed;
@@ -34,14 +34,14 @@ static struct mono now_of(const struct contender *e)
 
 /* --- who leads --- */
 
-static void on_state(struct remote_watch *watch, struct str leader, uint64_t token, struct str metadata)
+static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
     struct contender *e = watch->user;
     candidacy_see(&e->candidacy, leader, token, now_of(e));
     go_on(e);
 }
 
-static void on_event(struct remote_watch *watch, const struct election_event *event)
+static void on_event(struct agent_watch *watch, const struct election_event *event)
 {
     struct contender *e = watch->user;
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
@@ -53,7 +53,7 @@ static void on_event(struct remote_watch *watch, const struct election_event *ev
 }
 
 /* Perhaps while a question is being answered: what follows from it comes after that. */
-static void on_deaf(struct remote_watch *watch)
+static void on_deaf(struct agent_watch *watch)
 {
     struct contender *e = watch->user;
     struct mono now = now_of(e);
@@ -63,7 +63,7 @@ static void on_deaf(struct remote_watch *watch)
 
 /* --- questions --- */
 
-static enum candidacy_outcome outcome_of(const struct remote_call *call)
+static enum candidacy_outcome outcome_of(const struct agent_call *call)
 {
     const struct election_request *request = call->request;
     switch (request->err) {
@@ -77,10 +77,10 @@ static enum candidacy_outcome outcome_of(const struct remote_call *call)
     }
 }
 
-static void answered(struct remote_call *call)
+static void answered(struct agent_call *call)
 {
     struct contender *e = call->user;
-    const struct election_tenure *tenure = &call->request->tenure;
+    const struct election_lease *tenure = &call->request->lease;
     struct candidacy_answer answer = {.outcome = outcome_of(call),
                                       .leader = tenure->leader,
                                       .token = tenure->token,
@@ -107,7 +107,7 @@ static int64_t patience(const struct candidacy *c, enum candidacy_want want)
 static void ask(struct contender *e, enum candidacy_want want)
 {
     static const enum election_op ops[] = {
-        [CANDIDACY_CAMPAIGN] = OP_CAMPAIGN, [CANDIDACY_EXTEND] = OP_EXTEND, [CANDIDACY_RESIGN] = OP_RESIGN};
+        [CANDIDACY_CAMPAIGN] = OP_CAMPAIGN, [CANDIDACY_EXTEND] = OP_RENEW, [CANDIDACY_RESIGN] = OP_RESIGN};
     const struct candidacy *c = &e->candidacy;
     e->question = (struct election_request){.op = ops[want],
                                             .kind = e->watch.kind,
@@ -117,11 +117,11 @@ static void ask(struct contender *e, enum candidacy_want want)
                                             .term_ms = (int32_t)(c->term_us / 1000),
                                             .priority = PRIORITY_DEFAULT,
                                             .deadline = mono_add_us(now_of(e), patience(c, want))};
-    e->call = (struct remote_call){.request = &e->question,
-                                   .fields.wait_ms = candidacy_patience_us(c) / 1000,
-                                   .done = answered,
-                                   .user = e};
-    remote_ask(e->remote, &e->call);
+    e->call = (struct agent_call){.request = &e->question,
+                                  .fields.wait_ms = candidacy_patience_us(c) / 1000,
+                                  .done = answered,
+                                  .user = e};
+    agent_client_send(e->remote, &e->call);
 }
 
 /* After every piece of news: calls off what is under way in vain, asks what is to be asked, shows what has changed. */
@@ -132,7 +132,7 @@ static void go_on(struct contender *e)
     }
     struct candidacy *c = &e->candidacy;
     if (candidacy_regrets(c)) {
-        remote_cancel(&e->call);
+        agent_call_cancel(&e->call);
         candidacy_answer(
             c, &(struct candidacy_answer){.outcome = e->call.unsure ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED},
             now_of(e));
@@ -181,7 +181,7 @@ static void see_health(struct contender *e, bool healthy)
 
 static void free_agent(struct contender *e)
 {
-    remote_close(e->remote);
+    agent_client_close(e->remote);
     mem_free(e);
 }
 
@@ -206,7 +206,7 @@ static enum err open_remote(struct contender *e, const struct options *o, struct
         .token = str_of(o->bearer),
         .token_file = optional(o->bearer_file),
     };
-    return remote_open(&e->remote, &(struct remote_options){.http = http}, error);
+    return agent_client_open(&e->remote, &(struct agent_client_options){.http = http}, error);
 }
 
 static enum err open_agent(struct contender **out, const struct contender_options *to, struct error *error)
@@ -215,7 +215,7 @@ static enum err open_agent(struct contender **out, const struct contender_option
     struct contender *e = mem_zalloc(sizeof *e);
     e->to = *to;
     e->timer.fire = on_timer;
-    e->watch = (struct remote_watch){
+    e->watch = (struct agent_watch){
         .kind = str_of(o->election_namespace[0] != '\0' ? o->election_namespace : "default"),
         .election = str_of(o->election),
         .state = on_state,
@@ -239,7 +239,7 @@ static void start(struct contender *e)
     log_info("elector", "campaigning", LOG_TEXT("election", o->election), LOG_TEXT("pod", o->pod_name),
              LOG_TEXT("candidate", e->candidacy.me), LOG_TEXT("agent", o->agent));
     e->started = true;
-    remote_watch(e->remote, &e->watch);
+    agent_watch_start(e->remote, &e->watch);
     loop_timer_start(e->to.loop, &e->timer, loop_now(e->to.loop)); /* the first question */
 }
 
@@ -253,8 +253,8 @@ static void close_agent(struct contender *e)
 {
     e->closed = true;
     loop_timer_stop(e->to.loop, &e->timer);
-    remote_cancel(&e->call);
-    remote_unwatch(&e->watch);
+    agent_call_cancel(&e->call);
+    agent_watch_stop(&e->watch);
 }
 
 const struct contender_ops contender_by_agent = {

@@ -75,7 +75,7 @@ static bool lease_is_our_doing(const struct contest *c)
     if (!is_renew(c)) {
         return c->pod[0] != '\0' && strcmp(c->lease.owner, c->pod) == 0;
     }
-    return c->tenure && strcmp(c->lease.uid, c->tenure_uid) == 0 &&
+    return c->has_acquired && strcmp(c->lease.uid, c->tenure_uid) == 0 &&
            c->lease.transitions == c->tenure_transitions && c->lease.acquired.us == c->tenure_acquired.us;
 }
 
@@ -253,7 +253,7 @@ static void forget_lease(struct contest *c, struct mono now)
     COPY(c->gone, c->lease.uid);
     c->lease = (struct contest_lease){.uid = ""};
     c->learnt = now;
-    c->tenure = false;
+    c->has_acquired = false;
 }
 
 void contest_see_gone(struct contest *c, const char *uid, struct mono now)
@@ -448,11 +448,11 @@ static void begin_or_extend_tenure(struct contest *c, struct mono sent)
 {
     c->unsure = false;
     if (c->write.holder[0] == '\0') {
-        c->tenure = false;
+        c->has_acquired = false;
         c->released = true;
         return;
     }
-    c->tenure = true;
+    c->has_acquired = true;
     c->released = false;
     COPY(c->tenure_uid, c->lease.uid);
     c->tenure_transitions = c->write.transitions;

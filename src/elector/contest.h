@@ -127,9 +127,9 @@ struct contest {
     unsigned failures;  /* in a row */
     unsigned conflicts; /* in a row */
     enum contest_want busy;
-    bool pod_checked; /* the pod was read just now, for the write that follows */
-    bool tenure;      /* there is one */
-    bool unsure;      /* the outcome of `write`, sent at unsure_sent, is not known */
+    bool pod_checked;  /* the pod was read just now, for the write that follows */
+    bool has_acquired; /* there is one */
+    bool unsure;       /* the outcome of `write`, sent at unsure_sent, is not known */
     bool read_needed;
     bool sick; /* the application is unhealthy: release the Lease and do not campaign */
     bool released;

@@ -60,7 +60,7 @@ static void encode_leader(const struct pages_view *view, struct buf *out)
 static void answer(struct exchange *ex, int status, struct str type, struct str body)
 {
     const struct http_field fields[] = {{STR("content-type"), type}, {STR("cache-control"), STR("no-cache")}};
-    exchange_answer(ex, status, fields, ARRAY_LENGTH(fields), body);
+    exchange_respond(ex, status, fields, ARRAY_LENGTH(fields), body);
 }
 
 static void answer_text(struct exchange *ex, int status, struct str text)
@@ -251,7 +251,7 @@ static void on_request(struct exchange *ex, void *user)
             return;
         }
         const struct http_field allow = {STR("allow"), STR("GET, HEAD")};
-        exchange_answer(ex, 405, &allow, 1, STR(""));
+        exchange_respond(ex, 405, &allow, 1, STR(""));
         return;
     }
     answer_text(ex, 404, STR("no such page\n"));

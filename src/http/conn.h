@@ -33,7 +33,7 @@ struct http_conn_ops {
     bool (*overdue)(const struct http_conn *conn, struct mono since);
     /* The stream is gone: tell the exchanges (on_gone) and free the connection when the last one is released.
      */
-    void (*closed)(struct http_conn *conn, enum err why);
+    void (*closed)(struct http_conn *conn, enum err reason);
 };
 
 struct http_conn {
@@ -44,7 +44,7 @@ struct http_conn {
     struct loop_timer timer;     /* the version's own timeouts (ops->timeout) */
     struct loop_timer age_timer; /* server.c's */
     uint64_t peer;               /* see exchange.peer */
-    struct http_guest guest;
+    struct http_caller guest;
     struct mono drained_at; /* server.c's: when its age was over, or the grace began anew */
     size_t stalled_bytes;   /* server.c's: the backlog it last saw, */
     uint8_t stalled_looks;  /* and how many times in a row it had not fallen */
@@ -67,7 +67,7 @@ struct http2_shared *http2_shared_new(struct loop *loop);
 void http2_shared_free(struct http2_shared *shared);
 struct http2_shared *http_server_http2(struct http_server *server);
 
-/* What waited unread for long (loop_was_away()) may be of a client that has given up since. What changes something is
+/* What waited unread for long (loop_was_stalled()) may be of a client that has given up since. What changes something is
  * not carried out then before the connection was looked at. */
 
 /* How long a client that has ended its side has for a reset, which tells that it is gone and not only silent. */

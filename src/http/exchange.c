@@ -62,8 +62,8 @@ static void check_fields(const struct http_field *fields, size_t n)
     }
 }
 
-void exchange_answer(struct exchange *ex, int status, const struct http_field *fields, size_t n,
-                     struct str body)
+void exchange_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
+                      struct str body)
 {
     if (over(ex)) {
         return;
@@ -105,14 +105,14 @@ void exchange_finish(struct exchange *ex, const struct http_field *trailers, siz
     ex->ops->finish(ex, trailers, n);
 }
 
-void exchange_patience(struct exchange *ex, int64_t ms)
+void exchange_set_ack_timeout(struct exchange *ex, int64_t ms)
 {
     if (!over(ex) && ex->ops->patience != NULL) {
         ex->ops->patience(ex, ms);
     }
 }
 
-void exchange_forget(struct exchange *ex)
+void exchange_discard_request(struct exchange *ex)
 {
     assert(!ex->started);
     if (ex->ops->forget == NULL) {

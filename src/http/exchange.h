@@ -78,7 +78,7 @@ struct exchange_ops {
 };
 
 /* Whom a connection is counted for, as its server's user counts. */
-struct http_guest {
+struct http_caller {
     uint64_t who;     /* a hash of its address, unless its requests say better */
     const char *over; /* the setting whose limit it met: its first answer is its last. NULL: none */
     uint8_t counted;  /* the user's */
@@ -107,13 +107,14 @@ struct exchange {
     struct mono arrived; /* when its last needed byte was read: validity counts from here */
 
     /* The connection's: for on_head and on_request. */
-    struct http_guest *guest;
+    struct http_caller *guest;
     const struct stream *stream; /* valid until the exchange is gone or finished */
 
     /* --- the handler's, set in on_head or on_request --- */
     void *user;
-    struct str caller; /* who asks, as the handler wrote it down in the arena; outlives exchange_forget() */
-    bool no_date;      /* the answer carries no Date field (gRPC) */
+    struct str
+        caller; /* who asks, as the handler wrote it down in the arena; outlives exchange_discard_request() */
+    bool no_date; /* the answer carries no Date field (gRPC) */
     bool
         lasts; /* goes on for as long as its client wants: its connection's age does not end it, and a client that
                      ends its side has left */
@@ -161,8 +162,8 @@ struct http_handler {
  */
 
 /* The whole answer at once; the body is copied into the connection's output. */
-void exchange_answer(struct exchange *ex, int status, const struct http_field *fields, size_t n,
-                     struct str body);
+void exchange_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
+                      struct str body);
 
 /* In pieces: start, write..., finish. */
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n);
@@ -174,8 +175,8 @@ size_t exchange_write(struct exchange *ex, struct str bytes);
  * gRPC: `trailers` come with :status 200 and end of stream. */
 void exchange_finish(struct exchange *ex, const struct http_field *trailers, size_t n);
 
-/* What this client is sent it has to confirm (its system does) within so long, or it is gone; see stream_patience(). */
-void exchange_patience(struct exchange *ex, int64_t ms);
+/* What this client is sent it has to confirm (its system does) within so long, or it is gone; see stream_set_ack_timeout(). */
+void exchange_set_ack_timeout(struct exchange *ex, int64_t ms);
 
 /* n bytes of streamed input were dealt with. */
 void exchange_consumed(struct exchange *ex, size_t n);
@@ -188,7 +189,7 @@ void exchange_release(struct exchange *ex);
  * An answer that lasts begins, and its request is understood: slices, and all that the arena gave, may be gone. What the
  * arena gives from now on takes no more room than it needs. Before anything was answered.
  */
-void exchange_forget(struct exchange *ex);
+void exchange_discard_request(struct exchange *ex);
 
 /* Copies what `path`, `query`, `host`, `header` and `body` point to into the arena unless it is stable
  * already. Call before returning from a handler without having answered. */

@@ -63,7 +63,7 @@ struct sniff {
     struct stream *stream;
     struct list of_server;
     struct loop_timer timer;
-    struct http_guest guest;
+    struct http_caller guest;
     uint64_t peer;
     size_t matched;
 };
@@ -73,7 +73,7 @@ struct http_server {
     struct http_limits limits;
     const struct http_handler *handler;
     void *user;
-    void (*on_leave)(void *user, const struct http_guest *guest);
+    void (*on_leave)(void *user, const struct http_caller *guest);
     struct http_counts counts;
     struct list conns;
     struct list sniffs;
@@ -218,14 +218,14 @@ static void conn_drain(struct stream *stream)
     conn->ops->writable(conn);
 }
 
-static void leave(const struct http_server *server, const struct http_guest *guest)
+static void leave(const struct http_server *server, const struct http_caller *guest)
 {
     if (server->on_leave != NULL) {
         server->on_leave(server->user, guest);
     }
 }
 
-static void conn_closed(struct stream *stream, enum err why)
+static void conn_closed(struct stream *stream, enum err reason)
 {
     struct http_conn *conn = stream->user;
     struct http_server *server = conn->server;
@@ -235,7 +235,7 @@ static void conn_closed(struct stream *stream, enum err why)
     list_remove(&conn->of_server);
     conn->stream = NULL;
     leave(server, &conn->guest);
-    conn->ops->closed(conn, why);
+    conn->ops->closed(conn, reason);
     settle(server);
 }
 
@@ -365,9 +365,9 @@ static void sniff_end(struct stream *stream)
     conn->ops->end(conn);
 }
 
-static void sniff_closed(struct stream *stream, enum err why)
+static void sniff_closed(struct stream *stream, enum err reason)
 {
-    (void)why;
+    (void)reason;
     struct sniff *sniff = stream->user;
     struct http_server *server = sniff->server;
     if (tls_stream_was_rejected(stream)) {
@@ -398,7 +398,7 @@ static void sniff_timeout(struct loop *loop, struct loop_timer *timer)
 }
 
 void http_server_accept_guest(struct http_server *server, struct stream *stream,
-                              const struct http_guest *guest)
+                              const struct http_caller *guest)
 {
     struct sniff *sniff = mem_zalloc(sizeof *sniff);
     sniff->server = server;
@@ -418,7 +418,7 @@ void http_server_accept_guest(struct http_server *server, struct stream *stream,
 
 void http_server_accept(struct http_server *server, struct stream *stream)
 {
-    http_server_accept_guest(server, stream, &(struct http_guest){.who = http_peer(stream)});
+    http_server_accept_guest(server, stream, &(struct http_caller){.who = http_peer(stream)});
 }
 
 /* --- drain --- */

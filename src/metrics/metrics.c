@@ -15,9 +15,9 @@ const char *const metrics_action_names[METRICS_ACTION_COUNT] = {
 };
 
 /* The lane's thread is the only one that writes: no locked instruction is needed. */
-static inline void count(lane_counter *counter, uint64_t n)
+static inline void count(worker_counter *counter, uint64_t n)
 {
-    atomic_store_explicit(counter, lane_read(counter) + n, memory_order_relaxed);
+    atomic_store_explicit(counter, worker_read(counter) + n, memory_order_relaxed);
 }
 
 static char *copy(const char *z)
@@ -57,12 +57,12 @@ struct metrics *metrics_new(const struct metrics_options *options)
     }
     buf_add_str(&labels, STR("\""));
     metrics->labels = buf_str(&labels);
-    metrics->lanes = options->lanes;
+    metrics->workers = options->workers;
     /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
-    metrics->lane = mem_zalloc(options->lanes * sizeof *metrics->lane);
-    for (unsigned i = 0; i < options->lanes; i++) {
-        metrics->lane[i] = mem_zalloc(sizeof **metrics->lane);
-        metrics->lane[i]->metrics = metrics;
+    metrics->worker = mem_zalloc(options->workers * sizeof *metrics->worker);
+    for (unsigned i = 0; i < options->workers; i++) {
+        metrics->worker[i] = mem_zalloc(sizeof **metrics->worker);
+        metrics->worker[i]->metrics = metrics;
     }
     return metrics;
 }
@@ -72,14 +72,14 @@ void metrics_free(struct metrics *metrics)
     if (metrics == NULL) {
         return;
     }
-    for (unsigned i = 0; i < metrics->lanes; i++) {
-        struct metrics_lane *lane = metrics->lane[i];
-        for (unsigned k = 0; k < lane->n_series; k++) {
-            mem_free(lane->series[k]);
+    for (unsigned i = 0; i < metrics->workers; i++) {
+        struct metrics_worker *worker = metrics->worker[i];
+        for (unsigned k = 0; k < worker->n_series; k++) {
+            mem_free(worker->series[k]);
         }
-        mem_free(lane);
+        mem_free(worker);
     }
-    mem_free(metrics->lane);
+    mem_free(metrics->worker);
     kinds_fini(&metrics->kinds);
     metrics_elections_free(metrics->elections);
     metrics_jobs_free(metrics->jobs);
@@ -90,10 +90,10 @@ void metrics_free(struct metrics *metrics)
     mem_free(metrics);
 }
 
-struct metrics_lane *metrics_lane(struct metrics *metrics, unsigned lane)
+struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker)
 {
-    assert(lane < metrics->lanes);
-    return metrics->lane[lane];
+    assert(worker < metrics->workers);
+    return metrics->worker[worker];
 }
 
 struct metrics_elections *metrics_elections(struct metrics *metrics)
@@ -110,7 +110,7 @@ void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs)
     metrics_jobs_free(previous);
 }
 
-static void observe(const struct metrics *metrics, struct lane_histogram *histogram, int64_t duration_us)
+static void observe(const struct metrics *metrics, struct worker_histogram *histogram, int64_t duration_us)
 {
     /* Bounds ascend and most requests are fast: the first comparisons decide. */
     size_t i = 0;
@@ -121,78 +121,78 @@ static void observe(const struct metrics *metrics, struct lane_histogram *histog
     count(&histogram->sum_us, duration_us > 0 ? (uint64_t)duration_us : 0);
 }
 
-void metrics_request_begin(struct metrics_lane *lane, enum metrics_action action)
+void metrics_request_begin(struct metrics_worker *worker, enum metrics_action action)
 {
     if (action < METRICS_ACTION_COUNT) {
-        count(&lane->begun[action], 1);
+        count(&worker->begun[action], 1);
     }
 }
 
-void metrics_request_end(struct metrics_lane *lane, enum metrics_action action, bool success,
+void metrics_request_end(struct metrics_worker *worker, enum metrics_action action, bool success,
                          int64_t duration_us)
 {
     if (action < METRICS_ACTION_COUNT) {
-        observe(lane->metrics, &lane->requests[action][success], duration_us);
+        observe(worker->metrics, &worker->requests[action][success], duration_us);
     }
 }
 
-void metrics_stream(struct metrics_lane *lane, enum metrics_action action, int change)
+void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change)
 {
     assert(action < METRICS_ACTION_COUNT);
-    count(&lane->streams[action], (uint64_t)(int64_t)change);
+    count(&worker->streams[action], (uint64_t)(int64_t)change);
 }
 
-void metrics_unavailable(struct metrics_lane *lane)
+void metrics_unavailable(struct metrics_worker *worker)
 {
-    count(&lane->unavailable, 1);
+    count(&worker->unavailable, 1);
 }
 
-void metrics_leader_change(struct metrics_lane *lane, struct str kind, enum election_action reason)
+void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason)
 {
-    count(&lane->changes[kinds_index(&lane->metrics->kinds, kind)][reason], 1);
+    count(&worker->changes[kinds_index(&worker->metrics->kinds, kind)][reason], 1);
 }
 
-void metrics_shard_reassignments(struct metrics_lane *lane, struct str kind, uint64_t n)
+void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n)
 {
-    unsigned index = kinds_index(&lane->metrics->kinds, kind);
-    count(&lane->reassignments[index], n);
-    atomic_store_explicit(&lane->has_groups[index], true, memory_order_relaxed);
+    unsigned index = kinds_index(&worker->metrics->kinds, kind);
+    count(&worker->reassignments[index], n);
+    atomic_store_explicit(&worker->has_groups[index], true, memory_order_relaxed);
 }
 
-static struct lane_series *add_series(struct metrics_lane *lane, unsigned n, const char *node,
-                                      const char *operation, bool success)
+static struct worker_series *add_series(struct metrics_worker *worker, unsigned n, const char *node,
+                                        const char *operation, bool success)
 {
-    lane->series[n] = mem_zalloc(sizeof **lane->series);
-    lane->series[n]->node = node;
-    lane->series[n]->operation = operation;
-    lane->series[n]->success = success;
-    atomic_store_explicit(&lane->n_series, n + 1, memory_order_release);
-    return lane->series[n];
+    worker->series[n] = mem_zalloc(sizeof **worker->series);
+    worker->series[n]->node = node;
+    worker->series[n]->operation = operation;
+    worker->series[n]->success = success;
+    atomic_store_explicit(&worker->n_series, n + 1, memory_order_release);
+    return worker->series[n];
 }
 
 /* Few and stable: comparing pointers finds them. The same words at another address are another series here,
  * and the scrape adds them up. */
-static struct lane_series *find_series(struct metrics_lane *lane, const char *node, const char *operation,
-                                       bool success)
+static struct worker_series *find_series(struct metrics_worker *worker, const char *node,
+                                         const char *operation, bool success)
 {
-    unsigned n = atomic_load_explicit(&lane->n_series, memory_order_relaxed);
+    unsigned n = atomic_load_explicit(&worker->n_series, memory_order_relaxed);
     for (unsigned i = 0; i < n; i++) {
-        struct lane_series *series = lane->series[i];
+        struct worker_series *series = worker->series[i];
         if (series->node == node && series->operation == operation && series->success == success) {
             return series;
         }
     }
     if (n < METRICS_STORE_SERIES_MAX) {
-        return add_series(lane, n, node, operation, success);
+        return add_series(worker, n, node, operation, success);
     }
     /* The two places behind the last are for all others. */
     static const char other[] = "other";
-    return node == other ? add_series(lane, n, other, other, success)
-                         : find_series(lane, other, other, success);
+    return node == other ? add_series(worker, n, other, other, success)
+                         : find_series(worker, other, other, success);
 }
 
-void metrics_store_operation(struct metrics_lane *lane, const char *node, const char *operation, bool success,
-                             int64_t duration_us)
+void metrics_store_operation(struct metrics_worker *worker, const char *node, const char *operation,
+                             bool success, int64_t duration_us)
 {
-    observe(lane->metrics, &find_series(lane, node, operation, success)->histogram, duration_us);
+    observe(worker->metrics, &find_series(worker, node, operation, success)->histogram, duration_us);
 }

@@ -20,7 +20,7 @@
 struct metrics;
 struct metrics_elections;
 struct metrics_jobs;
-struct metrics_lane;
+struct metrics_worker;
 
 /* METRICS_ACTION(name, label) */
 #define METRICS_ACTIONS(A)                 \
@@ -50,7 +50,7 @@ enum metrics_action {
 };
 
 struct metrics_options {
-    unsigned lanes;
+    unsigned workers;
     struct str agent;      /* the constant labels */
     struct str zone;       /* empty: none */
     const double *buckets; /* of request_duration_seconds, ascending, in seconds; copied */
@@ -69,7 +69,7 @@ struct metrics_options {
 /* All counters are 0. Options are copied. Free when no lane counts any more. The lane's counters live as long. */
 struct metrics *metrics_new(const struct metrics_options *options);
 void metrics_free(struct metrics *metrics);
-struct metrics_lane *metrics_lane(struct metrics *metrics, unsigned lane);
+struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker);
 
 /* Any thread. See elections.h. */
 struct metrics_elections *metrics_elections(struct metrics *metrics);
@@ -77,19 +77,19 @@ struct metrics_elections *metrics_elections(struct metrics *metrics);
 void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs);
 
 /* On the lane's thread. METRICS_NO_ACTION is ignored. */
-void metrics_request_begin(struct metrics_lane *lane, enum metrics_action action);
-void metrics_request_end(struct metrics_lane *lane, enum metrics_action action, bool success,
+void metrics_request_begin(struct metrics_worker *worker, enum metrics_action action);
+void metrics_request_end(struct metrics_worker *worker, enum metrics_action action, bool success,
                          int64_t duration_us);
-void metrics_unavailable(struct metrics_lane *lane);
+void metrics_unavailable(struct metrics_worker *worker);
 /* A stream of answers has begun (1) or ended (-1); its request has ended with the first of them. */
-void metrics_stream(struct metrics_lane *lane, enum metrics_action action, int change);
-void metrics_leader_change(struct metrics_lane *lane, struct str kind, enum election_action reason);
+void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
+void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
 /* Adds `n`. With 0 it only creates the series, without which Prometheus would miss the first increase. */
-void metrics_shard_reassignments(struct metrics_lane *lane, struct str kind, uint64_t n);
+void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
 /* operation: a literal; node: a store's node name. Both stay where they are as long as the metrics live, and
  * are few: beyond METRICS_STORE_SERIES_MAX combinations they count as "other". */
-void metrics_store_operation(struct metrics_lane *lane, const char *node, const char *operation, bool success,
-                             int64_t duration_us);
+void metrics_store_operation(struct metrics_worker *worker, const char *node, const char *operation,
+                             bool success, int64_t duration_us);
 
 /* METRICS_LIMIT(name, setting): a limit that calls and connections may meet */
 #define METRICS_LIMITS_TABLE(L)                        \

@@ -83,12 +83,12 @@ static void end_sample_us(struct page *page, uint64_t us)
     buf_format(page->out, "} %.*s\n", n, text);
 }
 
-static void add_histogram(struct total *total, const struct lane_histogram *histogram)
+static void add_histogram(struct total *total, const struct worker_histogram *histogram)
 {
     for (size_t i = 0; i <= METRICS_BUCKETS_MAX; i++) {
-        total->buckets[i] += lane_read(&histogram->buckets[i]);
+        total->buckets[i] += worker_read(&histogram->buckets[i]);
     }
-    total->sum_us += lane_read(&histogram->sum_us);
+    total->sum_us += worker_read(&histogram->sum_us);
 }
 
 /* The label `le`. OpenMetrics wants whole numbers with a fraction, so that a bound has one spelling. */
@@ -148,8 +148,8 @@ static void samples_request_duration(struct page *page)
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         for (int success = 1; success >= 0; success--) {
             struct total total = {.sum_us = 0};
-            for (unsigned i = 0; i < page->metrics->lanes; i++) {
-                add_histogram(&total, &page->metrics->lane[i]->requests[action][success]);
+            for (unsigned i = 0; i < page->metrics->workers; i++) {
+                add_histogram(&total, &page->metrics->worker[i]->requests[action][success]);
             }
             const char *const labels[][2] = {{"action", metrics_action_names[action]},
                                              {"status", status_name(success != 0)}};
@@ -158,12 +158,12 @@ static void samples_request_duration(struct page *page)
     }
 }
 
-static uint64_t count_ended(const struct metrics_lane *lane, unsigned action)
+static uint64_t count_ended(const struct metrics_worker *worker, unsigned action)
 {
     uint64_t ended = 0;
     for (size_t i = 0; i <= METRICS_BUCKETS_MAX; i++) {
-        ended += lane_read(&lane->requests[action][0].buckets[i]) +
-                 lane_read(&lane->requests[action][1].buckets[i]);
+        ended += worker_read(&worker->requests[action][0].buckets[i]) +
+                 worker_read(&worker->requests[action][1].buckets[i]);
     }
     return ended;
 }
@@ -172,10 +172,10 @@ static void samples_requests_in_flight(struct page *page)
 {
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         uint64_t in_flight = 0;
-        for (unsigned i = 0; i < page->metrics->lanes; i++) {
+        for (unsigned i = 0; i < page->metrics->workers; i++) {
             /* Read without order: a request may show as ended before it shows as begun. */
-            uint64_t ended = count_ended(page->metrics->lane[i], action);
-            uint64_t begun = lane_read(&page->metrics->lane[i]->begun[action]);
+            uint64_t ended = count_ended(page->metrics->worker[i], action);
+            uint64_t begun = worker_read(&page->metrics->worker[i]->begun[action]);
             in_flight += begun > ended ? begun - ended : 0;
         }
         begin_sample(page, METRICS_ID_requests_in_flight, "");
@@ -189,8 +189,8 @@ static void samples_streams(struct page *page)
     static const enum metrics_action types[] = {METRICS_OBSERVE, METRICS_HOLD};
     for (size_t i = 0; i < ARRAY_LENGTH(types); i++) {
         uint64_t open = 0;
-        for (unsigned lane = 0; lane < page->metrics->lanes; lane++) {
-            open += lane_read(&page->metrics->lane[lane]->streams[types[i]]);
+        for (unsigned worker = 0; worker < page->metrics->workers; worker++) {
+            open += worker_read(&page->metrics->worker[worker]->streams[types[i]]);
         }
         begin_sample(page, METRICS_ID_streams, "");
         add_label(page, "type", str_of(metrics_action_names[types[i]]));
@@ -201,8 +201,8 @@ static void samples_streams(struct page *page)
 static void samples_unavailable(struct page *page)
 {
     uint64_t total = 0;
-    for (unsigned i = 0; i < page->metrics->lanes; i++) {
-        total += lane_read(&page->metrics->lane[i]->unavailable);
+    for (unsigned i = 0; i < page->metrics->workers; i++) {
+        total += worker_read(&page->metrics->worker[i]->unavailable);
     }
     begin_sample(page, METRICS_ID_unavailable, "");
     end_sample(page, total);
@@ -264,16 +264,16 @@ static void kind_changes(struct page *page, struct str kind, const uint64_t chan
     for (enum election_action reason = 0; reason < ACTION_COUNT && any != 0; reason++) {
         begin_sample(page, METRICS_ID_leader_changes, "");
         add_label(page, "kind", kind);
-        add_label(page, "reason", str_of(election_action_word(reason)));
+        add_label(page, "reason", str_of(election_action_name(reason)));
         end_sample(page, changes[reason]);
     }
 }
 
 static void add_changes(struct page *page, unsigned kind, uint64_t changes[ACTION_COUNT])
 {
-    for (unsigned i = 0; i < page->metrics->lanes; i++) {
+    for (unsigned i = 0; i < page->metrics->workers; i++) {
         for (enum election_action reason = 0; reason < ACTION_COUNT; reason++) {
-            changes[reason] += lane_read(&page->metrics->lane[i]->changes[kind][reason]);
+            changes[reason] += worker_read(&page->metrics->worker[i]->changes[kind][reason]);
         }
     }
 }
@@ -359,10 +359,10 @@ static void samples_shard_vacancy(struct page *page)
 static bool add_reassignments(const struct page *page, unsigned kind, uint64_t *total)
 {
     bool has_groups = false;
-    for (unsigned i = 0; i < page->metrics->lanes; i++) {
-        const struct metrics_lane *lane = page->metrics->lane[i];
-        has_groups |= atomic_load_explicit(&lane->has_groups[kind], memory_order_relaxed);
-        *total += lane_read(&lane->reassignments[kind]);
+    for (unsigned i = 0; i < page->metrics->workers; i++) {
+        const struct metrics_worker *worker = page->metrics->worker[i];
+        has_groups |= atomic_load_explicit(&worker->has_groups[kind], memory_order_relaxed);
+        *total += worker_read(&worker->reassignments[kind]);
     }
     return has_groups;
 }
@@ -500,21 +500,21 @@ static void samples_limited(struct page *page)
     }
 }
 
-static bool same_series(const struct lane_series *a, const struct lane_series *b)
+static bool same_series(const struct worker_series *a, const struct worker_series *b)
 {
     return a->success == b->success && strcmp(a->operation, b->operation) == 0 &&
            strcmp(a->node, b->node) == 0;
 }
 
 /* Every series of every lane, in the order they came to be. */
-static size_t collect_series(const struct metrics *metrics, const struct lane_series **out)
+static size_t collect_series(const struct metrics *metrics, const struct worker_series **out)
 {
     size_t n = 0;
-    for (unsigned i = 0; i < metrics->lanes; i++) {
-        const struct metrics_lane *lane = metrics->lane[i];
-        unsigned n_series = atomic_load_explicit(&lane->n_series, memory_order_acquire);
+    for (unsigned i = 0; i < metrics->workers; i++) {
+        const struct metrics_worker *worker = metrics->worker[i];
+        unsigned n_series = atomic_load_explicit(&worker->n_series, memory_order_acquire);
         for (unsigned k = 0; k < n_series; k++) {
-            out[n++] = lane->series[k];
+            out[n++] = worker->series[k];
         }
     }
     return n;
@@ -522,12 +522,12 @@ static size_t collect_series(const struct metrics *metrics, const struct lane_se
 
 static void samples_store_operation_duration(struct page *page)
 {
-    size_t room = page->metrics->lanes * ARRAY_LENGTH(page->metrics->lane[0]->series);
+    size_t room = page->metrics->workers * ARRAY_LENGTH(page->metrics->worker[0]->series);
     /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
-    const struct lane_series **all = mem_alloc(room * sizeof *all);
+    const struct worker_series **all = mem_alloc(room * sizeof *all);
     size_t n = collect_series(page->metrics, all);
     for (size_t i = 0; i < n; i++) {
-        const struct lane_series *first = all[i];
+        const struct worker_series *first = all[i];
         if (first == NULL) {
             continue;
         }

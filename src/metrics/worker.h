@@ -11,40 +11,40 @@
 
 #define CACHE_LINE_BYTES 64
 
-typedef _Atomic(uint64_t) lane_counter;
+typedef _Atomic(uint64_t) worker_counter;
 
-struct lane_histogram {
-    lane_counter buckets[METRICS_BUCKETS_MAX + 1]; /* not cumulative; the last in use is +Inf */
-    lane_counter sum_us;
+struct worker_histogram {
+    worker_counter buckets[METRICS_BUCKETS_MAX + 1]; /* not cumulative; the last in use is +Inf */
+    worker_counter sum_us;
 };
 
 /* Durations of one operation on one node of the store, with one outcome. */
-struct lane_series {
+struct worker_series {
     const char *node;
     const char *operation;
     bool success;
-    struct lane_histogram histogram;
+    struct worker_histogram histogram;
 };
 
-struct metrics_lane {
+struct metrics_worker {
     char before[CACHE_LINE_BYTES];
     struct metrics *metrics;
-    lane_counter begun[METRICS_ACTION_COUNT];
-    struct lane_histogram requests[METRICS_ACTION_COUNT][2]; /* [fail, success]; their sum is what ended */
-    lane_counter streams[METRICS_ACTION_COUNT];              /* open now */
-    lane_counter unavailable;
-    lane_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
-    lane_counter reassignments[METRICS_KINDS_MAX + 1];
+    worker_counter begun[METRICS_ACTION_COUNT];
+    struct worker_histogram requests[METRICS_ACTION_COUNT][2]; /* [fail, success]; their sum is what ended */
+    worker_counter streams[METRICS_ACTION_COUNT];              /* open now */
+    worker_counter unavailable;
+    worker_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
+    worker_counter reassignments[METRICS_KINDS_MAX + 1];
     atomic_bool has_groups[METRICS_KINDS_MAX + 1];
     /* Filled in order; a series is complete when n_series counts it. */
-    struct lane_series *series[METRICS_STORE_SERIES_MAX + 2];
+    struct worker_series *series[METRICS_STORE_SERIES_MAX + 2];
     _Atomic(unsigned) n_series;
     char after[CACHE_LINE_BYTES];
 };
 
 struct metrics {
-    unsigned lanes;
-    struct metrics_lane **lane;
+    unsigned workers;
+    struct metrics_worker **worker;
     int64_t
         bounds_us[METRICS_BUCKETS_MAX]; /* upper bounds: a duration belongs to the first that is not below */
     double bounds_s[METRICS_BUCKETS_MAX];
@@ -59,7 +59,7 @@ struct metrics {
     char *commit;
 };
 
-static inline uint64_t lane_read(const lane_counter *counter)
+static inline uint64_t worker_read(const worker_counter *counter)
 {
     return atomic_load_explicit(counter, memory_order_relaxed);
 }

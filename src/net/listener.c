@@ -365,10 +365,11 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     struct listener *l = handle->data;
 
     loop_enter(l->loop);
-    struct mono end = loop_spell(l->loop);
+    struct mono end = loop_time_budget(l->loop);
     /* While others wait to be let go they come one by one: who comes and goes without end must not pile up. */
     unsigned most = loop_is_behind(l->loop) ? 1 : ACCEPTS_PER_TURN;
-    for (unsigned i = 0; i < most && !l->closing && (i == 0 || !loop_spell_is_over(l->loop, end)); i++) {
+    for (unsigned i = 0; i < most && !l->closing && (i == 0 || !loop_time_budget_is_spent(l->loop, end));
+         i++) {
         int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
         if (fd >= 0) {

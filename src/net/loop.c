@@ -70,7 +70,7 @@ struct loop {
     uint8_t *read_buffer;
     uint8_t *scratch;
     struct slab streams;
-    struct loop_toil toil;
+    struct loop_handshake_budget toil;
     struct read_fairness fairness;
     unsigned index;
 
@@ -89,7 +89,7 @@ static void begin_turn(struct loop *loop)
     loop->uv_began_ms = uv_now(&loop->uv);
     if (loop->looking) {
         loop->looking = false;
-        if (mono_sub(loop->now, loop->looked) >= (int64_t)LOOP_AWAY_MS * 1000) {
+        if (mono_sub(loop->now, loop->looked) >= (int64_t)LOOP_STALL_MS * 1000) {
             loop->back = loop->now;
         }
         loop->looked = loop->now;
@@ -129,7 +129,7 @@ struct mono loop_now(const struct loop *loop)
     return loop->now;
 }
 
-bool loop_was_away(const struct loop *loop)
+bool loop_was_stalled(const struct loop *loop)
 {
     return mono_sub(loop_now(loop), loop->back) < (int64_t)CATCH_UP_MS * 1000;
 }
@@ -157,7 +157,7 @@ struct mono loop_refresh(struct loop *loop)
 /* So long, or a quarter of what the turn has taken already: in long turns, too, a crowd gets somewhere. */
 #define SPELL_US 50
 
-struct mono loop_spell(const struct loop *loop)
+struct mono loop_time_budget(const struct loop *loop)
 {
     struct mono now = clock_mono(loop->clock);
     int64_t quarter_us = mono_sub(now, loop_now(loop)) / 4;
@@ -165,7 +165,7 @@ struct mono loop_spell(const struct loop *loop)
     return mono_add_us(now, quarter_us > SPELL_US ? quarter_us : SPELL_US);
 }
 
-bool loop_spell_is_over(const struct loop *loop, struct mono end)
+bool loop_time_budget_is_spent(const struct loop *loop, struct mono end)
 {
     return !mono_before(clock_mono(loop->clock), end);
 }
@@ -190,7 +190,7 @@ void loop_timer_stop(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* Some of them close connections, see loop_spell(); others leave the work to the stages. */
+/* Some of them close connections, see loop_time_budget(); others leave the work to the stages. */
 static void fire_timers(struct loop *loop)
 {
     struct mono end = MONO_NEVER;
@@ -206,16 +206,16 @@ static void fire_timers(struct loop *loop)
         }
         timer = CONTAINER_OF(entry, struct loop_timer, entry);
         loop->happened++;
-        end = i == 0 ? loop_spell(loop) : end;
+        end = i == 0 ? loop_time_budget(loop) : end;
         timer->fire(loop, timer);
-        if (loop->tasks.queued - queued >= TASKS_OF_TIMERS || loop_spell_is_over(loop, end)) {
+        if (loop->tasks.queued - queued >= TASKS_OF_TIMERS || loop_time_budget_is_spent(loop, end)) {
             break;
         }
     }
     loop->timers_wait = wheel_is_due(&loop->wheel);
 }
 
-bool loop_timers_wait(const struct loop *loop)
+bool loop_has_due_timers(const struct loop *loop)
 {
     return loop->timers_wait;
 }
@@ -408,7 +408,7 @@ struct tasks *loop_tasks(struct loop *loop)
     return &loop->tasks;
 }
 
-struct loop_toil *loop_toil(struct loop *loop)
+struct loop_handshake_budget *loop_handshake_budget(struct loop *loop)
 {
     return &loop->toil;
 }

@@ -53,10 +53,10 @@ struct mono loop_next(const struct loop *loop);
 struct mono loop_now(const struct loop *loop); /* the turn's time */
 struct wall loop_wall(const struct loop *loop);
 
-/* Whether what is read now may have waited unread for LOOP_AWAY_MS or more: the loop was idle or the process stood
+/* Whether what is read now may have waited unread for LOOP_STALL_MS or more: the loop was idle or the process stood
  * still for so long, a moment ago (a connection is accepted in one turn and read in a later one). */
-#define LOOP_AWAY_MS 100
-bool loop_was_away(const struct loop *loop);
+#define LOOP_STALL_MS 100
+bool loop_was_stalled(const struct loop *loop);
 
 /* Begins the turn if it has not begun: reads its time and tells those who watch for lateness. Callbacks of
  * libuv handles that are not net/'s own (signals, curl's sockets) call it first. */
@@ -82,7 +82,7 @@ void loop_timer_start(struct loop *loop, struct loop_timer *timer, struct mono a
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer); /* harmless if not started */
 
 /* More of them are due than fire in one turn: what they ask for can leave together. */
-bool loop_timers_wait(const struct loop *loop);
+bool loop_has_due_timers(const struct loop *loop);
 
 /* --- stages of the turn's end --- */
 

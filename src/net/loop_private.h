@@ -20,19 +20,19 @@ struct read_fairness *loop_read_fairness(struct loop *loop);
 
 /* When a spell of work ends that comes in crowds and that nobody waits for, such as connections to be taken or closed: the rest is
  * the next turn's, lest whoever asks something waits for all of it. A turn does one piece in any case. */
-struct mono loop_spell(const struct loop *loop);
-bool loop_spell_is_over(const struct loop *loop, struct mono end);
+struct mono loop_time_budget(const struct loop *loop);
+bool loop_time_budget_is_spent(const struct loop *loop, struct mono end);
 
 /* Steps of TLS handshakes, which sign and verify: they, too, have a spell in each turn. `done` begins anew with each turn. */
-struct loop_toil {
+struct loop_handshake_budget {
     unsigned done;
     struct mono end;  /* of the spell, once one is done */
     unsigned waiting; /* for a later turn */
 };
-struct loop_toil *loop_toil(struct loop *loop);
+struct loop_handshake_budget *loop_handshake_budget(struct loop *loop);
 
 /* Runs the task after the turn's stages, if the spell that they all have is not over: else in a later turn. */
-void loop_at_leisure(struct loop *loop, struct loop_task *task);
+void loop_defer(struct loop *loop, struct loop_task *task);
 
 /* Some of them wait. */
 bool loop_is_behind(struct loop *loop);

@@ -43,7 +43,7 @@ struct plain {
     struct loop_timer timer; /* FLUSHING, LINGERING */
     struct sm sm;
     int fd;
-    uint8_t why;    /* enum err of on_closed */
+    uint8_t reason; /* enum err of on_closed */
     uint8_t events; /* what libuv watches */
     bool paused;
     bool ended;         /* the peer has sent its FIN */
@@ -90,7 +90,7 @@ static void finish(struct plain *p)
     struct loop *loop = p->stream.loop;
 
     if (p->stream.handler != NULL) {
-        p->stream.handler->on_closed(&p->stream, (enum err)p->why);
+        p->stream.handler->on_closed(&p->stream, (enum err)p->reason);
     }
     slab_free(loop_stream_slab(loop, sizeof *p), p);
 }
@@ -111,15 +111,15 @@ static void leave_soon(struct plain *p)
 {
     if (!p->task.queued) { /* else run_task() sees to it */
         p->leaves = true;
-        loop_at_leisure(p->stream.loop, &p->task);
+        loop_defer(p->stream.loop, &p->task);
     }
 }
 
-static void die(struct plain *p, enum err why, bool reset)
+static void die(struct plain *p, enum err reason, bool reset)
 {
     if (state(p) != STREAM_DEAD) {
         sm_move(&p->sm, STREAM_DEAD);
-        p->why = (uint8_t)why;
+        p->reason = (uint8_t)reason;
         p->resets = reset;
         output_clear(&p->out, p->stream.loop);
         loop_timer_stop(p->stream.loop, &p->timer);
@@ -164,12 +164,12 @@ static void watch(struct plain *p)
 
 /* --- output --- */
 
-static void begin_close(struct plain *p, enum err why)
+static void begin_close(struct plain *p, enum err reason)
 {
     struct loop *loop = p->stream.loop;
 
     sm_move(&p->sm, STREAM_FLUSHING);
-    p->why = (uint8_t)why;
+    p->reason = (uint8_t)reason;
     loop_timer_start(loop, &p->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
     loop_at_end(loop, LOOP_STAGE_STREAM, &p->task);
 }
@@ -188,7 +188,7 @@ static void leave(struct plain *p)
         sm_move(&p->sm, STREAM_LINGERING);
         loop_timer_start(p->stream.loop, &p->timer, mono_add_ms(loop_now(p->stream.loop), STREAM_LINGER_MS));
     } else {
-        die(p, (enum err)p->why, false); /* and comes back */
+        die(p, (enum err)p->reason, false); /* and comes back */
     }
 }
 
@@ -322,7 +322,7 @@ static void peer_ended(struct plain *p)
 {
     p->ended = true;
     if (state(p) == STREAM_LINGERING) {
-        die(p, (enum err)p->why, false);
+        die(p, (enum err)p->reason, false);
     } else if (state(p) == STREAM_OPEN && p->stream.handler->on_end != NULL) {
         p->stream.handler->on_end(&p->stream);
     } else if (state(p) == STREAM_OPEN) {
@@ -342,7 +342,7 @@ static size_t share(const struct plain *p)
     if (p->busy_reads > 0) {
         return fairness->share;
     }
-    if (loop_was_away(p->stream.loop)) {
+    if (loop_was_stalled(p->stream.loop)) {
         return LOOP_READ_BYTES; /* a request and its cancellation should be seen together */
     }
     fairness->other = loop_now(p->stream.loop);
@@ -371,7 +371,7 @@ static bool read_some(struct plain *p)
         peer_ended(p);
     } else if (errno != EAGAIN && errno != EINTR) {
         /* Once all is written and our side has ended, how the peer ends does not matter any more. */
-        die(p, state(p) == STREAM_LINGERING ? (enum err)p->why : what_broke(errno), false);
+        die(p, state(p) == STREAM_LINGERING ? (enum err)p->reason : what_broke(errno), false);
     }
     return false;
 }
@@ -390,7 +390,8 @@ static void on_broken(struct plain *p)
     if (state(p) != STREAM_DEAD) {
         (void)getsockopt(p->fd, SOL_SOCKET, SO_ERROR, &errnum, &size);
         die(p,
-            state(p) == STREAM_LINGERING ? (enum err)p->why : what_broke(errnum != 0 ? errnum : ECONNRESET),
+            state(p) == STREAM_LINGERING ? (enum err)p->reason
+                                         : what_broke(errnum != 0 ? errnum : ECONNRESET),
             false);
     }
 }
@@ -463,7 +464,7 @@ static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
     struct plain *p = CONTAINER_OF(timer, struct plain, timer);
 
     if (state(p) == STREAM_LINGERING) {
-        die(p, (enum err)p->why, false);
+        die(p, (enum err)p->reason, false);
     } else {
         die(p, EA_TIMEOUT, true);
     }

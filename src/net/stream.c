@@ -87,7 +87,7 @@ bool stream_has_more(const struct stream *stream)
     return stream->ops->has_more != NULL && stream->ops->has_more(stream);
 }
 
-void stream_patience(struct stream *stream, int64_t ms)
+void stream_set_ack_timeout(struct stream *stream, int64_t ms)
 {
     if (stream->ops->patience != NULL) {
         stream->ops->patience(stream, ms);

@@ -31,7 +31,7 @@ struct stream_handler {
     void (*on_drain)(struct stream *stream);
     /* The last call. EA_OK: closed by us; EA_CLOSED: by the peer; else what went wrong. Not called inside
      * another of the stream's own functions. */
-    void (*on_closed)(struct stream *stream, enum err why);
+    void (*on_closed)(struct stream *stream, enum err reason);
 };
 
 /* The producer should stop above HIGH and go on after on_drain. Not enforced here. */
@@ -86,7 +86,7 @@ bool stream_has_ended(const struct stream *stream);
 bool stream_has_more(const struct stream *stream);
 
 /* A peer that does not confirm what it was sent for so long is gone, without a word: the stream is closed. */
-void stream_patience(struct stream *stream, int64_t ms);
+void stream_set_ack_timeout(struct stream *stream, int64_t ms);
 
 /* The peer as text, "[2001:db8::1]:1234", "unix"; out is terminated. Returns the length. */
 size_t stream_peer(const struct stream *stream, char *out, size_t cap);

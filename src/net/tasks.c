@@ -59,11 +59,11 @@ void tasks_end_turn(struct tasks *tasks, struct loop *loop)
         tasks->stages[stage] = take(&tasks->again[stage]);
     }
     if (tasks->leisure.head != NULL) {
-        struct mono end = loop_spell(loop);
+        struct mono end = loop_time_budget(loop);
 
         do {
             run_next(tasks, loop, &tasks->leisure);
-        } while (tasks->leisure.head != NULL && !loop_spell_is_over(loop, end));
+        } while (tasks->leisure.head != NULL && !loop_time_budget_is_spent(loop, end));
     }
 }
 
@@ -95,7 +95,7 @@ void loop_at_end(struct loop *loop, enum loop_stage stage, struct loop_task *tas
     }
 }
 
-void loop_at_leisure(struct loop *loop, struct loop_task *task)
+void loop_defer(struct loop *loop, struct loop_task *task)
 {
     struct tasks *tasks = loop_tasks(loop);
 

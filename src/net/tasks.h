@@ -1,4 +1,4 @@
-/* What a loop does at the beginning and at the end of its turns: see loop_at_start(), loop_at_end(), loop_at_leisure(). */
+/* What a loop does at the beginning and at the end of its turns: see loop_at_start(), loop_at_end(), loop_defer(). */
 #pragma once
 
 #include "net/loop.h"

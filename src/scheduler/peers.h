@@ -16,13 +16,13 @@
 
 /* Call these on the given lane, without the lock. */
 
-struct plea peers_plea(const struct waiter_bid *bid, enum plea_what what, uint64_t token);
-void peers_send(const struct scheduler_lane *lane, const struct plea *plea);
-void peers_receive(const struct scheduler_lane *lane, const struct plea *plea);
+struct peer_message peers_plea(const struct waiter_bid *bid, enum peer_message_type what, uint64_t token);
+void peers_send(const struct scheduler_worker *worker, const struct peer_message *message);
+void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
 /* The waiter has seen that lease. */
-void peers_announce(struct waiter *waiter, const struct election_tenure *tenure);
+void peers_announce(struct waiter *waiter, const struct election_lease *tenure);
 /* The waiter has left its queue. */
 void peers_retract(const struct waiter *waiter, bool elected);
-/* Sends a PLEA_TAKE for a completed handover, and remembers it for a target that asks later. */
-void peers_give(const struct scheduler_lane *lane, const struct plea *plea);
+/* Sends a PEER_TAKE_OVER for a completed handover, and remembers it for a target that asks later. */
+void peers_give(const struct scheduler_worker *worker, const struct peer_message *message);

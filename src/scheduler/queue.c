@@ -60,13 +60,13 @@ struct waiter *queue_rival(const struct scheduler *scheduler, const struct waite
 
 void queue_wake(struct waiter *waiter)
 {
-    struct scheduler_lane *lane = waiter->lane;
+    struct scheduler_worker *worker = waiter->worker;
     if (list_is_empty(&waiter->called)) {
-        list_insert(&lane->called, &waiter->called);
+        list_insert(&worker->called, &waiter->called);
     }
-    if (!lane->posted) {
-        lane->posted = true;
-        loop_post(lane->loop, &lane->message);
+    if (!worker->posted) {
+        worker->posted = true;
+        loop_post(worker->loop, &worker->message);
     }
 }
 
@@ -88,7 +88,7 @@ void queue_withdraw(struct scheduler *scheduler, const struct waiter_bid *bid, u
 }
 
 void queue_offer(struct scheduler *scheduler, struct waiter *heir, uint64_t token, bool named,
-                 struct tenure_version version)
+                 struct lease_version version)
 {
     queue_withdraw(scheduler, &heir->bid, token, heir->bid.candidate);
     heir->offer = token;
@@ -106,7 +106,7 @@ void queue_join(struct waiter *waiter)
     uv_mutex_lock(&scheduler->lock);
     line_join(&scheduler->lines, &waiter->place, request->kind, request->election,
               waiter->hands_over ? INT32_MIN : request->priority);
-    list_insert(&waiter->lane->waiters, &waiter->work->of_lane);
+    list_insert(&waiter->worker->waiters, &waiter->work->of_worker);
     atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
     atomic_fetch_add_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
     struct waiter *leader = queue_first(&scheduler->leaders, request->kind, request->election);
@@ -145,7 +145,7 @@ void queue_leave(struct waiter *waiter)
     uv_mutex_lock(&scheduler->lock);
     if (waiter->place.line != NULL) {
         struct line_place *next = line_leave(&scheduler->lines, &waiter->place);
-        list_remove(&waiter->work->of_lane);
+        list_remove(&waiter->work->of_worker);
         atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
         atomic_fetch_sub_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
         if (next != NULL) {
@@ -179,7 +179,7 @@ static bool choose(struct scheduler *scheduler, struct waiter *first)
     const struct remote *handover =
         remote_first(&scheduler->remote_handovers, first->bid.kind, first->bid.election);
     struct waiter *target = first->hands_over ? queue_target(first) : NULL;
-    if (target == NULL && handover != NULL && !remote_is_live(handover, loop_now(first->lane->loop))) {
+    if (target == NULL && handover != NULL && !remote_is_live(handover, loop_now(first->worker->loop))) {
         target = queue_find(first, handover->candidate);
     }
     if (target == NULL || target->hands_over) {
@@ -219,7 +219,7 @@ struct mono queue_yields_until(const struct waiter *waiter)
 static bool is_barred(const struct scheduler *scheduler, const struct waiter *waiter)
 {
     return !waiter->hands_over &&
-           remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->lane->loop));
+           remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->worker->loop));
 }
 
 struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
@@ -232,7 +232,7 @@ struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
         turn.offer = waiter->offer;
         turn.version = waiter->offer != 0 ? waiter->work->offered : turn.version;
         turn.campaigns = may && (waiter->free || !waiter->exclusive) &&
-                         !mono_before(loop_now(waiter->lane->loop), queue_yields_until(waiter)) &&
+                         !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
                          !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
     }
     turn.named = waiter->chosen || waiter->hands_over;
@@ -248,7 +248,7 @@ struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
 struct mono queue_vacant(struct waiter *waiter, bool active)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    struct mono now = loop_now(waiter->lane->loop);
+    struct mono now = loop_now(waiter->worker->loop);
     uv_mutex_lock(&scheduler->lock);
     bool is_next = active && (waiter->free || line_is_first(&waiter->place)) &&
                    !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
@@ -278,7 +278,7 @@ void queue_override(struct waiter *handover, uint64_t token)
 {
     struct scheduler *scheduler = scheduler_of(handover);
     uv_mutex_lock(&scheduler->lock);
-    queue_offer(scheduler, queue_target(handover), token, true, (struct tenure_version){0});
+    queue_offer(scheduler, queue_target(handover), token, true, (struct lease_version){0});
     uv_mutex_unlock(&scheduler->lock);
 }
 
@@ -301,7 +301,7 @@ static const struct waiter *first_with_options(const struct waiter *first)
     const struct waiter *found = NULL;
     for (const struct waiter *at = first; at != NULL; at = queue_next(at)) {
         bool is_earlier = found == NULL || at->place.arrival < found->place.arrival;
-        found = strategy_is_set(&at->bid.options) && is_earlier ? at : found;
+        found = election_options_are_set(&at->bid.options) && is_earlier ? at : found;
     }
     return found;
 }
@@ -313,14 +313,14 @@ bool queue_propose_options(struct waiter *waiter)
     struct election_request *request = waiter->request;
     const struct waiter *names = NULL;
     /* Options that an operator clears later must stay cleared. */
-    waiter->work->proposed_options |= strategy_is_set(&request->tenure.options);
+    waiter->work->proposed_options |= election_options_are_set(&request->lease.options);
     if (waiter->work->proposed_options || waiter->hands_over) {
         return false;
     }
     uv_mutex_lock(&scheduler->lock);
     if (line_is_first(&waiter->place)) {
         names = is_barred(scheduler, waiter) ? NULL : first_with_options(waiter);
-    } else if (waiter->place.line != NULL && strategy_is_set(&request->options)) {
+    } else if (waiter->place.line != NULL && election_options_are_set(&request->options)) {
         queue_wake(queue_first(&scheduler->lines, request->kind, request->election));
     }
     if (names != NULL) {

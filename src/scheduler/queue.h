@@ -12,7 +12,7 @@
 #include "scheduler/remote.h"
 #include "scheduler/waiter.h"
 
-struct scheduler_lane {
+struct scheduler_worker {
     struct scheduler *scheduler;
     struct loop *loop;
     struct store *store;
@@ -48,12 +48,12 @@ struct scheduler {
         struct mono at;
     } given[GIVEN_KEPT]; /* recent handovers that their target may still claim */
     size_t n_given;
-    struct scheduler_lane lanes[];
+    struct scheduler_worker workers[];
 };
 
 static inline struct scheduler *scheduler_of(const struct waiter *waiter)
 {
-    return waiter->lane->scheduler;
+    return waiter->worker->scheduler;
 }
 
 /* --- The caller holds the lock. Lookups return NULL if there is no match. --- */
@@ -73,7 +73,7 @@ struct mono queue_yields_until(const struct waiter *waiter);
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
 void queue_offer(struct scheduler *scheduler, struct waiter *heir, uint64_t token, bool named,
-                 struct tenure_version version);
+                 struct lease_version version);
 /* Cancels the offers of that lease to everyone but `candidate`. */
 void queue_withdraw(struct scheduler *scheduler, const struct waiter_bid *bid, uint64_t token,
                     struct str candidate);
@@ -89,7 +89,7 @@ struct queue_turn {
     bool campaigns;
     bool named;
     uint64_t offer;
-    struct tenure_version version;
+    struct lease_version version;
 };
 struct queue_turn queue_take_turn(struct waiter *waiter, bool active);
 
@@ -114,4 +114,4 @@ void queue_forget(struct waiter *waiter);
 /* Whether a lease that it won after its client left may be resigned: see scheduler_keep_grant(). */
 bool queue_return_grant(struct waiter *waiter, uint64_t token);
 
-void waiter_lane_init(struct scheduler_lane *lane);
+void waiter_worker_init(struct scheduler_worker *worker);

@@ -49,29 +49,29 @@ struct remote *remote_next(const struct remote *remote)
     return remote_at(line_next(&remote->place));
 }
 
-void remote_put(struct remotes *table, const struct plea *plea, struct mono now)
+void remote_put(struct remotes *table, const struct peer_message *message, struct mono now)
 {
-    struct remote *old = remote_first(table, plea->kind, plea->election);
-    while (old != NULL && !plea->named && !str_eq(old->candidate, plea->candidate)) {
+    struct remote *old = remote_first(table, message->kind, message->election);
+    while (old != NULL && !message->named && !str_eq(old->candidate, message->candidate)) {
         old = remote_next(old); /* an election has one handover at a time */
     }
-    if (old != NULL && plea->what == PLEA_WAIT && old->token >= plea->token &&
-        old->place.priority == plea->priority) {
+    if (old != NULL && message->what == PEER_WAITING && old->token >= message->token &&
+        old->place.priority == message->priority) {
         return;
     }
     if (old != NULL || table->n == ENTRIES_MAX) {
         drop(table, old != NULL ? old : oldest(table));
     }
-    struct remote *remote = mem_zalloc(sizeof *remote + plea->candidate.n);
-    memcpy(remote->bytes, plea->candidate.p, plea->candidate.n);
-    remote->candidate = str_from(remote->bytes, plea->candidate.n);
-    remote->token = plea->token;
-    remote->since = mono_add_ms(now, -(int64_t)plea->alive_ms);
-    remote->claimed.us = plea->what == PLEA_MOVE ? now.us : 0;
+    struct remote *remote = mem_zalloc(sizeof *remote + message->candidate.n);
+    memcpy(remote->bytes, message->candidate.p, message->candidate.n);
+    remote->candidate = str_from(remote->bytes, message->candidate.n);
+    remote->token = message->token;
+    remote->since = mono_add_ms(now, -(int64_t)message->alive_ms);
+    remote->claimed.us = message->what == PEER_STEP_DOWN ? now.us : 0;
     remote->reserved = MONO_NEVER;
-    remote->drain_ms = plea->drain_ms;
-    remote->named = plea->named;
-    line_join(&table->lines, &remote->place, plea->kind, plea->election, plea->priority);
+    remote->drain_ms = message->drain_ms;
+    remote->named = message->named;
+    line_join(&table->lines, &remote->place, message->kind, message->election, message->priority);
     list_insert(&table->by_time, &remote->by_time);
     table->n++;
 }

@@ -35,8 +35,8 @@ void remote_fini(struct remotes *table);
 struct remote *remote_first(const struct remotes *table, struct str kind, struct str election);
 struct remote *remote_next(const struct remote *remote);
 
-/* Adds or updates the entry of a PLEA_MOVE or PLEA_WAIT. */
-void remote_put(struct remotes *table, const struct plea *plea, struct mono now);
+/* Adds or updates the entry of a PEER_STEP_DOWN or PEER_WAITING. */
+void remote_put(struct remotes *table, const struct peer_message *message, struct mono now);
 /* Removes the election's entry for `candidate`, and those announced under a token less than `token`. Returns whether any matched. */
 bool remote_remove(struct remotes *table, struct str kind, struct str election, struct str candidate,
                    uint64_t token);

@@ -45,9 +45,9 @@ void scheduler_event(struct scheduler *scheduler, const struct election_event *e
 
 void scheduler_message(struct scheduler *scheduler, struct str text)
 {
-    struct plea plea;
-    if (plea_read(text, &plea)) {
-        peers_receive(&scheduler->lanes[0], &plea);
+    struct peer_message message;
+    if (peer_message_parse(text, &message)) {
+        peers_receive(&scheduler->workers[0], &message);
     }
 }
 
@@ -59,7 +59,7 @@ static void note_renewal(struct waiter *leader, const struct election_request *r
     for (; leader != NULL; leader = queue_find(queue_next(leader), request->candidate)) {
         if (leader->tracks_renewals && (request->token == 0 || request->token == leader->token)) {
             leader->client_renewed = true;
-            if (request->op == OP_EXTEND) {
+            if (request->op == OP_RENEW) {
                 queue_notify(leader, WAITER_RENEWED);
             }
         }
@@ -98,7 +98,7 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
-    uint64_t token = request->tenure.token;
+    uint64_t token = request->lease.token;
     if (atomic_load_explicit(&scheduler->waiting, memory_order_relaxed) == 0) {
         return;
     }
@@ -160,7 +160,7 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
     uv_mutex_lock(&scheduler->lock);
     const struct waiter *at = queue_first(&scheduler->lines, request->kind, request->election);
     /* A hold-off lasts longer for a candidate with a long term, which the store may not know of. */
-    if (at != NULL && request->tenure.leader.n == 0 &&
+    if (at != NULL && request->lease.leader.n == 0 &&
         mono_before(mono_max(now, request->blocked_until), at->work->held_off)) {
         election_request_block(request, BLOCK_HOLD_OFF, at->work->held_off);
     }
@@ -179,10 +179,10 @@ void scheduler_each_waiting(struct scheduler *scheduler,
                             void (*visit)(void *user, struct str kind, struct str election), void *user)
 {
     uv_mutex_lock(&scheduler->lock);
-    for (unsigned i = 0; i < scheduler->options.n_lanes; i++) {
-        const struct list *all = &scheduler->lanes[i].waiters;
+    for (unsigned i = 0; i < scheduler->options.n_workers; i++) {
+        const struct list *all = &scheduler->workers[i].waiters;
         for (struct list *at = all->next; at != all; at = at->next) {
-            const struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_lane)->waiter;
+            const struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
             if (line_is_first(&waiter->place)) {
                 visit(user, waiter->bid.kind, waiter->bid.election);
             }
@@ -212,13 +212,14 @@ static const char *check_waiter(const struct waiter *waiter)
 const char *scheduler_check(const struct scheduler *scheduler)
 {
     const char *violation = NULL;
-    for (unsigned i = 0; i < scheduler->options.n_lanes; i++) {
-        const struct scheduler_lane *lane = &scheduler->lanes[i];
-        if (!list_is_empty(&lane->called) && !lane->posted) {
+    for (unsigned i = 0; i < scheduler->options.n_workers; i++) {
+        const struct scheduler_worker *worker = &scheduler->workers[i];
+        if (!list_is_empty(&worker->called) && !worker->posted) {
             return "a wake-up was not posted to its lane";
         }
-        for (struct list *at = lane->waiters.next; at != &lane->waiters && violation == NULL; at = at->next) {
-            violation = check_waiter(CONTAINER_OF(at, struct waiter_work, of_lane)->waiter);
+        for (struct list *at = worker->waiters.next; at != &worker->waiters && violation == NULL;
+             at = at->next) {
+            violation = check_waiter(CONTAINER_OF(at, struct waiter_work, of_worker)->waiter);
         }
     }
     return violation;
@@ -229,7 +230,7 @@ const char *scheduler_check(const struct scheduler *scheduler)
 struct scheduler *scheduler_new(const struct scheduler_options *options)
 {
     struct scheduler *scheduler =
-        mem_zalloc(sizeof *scheduler + options->n_lanes * sizeof scheduler->lanes[0]);
+        mem_zalloc(sizeof *scheduler + options->n_workers * sizeof scheduler->workers[0]);
     uint64_t seed = rng_next(loop_rng(options->loops[0]));
     if (uv_mutex_init(&scheduler->lock) != 0) {
         abort(); /* out of memory */
@@ -240,22 +241,22 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
     lines_init(&scheduler->gone, seed);
     remote_init(&scheduler->remote_waiters, seed);
     remote_init(&scheduler->remote_handovers, seed);
-    for (unsigned i = 0; i < options->n_lanes; i++) {
-        scheduler->lanes[i] = (struct scheduler_lane){
+    for (unsigned i = 0; i < options->n_workers; i++) {
+        scheduler->workers[i] = (struct scheduler_worker){
             .scheduler = scheduler, .loop = options->loops[i], .store = options->store, .index = i};
-        waiter_lane_init(&scheduler->lanes[i]);
+        waiter_worker_init(&scheduler->workers[i]);
     }
     return scheduler;
 }
 
-struct scheduler_lane *scheduler_lane(struct scheduler *scheduler, unsigned index)
+struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned index)
 {
-    return &scheduler->lanes[index];
+    return &scheduler->workers[index];
 }
 
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index)
 {
-    struct scheduler_lane *own = &scheduler->lanes[index];
+    struct scheduler_worker *own = &scheduler->workers[index];
     uv_mutex_lock(&scheduler->lock);
     bool posted = own->posted;
     uv_mutex_unlock(&scheduler->lock);

@@ -11,12 +11,12 @@
 #include "store/store.h"
 
 struct scheduler;
-struct scheduler_lane;
+struct scheduler_worker;
 
 struct scheduler_options {
     struct store *store;
     struct loop *const *loops;
-    unsigned n_lanes;
+    unsigned n_workers;
     int64_t operation_timeout_ms;
     bool (*is_active)(void *user); /* false on a standby agent, which elects nobody */
     /* A waiting candidate has campaigned or read the leader. Called on its lane. May be NULL. */
@@ -26,7 +26,7 @@ struct scheduler_options {
 
 struct scheduler *scheduler_new(const struct scheduler_options *options);
 void scheduler_free(struct scheduler *scheduler);
-struct scheduler_lane *scheduler_lane(struct scheduler *scheduler, unsigned index);
+struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned index);
 /* Whether that lane's loop must run again before scheduler_free(). */
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
 

@@ -42,7 +42,7 @@ static struct str find_rival(const struct waiter *leader, int64_t sure_ms, struc
         *out = (struct succession_rival){
             .claim = {remote->place.priority, remote->since},
             .named = remote->named,
-            .sure = mono_before(loop_now(leader->lane->loop), mono_add_ms(remote->claimed, sure_ms)),
+            .sure = mono_before(loop_now(leader->worker->loop), mono_add_ms(remote->claimed, sure_ms)),
             .drain_ms = remote->drain_ms,
         };
         return remote->candidate;
@@ -65,7 +65,7 @@ void succession_lead(struct waiter *waiter, uint64_t token)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     sm_move(&waiter->state, WAITER_LEADING);
-    waiter->since = loop_now(waiter->lane->loop);
+    waiter->since = loop_now(waiter->worker->loop);
     waiter->spares = false;
 
     waiter->client_renewed = false;
@@ -94,12 +94,12 @@ void succession_end(struct waiter *waiter)
 
 void succession_resume(struct waiter *waiter, uint64_t token)
 {
-    struct plea plea = peers_plea(&waiter->bid, PLEA_HERE, token);
-    waiter->number = (int32_t)rng_range(loop_rng(waiter->lane->loop), 1, INT32_MAX);
-    plea.priority = waiter->number;
-    store_subscribe(waiter->lane->store, STORE_EVENTS | STORE_MESSAGES);
-    peers_receive(waiter->lane, &plea);
-    peers_send(waiter->lane, &plea);
+    struct peer_message message = peers_plea(&waiter->bid, PEER_STREAM_MOVED, token);
+    waiter->number = (int32_t)rng_range(loop_rng(waiter->worker->loop), 1, INT32_MAX);
+    message.priority = waiter->number;
+    store_subscribe(waiter->worker->store, STORE_EVENTS | STORE_MESSAGES);
+    peers_receive(waiter->worker, &message);
+    peers_send(waiter->worker, &message);
 }
 
 bool succession_client_renewed(struct waiter *waiter)
@@ -123,16 +123,16 @@ bool succession_rival(struct waiter *waiter, struct succession_rival *out)
 void succession_poll(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    struct plea plea = peers_plea(&waiter->bid, PLEA_WHO, waiter->token);
-    plea.candidate = str_from(NULL, 0);
-    plea.priority = waiter->leaves ? INT32_MAX : plea.priority;
+    struct peer_message message = peers_plea(&waiter->bid, PEER_LEADER_PRIORITY, waiter->token);
+    message.candidate = str_from(NULL, 0);
+    message.priority = waiter->leaves ? INT32_MAX : message.priority;
     uv_mutex_lock(&scheduler->lock);
     struct remote *remote = remote_rival(waiter, NULL);
     if (remote != NULL) {
         remote->polls++;
     }
     uv_mutex_unlock(&scheduler->lock);
-    peers_send(waiter->lane, &plea);
+    peers_send(waiter->worker, &message);
 }
 
 void succession_drain(struct waiter *waiter, struct mono by)
@@ -153,12 +153,12 @@ void succession_shutdown(struct waiter *waiter)
     succession_poll(waiter);
 }
 
-bool succession_pass(struct waiter *waiter, bool again, struct tenure_version version)
+bool succession_pass(struct waiter *waiter, bool again, struct lease_version version)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct buf name = BUF_EMPTY;
-    struct plea plea = peers_plea(&waiter->bid, PLEA_TAKE, waiter->token);
-    plea.version = version;
+    struct peer_message message = peers_plea(&waiter->bid, PEER_TAKE_OVER, waiter->token);
+    message.version = version;
     uv_mutex_lock(&scheduler->lock);
     struct waiter *rival = queue_rival(scheduler, waiter);
     struct waiter *heir = rival != NULL ? queue_target(rival) : NULL;
@@ -167,19 +167,19 @@ bool succession_pass(struct waiter *waiter, bool again, struct tenure_version ve
     if (remote != NULL) {
         buf_add_str(&name, remote->candidate);
         queue_withdraw(scheduler, &waiter->bid, waiter->token, buf_str(&name));
-        plea.named = remote->named;
-        plea.what = again && plea.named ? PLEA_GIVE : PLEA_TAKE;
+        message.named = remote->named;
+        message.what = again && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
     } else if (is_found && heir->hands_over && !again &&
-               store_is_shared(waiter->lane->store)) { /* it may stand elsewhere */
+               store_is_shared(waiter->worker->store)) { /* it may stand elsewhere */
         buf_add_str(&name, heir->bid.candidate);
-        plea.named = true;
+        message.named = true;
     } else if (is_found) {
         queue_offer(scheduler, heir, waiter->token, rival->hands_over, version);
     }
     uv_mutex_unlock(&scheduler->lock);
     if (name.n > 0) {
-        plea.candidate = buf_str(&name);
-        peers_send(waiter->lane, &plea);
+        message.candidate = buf_str(&name);
+        peers_send(waiter->worker, &message);
     }
     buf_fini(&name);
     return is_found;
@@ -187,24 +187,24 @@ bool succession_pass(struct waiter *waiter, bool again, struct tenure_version ve
 
 /* --- Leaders without a stream --- */
 
-struct str succession_successor(struct scheduler_lane *lane, const struct election_request *request,
-                                const struct strategy *options)
+struct str succession_successor(struct scheduler_worker *worker, const struct election_request *request,
+                                const struct election_options *options)
 {
-    struct scheduler *scheduler = lane->scheduler;
-    const struct election_tenure *tenure = &request->tenure;
+    struct scheduler *scheduler = worker->scheduler;
+    const struct election_lease *tenure = &request->lease;
     if (scheduler->waiting == 0 && scheduler->remote_waiters.n == 0) {
         return STR("");
     }
-    struct mono now = loop_now(lane->loop);
-    int64_t led_us = loop_wall(lane->loop).us - tenure->elected_at.us;
-    struct claim claim = {request->priority, mono_add_us(now, led_us > 0 ? -led_us : 0)};
-    struct waiter leader = {.lane = lane, .bid = waiter_bid_of(request), .token = tenure->token};
+    struct mono now = loop_now(worker->loop);
+    int64_t led_us = loop_wall(worker->loop).us - tenure->elected_at.us;
+    struct seniority claim = {request->priority, mono_add_us(now, led_us > 0 ? -led_us : 0)};
+    struct waiter leader = {.worker = worker, .bid = waiter_bid_of(request), .token = tenure->token};
     struct succession_rival rival = {.named = false};
     uv_mutex_lock(&scheduler->lock);
     /* The reply to a poll must still count at the next renewal, which is up to a term away. */
     struct str name = find_rival(&leader, request->term_ms, &rival);
     bool is_due = name.n > 0 && !rival.named && !str_eq(name, request->candidate) &&
-                  !mono_before(now, strategy_due(options, &claim, &rival.claim));
+                  !mono_before(now, preemption_time(options, &claim, &rival.claim));
     name = is_due && rival.sure ? arena_str(request->arena, name) : STR("");
     uv_mutex_unlock(&scheduler->lock);
     if (is_due && !rival.sure) {
@@ -213,10 +213,10 @@ struct str succession_successor(struct scheduler_lane *lane, const struct electi
     return name;
 }
 
-void succession_handed_over(struct scheduler_lane *lane, const struct election_request *request)
+void succession_handed_over(struct scheduler_worker *worker, const struct election_request *request)
 {
     const struct waiter_bid bid = waiter_bid_of(request);
-    struct plea plea = peers_plea(&bid, PLEA_TAKE, request->tenure.token);
-    plea.named = true;
-    peers_give(lane, &plea);
+    struct peer_message message = peers_plea(&bid, PEER_TAKE_OVER, request->lease.token);
+    message.named = true;
+    peers_give(worker, &message);
 }

@@ -7,7 +7,7 @@
 #include "scheduler/waiter.h"
 
 struct succession_rival {
-    struct claim claim;
+    struct seniority claim;
     bool named; /* the target of a handover; priority does not apply */
     bool sure;  /* known to be waiting now; otherwise call succession_poll() */
     int32_t drain_ms;
@@ -32,13 +32,13 @@ void succession_drain(struct waiter *waiter, struct mono by);
 void succession_shutdown(struct waiter *waiter);
 /* Offers the lease to the rival, provided that it still has `version` (if set). WAITER_LEASE_CHANGED follows on success. With
  * `again`, a handover takes it on behalf of a target that is not waiting anywhere. False: there is no rival. */
-bool succession_pass(struct waiter *waiter, bool again, struct tenure_version version);
+bool succession_pass(struct waiter *waiter, bool again, struct lease_version version);
 
 /* --- Leaders without a stream --- */
 
 /* After a successful renewal: the waiting candidate that now preempts a leader with request->priority, or empty. The name is
  * allocated in request->arena. */
-struct str succession_successor(struct scheduler_lane *lane, const struct election_request *request,
-                                const struct strategy *options);
+struct str succession_successor(struct scheduler_worker *worker, const struct election_request *request,
+                                const struct election_options *options);
 /* After a successful handover: lets the target claim the lease, wherever it waits. */
-void succession_handed_over(struct scheduler_lane *lane, const struct election_request *request);
+void succession_handed_over(struct scheduler_worker *worker, const struct election_request *request);

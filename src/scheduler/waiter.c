@@ -41,13 +41,13 @@ static const struct sm_state states[WAITER_STATES] = {
 
 static void over(struct waiter *waiter, void (*tell)(struct waiter *waiter))
 {
-    loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
+    loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
     list_remove(&waiter->work->queued);
     queue_leave(waiter);
     queue_forget(waiter);
     peers_retract(waiter, waiter_is(waiter, WAITER_SETTLING) && !waiter->leaving);
-    if (list_is_empty(&waiter->lane->waiters)) {
-        loop_timer_stop(waiter->lane->loop, &waiter->lane->health);
+    if (list_is_empty(&waiter->worker->waiters)) {
+        loop_timer_stop(waiter->worker->loop, &waiter->worker->health);
     }
     sm_move(&waiter->state, WAITER_IDLE);
     tell(waiter); /* may free it */
@@ -59,20 +59,20 @@ static void asked(struct election_request *request);
 
 static void submit(struct waiter *waiter, enum election_op op, void (*done)(struct election_request *request))
 {
-    struct scheduler_lane *lane = waiter->lane;
+    struct scheduler_worker *worker = waiter->worker;
     struct election_request *request = waiter->request;
     if (waiter->scratch != NULL) {
         arena_reset(waiter->scratch);
     }
     sm_move(&waiter->state, op == OP_RESIGN ? WAITER_RETURNING : WAITER_REQUESTING);
-    lane->asking++;
+    worker->asking++;
     request->op = op;
-    request->start = loop_now(lane->loop);
-    request->deadline = mono_add_ms(request->start, lane->scheduler->options.operation_timeout_ms);
-    request->why = STR("");
+    request->start = loop_now(worker->loop);
+    request->deadline = mono_add_ms(request->start, worker->scheduler->options.operation_timeout_ms);
+    request->reason = STR("");
     request->done = done;
     request->user = waiter;
-    store_submit(lane->store, lane->index, request);
+    store_submit(worker->store, worker->index, request);
 }
 
 /* A standby elects nobody: who waits there looks on. */
@@ -85,25 +85,25 @@ static bool is_active(const struct waiter *waiter)
 /* The store has answered one: others may ask. */
 static void answered(const struct waiter *waiter)
 {
-    struct scheduler_lane *lane = waiter->lane;
-    lane->asking--;
-    if (!list_is_empty(&lane->queue)) {
-        loop_at_end(lane->loop, LOOP_STAGE_STORE, &lane->next);
+    struct scheduler_worker *worker = waiter->worker;
+    worker->asking--;
+    if (!list_is_empty(&worker->queue)) {
+        loop_at_end(worker->loop, LOOP_STAGE_STORE, &worker->next);
     }
 }
 
 /* Takes what was left to it, campaigns if it may, else looks who leads. */
 static void ask(struct waiter *waiter)
 {
-    struct scheduler_lane *lane = waiter->lane;
+    struct scheduler_worker *worker = waiter->worker;
     list_remove(&waiter->work->queued);
-    if (lane->asking >= ASKING_MAX) {
-        loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
-        list_insert(&lane->queue, &waiter->work->queued);
+    if (worker->asking >= ASKING_MAX) {
+        loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
+        list_insert(&worker->queue, &waiter->work->queued);
         return;
     }
     struct queue_turn turn = queue_take_turn(waiter, is_active(waiter));
-    loop_timer_stop(waiter->lane->loop, &waiter->work->timer);
+    loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
     waiter->request->token = turn.offer;
     waiter->request->version = turn.version;
     waiter->request->named = turn.named;
@@ -112,9 +112,9 @@ static void ask(struct waiter *waiter)
 
 static void ask_next(struct loop *loop, struct loop_task *task)
 {
-    struct scheduler_lane *lane = CONTAINER_OF(task, struct scheduler_lane, next);
-    while (lane->asking < ASKING_MAX && !list_is_empty(&lane->queue)) {
-        ask(CONTAINER_OF(lane->queue.next, struct waiter_work, queued)->waiter);
+    struct scheduler_worker *worker = CONTAINER_OF(task, struct scheduler_worker, next);
+    while (worker->asking < ASKING_MAX && !list_is_empty(&worker->queue)) {
+        ask(CONTAINER_OF(worker->queue.next, struct waiter_work, queued)->waiter);
     }
 }
 
@@ -131,13 +131,13 @@ static void wait(struct waiter *waiter, struct mono until)
     if (patience.hurries) { /* told while the store was asked */
         ask(waiter);
     } else if (patience.looks) {
-        loop_timer_start(waiter->lane->loop, &waiter->work->timer, until);
+        loop_timer_start(waiter->worker->loop, &waiter->work->timer, until);
     }
 }
 
 static struct mono soon(const struct waiter *waiter, int64_t ms)
 {
-    return mono_add_ms(loop_now(waiter->lane->loop), ms);
+    return mono_add_ms(loop_now(waiter->worker->loop), ms);
 }
 
 /* --- what came of it --- */
@@ -155,12 +155,12 @@ static void give_back(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
     if (request->renewed || waiter->hands_over || waiter->work->takes_handover ||
-        !queue_return_grant(waiter, request->tenure.token)) {
+        !queue_return_grant(waiter, request->lease.token)) {
         over(waiter, waiter->callbacks->left);
         return;
     }
-    request->token = request->tenure.token;
-    request->version = request->tenure.version; /* another agent may have told the candidate that it leads */
+    request->token = request->lease.token;
+    request->version = request->lease.version; /* another agent may have told the candidate that it leads */
     submit(waiter, OP_RESIGN, given_back);
 }
 
@@ -179,18 +179,18 @@ static void settle(struct loop *loop, struct loop_task *task)
 static void won(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
-    request->tenure.leader = request->candidate; /* the store's own text ends with its callback */
+    request->lease.leader = request->candidate; /* the store's own text ends with its callback */
     request->renewed = request->op == OP_GET || (request->op == OP_CAMPAIGN && request->renewed);
     request->elected = true;
     request->op = waiter->hands_over ? OP_HANDOVER : OP_CAMPAIGN;
     sm_move(&waiter->state, WAITER_SETTLING);
     waiter->work->turns = 0;
-    loop_at_start(waiter->lane->loop, &waiter->work->task);
+    loop_at_start(waiter->worker->loop, &waiter->work->task);
 }
 
 static int64_t look_after_ms(const struct waiter *waiter)
 {
-    int64_t age_ms = mono_sub(loop_now(waiter->lane->loop), waiter->lane->since) / 1000;
+    int64_t age_ms = mono_sub(loop_now(waiter->worker->loop), waiter->worker->since) / 1000;
     if (age_ms >= LOOK_MS) {
         return LOOK_MS;
     }
@@ -199,10 +199,10 @@ static int64_t look_after_ms(const struct waiter *waiter)
 
 static void lost(struct waiter *waiter)
 {
-    struct mono expires = waiter->request->tenure.expires;
+    struct mono expires = waiter->request->lease.expires;
     struct mono until = expires.us != 0 ? mono_add_ms(expires, LATE_MS) : soon(waiter, AGAIN_MS);
     if (waiter->spares) {
-        queue_spare(waiter, waiter->request->tenure.token);
+        queue_spare(waiter, waiter->request->lease.token);
     }
     if (waiter->callbacks->lost != NULL) {
         waiter->callbacks->lost(waiter);
@@ -212,17 +212,17 @@ static void lost(struct waiter *waiter)
         return;
     }
     if (waiter->hands_over && waiter->drain_ms == 0) {
-        queue_override(waiter, waiter->request->tenure.token);
+        queue_override(waiter, waiter->request->lease.token);
     }
-    if (is_active(waiter) && !str_eq(waiter->request->tenure.leader, waiter->request->candidate) &&
+    if (is_active(waiter) && !str_eq(waiter->request->lease.leader, waiter->request->candidate) &&
         queue_propose_options(waiter)) {
         submit(waiter, OP_CAMPAIGN, asked);
         return;
     }
     if (is_active(waiter)) {
-        peers_announce(waiter, &waiter->request->tenure);
+        peers_announce(waiter, &waiter->request->lease);
     }
-    bool is_locked = waiter->request->tenure.leader.n == 0 && expires.us != 0;
+    bool is_locked = waiter->request->lease.leader.n == 0 && expires.us != 0;
     if (is_locked) { /* by lock_delay, which an operator may shorten */
         queue_locked(waiter, expires);
     }
@@ -246,15 +246,15 @@ static void found_nobody(struct waiter *waiter)
 static bool may_renew(const struct waiter *waiter)
 {
     return !waiter->exclusive && is_active(waiter) &&
-           scheduler_allow(scheduler_of(waiter), waiter->request, loop_now(waiter->lane->loop)).us ==
+           scheduler_allow(scheduler_of(waiter), waiter->request, loop_now(waiter->worker->loop)).us ==
                MONO_NEVER.us;
 }
 
 static bool has_outage(const struct waiter *waiter)
 {
-    const struct scheduler_lane *lane = waiter->lane;
-    return lane->down_checks >= OUTAGE_CHECKS &&
-           !store_shard_is_up(lane->store, lane->index, waiter->bid.kind, waiter->bid.election);
+    const struct scheduler_worker *worker = waiter->worker;
+    return worker->down_checks >= OUTAGE_CHECKS &&
+           !store_shard_is_up(worker->store, worker->index, waiter->bid.kind, waiter->bid.election);
 }
 
 static void asked(struct election_request *request)
@@ -262,7 +262,7 @@ static void asked(struct election_request *request)
     struct waiter *waiter = request->user;
     bool campaigned = request->op == OP_CAMPAIGN;
     bool took = request->op == OP_HANDOVER;
-    bool is_ours = request->err == EA_OK && str_eq(request->tenure.leader, request->candidate);
+    bool is_ours = request->err == EA_OK && str_eq(request->lease.leader, request->candidate);
     const struct scheduler_options *options = &scheduler_of(waiter)->options;
     answered(waiter);
     if (request->blocked == BLOCK_HOLD_OFF) {
@@ -271,7 +271,7 @@ static void asked(struct election_request *request)
         uv_mutex_unlock(&scheduler_of(waiter)->lock);
     }
     if (options->on_attempt != NULL && !waiter->hands_over && !took) {
-        options->on_attempt(options->user, request, loop_now(waiter->lane->loop));
+        options->on_attempt(options->user, request, loop_now(waiter->worker->loop));
     }
     if (request->err == EA_OK && campaigned && request->elected && !(waiter->exclusive && request->renewed)) {
         if (request->renewed && !waiter->leaving) {
@@ -303,90 +303,91 @@ static void asked(struct election_request *request)
 /* Delivers one notice at a time, because a callback may free the waiter. */
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct scheduler_lane *lane = CONTAINER_OF(message, struct scheduler_lane, message);
-    uv_mutex_lock(&lane->scheduler->lock);
-    lane->posted = false;
-    while (!list_is_empty(&lane->called)) {
-        struct waiter *waiter = CONTAINER_OF(lane->called.next, struct waiter, called);
+    struct scheduler_worker *worker = CONTAINER_OF(message, struct scheduler_worker, message);
+    uv_mutex_lock(&worker->scheduler->lock);
+    worker->posted = false;
+    while (!list_is_empty(&worker->called)) {
+        struct waiter *waiter = CONTAINER_OF(worker->called.next, struct waiter, called);
         unsigned notices = waiter->notices;
         waiter->notices = (uint8_t)(notices & (notices - 1));
         if (waiter->notices == 0) {
             list_remove(&waiter->called);
         }
-        uv_mutex_unlock(&lane->scheduler->lock);
+        uv_mutex_unlock(&worker->scheduler->lock);
         if (notices != 0) {
             waiter->callbacks->notify(waiter, (enum waiter_notice)__builtin_ctz(notices));
         } else if (waiter_is(waiter, WAITER_QUEUED) && list_is_empty(&waiter->work->queued)) {
             ask(waiter);
         }
-        uv_mutex_lock(&lane->scheduler->lock);
+        uv_mutex_lock(&worker->scheduler->lock);
     }
-    uv_mutex_unlock(&lane->scheduler->lock);
+    uv_mutex_unlock(&worker->scheduler->lock);
 }
 
 /* A reported waiter moves to the end of the list, so that all get their turn. */
-static void note_candidates(struct scheduler_lane *lane)
+static void note_candidates(struct scheduler_worker *worker)
 {
-    struct mono now = loop_now(lane->loop);
+    struct mono now = loop_now(worker->loop);
     unsigned noted = 0;
-    for (struct list *at = lane->waiters.next; at != &lane->waiters && noted < NOTES_MAX;) {
-        struct waiter_work *work = CONTAINER_OF(at, struct waiter_work, of_lane);
+    for (struct list *at = worker->waiters.next; at != &worker->waiters && noted < NOTES_MAX;) {
+        struct waiter_work *work = CONTAINER_OF(at, struct waiter_work, of_worker);
         at = at->next;
         if (!work->waiter->hands_over && !mono_before(now, work->note_at)) {
             noted++;
             work->note_at = mono_add_ms(now, STORE_NOTE_MS);
-            store_note_candidate(lane->store, lane->index, work->waiter->request);
-            uv_mutex_lock(&lane->scheduler->lock);
-            list_move(&lane->waiters, &work->of_lane);
-            uv_mutex_unlock(&lane->scheduler->lock);
+            store_note_candidate(worker->store, worker->index, work->waiter->request);
+            uv_mutex_lock(&worker->scheduler->lock);
+            list_move(&worker->waiters, &work->of_worker);
+            uv_mutex_unlock(&worker->scheduler->lock);
         }
     }
 }
 
 static void check_health(struct loop *loop, struct loop_timer *timer)
 {
-    struct scheduler_lane *lane = CONTAINER_OF(timer, struct scheduler_lane, health);
+    struct scheduler_worker *worker = CONTAINER_OF(timer, struct scheduler_worker, health);
     struct store_status status;
-    store_status(lane->store, &status);
-    lane->down_checks = status.state == STORE_DOWN ? lane->down_checks + 1 : 0;
+    store_status(worker->store, &status);
+    worker->down_checks = status.state == STORE_DOWN ? worker->down_checks + 1 : 0;
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HEALTH_MS));
-    if (status.state == STORE_UP && store_is_shared(lane->store)) {
-        note_candidates(lane);
+    if (status.state == STORE_UP && store_is_shared(worker->store)) {
+        note_candidates(worker);
     }
     /* Only this lane changes its list. A waiter with an operation in flight fails when that does. */
-    for (struct list *at = lane->waiters.next; at != &lane->waiters && lane->down_checks >= OUTAGE_CHECKS;) {
-        struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_lane)->waiter;
+    for (struct list *at = worker->waiters.next;
+         at != &worker->waiters && worker->down_checks >= OUTAGE_CHECKS;) {
+        struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
         at = at->next;
         if (waiter_is(waiter, WAITER_QUEUED) && has_outage(waiter)) {
-            election_request_clear(waiter->request, EA_UNAVAILABLE, str_of(status.why));
+            election_request_clear(waiter->request, EA_UNAVAILABLE, str_of(status.reason));
             over(waiter, waiter->callbacks->failed);
         }
     }
 }
 
-void waiter_lane_init(struct scheduler_lane *lane)
+void waiter_worker_init(struct scheduler_worker *worker)
 {
-    lane->message.deliver = deliver;
-    lane->next.run = ask_next;
-    lane->health.fire = check_health;
-    list_init(&lane->waiters);
-    list_init(&lane->called);
-    list_init(&lane->queue);
+    worker->message.deliver = deliver;
+    worker->next.run = ask_next;
+    worker->health.fire = check_health;
+    list_init(&worker->waiters);
+    list_init(&worker->called);
+    list_init(&worker->queue);
 }
 
 /* --- coming and going --- */
 
-void waiter_init(struct waiter *waiter, struct scheduler_lane *lane, const struct waiter_callbacks *callbacks,
-                 const struct waiter_bid *bid)
+void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
+                 const struct waiter_callbacks *callbacks, const struct waiter_bid *bid)
 {
-    *waiter = (struct waiter){.lane = lane, .callbacks = callbacks, .bid = *bid};
+    *waiter = (struct waiter){.worker = worker, .callbacks = callbacks, .bid = *bid};
     sm_init(&waiter->state, states, WAITER_STATES, WAITER_IDLE);
     list_init(&waiter->called);
 }
 
 void waiter_begin(struct waiter *waiter, int64_t waited_ms)
 {
-    struct scheduler_lane *lane = waiter->lane;
+    struct scheduler_worker *worker = waiter->worker;
     *waiter->work = (struct waiter_work){.waiter = waiter, .timer.fire = timer_fire, .task.run = settle};
     waiter->free = false;
     waiter->chosen = false;
@@ -396,14 +397,14 @@ void waiter_begin(struct waiter *waiter, int64_t waited_ms)
     waiter->since = soon(waiter, -waited_ms);
     list_init(&waiter->work->queued);
     sm_move(&waiter->state, WAITER_QUEUED);
-    if (lane->since.us == 0) {
-        lane->since = loop_now(lane->loop);
+    if (worker->since.us == 0) {
+        worker->since = loop_now(worker->loop);
     }
-    if (list_is_empty(&lane->waiters)) {
-        lane->down_checks = 0;
-        loop_timer_start(lane->loop, &lane->health, soon(waiter, HEALTH_MS));
+    if (list_is_empty(&worker->waiters)) {
+        worker->down_checks = 0;
+        loop_timer_start(worker->loop, &worker->health, soon(waiter, HEALTH_MS));
     }
-    store_subscribe(waiter->lane->store, STORE_EVENTS | STORE_MESSAGES);
+    store_subscribe(waiter->worker->store, STORE_EVENTS | STORE_MESSAGES);
     queue_join(waiter);
     ask(waiter);
 }
@@ -425,8 +426,8 @@ bool waiter_may_campaign(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
     bool may = line_is_first(&waiter->place) &&
-               !mono_before(loop_now(waiter->lane->loop), queue_yields_until(waiter)) &&
-               !remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->lane->loop));
+               !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
+               !remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->worker->loop));
     uv_mutex_unlock(&scheduler->lock);
     return may;
 }

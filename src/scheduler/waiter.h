@@ -37,7 +37,7 @@ struct waiter_bid {
     struct str election;
     struct str candidate;
     int32_t priority;
-    struct strategy options; /* all 0: none */
+    struct election_options options; /* all 0: none */
 };
 
 static inline struct waiter_bid waiter_bid_of(const struct election_request *request)
@@ -65,7 +65,7 @@ struct waiter_callbacks {
 /* State that a leader does not need. The caller only provides the memory. */
 struct waiter_work {
     struct waiter *waiter;
-    struct list queued; /* in scheduler_lane.queue */
+    struct list queued; /* in scheduler_worker.queue */
     struct loop_timer timer;
     struct loop_task task;
     struct mono note_at; /* when to report it to other agents next */
@@ -74,13 +74,13 @@ struct waiter_work {
     bool takes_handover; /* its last operation claims a lease that was handed over to it by name */
 
     /* Protected by the scheduler's lock: */
-    struct list of_lane;           /* in scheduler_lane.waiters */
-    struct line_place gone;        /* in scheduler.gone */
-    uint64_t counted;              /* a lease that was reported to another call of this candidate */
-    uint64_t announced;            /* the lease during which other agents last heard of this waiter */
-    bool repeats;                  /* announce it again */
-    struct tenure_version offered; /* the condition of waiter.offer */
-    struct mono held_off;          /* the end of the hold-off that has rejected its requests; 0: none has */
+    struct list of_worker;        /* in scheduler_worker.waiters */
+    struct line_place gone;       /* in scheduler.gone */
+    uint64_t counted;             /* a lease that was reported to another call of this candidate */
+    uint64_t announced;           /* the lease during which other agents last heard of this waiter */
+    bool repeats;                 /* announce it again */
+    struct lease_version offered; /* the condition of waiter.offer */
+    struct mono held_off;         /* the end of the hold-off that has rejected its requests; 0: none has */
 };
 
 /* The caller's memory. It may be freed while IDLE, including in `elected`, `failed` and `left`. */
@@ -94,7 +94,7 @@ struct waiter {
     bool hands_over;       /* goes first, and is `elected` once its candidate leads by any means */
     int32_t drain_ms;      /* hands_over: the time that the leader gets to stop */
 
-    struct scheduler_lane *lane;
+    struct scheduler_worker *worker;
     const struct waiter_callbacks *callbacks;
     struct sm state;
     bool leaving; /* `lost` may set it instead of calling waiter_leave() */
@@ -121,8 +121,8 @@ struct waiter {
     struct mono finish; /* the drain deadline; 0: not draining */
 };
 
-void waiter_init(struct waiter *waiter, struct scheduler_lane *lane, const struct waiter_callbacks *callbacks,
-                 const struct waiter_bid *bid);
+void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
+                 const struct waiter_callbacks *callbacks, const struct waiter_bid *bid);
 /* `waited_ms`: how long the candidate has already waited in earlier calls. */
 void waiter_begin(struct waiter *waiter, int64_t waited_ms);
 /* Stops waiting, and resigns a lease that is granted meanwhile. `left` follows, possibly within the call. */

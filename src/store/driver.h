@@ -9,14 +9,14 @@ enum store_sharing { STORE_EXCLUSIVE = 1, STORE_SHARED };
 /* Communication between the processes on a shared store. */
 struct store_peer_ops {
     /* Required for a shared store that the agent uses. */
-    void (*publish)(struct store *store, unsigned lane, struct str kind, struct str election,
+    void (*publish)(struct store *store, unsigned worker, struct str kind, struct str election,
                     struct str text);
     /* NULL: messages and events are always delivered. */
     void (*subscribe)(struct store *store, unsigned mask);
     /* NULL: each process keeps the heartbeats that it receives. */
-    void (*beat)(struct store *store, unsigned lane, const struct election_beat *beat);
+    void (*heartbeat)(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
     /* NULL: other processes do not list the candidate. */
-    void (*note_candidate)(struct store *store, unsigned lane, const struct election_request *campaign);
+    void (*note_candidate)(struct store *store, unsigned worker, const struct election_request *campaign);
 };
 
 struct store_ops {
@@ -30,7 +30,7 @@ struct store_ops {
     /* On the main thread, before the loops run. Requests may fail with EA_UNAVAILABLE until the store is up. */
     enum err (*open)(struct store **out, const struct store_options *options, struct error *error);
     void (*close)(struct store *store);
-    void (*submit)(struct store *store, unsigned lane, struct election_request *request);
+    void (*submit)(struct store *store, unsigned worker, struct election_request *request);
     void (*status)(struct store *store, struct store_status *out);
     /* May report a kind several times, in any order, and while holding a lock. */
     void (*count)(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections),
@@ -42,11 +42,11 @@ struct store_ops {
     /* Validates the options for one lane, without connecting or writing. */
     enum err (*check)(const struct store_options *options, struct error *error);
     /* NULL: the store has no shards. */
-    bool (*shard_is_up)(struct store *store, unsigned lane, struct str kind, struct str election);
+    bool (*shard_is_up)(struct store *store, unsigned worker, struct str kind, struct str election);
     /* NULL: the store is reported as one node. */
     void (*metrics)(struct store *store, const struct store_metrics *out);
     /* NULL: the memo completes unchanged and is not stored. */
-    void (*memo)(struct store *store, struct store_memo *memo);
+    void (*standby_state)(struct store *store, struct standby_state_request *standby_state);
     void (*sweep)(struct store *store);
     void (*reload)(struct store *store);
 
@@ -58,7 +58,7 @@ struct store {
     const struct store_ops *ops;
     int64_t operation_timeout_ms; /* set by the driver if it has such a setting */
     const struct clock *clock;
-    struct local_beats *local_beats; /* private to store.c */
+    struct local_heartbeats *local_heartbeats; /* private to store.c */
 };
 
 /* Set up and release the common part. store_open() and store_close() call them. */

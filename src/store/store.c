@@ -15,9 +15,9 @@
 #include "core/names.h"
 #include "store/driver.h"
 
-struct local_beats {
+struct local_heartbeats {
     pthread_mutex_t lock;
-    struct alive alive;
+    struct heartbeats alive;
 };
 
 void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock)
@@ -25,21 +25,21 @@ void store_init(struct store *store, const struct store_ops *ops, const struct c
     assert(ops->sharing == STORE_EXCLUSIVE || ops->sharing == STORE_SHARED);
     store->ops = ops;
     store->clock = clock;
-    if (ops->peers.beat == NULL) {
+    if (ops->peers.heartbeat == NULL) {
         struct rng rng;
         rng_seed_system(&rng);
-        store->local_beats = mem_alloc(sizeof *store->local_beats);
-        *store->local_beats = (struct local_beats){.lock = PTHREAD_MUTEX_INITIALIZER};
-        alive_init(&store->local_beats->alive, rng_next(&rng));
+        store->local_heartbeats = mem_alloc(sizeof *store->local_heartbeats);
+        *store->local_heartbeats = (struct local_heartbeats){.lock = PTHREAD_MUTEX_INITIALIZER};
+        heartbeats_init(&store->local_heartbeats->alive, rng_next(&rng));
     }
 }
 
 void store_fini(struct store *store)
 {
-    if (store->local_beats != NULL) {
-        alive_fini(&store->local_beats->alive);
-        mem_free(store->local_beats);
-        store->local_beats = NULL;
+    if (store->local_heartbeats != NULL) {
+        heartbeats_fini(&store->local_heartbeats->alive);
+        mem_free(store->local_heartbeats);
+        store->local_heartbeats = NULL;
     }
 }
 
@@ -87,17 +87,17 @@ static void add_kind(void *arg, struct str kind, uint64_t elections)
     }
 }
 
-void store_submit(struct store *store, unsigned lane, struct election_request *request)
+void store_submit(struct store *store, unsigned worker, struct election_request *request)
 {
-    request->lane = lane;
+    request->worker = worker;
     if (request->op != OP_KINDS || store->ops->partial_count) {
-        store->ops->submit(store, lane, request);
+        store->ops->submit(store, worker, request);
         return;
     }
     struct store_status status;
     store_status(store, &status);
     if (store_is_shared(store) && status.state != STORE_UP) { /* the counts may be stale */
-        election_request_clear(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(status.why)));
+        election_request_clear(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(status.reason)));
     } else {
         election_request_clear(request, EA_OK, STR(""));
         request->list.leaders =
@@ -112,10 +112,10 @@ void store_status(struct store *store, struct store_status *out)
     store->ops->status(store, out);
 }
 
-bool store_shard_is_up(struct store *store, unsigned lane, struct str kind, struct str election)
+bool store_shard_is_up(struct store *store, unsigned worker, struct str kind, struct str election)
 {
     return store->ops->shard_is_up != NULL && election.n > 0 &&
-           store->ops->shard_is_up(store, lane, kind, election);
+           store->ops->shard_is_up(store, worker, kind, election);
 }
 
 void store_metrics(struct store *store, const struct store_metrics *out)
@@ -132,12 +132,12 @@ void store_metrics(struct store *store, const struct store_metrics *out)
     }
 }
 
-void store_memo(struct store *store, struct store_memo *memo)
+void store_sync_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
-    if (store->ops->memo != NULL) {
-        store->ops->memo(store, memo);
+    if (store->ops->standby_state != NULL) {
+        store->ops->standby_state(store, standby_state);
     } else {
-        memo->done(memo);
+        standby_state->done(standby_state);
     }
 }
 
@@ -163,31 +163,32 @@ void store_subscribe(struct store *store, unsigned mask)
     }
 }
 
-void store_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+void store_publish(struct store *store, unsigned worker, struct str kind, struct str election,
+                   struct str text)
 {
     if (store->ops->peers.publish != NULL) {
-        store->ops->peers.publish(store, lane, kind, election, text);
+        store->ops->peers.publish(store, worker, kind, election, text);
     }
 }
 
-void store_note_candidate(struct store *store, unsigned lane, const struct election_request *campaign)
+void store_note_candidate(struct store *store, unsigned worker, const struct election_request *campaign)
 {
     if (store->ops->peers.note_candidate != NULL) {
-        store->ops->peers.note_candidate(store, lane, campaign);
+        store->ops->peers.note_candidate(store, worker, campaign);
     }
 }
 
-void store_beat(struct store *store, unsigned lane, const struct election_beat *beat)
+void store_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat)
 {
-    if (store->ops->peers.beat != NULL) {
-        store->ops->peers.beat(store, lane, beat);
+    if (store->ops->peers.heartbeat != NULL) {
+        store->ops->peers.heartbeat(store, worker, heartbeat);
         return;
     }
-    (void)pthread_mutex_lock(&store->local_beats->lock);
-    alive_beat(&store->local_beats->alive, beat, clock_mono(store->clock));
-    (void)pthread_mutex_unlock(&store->local_beats->lock);
-    if (beat->done != NULL) {
-        beat->done(beat->user);
+    (void)pthread_mutex_lock(&store->local_heartbeats->lock);
+    heartbeats_record(&store->local_heartbeats->alive, heartbeat, clock_mono(store->clock));
+    (void)pthread_mutex_unlock(&store->local_heartbeats->lock);
+    if (heartbeat->done != NULL) {
+        heartbeat->done(heartbeat->user);
     }
 }
 

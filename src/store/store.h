@@ -32,13 +32,13 @@ struct store_ops;
 
 enum store_state { STORE_STARTING, STORE_UP, STORE_DOWN, STORE_CLOSING };
 
-#define STORE_WHY_BYTES 1000 /* a reason and its cure for each of some nodes */
+#define STORE_REASON_BYTES 1000 /* a reason and its cure for each of some nodes */
 
 #define STORE_ID_BYTES 17
 
 struct store_status {
     enum store_state state;
-    char why[STORE_WHY_BYTES]; /* printable; when up, empty or a remark for a read_only caller */
+    char reason[STORE_REASON_BYTES]; /* printable; when up, empty or a remark for a read_only caller */
     bool permanent;   /* not up, and retrying cannot help: credentials, permissions or configuration */
     bool readmitting; /* a connected node rejoins the quorum only if a process keeps running */
     /* Equal in all processes that share the same elections: 16 hexadecimal digits. Empty until it is known. */
@@ -48,8 +48,8 @@ struct store_status {
 struct store_options {
     const char *driver; /* a row of stores.def */
     struct loop *
-        *lanes; /* the loops, an array that outlives the store; NULL for stores that need none (memory) */
-    unsigned n_lanes;
+        *workers; /* the loops, an array that outlives the store; NULL for stores that need none (memory) */
+    unsigned n_workers;
     const struct clock *clock;
     uint64_t seed;       /* 0: from the kernel */
     int64_t max_term_ms; /* lease.max_term */
@@ -57,13 +57,13 @@ struct store_options {
     /* Every change of leader, in order per election, called on the lane of its owner; of a store that others
      * share: what was decided here, until STORE_EVENTS is subscribed. `kind` etc. valid during the call. NULL: not wanted.
      */
-    void (*on_event)(void *user, unsigned lane, const struct election_event *event);
+    void (*on_event)(void *user, unsigned worker, const struct election_event *event);
     /* The events of this election no longer describe its state: some were missed, or a lease that seemed over continues. Observers
      * must read it again. An empty kind means all elections. Called on lane 0. NULL: not wanted. */
     void (*on_lagged)(void *user, struct str kind, struct str election);
     /* A message from store_publish(), also this process's own, or any other text on the channel. Called on lane 0 after
      * store_subscribe(). NULL: not wanted. */
-    void (*on_say)(void *user, struct str text);
+    void (*on_message)(void *user, struct str text);
     /* The status changed; called on lane 0. NULL: not wanted. */
     void (*on_status)(void *user);
     void *user;
@@ -71,7 +71,7 @@ struct store_options {
     const void *own;
     /* A node answered a command: how long it took. `node` and `operation` live as long as the store. On the
      * lane's thread. NULL: not wanted. */
-    void (*on_operation)(void *user, unsigned lane, const char *node, const char *operation, bool success,
+    void (*on_operation)(void *user, unsigned worker, const char *node, const char *operation, bool success,
                          int64_t duration_us);
 };
 
@@ -79,15 +79,15 @@ struct store_options {
  * A short text besides the elections, which all agents of one name share. It stays until another is written. The caller's
  * memory until `done`, which may be called at once; one at a time, on lane 0.
  */
-#define STORE_MEMO_BYTES 32
-struct store_memo {
+#define STORE_STANDBY_STATE_BYTES 32
+struct standby_state_request {
     const char *name; /* the agents' (EA_NAME) */
     bool write;
-    char text[STORE_MEMO_BYTES]; /* to write: printable; as it is kept now: empty if nothing is */
-    int64_t again_ms;            /* others may write it: when to look again; 0: nobody does */
-    enum err err;                /* EA_OK, EA_UNAVAILABLE: whether it was written is not known */
-    char why[STORE_WHY_BYTES];
-    void (*done)(struct store_memo *memo);
+    char text[STORE_STANDBY_STATE_BYTES]; /* to write: printable; as it is kept now: empty if nothing is */
+    int64_t again_ms;                     /* others may write it: when to look again; 0: nobody does */
+    enum err err;                         /* EA_OK, EA_UNAVAILABLE: whether it was written is not known */
+    char reason[STORE_REASON_BYTES];
+    void (*done)(struct standby_state_request *standby_state);
     void *user;
 };
 
@@ -117,14 +117,14 @@ bool store_is_shared(const struct store *store);
 /* The request timeout in the store's own settings; 0 if it has none. */
 int64_t store_operation_timeout_ms(const struct store *store);
 
-void store_submit(struct store *store, unsigned lane, struct election_request *request);
+void store_submit(struct store *store, unsigned worker, struct election_request *request);
 
 /* Any thread. */
 void store_status(struct store *store, struct store_status *out);
 
 /* A sharded store is down if any shard is. True if this election's shard still works; false without shards, or if `election` is
  * empty. On the lane's thread. */
-bool store_shard_is_up(struct store *store, unsigned lane, struct str kind, struct str election);
+bool store_shard_is_up(struct store *store, unsigned worker, struct str kind, struct str election);
 
 /* Reports, in byte order of the kinds, how many elections have a leader as far as this process knows. Any thread. */
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
@@ -139,8 +139,8 @@ struct store_metrics {
 /* Reports the state of each node and the store's own counters. Any thread. */
 void store_metrics(struct store *store, const struct store_metrics *out);
 
-/* Reads or writes a memo; see struct store_memo. */
-void store_memo(struct store *store, struct store_memo *memo);
+/* Reads or writes a memo; see struct standby_state_request. */
+void store_sync_standby_state(struct store *store, struct standby_state_request *standby_state);
 
 /* Expires leases in a store that has no timers. Call it on lane 0 every few milliseconds while it returns true. */
 bool store_sweep(struct store *store);
@@ -149,7 +149,7 @@ bool store_sweep(struct store *store);
 void store_reload(struct store *store);
 
 enum store_subscription {
-    STORE_MESSAGES = 1, /* on_say receives what any process publishes */
+    STORE_MESSAGES = 1, /* on_message receives what any process publishes */
     STORE_EVENTS = 2,   /* on_event receives every leader change and expiry, whichever process caused it */
 };
 
@@ -158,18 +158,19 @@ void store_subscribe(struct store *store, unsigned mask);
 
 /* Sends one line of text to all processes on a shared store, including this one. It can be lost, delayed or duplicated, so
  * safety must not depend on it. */
-void store_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text);
+void store_publish(struct store *store, unsigned worker, struct str kind, struct str election,
+                   struct str text);
 
 /*
  * Records that the candidate of this campaign is waiting, so that OP_INFO lists it in every process. Repeat the call every
  * STORE_NOTE_MS. It is best effort, and the request is needed only during the call.
  */
 #define STORE_NOTE_MS 10000
-void store_note_candidate(struct store *store, unsigned lane, const struct election_request *campaign);
+void store_note_candidate(struct store *store, unsigned worker, const struct election_request *campaign);
 
 /*
  * Records a candidate's heartbeat and reports the live candidates. The struct is copied, and its strings are needed only during
  * the call. `seen` is called on the lane's thread for each candidate in each server's response. `done` follows, at the latest
  * in store_close(). If the store keeps no heartbeats, only those sent through this process are reported.
  */
-void store_beat(struct store *store, unsigned lane, const struct election_beat *beat);
+void store_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);

@@ -27,7 +27,7 @@ static struct servers *chosen_servers;
 static bool step(struct bench *bench)
 {
     bool any = false;
-    for (unsigned i = 0; i < bench->lanes && bench->row->loops; i++) {
+    for (unsigned i = 0; i < bench->workers && bench->row->loops; i++) {
         bench->stepping = (int)i;
         any = loop_step(bench->loops[i]) || any;
     }
@@ -68,8 +68,8 @@ static void move_time(struct bench *bench, int64_t us)
 /* Sleeps until a loop has input. The limit covers descriptors that libuv registers only in its next iteration. */
 static void await_input(struct bench *bench)
 {
-    struct pollfd fds[BENCH_LANES_MAX];
-    nfds_t n = bench->row->loops ? bench->lanes : 0;
+    struct pollfd fds[BENCH_WORKERS_MAX];
+    nfds_t n = bench->row->loops ? bench->workers : 0;
     for (nfds_t i = 0; i < n; i++) {
         fds[i] = (struct pollfd){.fd = uv_backend_fd(loop_uv(bench->loops[i])), .events = POLLIN};
     }
@@ -103,7 +103,7 @@ static void wait_until(struct bench *bench, bool (*is_true)(struct bench *bench,
 
 static void open_loops(struct bench *bench)
 {
-    for (unsigned i = 0; i < bench->lanes && bench->row->loops; i++) {
+    for (unsigned i = 0; i < bench->workers && bench->row->loops; i++) {
         struct loop_options options = {.index = i, .clock = &bench->clock.clock, .seed = i + 1};
         struct error error = ERROR_NONE;
         if (loop_new(&bench->loops[i], &options, &error) != EA_OK) {
@@ -114,10 +114,10 @@ static void open_loops(struct bench *bench)
 
 /* --- life --- */
 
-static void keep_event(void *user, unsigned lane, const struct election_event *event)
+static void keep_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct bench *bench = user;
-    assert_true(lane < bench->lanes);
+    assert_true(worker < bench->workers);
     assert_true(bench->n_events < ARRAY_LENGTH(bench->events));
     struct election_event *kept = &bench->events[bench->n_events++];
     *kept = *event;
@@ -154,8 +154,8 @@ static void open_store(struct bench *bench)
     struct error error = ERROR_NONE;
     struct store_options options = {
         .driver = bench->row->ops->name,
-        .lanes = bench->row->loops ? bench->loops : NULL,
-        .n_lanes = bench->lanes,
+        .workers = bench->row->loops ? bench->loops : NULL,
+        .n_workers = bench->workers,
         .clock = &bench->clock.clock,
         .seed = 1,
         .max_term_ms = BENCH_MAX_TERM_MS,
@@ -181,7 +181,7 @@ static void close_store(struct bench *bench)
 {
     store_close(bench->store);
     test_database_settle();
-    for (unsigned i = 0; i < bench->lanes && bench->row->loops; i++) {
+    for (unsigned i = 0; i < bench->workers && bench->row->loops; i++) {
         loop_free(bench->loops[i]);
     }
 }
@@ -190,7 +190,7 @@ void bench_init(struct bench *bench, const struct row *row)
 {
     memset(bench, 0, sizeof *bench);
     bench->row = row;
-    bench->lanes = row->lanes;
+    bench->workers = row->workers;
     bench->stepping = -1;
     clock_fake_init(&bench->clock);
     bench->apiserver = apiserver;
@@ -226,11 +226,11 @@ void bench_fini(struct bench *bench)
     arena_reset(&bench->arena);
 }
 
-void bench_restart(struct bench *bench, unsigned lanes)
+void bench_restart(struct bench *bench, unsigned workers)
 {
     (void)settle(bench);
     close_store(bench);
-    bench->lanes = lanes;
+    bench->workers = workers;
     bench->n_events = 0;
     open_store(bench);
 }
@@ -350,20 +350,20 @@ static void take_answer(struct election_request *request)
     unsigned times = answer->times + 1;
     *answer = (struct answer){
         .err = request->err,
-        .why = arena_str(&bench->arena, request->why),
+        .reason = arena_str(&bench->arena, request->reason),
         .elected = request->elected,
         .renewed = request->renewed,
         .blocked = request->blocked,
         .blocked_until = request->blocked_until,
-        .tenure = request->tenure,
+        .lease = request->lease,
         .info = request->info,
         .list = request->list,
         .times = times,
         /* Within submit no loop is stepped; otherwise it must be the one on which the question was asked. */
-        .on_its_lane = bench->stepping < 0 || bench->stepping == (int)request->lane,
+        .on_its_worker = bench->stepping < 0 || bench->stepping == (int)request->worker,
     };
-    answer->tenure.leader = arena_str(&bench->arena, request->tenure.leader);
-    answer->tenure.metadata = arena_str(&bench->arena, request->tenure.metadata);
+    answer->lease.leader = arena_str(&bench->arena, request->lease.leader);
+    answer->lease.metadata = arena_str(&bench->arena, request->lease.metadata);
     answer->info.checkpoint = arena_str(&bench->arena, request->info.checkpoint);
     copy_info(bench, &answer->info);
     copy_list(bench, &answer->list);
@@ -413,7 +413,7 @@ static struct asked *submit_all(struct bench *bench, const struct election_reque
         asked[i].request.arena = &bench->arena;
         asked[i].request.done = take_answer;
         asked[i].request.user = &asked[i];
-        store_submit(bench->store, bench->turn++ % bench->lanes, &asked[i].request);
+        store_submit(bench->store, bench->turn++ % bench->workers, &asked[i].request);
     }
     return asked;
 }
@@ -422,7 +422,7 @@ static void expect_answered_once(const struct answer *answers, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         assert_int_equal(answers[i].times, 1); /* S6 */
-        assert_true(answers[i].on_its_lane);
+        assert_true(answers[i].on_its_worker);
     }
 }
 
@@ -464,7 +464,7 @@ struct answer bench_campaign(struct bench *bench, const char *election, const ch
 struct answer bench_extend(struct bench *bench, const char *election, const char *leader, int32_t term_ms,
                            uint64_t token)
 {
-    struct election_request question = bench_question(bench, OP_EXTEND, election, leader);
+    struct election_request question = bench_question(bench, OP_RENEW, election, leader);
     question.term_ms = term_ms;
     question.token = token;
     return bench_ask(bench, question);
@@ -509,44 +509,44 @@ void expect_str(struct str s, const char *expected)
 void expect_leader(const struct answer *answer, enum err err, const char *leader, uint64_t token)
 {
     assert_string_equal(err_name(answer->err), err_name(err));
-    expect_str(answer->tenure.leader, leader);
-    assert_int_equal(answer->tenure.token, token);
+    expect_str(answer->lease.leader, leader);
+    assert_int_equal(answer->lease.token, token);
 }
 
 void expect_nobody(const struct answer *answer, enum err err)
 {
     assert_string_equal(err_name(answer->err), err_name(err));
     assert_false(answer->elected);
-    expect_str(answer->tenure.leader, "");
-    assert_int_equal(answer->tenure.token, 0);
-    assert_int_equal(answer->tenure.expires.us, 0);
+    expect_str(answer->lease.leader, "");
+    assert_int_equal(answer->lease.token, 0);
+    assert_int_equal(answer->lease.expires.us, 0);
 }
 
 void expect_elected(const struct answer *answer, const char *leader)
 {
     assert_string_equal(err_name(answer->err), err_name(EA_OK));
     assert_true(answer->elected);
-    expect_str(answer->tenure.leader, leader);
-    assert_true(answer->tenure.token > 0);
+    expect_str(answer->lease.leader, leader);
+    assert_true(answer->lease.token > 0);
 }
 
 void expect_term(const struct bench *bench, const struct answer *answer, int64_t term_ms)
 {
-    assert_int_equal(answer->tenure.expires.us, mono_add_ms(bench->asked, term_ms).us);
+    assert_int_equal(answer->lease.expires.us, mono_add_ms(bench->asked, term_ms).us);
 }
 
 void expect_expires(const struct bench *bench, const struct answer *answer, struct mono expires)
 {
     if (bench->row->lean) {
-        assert_true(answer->tenure.expires.us <= expires.us);
+        assert_true(answer->lease.expires.us <= expires.us);
     } else {
-        assert_int_equal(answer->tenure.expires.us, expires.us);
+        assert_int_equal(answer->lease.expires.us, expires.us);
     }
 }
 
 void expect_left(const struct bench *bench, const struct answer *answer, struct mono expires)
 {
-    assert_in_range(answer->tenure.expires.us, expires.us - bench->row->late_us, expires.us);
+    assert_in_range(answer->lease.expires.us, expires.us - bench->row->late_us, expires.us);
 }
 
 void expect_wall(const struct bench *bench, struct wall told, struct wall expected)

@@ -25,7 +25,7 @@
 #include "servers.h"
 #include "store/driver.h"
 
-#define BENCH_LANES_MAX   4
+#define BENCH_WORKERS_MAX 4
 #define BENCH_MAX_TERM_MS 3600000
 #define US_PER_MS         1000
 #define NOTICED_MS        10 /* an expiry is told that late at most */
@@ -34,14 +34,14 @@ struct bench;
 
 struct exclusion {
     const char *test;
-    const char *why;
+    const char *reason;
 };
 
 /* How a store is kept on the bench. */
 struct row {
     const char *name;
     const struct store_ops *ops;
-    unsigned lanes;
+    unsigned workers;
     bool loops;      /* it lives on event loops */
     bool api_server; /* it keeps elections on a Kubernetes API server */
     bool survives;   /* keeps tenures over a restart */
@@ -66,21 +66,21 @@ const char *row_missing(void);
 /* An answer that outlives `done`; slices belong to the bench. */
 struct answer {
     enum err err;
-    struct str why;
+    struct str reason;
     bool elected;
     bool renewed;
     enum election_block blocked;
     struct mono blocked_until;
-    struct election_tenure tenure;
+    struct election_lease lease;
     struct election_info info;
     struct election_list list;
     unsigned times; /* `done` was called */
-    bool on_its_lane;
+    bool on_its_worker;
 };
 
 struct bench {
     const struct row *row;
-    unsigned lanes;
+    unsigned workers;
     struct clock_fake clock;
     const void *own;             /* store_options.own */
     struct apiserver *apiserver; /* NULL: none */
@@ -89,7 +89,7 @@ struct bench {
     struct mono asked;           /* when the last question was submitted */
     struct wall asked_wall;
     struct store *store;
-    struct loop *loops[BENCH_LANES_MAX];
+    struct loop *loops[BENCH_WORKERS_MAX];
     char directory[64];
     struct arena arena;
     struct election_event events[4096];
@@ -102,7 +102,7 @@ struct bench {
 
 void bench_init(struct bench *bench, const struct row *row);
 void bench_fini(struct bench *bench);
-void bench_restart(struct bench *bench, unsigned lanes); /* closes and opens again, with that many lanes */
+void bench_restart(struct bench *bench, unsigned workers); /* closes and opens again, with that many lanes */
 
 /* --- time --- */
 
@@ -180,7 +180,7 @@ struct suite suite_handover(void);
 struct suite suite_reads(void);
 struct suite suite_events(void);
 struct suite suite_limits(void);
-struct suite suite_lanes(void);
+struct suite suite_workers(void);
 struct suite suite_options(void);
 struct suite suite_attachments(void);
 struct suite suite_kept_options(void); /* for stores that survive */

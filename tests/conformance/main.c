@@ -45,7 +45,7 @@ static int run_suite(const struct row *row, const char *what, struct suite suite
             n += !is_omitted(suite.tests[i].name);
         } else {
             n_excluded++;
-            (void)printf("not for %s: %s: %s\n", row->name, exclusion->test, exclusion->why);
+            (void)printf("not for %s: %s: %s\n", row->name, exclusion->test, exclusion->reason);
         }
     }
     (void)fflush(stdout);
@@ -73,7 +73,7 @@ int main(int argc, char **argv)
     } suites[] = {
         {"campaign", suite_campaign},       {"extend", suite_extend}, {"resign", suite_resign},
         {"handover", suite_handover},       {"reads", suite_reads},   {"events", suite_events},
-        {"limits", suite_limits},           {"lanes", suite_lanes},   {"options", suite_options},
+        {"limits", suite_limits},           {"lanes", suite_workers}, {"options", suite_options},
         {"attachments", suite_attachments},
     };
     const struct row *row = argc >= 2 ? row_find(argv[1]) : NULL;

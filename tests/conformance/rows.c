@@ -71,21 +71,21 @@ static const void *redis_servers(struct bench *bench)
 #define POSTGRES \
     .ops = &store_postgres_ops, .own = database, .loops = true, .survives = true, .excluded = kept_by_servers
 #define PLAN(...) (&(const struct servers_plan){__VA_ARGS__})
-#define REDIS(n)                                                                                  \
-    .ops = &store_redis_ops, .own = redis_servers, .lanes = (n), .loops = true, .survives = true, \
+#define REDIS(n)                                                                                    \
+    .ops = &store_redis_ops, .own = redis_servers, .workers = (n), .loops = true, .survives = true, \
     .lean = true, .late_us = 1000, .excluded = kept_by_servers
 
 static const struct row rows[] = {
-    {.name = "memory", .ops = &store_memory_ops, .lanes = 1},
-    {.name = "memory-3-lanes", .ops = &store_memory_ops, .lanes = 3},
-    {.name = "embedded", FILE_KEPT(file), .lanes = 1},
-    {.name = "embedded-3-lanes", FILE_KEPT(file), .lanes = 3},
-    {.name = "embedded-power", FILE_KEPT(durable_file), .lanes = 2},
-    {.name = "embedded-no-file", .ops = &store_embedded_ops, .own = no_file, .lanes = 2, .loops = true},
-    {.name = "kubernetes", KUBERNETES, .lanes = 1},
-    {.name = "kubernetes-3-lanes", KUBERNETES, .lanes = 3},
-    {.name = "postgres", POSTGRES, .lanes = 1, .database = "direct"},
-    {.name = "postgres-pooled", POSTGRES, .lanes = 3, .database = "pooled"},
+    {.name = "memory", .ops = &store_memory_ops, .workers = 1},
+    {.name = "memory-3-lanes", .ops = &store_memory_ops, .workers = 3},
+    {.name = "embedded", FILE_KEPT(file), .workers = 1},
+    {.name = "embedded-3-lanes", FILE_KEPT(file), .workers = 3},
+    {.name = "embedded-power", FILE_KEPT(durable_file), .workers = 2},
+    {.name = "embedded-no-file", .ops = &store_embedded_ops, .own = no_file, .workers = 2, .loops = true},
+    {.name = "kubernetes", KUBERNETES, .workers = 1},
+    {.name = "kubernetes-3-lanes", KUBERNETES, .workers = 3},
+    {.name = "postgres", POSTGRES, .workers = 1, .database = "direct"},
+    {.name = "postgres-pooled", POSTGRES, .workers = 3, .database = "pooled"},
     {.name = "redis", REDIS(1), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 3, .each = 1)},
     {.name = "redis-1-node", REDIS(1), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 1, .each = 1)},
     {.name = "redis-3-lanes", REDIS(3), .plan = PLAN(.mode = REDIS_SINGLE, .nodes = 3, .each = 1)},

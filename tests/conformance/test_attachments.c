@@ -20,9 +20,9 @@ static struct answer with_metadata(struct bench *b, enum election_op op, const c
 
 static void expect_metadata(struct bench *b, const char *expected)
 {
-    expect_str(bench_get(b, "e").tenure.metadata, expected);
-    expect_str(bench_info(b, "e").tenure.metadata, expected);
-    expect_str(with_metadata(b, OP_CAMPAIGN, "loser", "not stored").tenure.metadata, expected);
+    expect_str(bench_get(b, "e").lease.metadata, expected);
+    expect_str(bench_info(b, "e").lease.metadata, expected);
+    expect_str(with_metadata(b, OP_CAMPAIGN, "loser", "not stored").lease.metadata, expected);
     struct answer page = bench_ask(b, bench_question(b, OP_LIST, "", ""));
     assert_int_equal(page.list.n, 1);
     expect_str(page.list.leaders[0].metadata, expected);
@@ -31,7 +31,7 @@ static void expect_metadata(struct bench *b, const char *expected)
 static void restart(struct bench *b)
 {
     if (b->row->survives) {
-        bench_restart(b, b->lanes);
+        bench_restart(b, b->workers);
     }
 }
 
@@ -51,10 +51,10 @@ static void a_renewal_replaces_metadata_only_if_it_has_some(void **state)
     char longest[METADATA_BYTES_MAX + 1] = "";
     memset(longest, '%', METADATA_BYTES_MAX);
     assert_true(with_metadata(b, OP_CAMPAIGN, "A", "first").elected);
-    assert_int_equal(with_metadata(b, OP_EXTEND, "A", "").err, EA_OK);
-    assert_int_equal(with_metadata(b, OP_EXTEND, "B", "rejected").err, EA_HELD);
+    assert_int_equal(with_metadata(b, OP_RENEW, "A", "").err, EA_OK);
+    assert_int_equal(with_metadata(b, OP_RENEW, "B", "rejected").err, EA_HELD);
     expect_metadata(b, "first");
-    assert_int_equal(with_metadata(b, OP_EXTEND, "A", "second").err, EA_OK);
+    assert_int_equal(with_metadata(b, OP_RENEW, "A", "second").err, EA_OK);
     bench_advance_ms(b, CACHE_MS);
     expect_metadata(b, "second");
     assert_true(with_metadata(b, OP_CAMPAIGN, "A", longest).renewed);
@@ -95,7 +95,7 @@ static void only_the_leader_writes_a_checkpoint(void **state)
 {
     struct bench *b = *state;
     assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_NOT_FOUND);
-    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).tenure.token;
+    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).lease.token;
     assert_int_equal(set_checkpoint(b, "B", 0, "x"), EA_HELD);
     assert_int_equal(set_checkpoint(b, "A", token + 1, "x"), EA_HELD);
     assert_int_equal(get_checkpoint(b).err, EA_NOT_FOUND);
@@ -165,7 +165,7 @@ static void checkpoints_are_listed_by_kind_and_name(void **state)
 }
 
 static struct answer with_options(struct bench *b, enum election_op op, const char *candidate,
-                                  struct strategy options)
+                                  struct election_options options)
 {
     struct election_request request = bench_question(b, op, "e", candidate);
     request.term_ms = TERM_MS;
@@ -178,33 +178,33 @@ static struct answer with_options(struct bench *b, enum election_op op, const ch
 static void changed_options_override_those_of_candidates(void **state)
 {
     struct bench *b = *state;
-    const struct strategy old = {.min_tenure_ms = 2000};
-    const struct strategy changed = {.lock_delay_ms = 5000};
+    const struct election_options old = {.min_tenure_ms = 2000};
+    const struct election_options changed = {.lock_delay_ms = 5000};
     assert_true(with_options(b, OP_CAMPAIGN, "A", old).elected);
     (void)with_options(b, OP_SET_OPTIONS, "", changed);
     bench_advance_ms(b, CACHE_MS);
-    for (unsigned i = 0; i < 2 * b->lanes; i++) {
+    for (unsigned i = 0; i < 2 * b->workers; i++) {
         struct answer answer = with_options(b, OP_CAMPAIGN, i % 2 == 0 ? "A" : "B", old);
-        assert_memory_equal(&answer.tenure.options, &changed, sizeof changed);
+        assert_memory_equal(&answer.lease.options, &changed, sizeof changed);
     }
     bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
     assert_false(with_options(b, OP_CAMPAIGN, "B", old).elected);
-    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){0});
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct election_options){0});
     assert_true(bench_campaign(b, "e", "B", TERM_MS).elected);
 }
 
 static void options_can_be_set_in_advance_and_cleared(void **state)
 {
     struct bench *b = *state;
-    const struct strategy requested = {.min_tenure_ms = 3000};
-    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){.min_tenure_ms = 7000});
+    const struct election_options requested = {.min_tenure_ms = 3000};
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct election_options){.min_tenure_ms = 7000});
     restart(b);
     assert_int_equal(bench_info(b, "e").info.options.min_tenure_ms, 7000);
-    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).tenure.options.min_tenure_ms, 7000);
-    (void)with_options(b, OP_SET_OPTIONS, "", (struct strategy){0});
+    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).lease.options.min_tenure_ms, 7000);
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct election_options){0});
     restart(b);
     assert_int_equal(bench_info(b, "e").info.options.min_tenure_ms, 0);
-    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).tenure.options.min_tenure_ms, 3000);
+    assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).lease.options.min_tenure_ms, 3000);
 }
 
 struct suite suite_attachments(void)

@@ -10,10 +10,10 @@ static void the_first_candidate_is_elected_for_its_term(void **state)
     expect_elected(&answer, "A");
     assert_false(answer.renewed);
     expect_term(b, &answer, 5000);
-    assert_int_equal(answer.tenure.term_ms, 5000);
-    expect_wall(b, answer.tenure.elected_at, b->asked_wall);
-    expect_wall(b, answer.tenure.renewed_at, b->asked_wall);
-    assert_true(answer.tenure.token < HLC_LIMIT);
+    assert_int_equal(answer.lease.term_ms, 5000);
+    expect_wall(b, answer.lease.elected_at, b->asked_wall);
+    expect_wall(b, answer.lease.renewed_at, b->asked_wall);
+    assert_true(answer.lease.token < HLC_LIMIT);
 }
 
 static void a_losing_candidate_learns_who_leads_and_until_when(void **state)
@@ -23,9 +23,9 @@ static void a_losing_candidate_learns_who_leads_and_until_when(void **state)
     bench_advance_ms(b, 100);
     struct answer lost = bench_campaign(b, "e", "B", 9000);
     assert_false(lost.elected);
-    expect_leader(&lost, EA_OK, "A", won.tenure.token);
-    expect_left(b, &lost, won.tenure.expires);
-    assert_true(lost.tenure.term_ms == 5000 || (b->row->lean && lost.tenure.term_ms == 0));
+    expect_leader(&lost, EA_OK, "A", won.lease.token);
+    expect_left(b, &lost, won.lease.expires);
+    assert_true(lost.lease.term_ms == 5000 || (b->row->lean && lost.lease.term_ms == 0));
 }
 
 static void losing_changes_nothing_for_the_leader(void **state)
@@ -37,7 +37,7 @@ static void losing_changes_nothing_for_the_leader(void **state)
     bench_end_us(b, 1 * US_PER_MS);
     struct answer answer = bench_campaign(b, "e", "B", 1000);
     expect_elected(&answer, "B");
-    assert_true(answer.tenure.token > won.tenure.token);
+    assert_true(answer.lease.token > won.lease.token);
 }
 
 static void a_leader_that_campaigns_keeps_its_token_and_its_term_starts_anew(void **state)
@@ -48,9 +48,9 @@ static void a_leader_that_campaigns_keeps_its_token_and_its_term_starts_anew(voi
     struct answer again = bench_campaign(b, "e", "A", 5000);
     expect_elected(&again, "A");
     assert_true(again.renewed);
-    assert_int_equal(again.tenure.token, first.tenure.token);
-    expect_wall(b, again.tenure.elected_at, first.tenure.elected_at);
-    expect_wall(b, again.tenure.renewed_at, b->asked_wall);
+    assert_int_equal(again.lease.token, first.lease.token);
+    expect_wall(b, again.lease.elected_at, first.lease.elected_at);
+    expect_wall(b, again.lease.renewed_at, b->asked_wall);
     expect_term(b, &again, 5000);
 }
 
@@ -60,11 +60,11 @@ static void a_campaign_with_a_shorter_term_does_not_shorten_what_was_promised(vo
     struct answer first = bench_campaign(b, "e", "A", 60000);
     struct answer again = bench_campaign(b, "e", "A", 1000);
     expect_elected(&again, "A");
-    expect_expires(b, &again, first.tenure.expires); /* L3 */
-    assert_int_equal(again.tenure.term_ms, 1000);
+    expect_expires(b, &again, first.lease.expires); /* L3 */
+    assert_int_equal(again.lease.term_ms, 1000);
     bench_advance_ms(b, 59999);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
-    expect_leader(&rival, EA_OK, "A", first.tenure.token);
+    expect_leader(&rival, EA_OK, "A", first.lease.token);
 }
 
 static struct answer campaign_with_past(struct bench *b, const char *candidate, uint64_t past)
@@ -79,32 +79,32 @@ static void a_tenure_that_was_given_up_is_never_led_again(void **state)
 {
     struct bench *b = *state;
     struct answer first = bench_campaign(b, "e", "A", 60000);
-    struct answer second = campaign_with_past(b, "A", first.tenure.token);
+    struct answer second = campaign_with_past(b, "A", first.lease.token);
     expect_elected(&second, "A");
-    assert_true(second.tenure.token > first.tenure.token); /* T4 */
-    expect_term(b, &second, 5000);                         /* a grant like any other */
-    struct answer late = bench_resign(b, "e", "A", first.tenure.token);
+    assert_true(second.lease.token > first.lease.token); /* T4 */
+    expect_term(b, &second, 5000);                       /* a grant like any other */
+    struct answer late = bench_resign(b, "e", "A", first.lease.token);
     expect_nobody(&late, EA_NOT_FOUND); /* its resignation was still under way */
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", second.tenure.token);
+    expect_leader(&get, EA_OK, "A", second.lease.token);
 }
 
 static void a_tenure_after_the_one_given_up_is_kept(void **state)
 {
     struct bench *b = *state;
     struct answer first = bench_campaign(b, "e", "A", 60000);
-    struct answer again = campaign_with_past(b, "A", first.tenure.token - 1);
+    struct answer again = campaign_with_past(b, "A", first.lease.token - 1);
     expect_elected(&again, "A");
-    assert_int_equal(again.tenure.token, first.tenure.token);
+    assert_int_equal(again.lease.token, first.lease.token);
 }
 
 static void what_one_gave_up_does_not_touch_another_leader(void **state)
 {
     struct bench *b = *state;
     struct answer first = bench_campaign(b, "e", "A", 60000);
-    struct answer rival = campaign_with_past(b, "B", first.tenure.token + 1000);
+    struct answer rival = campaign_with_past(b, "B", first.lease.token + 1000);
     assert_false(rival.elected);
-    expect_leader(&rival, EA_OK, "A", first.tenure.token);
+    expect_leader(&rival, EA_OK, "A", first.lease.token);
 }
 
 static void a_huge_past_moves_no_clock(void **state)
@@ -112,11 +112,11 @@ static void a_huge_past_moves_no_clock(void **state)
     struct bench *b = *state;
     struct answer first = campaign_with_past(b, "A", UINT64_MAX);
     expect_elected(&first, "A");
-    assert_true(first.tenure.token < (uint64_t)b->clock.wall.us + 1000000000); /* T5 */
+    assert_true(first.lease.token < (uint64_t)b->clock.wall.us + 1000000000); /* T5 */
     struct answer second = campaign_with_past(b, "A", UINT64_MAX);
     expect_elected(&second, "A");
-    assert_true(second.tenure.token > first.tenure.token);
-    assert_true(second.tenure.token < (uint64_t)b->clock.wall.us + 1000000000);
+    assert_true(second.lease.token > first.lease.token);
+    assert_true(second.lease.token < (uint64_t)b->clock.wall.us + 1000000000);
 }
 
 static void a_tenure_runs_to_the_last_microsecond_and_not_longer(void **state)
@@ -129,7 +129,7 @@ static void a_tenure_runs_to_the_last_microsecond_and_not_longer(void **state)
     bench_end_us(b, 1); /* L5 */
     struct answer after = bench_campaign(b, "e", "B", 1000);
     expect_elected(&after, "B");
-    assert_true(after.tenure.token > won.tenure.token);
+    assert_true(after.lease.token > won.lease.token);
 }
 
 static void a_former_leader_is_elected_anew_with_a_new_token(void **state)
@@ -139,8 +139,8 @@ static void a_former_leader_is_elected_anew_with_a_new_token(void **state)
     bench_end_us(b, 1000 * US_PER_MS);
     struct answer second = bench_campaign(b, "e", "A", 1000);
     expect_elected(&second, "A");
-    assert_true(second.tenure.token > first.tenure.token);
-    assert_true(b->row->lean || second.tenure.elected_at.us > first.tenure.elected_at.us);
+    assert_true(second.lease.token > first.lease.token);
+    assert_true(b->row->lean || second.lease.elected_at.us > first.lease.elected_at.us);
 }
 
 static void tokens_grow_from_tenure_to_tenure(void **state)
@@ -152,8 +152,8 @@ static void tokens_grow_from_tenure_to_tenure(void **state)
         const char *candidate = candidates[i % ARRAY_LENGTH(candidates)];
         struct answer answer = bench_campaign(b, "e", candidate, 1000);
         expect_elected(&answer, candidate);
-        assert_true(answer.tenure.token > last); /* T1 */
-        last = answer.tenure.token;
+        assert_true(answer.lease.token > last); /* T1 */
+        last = answer.lease.token;
         if (i % 2 == 0) {
             (void)bench_resign(b, "e", candidate, 0);
         } else {
@@ -171,7 +171,7 @@ static void tokens_grow_while_the_wall_clock_goes_back(void **state)
     bench_advance_ms(b, 1);
     struct answer second = bench_campaign(b, "e", "B", 1000);
     expect_elected(&second, "B");
-    assert_true(second.tenure.token > first.tenure.token);
+    assert_true(second.lease.token > first.lease.token);
 }
 
 static void elections_of_other_names_and_kinds_are_apart(void **state)
@@ -230,11 +230,11 @@ static void after_an_expiry_nobody_else_is_elected_before_the_lock_delay(void **
     struct answer early = campaign_with_lock(b, "B");
     assert_int_equal(early.err, EA_OK);
     assert_false(early.elected);
-    assert_int_equal(early.tenure.leader.n, 0);
+    assert_int_equal(early.lease.leader.n, 0);
     bench_advance_ms(b, 3001);
     struct answer next = campaign_with_lock(b, "B");
     expect_elected(&next, "B");
-    assert_true(next.tenure.token > first.tenure.token);
+    assert_true(next.lease.token > first.lease.token);
     (void)bench_resign(b, "e", "B", 0);
     struct answer at_once = campaign_with_lock(b, "C");
     expect_elected(&at_once, "C");
@@ -250,7 +250,7 @@ static void a_lock_delay_is_reported_with_its_end(void **state)
     struct answer early = campaign_with_lock(b, "B");
     struct answer shown = bench_ask(b, bench_question(b, OP_INFO, "e", ""));
     assert_int_equal(early.blocked, BLOCK_LOCK_DELAY);
-    assert_int_equal(early.blocked_until.us, early.tenure.expires.us);
+    assert_int_equal(early.blocked_until.us, early.lease.expires.us);
     assert_int_equal(shown.blocked, BLOCK_LOCK_DELAY);
     assert_in_range(shown.blocked_until.us, early.blocked_until.us - 1000 * US_PER_MS,
                     early.blocked_until.us + 1000 * US_PER_MS);

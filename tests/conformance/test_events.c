@@ -5,7 +5,7 @@
 static void expect_event(const struct election_event *event, enum election_action action, const char *leader,
                          const char *previous, uint64_t token, int64_t at_us)
 {
-    assert_string_equal(election_action_word(event->action), election_action_word(action));
+    assert_string_equal(election_action_name(event->action), election_action_name(action));
     expect_str(event->kind, KIND_DEFAULT);
     expect_str(event->election, "e");
     expect_str(event->leader, leader);
@@ -18,23 +18,23 @@ static void every_change_of_leader_is_told_with_leader_previous_and_token(void *
 {
     struct bench *b = *state;
     struct answer a = bench_campaign(b, "e", "A", 5000);
-    expect_event(bench_event(b, 1), ACTION_ELECTED, "A", "", a.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 1), ACTION_ELECTED, "A", "", a.lease.token, b->asked_wall.us);
     bench_advance_ms(b, 10);
     struct answer handed = bench_handover(b, "e", "B", 5000, "A", 0);
-    expect_event(bench_event(b, 2), ACTION_HANDED_OVER, "B", "A", handed.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 2), ACTION_HANDED_OVER, "B", "A", handed.lease.token, b->asked_wall.us);
     bench_advance_ms(b, 10);
     (void)bench_resign(b, "e", "B", 0);
-    expect_event(bench_event(b, 3), ACTION_RESIGNED, "B", "", handed.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 3), ACTION_RESIGNED, "B", "", handed.lease.token, b->asked_wall.us);
     bench_advance_ms(b, 10);
     struct answer c = bench_campaign(b, "e", "C", 1000);
-    expect_event(bench_event(b, 4), ACTION_ELECTED, "C", "B", c.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 4), ACTION_ELECTED, "C", "B", c.lease.token, b->asked_wall.us);
 }
 
 static void a_handover_of_what_nobody_holds_is_told_as_an_election(void **state)
 {
     struct bench *b = *state;
     struct answer answer = bench_handover(b, "e", "B", 5000, "", 0);
-    expect_event(bench_event(b, 1), ACTION_ELECTED, "B", "", answer.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 1), ACTION_ELECTED, "B", "", answer.lease.token, b->asked_wall.us);
 }
 
 static void an_expiry_is_told_although_nobody_asks(void **state)
@@ -45,7 +45,7 @@ static void an_expiry_is_told_although_nobody_asks(void **state)
     bench_advance_ms(b, 999);
     assert_int_equal(b->n_events, 1);
     bench_advance_ms(b, 1 + NOTICED_MS);
-    expect_event(bench_event(b, 2), ACTION_EXPIRED, "A", "", a.tenure.token, at_us);
+    expect_event(bench_event(b, 2), ACTION_EXPIRED, "A", "", a.lease.token, at_us);
 }
 
 static void an_expiry_comes_before_what_follows_it(void **state)
@@ -55,8 +55,8 @@ static void an_expiry_comes_before_what_follows_it(void **state)
     int64_t at_us = b->clock.wall.us + 1000 * US_PER_MS;
     bench_end_us(b, 1000 * US_PER_MS);
     struct answer c = bench_campaign(b, "e", "B", 1000);
-    expect_event(bench_event(b, 3), ACTION_ELECTED, "B", "A", c.tenure.token, b->asked_wall.us);
-    expect_event(&b->events[1], ACTION_EXPIRED, "A", "", a.tenure.token, at_us); /* V2 */
+    expect_event(bench_event(b, 3), ACTION_ELECTED, "B", "A", c.lease.token, b->asked_wall.us);
+    expect_event(&b->events[1], ACTION_EXPIRED, "A", "", a.lease.token, at_us); /* V2 */
 }
 
 static void starting_over_with_past_is_two_events(void **state)
@@ -64,10 +64,10 @@ static void starting_over_with_past_is_two_events(void **state)
     struct bench *b = *state;
     struct answer first = bench_campaign(b, "e", "A", 5000);
     struct election_request question = bench_question(b, OP_CAMPAIGN, "e", "A");
-    question.past = first.tenure.token;
+    question.past = first.lease.token;
     struct answer second = bench_ask(b, question);
-    expect_event(bench_event(b, 3), ACTION_ELECTED, "A", "A", second.tenure.token, b->asked_wall.us);
-    expect_event(&b->events[1], ACTION_RESIGNED, "A", "", first.tenure.token, b->asked_wall.us);
+    expect_event(bench_event(b, 3), ACTION_ELECTED, "A", "A", second.lease.token, b->asked_wall.us);
+    expect_event(&b->events[1], ACTION_RESIGNED, "A", "", first.lease.token, b->asked_wall.us);
 }
 
 static void what_changes_no_leader_is_no_event(void **state)
@@ -122,7 +122,7 @@ static void the_last_100_events_are_kept(void **state)
     uint64_t token = 0;
     for (unsigned i = 0; i < 60; i++) { /* 120 events */
         struct answer won = bench_campaign(b, "e", "A", 5000);
-        token = won.tenure.token;
+        token = won.lease.token;
         (void)bench_resign(b, "e", "A", token);
     }
     struct answer info = bench_info(b, "e");

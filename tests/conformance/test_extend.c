@@ -8,23 +8,23 @@ static void the_holder_keeps_its_token_and_gets_its_term_anew(void **state)
     struct answer won = bench_campaign(b, "e", "A", 5000);
     bench_advance_ms(b, 2000);
     struct answer answer = bench_extend(b, "e", "A", 4000, 0);
-    expect_leader(&answer, EA_OK, "A", won.tenure.token);
+    expect_leader(&answer, EA_OK, "A", won.lease.token);
     expect_term(b, &answer, 4000);
-    assert_int_equal(answer.tenure.term_ms, 4000);
-    expect_wall(b, answer.tenure.elected_at, won.tenure.elected_at);
-    expect_wall(b, answer.tenure.renewed_at, b->asked_wall);
+    assert_int_equal(answer.lease.term_ms, 4000);
+    expect_wall(b, answer.lease.elected_at, won.lease.elected_at);
+    expect_wall(b, answer.lease.renewed_at, b->asked_wall);
 }
 
 static void a_shorter_term_does_not_shorten_what_was_promised(void **state)
 {
     struct bench *b = *state;
     struct answer won = bench_campaign(b, "e", "A", 60000);
-    struct answer answer = bench_extend(b, "e", "A", 1000, won.tenure.token);
-    expect_leader(&answer, EA_OK, "A", won.tenure.token);
-    expect_expires(b, &answer, won.tenure.expires);
+    struct answer answer = bench_extend(b, "e", "A", 1000, won.lease.token);
+    expect_leader(&answer, EA_OK, "A", won.lease.token);
+    expect_expires(b, &answer, won.lease.expires);
     bench_advance_ms(b, 59999);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token);
+    expect_leader(&get, EA_OK, "A", won.lease.token);
     bench_end_us(b, 1 * US_PER_MS);
     get = bench_get(b, "e");
     expect_nobody(&get, EA_NOT_FOUND);
@@ -38,7 +38,7 @@ static void a_longer_term_counts_at_once(void **state)
     expect_term(b, &answer, 60000);
     bench_advance_ms(b, 59999);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token);
+    expect_leader(&get, EA_OK, "A", won.lease.token);
 }
 
 static void who_extends_in_time_stays_the_leader(void **state)
@@ -49,8 +49,8 @@ static void who_extends_in_time_stays_the_leader(void **state)
         bench_advance_us(b, 1000 * US_PER_MS - 1);
         struct answer rival = bench_campaign(b, "e", "B", 1000);
         assert_false(rival.elected);
-        struct answer answer = bench_extend(b, "e", "A", 1000, won.tenure.token);
-        expect_leader(&answer, EA_OK, "A", won.tenure.token); /* E3, T3 */
+        struct answer answer = bench_extend(b, "e", "A", 1000, won.lease.token);
+        expect_leader(&answer, EA_OK, "A", won.lease.token); /* E3, T3 */
     }
     assert_int_equal(b->n_events, 1); /* an extension is no event */
 }
@@ -68,7 +68,7 @@ static void an_expired_tenure_is_not_found_and_not_revived(void **state)
     bench_end_us(b, 1000 * US_PER_MS);
     struct answer answer = bench_extend(b, "e", "A", 1000, 0);
     expect_nobody(&answer, EA_NOT_FOUND);
-    answer = bench_extend(b, "e", "A", 1000, won.tenure.token);
+    answer = bench_extend(b, "e", "A", 1000, won.lease.token);
     expect_nobody(&answer, EA_NOT_FOUND);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
     expect_elected(&rival, "B"); /* E4 */
@@ -88,10 +88,10 @@ static void anothers_tenure_is_held_and_says_by_whom(void **state)
     struct bench *b = *state;
     struct answer won = bench_campaign(b, "e", "A", 5000);
     struct answer answer = bench_extend(b, "e", "B", 1000, 0);
-    expect_leader(&answer, EA_HELD, "A", won.tenure.token);
-    answer = bench_extend(b, "e", "B", 1000, won.tenure.token);
-    expect_leader(&answer, EA_HELD, "A", won.tenure.token);
-    expect_expires(b, &answer, won.tenure.expires);
+    expect_leader(&answer, EA_HELD, "A", won.lease.token);
+    answer = bench_extend(b, "e", "B", 1000, won.lease.token);
+    expect_leader(&answer, EA_HELD, "A", won.lease.token);
+    expect_expires(b, &answer, won.lease.expires);
 }
 
 static void another_tenure_of_the_same_name_is_held(void **state)
@@ -101,23 +101,23 @@ static void another_tenure_of_the_same_name_is_held(void **state)
     (void)bench_resign(b, "e", "A", 0);
     struct answer second = bench_campaign(b, "e", "A", 1000);
     bench_advance_ms(b, 10);
-    struct answer answer = bench_extend(b, "e", "A", 5000, first.tenure.token);
-    expect_leader(&answer, EA_HELD, "A", second.tenure.token);
-    expect_expires(b, &answer, second.tenure.expires); /* E8 */
-    answer = bench_extend(b, "e", "A", 5000, second.tenure.token);
-    expect_leader(&answer, EA_OK, "A", second.tenure.token);
+    struct answer answer = bench_extend(b, "e", "A", 5000, first.lease.token);
+    expect_leader(&answer, EA_HELD, "A", second.lease.token);
+    expect_expires(b, &answer, second.lease.expires); /* E8 */
+    answer = bench_extend(b, "e", "A", 5000, second.lease.token);
+    expect_leader(&answer, EA_OK, "A", second.lease.token);
 }
 
 static void a_renewal_reports_the_version_that_it_replaced(void **state)
 {
     struct bench *b = *state;
-    struct tenure_version last = bench_campaign(b, "e", "A", 5000).tenure.version;
+    struct lease_version last = bench_campaign(b, "e", "A", 5000).lease.version;
     for (int i = 0; i < 3; i++) {
         bench_advance_ms(b, 1000);
         struct answer answer = bench_extend(b, "e", "A", 5000, 0);
-        assert_true(tenure_version_is(answer.tenure.replaced, last));
-        assert_false(tenure_version_is(answer.tenure.version, last));
-        last = answer.tenure.version;
+        assert_true(lease_version_is(answer.lease.replaced, last));
+        assert_false(lease_version_is(answer.lease.version, last));
+        last = answer.lease.version;
     }
 }
 

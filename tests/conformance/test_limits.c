@@ -27,11 +27,11 @@ static void names_of_the_greatest_length_work_everywhere(void **state)
     expect_elected(&won, leader);
     question.candidate = str_of(rival);
     struct answer lost = bench_ask(b, question);
-    expect_leader(&lost, EA_OK, leader, won.tenure.token);
+    expect_leader(&lost, EA_OK, leader, won.lease.token);
     question.op = OP_HANDOVER;
     question.from = str_of(leader);
     struct answer moved = bench_ask(b, question);
-    expect_str(moved.tenure.leader, rival);
+    expect_str(moved.lease.leader, rival);
     question.op = OP_LIST;
     struct answer list = bench_ask(b, question);
     assert_int_equal(list.list.n, 1);
@@ -91,7 +91,7 @@ static void names_in_any_script_come_back_byte_for_byte(void **state)
         struct answer won = bench_campaign(b, names[i], names[i], 60000);
         expect_elected(&won, names[i]);
         struct answer get = bench_get(b, names[i]);
-        expect_leader(&get, EA_OK, names[i], won.tenure.token);
+        expect_leader(&get, EA_OK, names[i], won.lease.token);
     }
     struct answer list = bench_ask(b, bench_question(b, OP_LIST, NULL, NULL));
     assert_int_equal(list.list.n, ARRAY_LENGTH(names));
@@ -127,7 +127,7 @@ static void hundreds_of_elections_are_apart_and_listed_once(void **state)
         for (size_t i = 0; i < list.list.n; i++, seen++) {
             expect_str(list.list.leaders[i].election, names[seen]); /* E9 */
             expect_str(list.list.leaders[i].leader, names[seen]);
-            assert_int_equal(list.list.leaders[i].token, answers[seen].tenure.token);
+            assert_int_equal(list.list.leaders[i].token, answers[seen].lease.token);
         }
         more = list.list.more;
         page.after = str_of(names[seen - 1]);
@@ -170,7 +170,7 @@ static void what_comes_after_its_deadline_changes_nothing(void **state)
     late.deadline = bench_now(b);
     struct answer answer = bench_ask(b, late);
     expect_nobody(&answer, EA_UNAVAILABLE); /* S5 */
-    assert_true(answer.why.n > 0);
+    assert_true(answer.reason.n > 0);
     struct answer won = bench_campaign(b, "e", "B", 1000);
     expect_elected(&won, "B");
     late.op = OP_RESIGN;
@@ -178,7 +178,7 @@ static void what_comes_after_its_deadline_changes_nothing(void **state)
     answer = bench_ask(b, late);
     expect_nobody(&answer, EA_UNAVAILABLE);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "B", won.tenure.token);
+    expect_leader(&get, EA_OK, "B", won.lease.token);
     (void)bench_event(b, 1);
 }
 

@@ -5,18 +5,18 @@
 
 #define TERM_MS INT64_C(5000)
 
-static const struct strategy first_named = {
+static const struct election_options first_named = {
     .fail_back_delay_ms = 2000, .min_tenure_ms = 7000, .lock_delay_ms = 3000};
 
-static struct answer campaign(struct bench *b, const char *candidate, const struct strategy *options)
+static struct answer campaign(struct bench *b, const char *candidate, const struct election_options *options)
 {
     struct election_request question = bench_question(b, OP_CAMPAIGN, "e", candidate);
     question.term_ms = TERM_MS;
-    question.options = options != NULL ? *options : (struct strategy){0};
+    question.options = options != NULL ? *options : (struct election_options){0};
     return bench_ask(b, question);
 }
 
-static void expect_options(const struct strategy *told, const struct strategy *expected)
+static void expect_options(const struct election_options *told, const struct election_options *expected)
 {
     assert_int_equal(told->fail_back_delay_ms, expected->fail_back_delay_ms);
     assert_int_equal(told->min_tenure_ms, expected->min_tenure_ms);
@@ -27,18 +27,18 @@ static void expect_locked(struct bench *b, const struct answer *answer, int64_t 
 {
     assert_int_equal(answer->err, EA_OK);
     assert_false(answer->elected);
-    assert_int_equal(answer->tenure.leader.n, 0);
-    int64_t left_us = mono_sub(answer->tenure.expires, bench_now(b));
+    assert_int_equal(answer->lease.leader.n, 0);
+    int64_t left_us = mono_sub(answer->lease.expires, bench_now(b));
     assert_true(left_us > 0 && left_us <= left_ms * US_PER_MS);
 }
 
 static void who_names_options_first_sets_them(void **state)
 {
     struct bench *b = *state;
-    struct strategy others = {.fail_back_delay_ms = 1, .min_tenure_ms = 1, .lock_delay_ms = 60000};
+    struct election_options others = {.fail_back_delay_ms = 1, .min_tenure_ms = 1, .lock_delay_ms = 60000};
     struct answer won = campaign(b, "A", &first_named);
     expect_elected(&won, "A");
-    expect_options(&won.tenure.options, &first_named);
+    expect_options(&won.lease.options, &first_named);
     struct answer lost = campaign(b, "B", &others);
     assert_false(lost.elected);
     struct answer info = bench_info(b, "e");
@@ -46,7 +46,7 @@ static void who_names_options_first_sets_them(void **state)
     (void)bench_resign(b, "e", "A", 0);
     struct answer next = campaign(b, "B", &others);
     expect_elected(&next, "B");
-    expect_options(&next.tenure.options, &first_named);
+    expect_options(&next.lease.options, &first_named);
     info = bench_info(b, "e");
     expect_options(&info.info.options, &first_named);
 }
@@ -55,13 +55,13 @@ static void an_election_of_which_nobody_names_options_has_none(void **state)
 {
     struct bench *b = *state;
     struct answer won = campaign(b, "A", NULL);
-    expect_options(&won.tenure.options, &(struct strategy){0});
+    expect_options(&won.lease.options, &(struct election_options){0});
     struct answer info = bench_info(b, "e");
-    expect_options(&info.info.options, &(struct strategy){0});
+    expect_options(&info.info.options, &(struct election_options){0});
     (void)bench_resign(b, "e", "A", 0);
     struct answer later = campaign(b, "B", &first_named);
     expect_elected(&later, "B");
-    expect_options(&later.tenure.options, &first_named);
+    expect_options(&later.lease.options, &first_named);
 }
 
 static void who_loses_may_be_the_first_to_name_them(void **state)
@@ -69,13 +69,13 @@ static void who_loses_may_be_the_first_to_name_them(void **state)
     struct bench *b = *state;
     struct answer won = campaign(b, "A", NULL);
     struct answer lost = campaign(b, "B", &first_named);
-    expect_leader(&lost, EA_OK, "A", won.tenure.token);
+    expect_leader(&lost, EA_OK, "A", won.lease.token);
     assert_false(lost.elected);
     struct answer info = bench_info(b, "e");
-    expect_leader(&info, EA_OK, "A", won.tenure.token);
+    expect_leader(&info, EA_OK, "A", won.lease.token);
     expect_options(&info.info.options, &first_named);
-    expect_left(b, &info, won.tenure.expires); /* it prolongs nothing */
-    (void)campaign(b, "C", &(struct strategy){.lock_delay_ms = 1});
+    expect_left(b, &info, won.lease.expires); /* it prolongs nothing */
+    (void)campaign(b, "C", &(struct election_options){.lock_delay_ms = 1});
     info = bench_info(b, "e");
     expect_options(&info.info.options, &first_named);
 }
@@ -85,12 +85,12 @@ static void a_new_leader_is_told_them_however_it_came_to_lead(void **state)
     struct bench *b = *state;
     (void)campaign(b, "A", &first_named);
     struct answer moved = bench_handover(b, "e", "B", TERM_MS, "A", 0);
-    expect_leader(&moved, EA_OK, "B", moved.tenure.token);
-    expect_options(&moved.tenure.options, &first_named);
+    expect_leader(&moved, EA_OK, "B", moved.lease.token);
+    expect_options(&moved.lease.options, &first_named);
     (void)bench_resign(b, "e", "B", 0);
     struct answer next = campaign(b, "C", NULL);
     expect_elected(&next, "C");
-    expect_options(&next.tenure.options, &first_named);
+    expect_options(&next.lease.options, &first_named);
 }
 
 static void the_lock_delay_holds_for_who_names_none(void **state)
@@ -101,7 +101,7 @@ static void the_lock_delay_holds_for_who_names_none(void **state)
     struct answer early = campaign(b, "B", NULL);
     expect_locked(b, &early, first_named.lock_delay_ms);
     struct answer own =
-        campaign(b, "C", &(struct strategy){.lock_delay_ms = 1}); /* no more than the first one's */
+        campaign(b, "C", &(struct election_options){.lock_delay_ms = 1}); /* no more than the first one's */
     expect_locked(b, &own, first_named.lock_delay_ms);
     bench_advance_ms(b, first_named.lock_delay_ms + 1);
     struct answer next = campaign(b, "B", NULL);
@@ -125,7 +125,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
 static void no_candidate_adds_a_lock_delay_of_its_own(void **state)
 {
     struct bench *b = *state;
-    (void)campaign(b, "A", &(struct strategy){.min_tenure_ms = 7000});
+    (void)campaign(b, "A", &(struct election_options){.min_tenure_ms = 7000});
     bench_end_us(b, TERM_MS * US_PER_MS);
     struct answer next = campaign(b, "B", &first_named);
     expect_elected(&next, "B");
@@ -151,15 +151,15 @@ static void options_hold_at_the_next_agent(void **state)
 {
     struct bench *b = *state;
     struct answer won = campaign(b, "A", &first_named);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer info = bench_info(b, "e");
-    expect_leader(&info, EA_OK, "A", won.tenure.token);
+    expect_leader(&info, EA_OK, "A", won.lease.token);
     expect_options(&info.info.options, &first_named);
     (void)bench_resign(b, "e", "A", 0);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer next = campaign(b, "B", NULL);
     expect_elected(&next, "B");
-    expect_options(&next.tenure.options, &first_named);
+    expect_options(&next.lease.options, &first_named);
 }
 
 static void a_lock_delay_that_runs_holds_at_the_next_agent(void **state)
@@ -168,7 +168,7 @@ static void a_lock_delay_that_runs_holds_at_the_next_agent(void **state)
     (void)campaign(b, "A", &first_named);
     bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
     (void)bench_campaign(b, "f", "A", 1000); /* a write after the expiry, so that it is durable too */
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     bench_advance_ms(b, first_named.lock_delay_ms / 2);
     struct answer early = campaign(b, "B", NULL);
     expect_locked(b, &early, first_named.lock_delay_ms);

@@ -16,11 +16,11 @@ static void get_tells_the_whole_tenure(void **state)
     struct answer renewed = bench_extend(b, "e", "A", 7000, 0);
     bench_advance_ms(b, 500);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token);
-    expect_left(b, &get, renewed.tenure.expires);
-    assert_true(get.tenure.term_ms == 7000 || (b->row->lean && get.tenure.term_ms == 0));
-    expect_wall(b, get.tenure.elected_at, won.tenure.elected_at);
-    expect_wall(b, get.tenure.renewed_at, renewed.tenure.renewed_at);
+    expect_leader(&get, EA_OK, "A", won.lease.token);
+    expect_left(b, &get, renewed.lease.expires);
+    assert_true(get.lease.term_ms == 7000 || (b->row->lean && get.lease.term_ms == 0));
+    expect_wall(b, get.lease.elected_at, won.lease.elected_at);
+    expect_wall(b, get.lease.renewed_at, renewed.lease.renewed_at);
 }
 
 static void get_finds_nobody_where_nobody_leads(void **state)
@@ -31,7 +31,7 @@ static void get_finds_nobody_where_nobody_leads(void **state)
     (void)bench_campaign(b, "e", "A", 1000);
     bench_advance_us(b, 1000 * US_PER_MS - 1);
     get = bench_get(b, "e");
-    expect_str(get.tenure.leader, "A");
+    expect_str(get.lease.leader, "A");
     bench_end_us(b, 1);
     get = bench_get(b, "e");
     expect_nobody(&get, EA_NOT_FOUND); /* L5 */
@@ -74,7 +74,7 @@ static void info_lists_candidates_most_recently_seen_first(void **state)
     bench_advance_ms(b, 10);
     struct answer lost = campaign_with_priority(b, "C", 0);
     struct answer info = bench_info(b, "e");
-    expect_leader(&info, EA_OK, "A", lost.tenure.token);
+    expect_leader(&info, EA_OK, "A", lost.lease.token);
     assert_int_equal(info.info.n_candidates, 3);
     expect_candidate(&info, 0, "C", 0, false);
     expect_candidate(&info, 1, "B", 5, false);
@@ -248,8 +248,8 @@ static void a_list_shows_what_is_led_now_with_leader_and_token(void **state)
     struct answer list = list_page(b, KIND_DEFAULT, STR(""), 10);
     assert_int_equal(list.list.n, 2);
     expect_str(list.list.leaders[0].leader, "A");
-    assert_int_equal(list.list.leaders[0].token, a.tenure.token);
-    assert_int_equal(list.list.leaders[1].token, d.tenure.token);
+    assert_int_equal(list.list.leaders[0].token, a.lease.token);
+    assert_int_equal(list.list.leaders[1].token, d.lease.token);
     assert_true(c.elected);
     bench_end_us(b, 1000 * US_PER_MS);
     list = list_page(b, KIND_DEFAULT, STR(""), 10);

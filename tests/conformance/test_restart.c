@@ -11,16 +11,16 @@ static void a_tenure_is_back_with_its_full_term(void **state)
     struct bench *b = *state;
     struct answer won = bench_campaign(b, "e", "A", 5000);
     bench_advance_ms(b, 4000);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token); /* T3 */
-    assert_int_equal(get.tenure.expires.us, mono_add_ms(bench_now(b), 5000).us);
-    assert_int_equal(get.tenure.elected_at.us, won.tenure.elected_at.us);
+    expect_leader(&get, EA_OK, "A", won.lease.token); /* T3 */
+    assert_int_equal(get.lease.expires.us, mono_add_ms(bench_now(b), 5000).us);
+    assert_int_equal(get.lease.elected_at.us, won.lease.elected_at.us);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
-    expect_leader(&rival, EA_OK, "A", won.tenure.token);
+    expect_leader(&rival, EA_OK, "A", won.lease.token);
     struct answer again = bench_campaign(b, "e", "A", 1000);
     expect_elected(&again, "A");
-    assert_int_equal(again.tenure.token, won.tenure.token);
+    assert_int_equal(again.lease.token, won.lease.token);
 }
 
 static void a_tenure_that_was_running_when_the_agent_stopped_is_not_elected_over(void **state)
@@ -29,17 +29,17 @@ static void a_tenure_that_was_running_when_the_agent_stopped_is_not_elected_over
     struct answer won = bench_campaign(b, "e", "A", 5000);
     for (unsigned i = 0; i < 10; i++) {
         bench_advance_ms(b, 4000);
-        struct answer extended = bench_extend(b, "e", "A", 5000, won.tenure.token);
-        expect_leader(&extended, EA_OK, "A", won.tenure.token);
+        struct answer extended = bench_extend(b, "e", "A", 5000, won.lease.token);
+        expect_leader(&extended, EA_OK, "A", won.lease.token);
     }
-    bench_restart(b, b->lanes); /* no extension was written */
+    bench_restart(b, b->workers); /* no extension was written */
     bench_advance_us(b, 5000 * US_PER_MS - 1);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
-    expect_leader(&rival, EA_OK, "A", won.tenure.token);
+    expect_leader(&rival, EA_OK, "A", won.lease.token);
     bench_end_us(b, 1);
     rival = bench_campaign(b, "e", "B", 1000);
     expect_elected(&rival, "B");
-    assert_true(rival.tenure.token > won.tenure.token);
+    assert_true(rival.lease.token > won.lease.token);
 }
 
 static void the_longest_term_promised_is_the_one_that_runs(void **state)
@@ -49,29 +49,29 @@ static void the_longest_term_promised_is_the_one_that_runs(void **state)
     (void)bench_extend(b, "e", "A", 60000, 0);
     (void)bench_extend(b, "e", "A", 2000, 0);
     (void)bench_campaign(b, "e", "A", 3000);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token);
+    expect_leader(&get, EA_OK, "A", won.lease.token);
     expect_expires(b, &get, mono_add_ms(bench_now(b), 60000)); /* S3 */
     bench_advance_us(b, 60000 * US_PER_MS - 1);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
-    expect_leader(&rival, EA_OK, "A", won.tenure.token);
+    expect_leader(&rival, EA_OK, "A", won.lease.token);
 }
 
 static void a_resigned_tenure_stays_ended(void **state)
 {
     struct bench *b = *state;
     struct answer won = bench_campaign(b, "e", "A", 60000);
-    (void)bench_resign(b, "e", "A", won.tenure.token);
-    bench_restart(b, b->lanes);
+    (void)bench_resign(b, "e", "A", won.lease.token);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
     expect_nobody(&get, EA_NOT_FOUND);
-    struct answer extended = bench_extend(b, "e", "A", 1000, won.tenure.token);
+    struct answer extended = bench_extend(b, "e", "A", 1000, won.lease.token);
     expect_nobody(&extended, EA_NOT_FOUND);
     struct answer next = bench_campaign(b, "e", "B", 1000);
     expect_elected(&next, "B");
-    assert_true(next.tenure.token >
-                won.tenure.token); /* S4: its record is gone, its token is not given again */
+    assert_true(next.lease.token >
+                won.lease.token); /* S4: its record is gone, its token is not given again */
 }
 
 static void an_expired_tenure_stays_ended(void **state)
@@ -80,7 +80,7 @@ static void an_expired_tenure_stays_ended(void **state)
     (void)bench_campaign(b, "e", "A", 1000);
     bench_end_us(b, (1000 + NOTICED_MS) * US_PER_MS);
     (void)bench_campaign(b, "f", "A", 1000); /* a write after it, so that it is durable too */
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
     expect_nobody(&get, EA_NOT_FOUND);
 }
@@ -90,12 +90,12 @@ static void a_handover_is_remembered(void **state)
     struct bench *b = *state;
     (void)bench_campaign(b, "e", "A", 60000);
     struct answer moved = bench_handover(b, "e", "B", 1000, "A", 0);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "B", moved.tenure.token);
+    expect_leader(&get, EA_OK, "B", moved.lease.token);
     bench_advance_us(b, 60000 * US_PER_MS - 1);
     struct answer third = bench_campaign(b, "e", "C", 1000);
-    expect_leader(&third, EA_OK, "B", moved.tenure.token); /* the old leader is outlived (E7) */
+    expect_leader(&third, EA_OK, "B", moved.lease.token); /* the old leader is outlived (E7) */
 }
 
 static void starting_over_with_past_is_remembered(void **state)
@@ -103,11 +103,11 @@ static void starting_over_with_past_is_remembered(void **state)
     struct bench *b = *state;
     struct answer first = bench_campaign(b, "e", "A", 60000);
     struct election_request question = bench_question(b, OP_CAMPAIGN, "e", "A");
-    question.past = first.tenure.token;
+    question.past = first.lease.token;
     struct answer second = bench_ask(b, question);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", second.tenure.token);
+    expect_leader(&get, EA_OK, "A", second.lease.token);
 }
 
 static void tokens_grow_although_the_wall_clock_went_back_between_two_runs(void **state)
@@ -118,12 +118,12 @@ static void tokens_grow_although_the_wall_clock_went_back_between_two_runs(void 
         for (unsigned k = 0; k < 3; k++) {
             struct answer won = bench_campaign(b, "e", "A", 1000);
             expect_elected(&won, "A");
-            assert_true(won.tenure.token > last); /* S4 */
-            last = won.tenure.token;
+            assert_true(won.lease.token > last); /* S4 */
+            last = won.lease.token;
             (void)bench_resign(b, "e", "A", last);
         }
         b->clock.wall.us -= INT64_C(86400000000);
-        bench_restart(b, b->lanes);
+        bench_restart(b, b->workers);
     }
 }
 
@@ -143,7 +143,7 @@ static struct answer list_with_tokens(struct bench *b, struct election_request p
     return list;
 }
 
-static void many_tenures_are_back_on_any_number_of_lanes(void **state)
+static void many_tenures_are_back_on_any_number_of_workers(void **state)
 {
     struct bench *b = *state;
     struct election_request *questions = mem_zalloc(MANY * sizeof *questions);
@@ -155,9 +155,9 @@ static void many_tenures_are_back_on_any_number_of_lanes(void **state)
         questions[i].term_ms = 60000;
     }
     bench_ask_many(b, questions, won, MANY);
-    static const unsigned lanes[] = {3, 1, 4, 2};
-    for (size_t r = 0; r < ARRAY_LENGTH(lanes); r++) {
-        bench_restart(b, lanes[r]);
+    static const unsigned workers[] = {3, 1, 4, 2};
+    for (size_t r = 0; r < ARRAY_LENGTH(workers); r++) {
+        bench_restart(b, workers[r]);
         struct election_request page = bench_question(b, OP_LIST, NULL, NULL);
         page.page_size = MANY + 1;
         struct answer list = list_with_tokens(b, page);
@@ -165,7 +165,7 @@ static void many_tenures_are_back_on_any_number_of_lanes(void **state)
         for (int i = 0; i < MANY; i++) {
             expect_str(list.list.leaders[i].election, names[i]);
             expect_str(list.list.leaders[i].leader, names[i]);
-            assert_int_equal(list.list.leaders[i].token, won[i].tenure.token);
+            assert_int_equal(list.list.leaders[i].token, won[i].lease.token);
         }
         struct answer resigned = bench_resign(b, names[r], names[r], 0); /* and its lane now owns it */
         expect_nobody(&resigned, EA_OK);
@@ -182,19 +182,19 @@ static void a_tenure_that_servers_keep_goes_on_as_if_nothing_had_happened(void *
     struct bench *b = *state;
     struct answer won = bench_campaign(b, "e", "A", 5000);
     bench_advance_ms(b, 2000);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", won.tenure.token);
+    expect_leader(&get, EA_OK, "A", won.lease.token);
     bench_advance_us(b, 3000 * US_PER_MS - 1);
     struct answer rival = bench_campaign(b, "e", "B", 1000);
-    expect_leader(&rival, EA_OK, "A", won.tenure.token);
-    struct answer extended = bench_extend(b, "e", "A", 5000, won.tenure.token);
-    expect_leader(&extended, EA_OK, "A", won.tenure.token);
-    bench_restart(b, b->lanes);
+    expect_leader(&rival, EA_OK, "A", won.lease.token);
+    struct answer extended = bench_extend(b, "e", "A", 5000, won.lease.token);
+    expect_leader(&extended, EA_OK, "A", won.lease.token);
+    bench_restart(b, b->workers);
     bench_end_us(b, 5000 * US_PER_MS);
     rival = bench_campaign(b, "e", "B", 1000);
     expect_elected(&rival, "B");
-    assert_true(rival.tenure.token > won.tenure.token);
+    assert_true(rival.lease.token > won.lease.token);
 }
 
 struct suite suite_restart(void)
@@ -209,7 +209,7 @@ struct suite suite_restart(void)
         BENCH_TEST(a_handover_is_remembered),
         BENCH_TEST(starting_over_with_past_is_remembered),
         BENCH_TEST(tokens_grow_although_the_wall_clock_went_back_between_two_runs),
-        BENCH_TEST(many_tenures_are_back_on_any_number_of_lanes),
+        BENCH_TEST(many_tenures_are_back_on_any_number_of_workers),
     };
     return (struct suite){tests, ARRAY_LENGTH(tests)};
 }
@@ -218,7 +218,7 @@ static void a_store_that_keeps_nothing_starts_empty(void **state)
 {
     struct bench *b = *state;
     (void)bench_campaign(b, "e", "A", 60000);
-    bench_restart(b, b->lanes);
+    bench_restart(b, b->workers);
     struct answer get = bench_get(b, "e");
     expect_nobody(&get, EA_NOT_FOUND);
     struct answer won = bench_campaign(b, "e", "B", 1000);

@@ -23,7 +23,7 @@ static void use(struct bench *bench)
         struct answer won = bench_campaign(bench, name, "A", 1000);
         expect_elected(&won, "A");
         struct answer get = bench_get(bench, name);
-        expect_leader(&get, EA_OK, "A", won.tenure.token);
+        expect_leader(&get, EA_OK, "A", won.lease.token);
     }
 }
 
@@ -38,7 +38,7 @@ static void elections_that_nobody_uses_ask_nothing_of_the_servers(void **state)
         pass_s(b, WATCHED_S, 1);
         uint64_t calls = servers_calls(b->servers, "eval") - before;
         const struct servers_plan *plan = b->row->plan;
-        assert_in_range(calls, 1, 2U * WATCHED_S * plan->nodes * plan->each * b->lanes);
+        assert_in_range(calls, 1, 2U * WATCHED_S * plan->nodes * plan->each * b->workers);
     }
 }
 

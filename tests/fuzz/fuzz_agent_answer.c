@@ -18,9 +18,9 @@ static void on_candidate(void *user, struct str candidate, int32_t priority, int
 
 static void read_json(struct str json)
 {
-    (void)!remote_candidates_read(json, on_candidate, NULL);
-    struct remote_answer answer;
-    if (remote_answer_read(&answer, json)) {
+    (void)!agent_candidates_parse(json, on_candidate, NULL);
+    struct agent_response answer;
+    if (agent_response_parse(&answer, json)) {
         assert(strlen(answer.leader) < sizeof answer.leader && answer.expires_in_ms >= 0);
     }
 }

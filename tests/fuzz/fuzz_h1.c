@@ -59,7 +59,7 @@ static void answer(struct run *run, struct exchange *ex)
         return;
     }
     const struct http_field type = {STR("content-type"), STR("text/plain")};
-    exchange_answer(ex, 200, &type, 1, ex->body.n > 0 ? ex->body : ex->path);
+    exchange_respond(ex, 200, &type, 1, ex->body.n > 0 ? ex->body : ex->path);
 }
 
 static void on_request(struct exchange *ex, void *user)
@@ -83,9 +83,9 @@ static void client_data(struct stream *stream, const uint8_t *bytes, size_t n)
     buf_add(&run->got, bytes, n);
 }
 
-static void client_closed(struct stream *stream, enum err why)
+static void client_closed(struct stream *stream, enum err reason)
 {
-    (void)why;
+    (void)reason;
     struct run *run = stream->user;
     run->client = NULL;
 }

@@ -72,7 +72,7 @@ static enum http_intake on_head(struct exchange *ex, void *user)
 static void on_request(struct exchange *ex, void *user)
 {
     (void)user;
-    exchange_answer(ex, 200, NULL, 0, ex->body);
+    exchange_respond(ex, 200, NULL, 0, ex->body);
 }
 
 static const struct http_handler handler = {.on_head = on_head, .on_request = on_request};
@@ -86,10 +86,10 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
     (void)n;
 }
 
-static void on_closed(struct stream *stream, enum err why)
+static void on_closed(struct stream *stream, enum err reason)
 {
     (void)stream;
-    (void)why;
+    (void)reason;
     client = NULL;
 }
 

@@ -276,7 +276,7 @@ static void mutate_end(struct sim *sim, const struct question *question, const s
     struct mono end = reply->expires;
     if (sim->mutation == MUTATION_DROP_EARLY) {
         end = mono_add_us(end, -EARLY_US);
-    } else if (sim->mutation == MUTATION_SHORTER_EXTEND && question->op == OP_EXTEND) {
+    } else if (sim->mutation == MUTATION_SHORTER_EXTEND && question->op == OP_RENEW) {
         end = mono_add_ms(sim->now, question->term_ms);
     }
     if (leads && mono_before(end, reply->expires)) {
@@ -292,16 +292,15 @@ static void mutate_reply(struct sim *sim, struct decider *decider, struct electi
                          struct reply *reply)
 {
     struct agent *agent = &sim->agent;
-    if (sim->mutation == MUTATION_EXTEND_REVIVES && request->op == OP_EXTEND &&
-        request->err == EA_NOT_FOUND) {
+    if (sim->mutation == MUTATION_EXTEND_REVIVES && request->op == OP_RENEW && request->err == EA_NOT_FOUND) {
         request->op = OP_CAMPAIGN;
         decider_decide(decider, sim->now, sim_wall(sim), request);
     }
     reply->err = request->err;
     reply->elected = request->elected;
-    reply->leader = sim_client_of(request->tenure.leader);
-    reply->token = request->tenure.token;
-    reply->expires = request->tenure.expires;
+    reply->leader = sim_client_of(request->lease.leader);
+    reply->token = request->lease.token;
+    reply->expires = request->lease.expires;
     if (sim->mutation == MUTATION_STALE_READS && request->op == OP_GET) {
         if (agent->cached.token != 0) {
             *reply = agent->cached;

@@ -157,7 +157,7 @@ void check_decision(struct sim *sim, const struct reply *reply)
     case OP_CAMPAIGN:
         check_campaign(sim, reply);
         break;
-    case OP_EXTEND:
+    case OP_RENEW:
         check_extend_revives_nothing(sim, reply);
         break;
     case OP_RESIGN:

@@ -94,7 +94,7 @@ static void lead(struct sim *sim, unsigned client)
     uint64_t dice = rng_below(&sim->rng, 100);
     struct question question;
     if (dice < 55) {
-        question = make_question(sim, client, OP_EXTEND);
+        question = make_question(sim, client, OP_RENEW);
         question.token = self->plain || sim_chance(sim, 20) ? 0 : self->token;
     } else if (dice < 65) {
         question = make_question(sim, client, OP_CAMPAIGN);
@@ -120,7 +120,7 @@ static void lead(struct sim *sim, unsigned client)
 /* Asks what it has no business asking. */
 static void meddle(struct sim *sim, unsigned client)
 {
-    static const enum election_op ops[] = {OP_RESIGN, OP_EXTEND, OP_GET, OP_GET};
+    static const enum election_op ops[] = {OP_RESIGN, OP_RENEW, OP_GET, OP_GET};
     struct client *self = &sim->clients[client];
     struct question question = make_question(sim, client, ops[rng_below(&sim->rng, 4)]);
     if (sim_chance(sim, 8)) { /* an override */
@@ -199,7 +199,7 @@ void client_receive(struct sim *sim, const struct question *question, const stru
         return;
     }
     bool leads =
-        (question->op == OP_CAMPAIGN && reply->elected) || (question->op == OP_EXTEND && reply->err == EA_OK);
+        (question->op == OP_CAMPAIGN && reply->elected) || (question->op == OP_RENEW && reply->err == EA_OK);
     bool given_up =
         mono_before(question->sent, self->given_up_at) || (!self->plain && reply->token <= self->past);
     struct mono until = valid_until(sim, self, question);

@@ -242,9 +242,9 @@ bool decider_can_freeze(const struct decider *decider)
     return decider->book != NULL;
 }
 
-void decider_freeze(struct decider *decider, const char *why)
+void decider_freeze(struct decider *decider, const char *reason)
 {
-    book_freeze(decider->book, why);
+    book_freeze(decider->book, reason);
 }
 
 void decider_withdraw(struct decider *decider, struct mono now, struct wall wall,

@@ -65,7 +65,7 @@ bool decider_restore(struct decider *decider, struct mono now, const struct sim_
 
 /* A store that cannot write: book_freeze() and book_withdraw(). The ledger has neither. */
 bool decider_can_freeze(const struct decider *decider);
-void decider_freeze(struct decider *decider, const char *why);
+void decider_freeze(struct decider *decider, const char *reason);
 void decider_withdraw(struct decider *decider, struct mono now, struct wall wall,
                       const struct sim_record *record);
 

@@ -25,7 +25,7 @@ struct seen {
     size_t election;
     uint64_t token;
     struct mono expires;
-    struct tenure_version versions[2]; /* each side's own */
+    struct lease_version versions[2]; /* each side's own */
 };
 
 struct side {
@@ -63,7 +63,7 @@ static bool chance(struct differ *d, uint64_t percent)
 
 static void format_event(struct buf *out, const struct election_event *event)
 {
-    buf_format(out, "%s leader=", election_action_word(event->action));
+    buf_format(out, "%s leader=", election_action_name(event->action));
     buf_add_json(out, event->leader);
     buf_format(out, " previous=");
     buf_add_json(out, event->previous);
@@ -72,7 +72,7 @@ static void format_event(struct buf *out, const struct election_event *event)
 
 static void format_answer(struct buf *out, const struct election_request *request)
 {
-    const struct election_tenure *tenure = &request->tenure;
+    const struct election_lease *tenure = &request->lease;
     buf_clear(out);
     buf_format(out, "%s elected=%d renewed=%d leader=", err_name(request->err), request->elected,
                request->elected && request->renewed);
@@ -224,7 +224,7 @@ static uint64_t pick_token(struct differ *d, size_t election)
 }
 
 /* Of an answer that a resignation gives back; or none. */
-static void pick_versions(struct differ *d, size_t election, struct tenure_version versions[2])
+static void pick_versions(struct differ *d, size_t election, struct lease_version versions[2])
 {
     if (d->n_seen > 0 && chance(d, 50)) {
         memcpy(versions, pick_seen(d, election)->versions, sizeof d->seen[0].versions);
@@ -250,8 +250,8 @@ static int32_t pick_term(struct differ *d)
 
 static void pick_request(struct differ *d, struct election_request *request, size_t *election)
 {
-    static const enum election_op ops[] = {OP_CAMPAIGN, OP_CAMPAIGN, OP_CAMPAIGN, OP_CAMPAIGN, OP_EXTEND,
-                                           OP_EXTEND,   OP_EXTEND,   OP_RESIGN,   OP_RESIGN,   OP_HANDOVER,
+    static const enum election_op ops[] = {OP_CAMPAIGN, OP_CAMPAIGN, OP_CAMPAIGN, OP_CAMPAIGN, OP_RENEW,
+                                           OP_RENEW,    OP_RENEW,    OP_RESIGN,   OP_RESIGN,   OP_HANDOVER,
                                            OP_HANDOVER, OP_GET,      OP_INFO,     OP_INFO,     OP_LIST};
     /* One draw a statement, so that a seed means the same with every compiler. */
     *election = rng_below(&d->rng, chance(d, 70) ? 2 : ELECTIONS);
@@ -279,7 +279,7 @@ static void pick_request(struct differ *d, struct election_request *request, siz
     }
 }
 
-static void remember(struct differ *d, size_t election, const struct election_tenure tenures[2])
+static void remember(struct differ *d, size_t election, const struct election_lease tenures[2])
 {
     if (tenures[0].token != 0) {
         d->seen[d->n_seen++ % RECENT] = (struct seen){
@@ -295,8 +295,8 @@ static void ask_both(struct differ *d)
     trace_note(d->trace, d->now, "%s %.*s e%zu %.*s from=%.*s token=%" PRIu64 " past=%" PRIu64 " term=%d",
                election_op_name(question.op), STR_ARG(question.kind), election, STR_ARG(question.candidate),
                STR_ARG(question.from), question.token, question.past, question.term_ms);
-    struct tenure_version versions[2] = {0};
-    struct election_tenure tenures[2];
+    struct lease_version versions[2] = {0};
+    struct election_lease tenures[2];
     if (question.op == OP_RESIGN) {
         pick_versions(d, election, versions);
     }
@@ -308,7 +308,7 @@ static void ask_both(struct differ *d)
         request.version = versions[i];
         decider_decide(side->decider, d->now, d->wall, &request);
         format_answer(&side->answer, &request);
-        tenures[i] = request.tenure;
+        tenures[i] = request.lease;
     }
     remember(d, election, tenures);
     trace_note(d->trace, d->now, "    %.*s", STR_ARG(buf_str(&d->sides[0].answer)));

@@ -80,7 +80,7 @@ static void check_tenure_ends_rightly(struct sim *sim, const struct tenure_facts
     if (!operation_may_end(sim->decision.question, tenure, action, sim->now) ||
         (action == ACTION_STEPPED_DOWN && !sim->agent.down)) {
         trace_fail(sim->trace, "check_tenure_ends_rightly", "tenure %" PRIu64 " ends: %s", tenure->token,
-                   election_action_word(action));
+                   election_action_name(action));
     }
 }
 
@@ -160,7 +160,7 @@ static bool check_events_tell_state(struct sim *sim, unsigned election, const st
     }
     if (!fits) {
         trace_fail(sim->trace, "check_events_tell_state", "%s of %" PRIu64 ", while %" PRIu64 " leads",
-                   election_action_word(event->action), event->token, present != NULL ? present->token : 0);
+                   election_action_name(event->action), event->token, present != NULL ? present->token : 0);
     }
     return fits;
 }
@@ -168,7 +168,7 @@ static bool check_events_tell_state(struct sim *sim, unsigned election, const st
 void facts_event(struct sim *sim, const struct election_event *event)
 {
     unsigned election = sim_election_of(event->election);
-    trace_note(sim->trace, sim->now, "event %s e%u %.*s token=%" PRIu64, election_action_word(event->action),
+    trace_note(sim->trace, sim->now, "event %s e%u %.*s token=%" PRIu64, election_action_name(event->action),
                election, STR_ARG(event->leader), event->token);
     if (election == SIM_ELECTIONS) {
         trace_fail(sim->trace, "check_events_tell_state", "an event of an election that does not exist");

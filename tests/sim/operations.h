@@ -42,7 +42,7 @@ static inline enum err operation_result(const struct question *question, const s
     switch (question->op) {
     case OP_CAMPAIGN:
         return active == NULL || is_leader ? EA_OK : EA_HELD;
-    case OP_EXTEND:
+    case OP_RENEW:
     case OP_SET_CHECKPOINT:
         return active == NULL ? EA_NOT_FOUND : is_leader && token_matches ? EA_OK : EA_HELD; /* E3, E4 */
     case OP_RESIGN:

@@ -42,7 +42,7 @@ unsigned sim_election_of(struct str name)
 
 bool sim_is_promise(const struct question *question, const struct reply *reply)
 {
-    bool gives = question->op == OP_EXTEND || question->op == OP_HANDOVER;
+    bool gives = question->op == OP_RENEW || question->op == OP_HANDOVER;
     return reply->err == EA_OK && (gives || (question->op == OP_CAMPAIGN && reply->elected));
 }
 

@@ -36,9 +36,9 @@ static void refuse_late(struct call *call, enum metrics_limit limit)
     late->call = call;
     late->limit = limit;
     if (call->method->answer == ANSWER_DIALOG) {
-        refuse_now(call->lane->loop, &late->timer); /* its client goes on talking */
+        refuse_now(call->worker->loop, &late->timer); /* its client goes on talking */
     } else {
-        struct loop *loop = call->lane->loop;
+        struct loop *loop = call->worker->loop;
         int64_t late_ms = LATE_MS + (int64_t)rng_below(loop_rng(loop), LATE_SPREAD_MS);
         call->waited_us = late_ms * 1000;
         loop_timer_start(loop, &late->timer, mono_add_ms(loop_now(loop), late_ms));
@@ -47,12 +47,12 @@ static void refuse_late(struct call *call, enum metrics_limit limit)
 
 bool admit_call(struct call *call)
 {
-    struct api_lane *lane = call->lane;
-    struct api *api = lane->api;
+    struct api_worker *worker = call->worker;
+    struct api *api = worker->api;
     uint64_t per_s = atomic_load_explicit(&api->rate, memory_order_relaxed);
     uint64_t caller_per_s = atomic_load_explicit(&api->caller_rate, memory_order_relaxed);
     bool extends = call->method->action == METRICS_EXTEND;
-    const struct http_guest *guest = call->ex->guest;
+    const struct http_caller *guest = call->ex->guest;
     call->who = authorize_caller_key(call->ex);
     if (call->method->action == METRICS_NO_ACTION) {
         return true;
@@ -93,7 +93,7 @@ static bool is_long_lived(const struct call *call)
 /* Whether a call that was read will last, and may. False: it was answered. */
 static bool begin_lasting(struct call *call)
 {
-    struct api *api = call->lane->api;
+    struct api *api = call->worker->api;
     if (!is_long_lived(call)) {
         return true;
     }
@@ -114,7 +114,7 @@ static void on_complete(struct call *call, enum err err)
 {
     if (call->lasts) {
         call->lasts = false;
-        quota_end(call->lane->api->quotas, call->who);
+        quota_end(call->worker->api->quotas, call->who);
     }
     if (call->audit_as != NULL) {
         authorize_audit(call, err);

@@ -15,22 +15,22 @@
 /* --- rejections --- */
 
 /* `caller` is empty if it is not authenticated. */
-static void record_denial(struct api_lane *lane, const struct exchange *ex, const char *caller,
-                          struct str why)
+static void record_denial(struct api_worker *worker, const struct exchange *ex, const char *caller,
+                          struct str reason)
 {
     uint64_t suppressed = 0;
-    atomic_fetch_add_explicit(&lane->denied, 1, memory_order_relaxed);
-    if (log_limit_allow(&lane->api->denials, loop_now(lane->loop), &suppressed)) {
+    atomic_fetch_add_explicit(&worker->denied, 1, memory_order_relaxed);
+    if (log_limit_allow(&worker->api->denials, loop_now(worker->loop), &suppressed)) {
         char peer[64];
         size_t n = ex->stream != NULL && !ex->gone ? stream_peer(ex->stream, peer, sizeof peer) : 0;
         log_warning("auth", "request denied", LOG_STR("client", str_from(peer, n)),
-                    LOG_TEXT("caller", caller), LOG_STR("why", why),
+                    LOG_TEXT("caller", caller), LOG_STR("why", reason),
                     LOG_INT("suppressed", (int64_t)suppressed));
     }
 }
 
-/* Rejects a request that has not become a call. `why` must need no JSON or percent escaping. */
-static void reject(struct api_lane *lane, struct exchange *ex, enum err err, const char *why)
+/* Rejects a request that has not become a call. `reason` must need no JSON or percent escaping. */
+static void reject(struct api_worker *worker, struct exchange *ex, enum err err, const char *reason)
 {
     static const struct http_field fields[] = {
         {STR_INIT("content-type"), STR_INIT("application/json; charset=utf-8")},
@@ -39,19 +39,19 @@ static void reject(struct api_lane *lane, struct exchange *ex, enum err err, con
         {STR_INIT("www-authenticate"),
          STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
     };
-    record_denial(lane, ex, "", str_of(why));
+    record_denial(worker, ex, "", str_of(reason));
     if (grpc_is(ex) && ex->version == 2) {
         const struct http_field trailers[] = {
             {STR("content-type"), STR("application/grpc")},
             {STR("grpc-status"), arena_format(&ex->arena, "%d", err_grpc(err))},
-            {STR("grpc-message"), str_of(why)},
+            {STR("grpc-message"), str_of(reason)},
         };
         ex->no_date = true;
         exchange_finish(ex, trailers, ARRAY_LENGTH(trailers));
     } else {
-        exchange_answer(
+        exchange_respond(
             ex, err_http(err), fields, err == EA_UNAUTHENTICATED ? 3 : 2,
-            arena_format(&ex->arena, "{\"code\":\"%s\",\"message\":\"%s\"}\n", err_name(err), why));
+            arena_format(&ex->arena, "{\"code\":\"%s\",\"message\":\"%s\"}\n", err_name(err), reason));
     }
 }
 
@@ -75,12 +75,12 @@ static bool is_cross_origin(const struct exchange *ex)
     return !same_host && !str_starts(ex->header[HTTP_CONTENT_TYPE], STR("application/json"));
 }
 
-bool authorize_origin(struct api_lane *lane, struct exchange *ex)
+bool authorize_origin(struct api_worker *worker, struct exchange *ex)
 {
     if (http_method_is_safe(ex->method) || !is_cross_origin(ex)) {
         return true;
     }
-    reject(lane, ex, EA_DENIED, "permission denied: cross-origin browser requests cannot make changes");
+    reject(worker, ex, EA_DENIED, "permission denied: cross-origin browser requests cannot make changes");
     return false;
 }
 
@@ -110,7 +110,7 @@ static void write_down(struct exchange *ex, const struct auth_caller *caller)
     ex->caller = str_from(p, n);
 }
 
-static const char *why_unknown(const struct exchange *ex, bool has_token)
+static const char *reason_unknown(const struct exchange *ex, bool has_token)
 {
     if (has_token) {
         return "authentication failed: the bearer token is not in auth.tokens_file";
@@ -123,28 +123,28 @@ static const char *why_unknown(const struct exchange *ex, bool has_token)
                : "authentication required: bearer token is missing; send Authorization: Bearer TOKEN";
 }
 
-bool authorize_caller(struct api_lane *lane, struct exchange *ex)
+bool authorize_caller(struct api_worker *worker, struct exchange *ex)
 {
     struct auth_caller caller = {.names = ex->names};
-    if (lane->auth == NULL) {
+    if (worker->auth == NULL) {
         return true;
     }
     bool has_token = auth_take_token(&caller, ex->header[HTTP_AUTHORIZATION]);
-    if (!auth_identify(lane->auth, &caller)) {
-        reject(lane, ex, EA_UNAUTHENTICATED, why_unknown(ex, has_token));
+    if (!auth_identify(worker->auth, &caller)) {
+        reject(worker, ex, EA_UNAUTHENTICATED, reason_unknown(ex, has_token));
         return false;
     }
     write_down(ex, &caller);
-    connection_limit_identify(lane, ex, authorize_caller_key(ex));
+    connection_limit_identify(worker, ex, authorize_caller_key(ex));
     return true;
 }
 
-bool authorize_admin_port(struct api_lane *lane, struct exchange *ex)
+bool authorize_admin_port(struct api_worker *worker, struct exchange *ex)
 {
-    if (!lane->api->options.client_cert_required || ex->names.n > 0) {
+    if (!worker->api->options.client_cert_required || ex->names.n > 0) {
         return true;
     }
-    reject(lane, ex, EA_UNAUTHENTICATED,
+    reject(worker, ex, EA_UNAUTHENTICATED,
            "authentication required: client certificate is missing; tls.client_ca requires one for API calls "
            "on every port");
     return false;
@@ -211,11 +211,12 @@ static enum auth_verdict judge(const struct call *call, enum auth_role *role)
     struct auth_caller caller = caller_of(call->ex);
     struct auth_wish wish = wish_of(call);
     *role = AUTH_NOBODY;
-    return wish.role == AUTH_NOBODY ? AUTH_ALLOWED
-                                    : auth_judge(call->lane->auth, &caller, &wish, call->lane->bind, role);
+    return wish.role == AUTH_NOBODY
+               ? AUTH_ALLOWED
+               : auth_judge(call->worker->auth, &caller, &wish, call->worker->bind, role);
 }
 
-static struct str why_denied(const struct call *call, enum auth_verdict verdict)
+static struct str reason_denied(const struct call *call, enum auth_verdict verdict)
 {
     if (verdict == AUTH_NOT_AS_THIS) {
         struct str field = candidate_field(call->method->id);
@@ -240,10 +241,10 @@ void authorize_identity(const struct call *call, char out[AUTH_SHOWN_BYTES])
 {
     struct str names = call->ex->names;
     struct str name;
-    if (call->lane->auth != NULL) {
+    if (call->worker->auth != NULL) {
         struct auth_caller caller = caller_of(call->ex);
         struct auth_wish wish = wish_of(call);
-        auth_show(call->lane->auth, &caller, &wish, out);
+        auth_show(call->worker->auth, &caller, &wish, out);
     } else if (names.n > 0 && str_split(&names, '\n', &name)) {
         (void)str_escape(name, out, AUTH_SHOWN_BYTES);
     } else {
@@ -259,27 +260,27 @@ static const char *identity_of(const struct call *call)
 }
 
 /* Checks the call against the current rules, and records a denial. */
-static enum err check(const struct call *call, enum auth_role *role, struct str *why)
+static enum err check(const struct call *call, enum auth_role *role, struct str *reason)
 {
     enum auth_verdict verdict = judge(call, role);
     if (verdict == AUTH_ALLOWED) {
         return EA_OK;
     }
     struct auth_caller caller = caller_of(call->ex);
-    bool known = auth_identify(call->lane->auth, &caller);
-    *why = known ? why_denied(call, verdict)
-                 : STR("authentication failed: the caller was removed from auth.tokens_file");
-    record_denial(call->lane, call->ex, identity_of(call), *why);
+    bool known = auth_identify(call->worker->auth, &caller);
+    *reason = known ? reason_denied(call, verdict)
+                    : STR("authentication failed: the caller was removed from auth.tokens_file");
+    record_denial(call->worker, call->ex, identity_of(call), *reason);
     return known ? EA_DENIED : EA_UNAUTHENTICATED;
 }
 
 bool authorize_call(struct call *call)
 {
     enum auth_role role = AUTH_NOBODY;
-    struct str why = STR("");
-    enum err err = call->lane->auth != NULL ? check(call, &role, &why) : EA_OK;
+    struct str reason = STR("");
+    enum err err = call->worker->auth != NULL ? check(call, &role, &reason) : EA_OK;
     if (err != EA_OK) {
-        call_fail(call, err, why);
+        call_fail(call, err, reason);
         return false;
     }
     if (role == AUTH_ADMIN && call->method->role > AUTH_OBSERVER) {
@@ -288,18 +289,18 @@ bool authorize_call(struct call *call)
     return true;
 }
 
-bool authorize_exchange_view(const struct api_lane *lane, const struct exchange *ex, struct str kind,
+bool authorize_exchange_view(const struct api_worker *worker, const struct exchange *ex, struct str kind,
                              struct str election)
 {
     enum auth_role role;
     struct auth_caller caller = caller_of(ex);
     const struct auth_wish wish = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
-    return lane->auth == NULL || auth_judge(lane->auth, &caller, &wish, false, &role) == AUTH_ALLOWED;
+    return worker->auth == NULL || auth_judge(worker->auth, &caller, &wish, false, &role) == AUTH_ALLOWED;
 }
 
 bool authorize_view(const struct call *call, struct str kind, struct str election)
 {
-    return authorize_exchange_view(call->lane, call->ex, kind, election);
+    return authorize_exchange_view(call->worker, call->ex, kind, election);
 }
 
 void authorize_audit(const struct call *call, enum err err)
@@ -317,31 +318,31 @@ void authorize_audit(const struct call *call, enum err err)
 static void recheck(struct call *call)
 {
     enum auth_role role;
-    struct str why = STR("");
+    struct str reason = STR("");
     bool is_handover = call->method->id == METHOD_HANDOVER && call->request != NULL;
     bool long_lived = call->lasts || call->on_gone != NULL || is_handover;
-    enum err err = long_lived && !call->gone ? check(call, &role, &why) : EA_OK;
+    enum err err = long_lived && !call->gone ? check(call, &role, &reason) : EA_OK;
     if (err != EA_OK) {
         call->aborted = true;
-        call->protocol->abort(call, err, why);
+        call->protocol->abort(call, err, reason);
         call_lost(call);
     }
 }
 
-void authorize_set_rules(struct api_lane *lane, struct auth *auth, bool bind)
+void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind)
 {
-    auth_release(lane->auth);
-    lane->auth = auth;
-    lane->bind = bind;
+    auth_release(worker->auth);
+    worker->auth = auth;
+    worker->bind = bind;
     /* Aborting one call can complete others, so no pointer into the list is kept across recheck(). */
     struct list unchecked;
     list_init(&unchecked);
-    while (auth != NULL && !list_is_empty(&lane->calls)) {
-        list_move(&unchecked, lane->calls.next);
+    while (auth != NULL && !list_is_empty(&worker->calls)) {
+        list_move(&unchecked, worker->calls.next);
     }
     while (!list_is_empty(&unchecked)) {
-        struct call *call = CONTAINER_OF(unchecked.next, struct call, of_lane);
-        list_move(&lane->calls, &call->of_lane);
+        struct call *call = CONTAINER_OF(unchecked.next, struct call, of_worker);
+        list_move(&worker->calls, &call->of_worker);
         recheck(call);
     }
 }

@@ -6,11 +6,11 @@
 /* Each of these four checks has sent the error response if it returns false. */
 
 /* Authenticates the caller and records it in the exchange. */
-bool authorize_caller(struct api_lane *lane, struct exchange *ex);
+bool authorize_caller(struct api_worker *worker, struct exchange *ex);
 /* Requires a client certificate if the main port does. The admin port's handshake cannot, because of probes. */
-bool authorize_admin_port(struct api_lane *lane, struct exchange *ex);
+bool authorize_admin_port(struct api_worker *worker, struct exchange *ex);
 /* Rejects changes requested by a web page of another origin. */
-bool authorize_origin(struct api_lane *lane, struct exchange *ex);
+bool authorize_origin(struct api_worker *worker, struct exchange *ex);
 /* Checks the caller's role for a decoded request. */
 bool authorize_call(struct call *call);
 
@@ -18,7 +18,7 @@ bool authorize_call(struct call *call);
 bool authorize_view(const struct call *call, struct str kind, struct str election);
 
 /* The same for a request that is not a call. */
-bool authorize_exchange_view(const struct api_lane *lane, const struct exchange *ex, struct str kind,
+bool authorize_exchange_view(const struct api_worker *worker, const struct exchange *ex, struct str kind,
                              struct str election);
 
 /* The caller for the log: its token or certificate, or "anonymous". */
@@ -31,4 +31,4 @@ uint64_t authorize_caller_key(const struct exchange *ex);
 void authorize_audit(const struct call *call, enum err err);
 
 /* Takes ownership of new rules (NULL allows everything) and aborts long-lived calls that they do not allow. */
-void authorize_set_rules(struct api_lane *lane, struct auth *auth, bool bind);
+void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind);

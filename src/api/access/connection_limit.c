@@ -21,18 +21,18 @@ static enum metrics_limit met(enum quota_verdict verdict)
     return verdict == QUOTA_CALLER ? METRICS_LIMIT_CALLER_CONNECTIONS : METRICS_LIMIT_CONNECTIONS;
 }
 
-bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest)
+bool connection_limit_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest)
 {
-    struct api *api = lane->api;
+    struct api *api = worker->api;
     enum quota_verdict verdict =
         quota_enter(api->quotas, who, limit_of(&api->caller_connections), limit_of(&api->connections));
-    *guest = (struct http_guest){.who = who, .counted = BY_ADDRESS};
+    *guest = (struct http_caller){.who = who, .counted = BY_ADDRESS};
     if (verdict == QUOTA_FINE) {
         return true;
     }
     guest->over = metrics_limit_names[met(verdict)];
     guest->counted = SPARE;
-    if (quota_enter_spare(api->quotas, who, lane->auth != NULL ? SPARE_UNKNOWN : SPARE_OWN,
+    if (quota_enter_spare(api->quotas, who, worker->auth != NULL ? SPARE_UNKNOWN : SPARE_OWN,
                           SPARE_ALTOGETHER)) {
         return true;
     }
@@ -40,19 +40,19 @@ bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_gue
     return false;
 }
 
-void connection_limit_leave(const struct api_lane *lane, const struct http_guest *guest)
+void connection_limit_leave(const struct api_worker *worker, const struct http_caller *guest)
 {
     if (guest->counted == SPARE) {
-        quota_leave_spare(lane->api->quotas, guest->who);
+        quota_leave_spare(worker->api->quotas, guest->who);
     } else if (guest->counted != NOT_COUNTED) {
-        quota_leave(lane->api->quotas, guest->who);
+        quota_leave(worker->api->quotas, guest->who);
     }
 }
 
-void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint64_t who)
+void connection_limit_identify(struct api_worker *worker, struct exchange *ex, uint64_t who)
 {
-    struct http_guest *guest = ex->guest;
-    struct api *api = lane->api;
+    struct http_caller *guest = ex->guest;
+    struct api *api = worker->api;
     if (guest == NULL || guest->counted == NOT_COUNTED || guest->counted == BY_CALLER || guest->who == who) {
         return;
     }
@@ -60,8 +60,8 @@ void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint6
     uint32_t all = guest->counted == SPARE ? limit_of(&api->connections) : 0;
     enum quota_verdict verdict = quota_enter(api->quotas, who, limit_of(&api->caller_connections), all);
     if (verdict == QUOTA_FINE) {
-        connection_limit_leave(lane, guest);
-        *guest = (struct http_guest){.who = who, .counted = BY_CALLER};
+        connection_limit_leave(worker, guest);
+        *guest = (struct http_caller){.who = who, .counted = BY_CALLER};
     } else {
         guest->over = metrics_limit_names[met(verdict)];
     }

@@ -8,8 +8,8 @@
 #include "api/call/worker.h"
 
 /* See api_enter() and api_leave(). */
-bool connection_limit_enter(struct api_lane *lane, uint64_t who, struct http_guest *guest);
-void connection_limit_leave(const struct api_lane *lane, const struct http_guest *guest);
+bool connection_limit_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest);
+void connection_limit_leave(const struct api_worker *worker, const struct http_caller *guest);
 
 /* The caller of this request is known, by a token or a certificate: its connection counts for it from now on, not for an address. */
-void connection_limit_identify(struct api_lane *lane, struct exchange *ex, uint64_t who);
+void connection_limit_identify(struct api_worker *worker, struct exchange *ex, uint64_t who);

@@ -70,14 +70,14 @@ static void told(struct election_request *request)
 {
     const struct question *question = request->user;
     struct call *call = question->call;
-    struct api *api = call->lane->api;
+    struct api *api = call->worker->api;
     call->state = NULL;
     call->on_message = NULL;
     call->on_end = NULL;
     if (call->gone || question->left) {
         call_fail(call, EA_CANCELLED, STR(""));
     } else if (request->err != EA_NOT_FOUND || scheduler_is_waiting(api->scheduler, request) ||
-               election_limit_take(api, loop_now(call->lane->loop))) {
+               election_limit_take(api, loop_now(call->worker->loop))) {
         call->method->handle(call);
     } else {
         call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
@@ -86,12 +86,12 @@ static void told(struct election_request *request)
 
 bool election_limit_admit(struct call *call)
 {
-    struct api_lane *lane = call->lane;
-    struct api *api = lane->api;
+    struct api_worker *worker = call->worker;
+    struct api *api = worker->api;
     enum method_id method = call->method->id;
     if ((method != METHOD_CAMPAIGN && method != METHOD_HOLD && method != METHOD_HANDOVER &&
          method != METHOD_SET_OPTIONS) ||
-        election_limit_take(api, loop_now(lane->loop))) {
+        election_limit_take(api, loop_now(worker->loop))) {
         return true;
     }
     struct str kind = protobuf_get_text(call->request, STR("kind"));
@@ -115,6 +115,6 @@ bool election_limit_admit(struct call *call)
     call->state = question;
     call->on_message = on_message;
     call->on_end = on_end;
-    store_submit(lane->store, lane->index, &question->request);
+    store_submit(worker->store, worker->index, &question->request);
     return false;
 }

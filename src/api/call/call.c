@@ -4,26 +4,26 @@
 
 #include "base/mem.h"
 
-struct call *call_new(struct api_lane *lane, const struct api_method *method, struct exchange *ex)
+struct call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex)
 {
     struct call *call = arena_alloc(&ex->arena, sizeof *call);
     *call = (struct call){
         .method = method,
-        .lane = lane,
+        .worker = worker,
         .ex = ex,
         .arena = &ex->arena,
         .arrived = ex->arrived,
         .deadline = MONO_NEVER,
     };
     exchange_hold(ex);
-    list_insert(&lane->calls, &call->of_lane);
-    metrics_request_begin(lane->metrics, method->action);
+    list_insert(&worker->calls, &call->of_worker);
+    metrics_request_begin(worker->metrics, method->action);
     return call;
 }
 
 void call_refuse(struct call *call, enum err err, enum metrics_limit limit, const char *what)
 {
-    (void)atomic_fetch_add_explicit(&call->lane->api->limited[limit], 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&call->worker->api->limited[limit], 1, memory_order_relaxed);
     call_fail(call, err,
               arena_format(call->arena, "too many %s: %s is reached", what, metrics_limit_names[limit]));
 }
@@ -42,7 +42,7 @@ void call_lost(struct call *call)
 /* Counts the answer, or the first part of it. */
 static void call_answered(const struct call *call, enum err err)
 {
-    struct metrics_lane *metrics = call->lane->metrics;
+    struct metrics_worker *metrics = call->worker->metrics;
     int64_t took_us = mono_sub(loop_now(call->ex->loop), call->arrived) - call->waited_us;
     /* These two speak of the store; GetPods asks another server. */
     bool undecided = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
@@ -58,7 +58,7 @@ size_t call_tell(struct call *call, struct str packed, struct str event)
         call->streams = true;
         call->ex->lasts = true;
         call_answered(call, EA_OK);
-        metrics_stream(call->lane->metrics, call->method->action, 1);
+        metrics_stream(call->worker->metrics, call->method->action, 1);
     }
     return call->protocol->tell(call, packed, event);
 }
@@ -82,7 +82,7 @@ void call_forget_request(struct call *call, const struct waiter_bid *bid)
 static void call_count_end(struct call *call, enum err err)
 {
     if (call->streams) {
-        metrics_stream(call->lane->metrics, call->method->action, -1);
+        metrics_stream(call->worker->metrics, call->method->action, -1);
     } else {
         call_answered(call, err);
     }
@@ -90,7 +90,7 @@ static void call_count_end(struct call *call, enum err err)
         call->on_complete(call, err);
     }
     call->on_gone = NULL;
-    list_remove(&call->of_lane);
+    list_remove(&call->of_worker);
 }
 
 static void call_end(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)

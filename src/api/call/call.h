@@ -37,9 +37,9 @@ struct call_message {
 };
 
 struct call {
-    struct list of_lane; /* api_lane.calls */
+    struct list of_worker; /* api_lane.calls */
     const struct api_method *method;
-    struct api_lane *lane;
+    struct api_worker *worker;
     struct exchange *ex;
     struct arena *arena;             /* the exchange's */
     const ProtobufCMessage *request; /* of the type method->request; NULL: not read yet, or forgotten */
@@ -77,7 +77,7 @@ struct call {
 };
 
 /* Zeroed but for what is known of the exchange; counted as in flight from here. */
-struct call *call_new(struct api_lane *lane, const struct api_method *method, struct exchange *ex);
+struct call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex);
 
 /* The carrier has lost the client. */
 void call_lost(struct call *call);

@@ -8,7 +8,7 @@
 #include "http/grpc/grpc.h"
 #include "metrics/metrics.h"
 
-struct api_lane;
+struct api_worker;
 struct call;
 
 enum method_id {
@@ -65,5 +65,5 @@ struct api_page {
     const char *path;
     bool admin;
     enum auth_role role;
-    void (*handle)(struct exchange *ex, struct api_lane *lane);
+    void (*handle)(struct exchange *ex, struct api_worker *worker);
 };

@@ -6,7 +6,7 @@
 #include "store/store.h"
 
 struct api;
-struct api_lane;
+struct api_worker;
 struct auth;
 struct change_log;
 struct kube;
@@ -22,10 +22,10 @@ struct api_options {
     struct store *store; /* open; outlives the api */
     const char *name;    /* of the agent: those of one name serve or stand by together; outlives the api */
     bool standby;        /* default_state: it stands by unless it was told otherwise */
-    struct metrics *metrics;       /* with n_lanes lanes; outlives the api */
+    struct metrics *metrics;       /* with n_workers lanes; outlives the api */
     struct change_log *change_log; /* outlives the api; NULL: leader changes are not logged */
     struct loop **loops;           /* the lanes' loops, in the store's order; the array is copied */
-    unsigned n_lanes;
+    unsigned n_workers;
     int64_t min_term_ms;           /* lease.min_term */
     int64_t max_term_ms;           /* lease.max_term */
     int64_t operation_timeout_ms;  /* 0: API_OPERATION_TIMEOUT_MS */
@@ -43,7 +43,7 @@ struct api_options {
 };
 
 /* Size of the text that explains why the agent is not ready. */
-#define API_WHY_BYTES (STORE_WHY_BYTES + 40)
+#define API_REASON_BYTES (STORE_REASON_BYTES + 40)
 
 /* So many may be there beyond limits.connections, for a moment. */
 #define API_SPARE_CONNECTIONS 64

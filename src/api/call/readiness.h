@@ -7,8 +7,8 @@ enum readiness_state { READINESS_UNKNOWN, READINESS_ACTIVE, READINESS_STANDBY };
 
 enum readiness_state readiness_state(const struct api *api);
 
-/* EA_OK if the agent is ready. Otherwise EA_LEAVING or EA_UNAVAILABLE, with the cause in `why`. */
-enum err readiness_check(const struct api *api, char why[API_WHY_BYTES]) EA_MUST_CHECK;
+/* EA_OK if the agent is ready. Otherwise EA_LEAVING or EA_UNAVAILABLE, with the cause in `reason`. */
+enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
 
 /* Notifies every lane that readiness may have changed. */
 void readiness_changed(struct api *api);

@@ -20,11 +20,11 @@ struct rest;
 struct quotas;
 struct scheduler;
 
-struct api_lane {
+struct api_worker {
     struct api *api;
     struct loop *loop;
     struct store *store;
-    struct metrics_lane *metrics;
+    struct metrics_worker *metrics;
     unsigned index;
     struct grpc_server *grpc;
     struct auth *auth; /* who may ask; NULL: everybody */
@@ -68,5 +68,5 @@ struct api {
     atomic_uint_fast32_t caller_connections;
     struct election_limit election_limit;
     atomic_uint_fast64_t limited[METRICS_LIMITS]; /* calls that met a limit */
-    struct api_lane lanes[];
+    struct api_worker workers[];
 };

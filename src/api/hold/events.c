@@ -36,12 +36,12 @@ static PB(HoldResponse) own_lease(const struct hold_session *session, const char
     response.action = (char *)action;
     response.leader = (char *)session->waiter.bid.candidate.p;
     response.token = session->hold.token;
-    response.expires_in = hold_left_ms(&session->hold, loop_refresh(session->call->lane->loop));
+    response.expires_in = hold_left_ms(&session->hold, loop_refresh(session->call->worker->loop));
     return response;
 }
 
 static void tell_with_options(struct hold_session *session, PB(HoldResponse) * response,
-                              const struct strategy *options)
+                              const struct election_options *options)
 {
     response->fail_back_delay = options->fail_back_delay_ms;
     response->min_tenure = options->min_tenure_ms;
@@ -62,7 +62,7 @@ static void tell_with_code(struct hold_session *session, const char *action, enu
     tell(session, &response);
 }
 
-void hold_event_standing(struct hold_session *session, const struct election_tenure *leader)
+void hold_event_standing(struct hold_session *session, const struct election_lease *leader)
 {
     PB(HoldResponse) response = GRPC__ELECTION_AGENT__V1__HOLD_RESPONSE__INIT;
     struct arena arena;
@@ -71,7 +71,7 @@ void hold_event_standing(struct hold_session *session, const struct election_ten
     if (leader->leader.n > 0) {
         response.leader = (char *)arena_format(&arena, "%.*s", STR_ARG(leader->leader)).p;
         response.token = leader->token;
-        response.expires_in = lease_left_ms(leader->expires, loop_refresh(session->call->lane->loop));
+        response.expires_in = lease_left_ms(leader->expires, loop_refresh(session->call->worker->loop));
     }
     if (leader->metadata.n > 0) {
         response.metadata = (char *)arena_format(&arena, "%.*s", STR_ARG(leader->metadata)).p;
@@ -80,7 +80,7 @@ void hold_event_standing(struct hold_session *session, const struct election_ten
     arena_reset(&arena);
 }
 
-void hold_event_elected(struct hold_session *session, const struct strategy *options)
+void hold_event_elected(struct hold_session *session, const struct election_options *options)
 {
     PB(HoldResponse) response = own_lease(session, "elected");
     response.metadata = (char *)session->metadata.p;

@@ -24,7 +24,7 @@ static void on_message(struct call *call, const ProtobufCMessage *message)
     bool drained = in->drained && token != 0 && (in->drained_token == 0 || in->drained_token == token);
     if (in->leaving || drained) {
         session->heartbeat = in->heartbeat;
-        hold_heard(&session->hold, loop_now(call->lane->loop));
+        hold_heard(&session->hold, loop_now(call->worker->loop));
         hold_session_stop(session, in->leaving ? ENDING_RESIGN : ENDING_STEP_DOWN);
     } else if (session->ending == ENDING_NONE) {
         hold_session_heartbeat(session, in->heartbeat);
@@ -88,13 +88,13 @@ void hold_election(struct call *call)
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)call->request;
     struct error error = ERROR_NONE;
     struct waiter_bid bid = {.priority = 0};
-    enum err err = check(call->lane->api, in, &bid, &error);
+    enum err err = check(call->worker->api, in, &bid, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
     struct hold_session *session = session_new(call, &bid, str_of(in->metadata));
-    hold_init(&session->hold, in->term, call->dialog, loop_now(call->lane->loop));
+    hold_init(&session->hold, in->term, call->dialog, loop_now(call->worker->loop));
     session->heartbeat = in->heartbeat;
     session->fast_release = in->fast_release;
     call->state = session;
@@ -103,17 +103,17 @@ void hold_election(struct call *call)
     call->on_end = on_gone;
     call->ex->lasts = true;
     if (!call->dialog) { /* no heartbeats: that events arrive has to do */
-        exchange_patience(call->ex, in->term < CALL_PATIENCE_MS ? in->term : CALL_PATIENCE_MS);
+        exchange_set_ack_timeout(call->ex, in->term < CALL_PATIENCE_MS ? in->term : CALL_PATIENCE_MS);
     }
     uint64_t token = in->token;
     call_forget_request(call, &session->waiter.bid);
     hold_session_begin(session, &bid, token);
 }
 
-void hold_drain(struct api_lane *lane)
+void hold_drain(struct api_worker *worker)
 {
-    for (struct list *at = lane->holds.next; at != &lane->holds;) {
-        struct hold_session *session = CONTAINER_OF(at, struct hold_session, of_lane);
+    for (struct list *at = worker->holds.next; at != &worker->holds;) {
+        struct hold_session *session = CONTAINER_OF(at, struct hold_session, of_worker);
         at = at->next;
         hold_session_shutdown(session);
     }

@@ -44,7 +44,7 @@ static bool is_in(const struct hold_session *session, uint32_t set)
 
 static struct mono now_of(const struct hold_session *session)
 {
-    return loop_now(session->call->lane->loop);
+    return loop_now(session->call->worker->loop);
 }
 
 static void enter(struct hold_session *session, enum session_state state, struct mono deadline)
@@ -57,7 +57,7 @@ static void enter(struct hold_session *session, enum session_state state, struct
 
 static void arm(struct hold_session *session)
 {
-    struct loop *loop = session->call->lane->loop;
+    struct loop *loop = session->call->worker->loop;
     struct mono at = mono_min(session->deadline, session->consider);
     if (session->hold.token != 0 || (is_in(session, TO(STANDING)) && !session->waiter.leaving)) {
         at = mono_min(at, hold_next(&session->hold));
@@ -83,7 +83,7 @@ static struct election_request *begin_operation(struct hold_session *session)
         .candidate = bid->candidate,
         .priority = bid->priority,
         /* Renewals must not restore options that an operator has cleared. */
-        .options = is_in(session, TO(STANDING)) ? bid->options : (struct strategy){0},
+        .options = is_in(session, TO(STANDING)) ? bid->options : (struct election_options){0},
         .metadata = is_in(session, TO(STANDING) | TO(RESUMING)) ? session->metadata : STR(""),
         .term_ms = session->hold.term_ms,
         .past = session->past,
@@ -105,8 +105,8 @@ static void end_operation(struct hold_session *session)
 static void submit(struct hold_session *session, enum election_op op, uint64_t token,
                    void (*done)(struct election_request *request))
 {
-    const struct api_lane *lane = session->call->lane;
-    const struct api_options *options = &lane->api->options;
+    const struct api_worker *worker = session->call->worker;
+    const struct api_options *options = &worker->api->options;
     struct election_request *request = begin_operation(session);
     request->op = op;
     request->token = token;
@@ -125,14 +125,14 @@ static void submit(struct hold_session *session, enum election_op op, uint64_t t
     request->user = session;
     session->busy = true;
     arm(session);
-    store_submit(lane->store, lane->index, request);
+    store_submit(worker->store, worker->index, request);
 }
 
 /* --- Ending a leadership or the session --- */
 
 static bool is_shutting_down(const struct hold_session *session)
 {
-    return atomic_load(&session->call->lane->api->draining);
+    return atomic_load(&session->call->worker->api->draining);
 }
 
 static void unregister(struct hold_session *session)
@@ -146,8 +146,8 @@ static void end(struct hold_session *session, enum err err, struct str message)
 {
     struct call *call = session->call;
     unregister(session);
-    loop_timer_stop(call->lane->loop, &session->timer);
-    list_remove(&session->of_lane);
+    loop_timer_stop(call->worker->loop, &session->timer);
+    list_remove(&session->of_worker);
     end_operation(session);
     call->on_gone = NULL;
     call->on_message = NULL;
@@ -273,7 +273,7 @@ static void proceed(struct hold_session *session)
     } else if (ending != ENDING_STEP_DOWN && hold_is_over(&session->hold, now_of(session))) {
         lose(session, HOLD_CODE_RENEWAL_FAILED);
     } else {
-        session->version = ending == ENDING_RELEASE ? session->version : (struct tenure_version){0};
+        session->version = ending == ENDING_RELEASE ? session->version : (struct lease_version){0};
         release(session, HOLD_CODE_RESIGNED);
     }
 }
@@ -292,7 +292,7 @@ static void on_options(struct election_request *request);
 
 /* Drains the leader if a rival is due, then proceeds. `options`: just read; NULL: they are read if they matter, because an
  * operator can change them at any agent. */
-static void consider(struct hold_session *session, const struct strategy *options)
+static void consider(struct hold_session *session, const struct election_options *options)
 {
     struct mono now = now_of(session);
     struct succession_rival rival;
@@ -306,8 +306,8 @@ static void consider(struct hold_session *session, const struct strategy *option
         submit(session, OP_GET, 0, on_options);
         return;
     }
-    struct claim self = {session->waiter.bid.priority, session->waiter.since};
-    struct mono due = rival.named ? now : strategy_due(options, &self, &rival.claim);
+    struct seniority self = {session->waiter.bid.priority, session->waiter.since};
+    struct mono due = rival.named ? now : preemption_time(options, &self, &rival.claim);
     if (mono_before(now, due)) {
         session->consider = mono_min(due, mono_add_ms(now, OPTIONS_MS));
     } else if (!rival.sure) {
@@ -324,7 +324,7 @@ static void consider(struct hold_session *session, const struct strategy *option
 static void on_options(struct election_request *request)
 {
     struct hold_session *session = request->user;
-    struct strategy options = request->tenure.options;
+    struct election_options options = request->lease.options;
     bool is_known = request->err == EA_OK;
     end_operation(session);
     if (is_known) {
@@ -339,9 +339,9 @@ static void on_options(struct election_request *request)
 
 /* Detects renewals by the client at other agents. They count as heartbeats once there were two in a row: a single one may come
  * from the client's previous stream, or from a process with the same name. */
-static void note_version(struct hold_session *session, const struct election_tenure *tenure)
+static void note_version(struct hold_session *session, const struct election_lease *tenure)
 {
-    bool changed = !tenure_version_is(tenure->replaced, session->version);
+    bool changed = !lease_version_is(tenure->replaced, session->version);
     session->version = tenure->version;
     session->promised = session->promised || changed;
     session->foreign = changed && !session->uncertain ? (uint8_t)(session->foreign + 1) : 0;
@@ -354,7 +354,7 @@ static void note_version(struct hold_session *session, const struct election_ten
  * a program learns of the outage from its own renewals, and curl cannot move. */
 static bool should_fail_over(const struct hold_session *session)
 {
-    struct store *store = session->call->lane->store;
+    struct store *store = session->call->worker->store;
     struct store_status status;
     if (session->failures < 2 || !session->call->dialog || session->fast_release || !store_is_shared(store)) {
         return false;
@@ -370,7 +370,7 @@ static void on_renewed(struct election_request *request)
     bool resumed = err == EA_OK && is_in(session, TO(RESUMING));
     if (err == EA_OK) {
         hold_renewed(&session->hold, request->start);
-        note_version(session, &request->tenure);
+        note_version(session, &request->lease);
     } else {
         hold_failed(&session->hold, now_of(session));
     }
@@ -400,7 +400,7 @@ static void on_renewed(struct election_request *request)
 static void renew(struct hold_session *session)
 {
     session->hold.renewing = true;
-    submit(session, OP_EXTEND, session->hold.token, on_renewed);
+    submit(session, OP_RENEW, session->hold.token, on_renewed);
 }
 
 /* --- Time --- */
@@ -434,7 +434,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
         return;
     }
     enum hold_due due = hold_due(&session->hold, now);
-    if (due == HOLD_RENEW && readiness_state(session->call->lane->api) == READINESS_STANDBY) {
+    if (due == HOLD_RENEW && readiness_state(session->call->worker->api) == READINESS_STANDBY) {
         hold_failed(&session->hold, now); /* a standby agent lets the lease expire */
         arm(session);
     } else if (due == HOLD_RENEW) {
@@ -460,7 +460,7 @@ static struct hold_session *session_of(struct waiter *waiter)
 static void on_elected(struct waiter *waiter)
 {
     struct hold_session *session = session_of(waiter);
-    const struct election_tenure tenure = waiter->request->tenure;
+    const struct election_lease tenure = waiter->request->lease;
     report_result(session->call, waiter->request);
     hold_elected(&session->hold, tenure.token, waiter->request->start);
     enter(session, SESSION_LEADING, MONO_NEVER);
@@ -479,9 +479,9 @@ static void on_elected(struct waiter *waiter)
 static void on_lost(struct waiter *waiter)
 {
     struct hold_session *session = session_of(waiter);
-    if (session->reported != waiter->request->tenure.token) {
-        session->reported = waiter->request->tenure.token;
-        hold_event_standing(session, &waiter->request->tenure);
+    if (session->reported != waiter->request->lease.token) {
+        session->reported = waiter->request->lease.token;
+        hold_event_standing(session, &waiter->request->lease);
     }
 }
 
@@ -536,13 +536,13 @@ void hold_session_begin(struct hold_session *session, const struct waiter_bid *b
 {
     static const struct waiter_callbacks callbacks = {
         .elected = on_elected, .lost = on_lost, .failed = on_failed, .left = on_left, .notify = on_notice};
-    struct api_lane *lane = session->call->lane;
+    struct api_worker *worker = session->call->worker;
     sm_init(&session->state, states, SESSION_STATES, SESSION_SILENT);
-    waiter_init(&session->waiter, scheduler_lane(lane->api->scheduler, lane->index), &callbacks, bid);
+    waiter_init(&session->waiter, scheduler_worker(worker->api->scheduler, worker->index), &callbacks, bid);
     session->waiter.exclusive = true;
     session->waiter.tracks_renewals = !session->call->dialog || session->fast_release;
     session->timer.fire = on_timer;
-    list_insert(&lane->holds, &session->of_lane);
+    list_insert(&worker->holds, &session->of_worker);
     if (token == 0 || session->fast_release) {
         session->past = token; /* the previous agent may be resigning it right now */
         stand(session);

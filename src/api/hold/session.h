@@ -58,7 +58,7 @@ enum hold_code {
 };
 
 struct hold_session {
-    struct list of_lane; /* in api_lane.holds */
+    struct list of_worker; /* in api_lane.holds */
     struct call *call;
     struct sm state;
     enum session_ending ending;
@@ -69,7 +69,7 @@ struct hold_session {
     struct loop_timer timer;
     struct mono deadline; /* of the state; MONO_NEVER if it has none */
     struct mono consider; /* when to look for a rival again */
-    struct tenure_version
+    struct lease_version
         version;        /* of the session's last grant or renewal: the condition for releasing the lease */
     uint64_t past;      /* the highest fencing token that the client has given up */
     uint64_t heartbeat; /* the number of the last one */
@@ -96,8 +96,8 @@ void hold_session_shutdown(struct hold_session *session);
 /* For tests: describes the first violated invariant, or returns NULL. */
 const char *hold_session_check(const struct hold_session *session);
 
-void hold_event_standing(struct hold_session *session, const struct election_tenure *leader);
-void hold_event_elected(struct hold_session *session, const struct strategy *options);
+void hold_event_standing(struct hold_session *session, const struct election_lease *leader);
+void hold_event_elected(struct hold_session *session, const struct election_options *options);
 void hold_event_renewed(struct hold_session *session);
 void hold_event_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms);
 void hold_event_lost(struct hold_session *session, enum hold_code code);

@@ -28,20 +28,23 @@ bool hold_is_silent(const struct hold *hold, struct mono now)
 static void plan(struct hold *hold)
 {
     /* Heartbeats trigger their own renewals; the timer only bridges a late one. */
-    bool follows_beats = hold->beats && hold->finish.us == MONO_NEVER.us;
-    int64_t at = hold->start.us + part_us(hold, follows_beats ? 2 : 3);
+    bool follows_heartbeats = hold->heartbeats && hold->finish.us == MONO_NEVER.us;
+    int64_t at = hold->start.us + part_us(hold, follows_heartbeats ? 2 : 3);
     hold->renew.us = at - at % together_us(hold);
     if (hold->finish.us != MONO_NEVER.us) {
         int64_t valid_us = mono_sub(lease_valid_until(hold->start, hold->term_ms), hold->start);
-        struct mono last = mono_add_us(hold->beats ? hold->finish : hold->stopped, -valid_us);
+        struct mono last = mono_add_us(hold->heartbeats ? hold->finish : hold->stopped, -valid_us);
         hold->renew = mono_before(hold->start, last) ? mono_min(hold->renew, last) : MONO_NEVER;
     }
 }
 
-void hold_init(struct hold *hold, int32_t term_ms, bool beats, struct mono now)
+void hold_init(struct hold *hold, int32_t term_ms, bool heartbeats, struct mono now)
 {
-    *hold = (struct hold){
-        .term_ms = term_ms, .beats = beats, .watched = beats, .heard = now, .finish = MONO_NEVER};
+    *hold = (struct hold){.term_ms = term_ms,
+                          .heartbeats = heartbeats,
+                          .watched = heartbeats,
+                          .heard = now,
+                          .finish = MONO_NEVER};
 }
 
 void hold_heard(struct hold *hold, struct mono now)
@@ -65,7 +68,7 @@ bool hold_heartbeat(struct hold *hold, struct mono now)
 void hold_elected(struct hold *hold, uint64_t token, struct mono start)
 {
     hold->token = token;
-    hold->heard = hold->beats ? hold->heard : start;
+    hold->heard = hold->heartbeats ? hold->heard : start;
     hold_renewed(hold, start);
 }
 
@@ -92,7 +95,7 @@ void hold_lost(struct hold *hold)
 struct mono hold_finish(struct hold *hold, struct mono by, struct mono now)
 {
     hold->finish = by;
-    hold->stopped = mono_max(by, mono_add_ms(hold->beats ? hold->start : now, hold->term_ms));
+    hold->stopped = mono_max(by, mono_add_ms(hold->heartbeats ? hold->start : now, hold->term_ms));
     plan(hold);
     return hold->stopped;
 }
@@ -106,7 +109,7 @@ enum hold_due hold_due(struct hold *hold, struct mono now)
 {
     bool silent = hold_is_silent(hold, now);
     if (hold->token == 0) {
-        return silent && hold->beats ? HOLD_SILENT : HOLD_NOTHING;
+        return silent && hold->heartbeats ? HOLD_SILENT : HOLD_NOTHING;
     }
     if (hold_is_over(hold, now)) {
         return HOLD_LOSE;
@@ -120,7 +123,7 @@ enum hold_due hold_due(struct hold *hold, struct mono now)
 
 struct mono hold_next(const struct hold *hold)
 {
-    struct mono silent = hold->beats || (hold->watched && hold->token != 0)
+    struct mono silent = hold->heartbeats || (hold->watched && hold->token != 0)
                              ? mono_add_ms(hold->heard, hold->term_ms)
                              : MONO_NEVER;
     if (hold->token == 0) {
@@ -133,7 +136,7 @@ struct mono hold_next(const struct hold *hold)
 
 int64_t hold_left_ms(const struct hold *hold, struct mono now)
 {
-    struct mono from = hold->beats ? hold->heard : now;
+    struct mono from = hold->heartbeats ? hold->heard : now;
     int64_t left_us = mono_sub(mono_min(mono_add_ms(hold->start, hold->term_ms), hold->finish), from);
     left_us -= lease_drift_us((left_us + US_PER_MS - 1) / US_PER_MS);
     return left_us > 0 ? left_us / US_PER_MS : 0;

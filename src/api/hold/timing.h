@@ -18,8 +18,8 @@
 
 struct hold {
     int32_t term_ms;
-    bool beats;   /* its client sends heartbeats */
-    bool watched; /* it is renewed only while its client shows signs of life */
+    bool heartbeats; /* its client sends heartbeats */
+    bool watched;    /* it is renewed only while its client shows signs of life */
     bool renewing;
     struct mono heard;   /* the last one was received */
     uint64_t token;      /* 0: it stands */
@@ -36,7 +36,7 @@ enum hold_due {
     HOLD_SILENT, /* it stands, and may be no more: it must not be elected */
 };
 
-void hold_init(struct hold *hold, int32_t term_ms, bool beats, struct mono now);
+void hold_init(struct hold *hold, int32_t term_ms, bool heartbeats, struct mono now);
 
 /* The client showed a sign of life. From now on, a term without one stops the renewals. */
 void hold_heard(struct hold *hold, struct mono now);

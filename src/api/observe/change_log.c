@@ -128,7 +128,7 @@ static void write_line(const struct election_event *event, const struct cause *c
     const struct log_field fields[] = {
         LOG_STR("kind", event->kind),
         LOG_STR("election", event->election),
-        LOG_TEXT("reason", election_action_word(event->action)),
+        LOG_TEXT("reason", election_action_name(event->action)),
         LOG_STR("leader", starts ? event->leader : STR("")),
         LOG_STR("previous", starts ? event->previous : event->leader),
         LOG_UINT("token", event->token),
@@ -257,9 +257,9 @@ void change_log_cause(struct change_log *log, const struct call *call, const str
     if (!log_enabled(LOG_INFO)) {
         return;
     }
-    struct mono now = loop_now(call->lane->loop);
+    struct mono now = loop_now(call->worker->loop);
     uint64_t key = change_key(election_key(log, request->kind, request->election), request->candidate,
-                              request->op == OP_RESIGN ? 0 : request->tenure.token);
+                              request->op == OP_RESIGN ? 0 : request->lease.token);
     pthread_mutex_lock(&log->lock);
     bool wanted = has_budget(log->total_full, now, TOTAL_BURST, TOTAL_INTERVAL_US) || is_pending(log, key);
     pthread_mutex_unlock(&log->lock);

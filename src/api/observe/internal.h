@@ -51,7 +51,7 @@ struct topic {
 struct subscribers {
     /* --- behind the lock --- */
     struct list of_topic;
-    struct list busy; /* in observe_lane.busy: it has something to do */
+    struct list busy; /* in observe_worker.busy: it has something to do */
     struct topic *topic;
     struct change **queue; /* a ring */
     size_t queue_first;
@@ -61,8 +61,8 @@ struct subscribers {
     bool lost; /* the queue was full, and has been thrown away */
 
     /* --- the lane's --- */
-    struct observe_lane *lane;
-    struct list of_lane;
+    struct observe_worker *worker;
+    struct list of_worker;
     struct list observers;   /* struct observer.of_group: all of them */
     struct list listening;   /* struct observer.listens: those who hear of changes */
     struct list asking;      /* struct observer.turn: those who wait for (the rest of) the present state */
@@ -76,20 +76,20 @@ struct observer {
     struct subscribers *group;
     struct list of_group;
     struct list listens; /* in group.listening */
-    struct list turn;    /* in group.asking or observe_lane.slow */
+    struct list turn;    /* in group.asking or observe_worker.slow */
     struct str prefix;
     struct change_id last; /* number 0: the present state is wanted */
     uint64_t cursor;       /* in the present state */
     bool include_vacant;
     bool filtered;  /* its caller may observe only part of the topic */
     bool lagged;    /* and has to be told */
-    uint64_t told;  /* a change, in this turn of observe_lane.turns; */
+    uint64_t told;  /* a change, in this turn of observe_worker.turns; */
     size_t waiting; /* so many bytes waited then */
 };
 
-struct observe_lane {
+struct observe_worker {
     struct observe *observe;
-    struct api_lane *lane;
+    struct api_worker *worker;
     /* --- behind the lock --- */
     struct list busy; /* struct subscribers.busy */
     bool posted;
@@ -99,7 +99,7 @@ struct observe_lane {
     uint64_t turns; /* of the task */
     struct loop_timer look;
     struct list slow;      /* struct observer.turn: those who do not read */
-    struct list groups;    /* struct subscribers.of_lane */
+    struct list groups;    /* struct subscribers.of_worker */
     struct change **parts; /* of the present state, on their way to an observer */
     size_t n_parts;
     size_t parts_room;
@@ -125,13 +125,13 @@ struct observe {
     struct loop_timer outage; /* on lane 0; runs while `store_down` */
     bool store_down;
     bool missed_events; /* all topics are to be read again once the store is available */
-    struct observe_lane lanes[];
+    struct observe_worker workers[];
 };
 
 /* --- topic.c --- */
 
 /* The topic's group on the lane, made if there is none. On the lane's thread. */
-struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struct str election);
+struct subscribers *topic_join(struct observe_worker *worker, struct str kind, struct str election);
 
 /* Nobody is left in the group: it is freed, and its topic if it was the last. On its lane's thread. */
 void topic_leave(struct subscribers *group);
@@ -141,7 +141,7 @@ void topic_invalidate(struct observe *observe, struct str kind, struct str elect
 void topic_invalidate_all(struct observe *observe);
 
 /* Reads a stale topic again; its observers get `lagged` and a new snapshot. On the lane's thread. */
-void topic_refresh(struct observe_lane *lane, struct topic *topic);
+void topic_refresh(struct observe_worker *worker, struct topic *topic);
 
 /* Ends streams with this error and discards their cached state, except on shards that are up. On lane 0. */
 void topic_fail_unavailable(struct observe *observe, const struct error *error);
@@ -152,14 +152,14 @@ void topic_fail_unavailable(struct observe *observe, const struct error *error);
  * Behind the lock. Adds a part of the present state to the lane's parts, beginning at observer->cursor, or the changes
  * that an observer who comes back has missed. True if it was the last part.
  */
-bool snapshot_step(struct observe_lane *lane, const struct topic *topic, struct observer *observer);
+bool snapshot_step(struct observe_worker *worker, const struct topic *topic, struct observer *observer);
 
 /* --- subscribers.c --- */
 
-void subscribers_lane_init(struct observe_lane *lane, struct observe *observe, struct api_lane *api);
-void subscribers_lane_fini(struct observe_lane *lane);
+void subscribers_worker_init(struct observe_worker *worker, struct observe *observe, struct api_worker *api);
+void subscribers_worker_fini(struct observe_worker *worker);
 
-struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *topic);
+struct subscribers *subscribers_new(struct observe_worker *worker, struct topic *topic);
 void subscribers_free(struct subscribers *group);
 
 /* Behind the lock, any thread: there is something to do; `change` (NULL: none) is queued. */
@@ -176,7 +176,7 @@ void subscribers_reset(struct subscribers *group);
 bool subscribers_wants(const struct observer *observer, struct str kind, struct str election);
 
 /* The authorization rules changed: observers with a partial view get a new snapshot. */
-void subscribers_reauthorize(struct observe_lane *lane);
+void subscribers_reauthorize(struct observe_worker *worker);
 
 /* The agent drains: all the lane's observers go elsewhere. */
-void subscribers_finish(struct observe_lane *lane);
+void subscribers_finish(struct observe_worker *worker);

@@ -15,7 +15,7 @@ static enum err check_store(const struct api *api, struct error *error)
     struct store_status status;
     store_status(api->options.store, &status);
     return status.state == STORE_DOWN
-               ? error_set(error, EA_UNAVAILABLE, "%s: %s", err_text(EA_UNAVAILABLE), status.why)
+               ? error_set(error, EA_UNAVAILABLE, "%s: %s", err_text(EA_UNAVAILABLE), status.reason)
                : EA_OK;
 }
 
@@ -45,7 +45,7 @@ static void gone(struct call *call)
 void observe_elections(struct call *call)
 {
     const PB(ObserveRequest) *in = (const PB(ObserveRequest) *)(const void *)call->request;
-    struct api *api = call->lane->api;
+    struct api *api = call->worker->api;
     struct error error = ERROR_NONE;
     enum err err = check(in, &error);
     if (err == EA_OK && atomic_load(&api->draining)) {
@@ -53,7 +53,7 @@ void observe_elections(struct call *call)
     }
     struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
     if (err == EA_OK &&
-        !store_shard_is_up(call->lane->store, call->lane->index, kind, str_of(in->election))) {
+        !store_shard_is_up(call->worker->store, call->worker->index, kind, str_of(in->election))) {
         err = check_store(api, &error); /* a cached leader may be out of date */
     }
     if (err != EA_OK) {
@@ -69,19 +69,19 @@ void observe_elections(struct call *call)
     }
     call->state = observer;
     call->on_gone = gone;
-    exchange_patience(call->ex, CALL_PATIENCE_MS);
-    subscribers_add(topic_join(&api->observe->lanes[call->lane->index], kind, str_of(in->election)),
+    exchange_set_ack_timeout(call->ex, CALL_PATIENCE_MS);
+    subscribers_add(topic_join(&api->observe->workers[call->worker->index], kind, str_of(in->election)),
                     observer);
 }
 
-void observe_drain(struct observe *observe, struct api_lane *lane)
+void observe_drain(struct observe *observe, struct api_worker *worker)
 {
-    subscribers_finish(&observe->lanes[lane->index]);
+    subscribers_finish(&observe->workers[worker->index]);
 }
 
-void observe_reauthorize(struct observe *observe, const struct api_lane *lane)
+void observe_reauthorize(struct observe *observe, const struct api_worker *worker)
 {
-    subscribers_reauthorize(&observe->lanes[lane->index]);
+    subscribers_reauthorize(&observe->workers[worker->index]);
 }
 
 static void catch_up(struct observe *observe)
@@ -106,7 +106,7 @@ static void on_outage(struct loop *loop, struct loop_timer *timer)
 
 void observe_store_changed(struct observe *observe)
 {
-    struct loop *loop = observe->api->lanes[0].loop;
+    struct loop *loop = observe->api->workers[0].loop;
     bool down = check_store(observe->api, NULL) != EA_OK;
     if (!down) {
         loop_timer_stop(loop, &observe->outage);
@@ -129,9 +129,9 @@ void observe_lagged(struct observe *observe, struct str kind, struct str electio
 
 struct observe *observe_new(struct api *api)
 {
-    unsigned n = api->options.n_lanes;
-    struct observe *observe = mem_zalloc(sizeof *observe + n * sizeof observe->lanes[0]);
-    struct rng *rng = loop_rng(api->lanes[0].loop);
+    unsigned n = api->options.n_workers;
+    struct observe *observe = mem_zalloc(sizeof *observe + n * sizeof observe->workers[0]);
+    struct rng *rng = loop_rng(api->workers[0].loop);
     if (uv_mutex_init(&observe->lock) != 0) {
         abort(); /* out of memory */
     }
@@ -142,14 +142,14 @@ struct observe *observe_new(struct api *api)
     observe->last.number = 1 + (rng_next(rng) >> 16);
     map_init(&observe->map);
     for (unsigned i = 0; i < n; i++) {
-        subscribers_lane_init(&observe->lanes[i], observe, &api->lanes[i]);
+        subscribers_worker_init(&observe->workers[i], observe, &api->workers[i]);
     }
     return observe;
 }
 
-bool observe_is_busy(struct observe *observe, const struct api_lane *lane)
+bool observe_is_busy(struct observe *observe, const struct api_worker *worker)
 {
-    struct observe_lane *own = &observe->lanes[lane->index];
+    struct observe_worker *own = &observe->workers[worker->index];
     uv_mutex_lock(&observe->lock);
     bool posted = own->posted;
     uv_mutex_unlock(&observe->lock);
@@ -158,15 +158,15 @@ bool observe_is_busy(struct observe *observe, const struct api_lane *lane)
 
 void observe_free(struct observe *observe)
 {
-    for (unsigned i = 0; i < observe->api->options.n_lanes; i++) {
-        subscribers_lane_fini(&observe->lanes[i]);
+    for (unsigned i = 0; i < observe->api->options.n_workers; i++) {
+        subscribers_worker_fini(&observe->workers[i]);
     }
     for (size_t i = 0; i < RECENT_CHANGES; i++) {
         if (observe->recent[i] != NULL) {
             change_drop(observe->recent[i]);
         }
     }
-    loop_timer_stop(observe->api->lanes[0].loop, &observe->outage);
+    loop_timer_stop(observe->api->workers[0].loop, &observe->outage);
     map_fini(&observe->map);
     uv_mutex_destroy(&observe->lock);
     mem_free(observe);

@@ -17,7 +17,7 @@ void report_attempt(void *user, const struct election_request *request, struct m
     struct api *api = user;
     struct metrics_elections *elections = metrics_elections(api->options.metrics);
     const char *reason = NULL;
-    if (request->err == EA_OK && (request->elected || request->tenure.leader.n > 0)) {
+    if (request->err == EA_OK && (request->elected || request->lease.leader.n > 0)) {
         metrics_elections_led(elections, request->kind, request->election);
         return;
     }
@@ -38,10 +38,10 @@ void report_attempt(void *user, const struct election_request *request, struct m
 
 void report_result(const struct call *call, const struct election_request *request)
 {
-    struct api *api = call->lane->api;
+    struct api *api = call->worker->api;
     bool changed = request->op == OP_HANDOVER || request->op == OP_RESIGN;
     if (request->op == OP_CAMPAIGN) {
-        report_attempt(api, request, loop_now(call->lane->loop));
+        report_attempt(api, request, loop_now(call->worker->loop));
         changed = request->elected && !request->renewed;
     }
     if (changed && request->err == EA_OK && api->options.change_log != NULL) {

@@ -15,29 +15,29 @@ static bool topic_has(const struct topic *topic, struct str kind, struct str ele
     return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, kind);
 }
 
-static void add_part(struct observe_lane *lane, struct change *part)
+static void add_part(struct observe_worker *worker, struct change *part)
 {
-    if (lane->n_parts == lane->parts_room) {
-        lane->parts_room = lane->parts_room == 0 ? PARTS_A_STEP : 2 * lane->parts_room;
-        lane->parts = mem_realloc(lane->parts, lane->parts_room * sizeof(struct change *));
+    if (worker->n_parts == worker->parts_room) {
+        worker->parts_room = worker->parts_room == 0 ? PARTS_A_STEP : 2 * worker->parts_room;
+        worker->parts = mem_realloc(worker->parts, worker->parts_room * sizeof(struct change *));
     }
-    lane->parts[lane->n_parts++] = part;
+    worker->parts[worker->n_parts++] = part;
 }
 
 /* A word about the stream itself, or about an election that nobody leads. */
-static void add_word(struct observe_lane *lane, const struct topic *topic, const char *action, bool last)
+static void add_word(struct observe_worker *worker, const struct topic *topic, const char *action, bool last)
 {
-    add_part(lane, change_new(&(struct change_words){
-                       .action = action,
-                       .at = loop_wall(lane->lane->loop),
-                       .kind = topic->kind,
-                       .election = topic->election,
-                       .id = last ? lane->observe->last : (struct change_id){0, 0},
-                   }));
+    add_part(worker, change_new(&(struct change_words){
+                         .action = action,
+                         .at = loop_wall(worker->worker->loop),
+                         .kind = topic->kind,
+                         .election = topic->election,
+                         .id = last ? worker->observe->last : (struct change_id){0, 0},
+                     }));
 }
 
 struct presenting {
-    struct observe_lane *lane;
+    struct observe_worker *worker;
     const struct observer *observer;
     bool alone; /* an election by itself: the first part is the last */
 };
@@ -48,7 +48,7 @@ static void present_standing(void *arg, const struct standing *standing)
     if (!subscribers_wants(presenting->observer, standing->kind, standing->election)) {
         return;
     }
-    add_part(presenting->lane,
+    add_part(presenting->worker,
              change_new(&(struct change_words){
                  .action = CHANGE_LEADS,
                  .at = standing->since,
@@ -57,7 +57,7 @@ static void present_standing(void *arg, const struct standing *standing)
                  .leader = standing->leader,
                  .metadata = standing->metadata,
                  .token = standing->token,
-                 .id = presenting->alone ? presenting->lane->observe->last : (struct change_id){0, 0},
+                 .id = presenting->alone ? presenting->worker->observe->last : (struct change_id){0, 0},
              }));
 }
 
@@ -67,19 +67,19 @@ static void present_if_vacant(void *arg, struct str kind, struct str election)
     const struct topic *topic = presenting->observer->group->topic;
     if (topic_has(topic, kind, election) && !standings_is_led(&topic->standings, kind, election) &&
         subscribers_wants(presenting->observer, kind, election)) {
-        add_part(presenting->lane, change_new(&(struct change_words){
-                                       .action = CHANGE_VACANT,
-                                       .at = loop_wall(presenting->lane->lane->loop),
-                                       .kind = kind,
-                                       .election = election,
-                                   }));
+        add_part(presenting->worker, change_new(&(struct change_words){
+                                         .action = CHANGE_VACANT,
+                                         .at = loop_wall(presenting->worker->worker->loop),
+                                         .kind = kind,
+                                         .election = election,
+                                     }));
     }
 }
 
 /* An observer comes back: what it has missed, if all of that is remembered. */
-static bool resume(struct observe_lane *lane, const struct topic *topic, const struct observer *observer)
+static bool resume(struct observe_worker *worker, const struct topic *topic, const struct observer *observer)
 {
-    const struct observe *observe = lane->observe;
+    const struct observe *observe = worker->observe;
     struct change_id seen = observer->last;
     struct change_id newest = observe->last;
     if (seen.number < topic->since || seen.number > newest.number ||
@@ -95,35 +95,35 @@ static bool resume(struct observe_lane *lane, const struct topic *topic, const s
         if (change != NULL && topic_has(topic, change->kind, change->election) &&
             subscribers_wants(observer, change->kind, change->election)) {
             change_use(change);
-            add_part(lane, change);
+            add_part(worker, change);
         }
     }
     return true;
 }
 
-bool snapshot_step(struct observe_lane *lane, const struct topic *topic, struct observer *observer)
+bool snapshot_step(struct observe_worker *worker, const struct topic *topic, struct observer *observer)
 {
-    if (observer->last.number != 0 && resume(lane, topic, observer)) {
+    if (observer->last.number != 0 && resume(worker, topic, observer)) {
         return true;
     }
     observer->last.number = 0;
     if (observer->lagged) {
         observer->lagged = false;
-        add_word(lane, topic, CHANGE_LAGGED, false);
+        add_word(worker, topic, CHANGE_LAGGED, false);
     }
-    struct presenting presenting = {lane, observer, topic->election.n > 0};
-    size_t before = lane->n_parts;
-    for (unsigned looks = 0; looks < LOOKS_A_STEP && lane->n_parts < PARTS_A_STEP; looks++) {
+    struct presenting presenting = {worker, observer, topic->election.n > 0};
+    size_t before = worker->n_parts;
+    for (unsigned looks = 0; looks < LOOKS_A_STEP && worker->n_parts < PARTS_A_STEP; looks++) {
         observer->cursor = standings_walk(&topic->standings, observer->cursor, present_standing, &presenting);
         if (observer->cursor == 0) {
             if (!presenting.alone && observer->include_vacant) {
                 /* Lock order: the scheduler never calls Observe while it holds its own lock. */
-                scheduler_each_waiting(lane->lane->api->scheduler, present_if_vacant, &presenting);
+                scheduler_each_waiting(worker->worker->api->scheduler, present_if_vacant, &presenting);
             }
             if (!presenting.alone) {
-                add_word(lane, topic, CHANGE_COMPLETE, true);
-            } else if (lane->n_parts == before) {
-                add_word(lane, topic, CHANGE_VACANT, true);
+                add_word(worker, topic, CHANGE_COMPLETE, true);
+            } else if (worker->n_parts == before) {
+                add_word(worker, topic, CHANGE_VACANT, true);
             }
             return true;
         }

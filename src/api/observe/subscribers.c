@@ -18,14 +18,14 @@
 /* Who lost a connection comes back, and finds what has changed meanwhile. */
 #define LEAVE_MS 30000
 
-static void lock(struct observe_lane *lane)
+static void lock(struct observe_worker *worker)
 {
-    uv_mutex_lock(&lane->observe->lock);
+    uv_mutex_lock(&worker->observe->lock);
 }
 
-static void unlock(struct observe_lane *lane)
+static void unlock(struct observe_worker *worker)
 {
-    uv_mutex_unlock(&lane->observe->lock);
+    uv_mutex_unlock(&worker->observe->lock);
 }
 
 /* --- the queue of changes; behind the lock --- */
@@ -89,17 +89,17 @@ static struct change *queue_take(struct subscribers *group)
 
 void subscribers_wake(struct subscribers *group, struct change *change)
 {
-    struct observe_lane *lane = group->lane;
+    struct observe_worker *worker = group->worker;
     if (change != NULL) {
         queue_add(group, change);
     }
     if (group->deaf || !list_is_empty(&group->busy)) {
         return;
     }
-    list_insert(&lane->busy, &group->busy);
-    if (!lane->posted) {
-        lane->posted = true;
-        loop_post(lane->lane->loop, &lane->message);
+    list_insert(&worker->busy, &group->busy);
+    if (!worker->posted) {
+        worker->posted = true;
+        loop_post(worker->worker->loop, &worker->message);
     }
 }
 
@@ -129,12 +129,12 @@ static void stop_listening(struct observer *observer)
 /* It goes on when the client has read. */
 static void wait_for_reader(struct observer *observer)
 {
-    struct observe_lane *lane = observer->group->lane;
-    struct loop *loop = lane->lane->loop;
-    if (list_is_empty(&lane->slow)) {
-        loop_timer_start(loop, &lane->look, mono_add_ms(loop_now(loop), LOOK_MS));
+    struct observe_worker *worker = observer->group->worker;
+    struct loop *loop = worker->worker->loop;
+    if (list_is_empty(&worker->slow)) {
+        loop_timer_start(loop, &worker->look, mono_add_ms(loop_now(loop), LOOK_MS));
     }
-    list_move(&lane->slow, &observer->turn);
+    list_move(&worker->slow, &observer->turn);
 }
 
 /* It has missed something: when it reads again, it begins with the present state. */
@@ -149,9 +149,9 @@ static void lag(struct observer *observer)
 
 static void look_fire(struct loop *loop, struct loop_timer *timer)
 {
-    struct observe_lane *lane = CONTAINER_OF(timer, struct observe_lane, look);
-    lock(lane);
-    for (struct list *at = lane->slow.next; at != &lane->slow;) {
+    struct observe_worker *worker = CONTAINER_OF(timer, struct observe_worker, look);
+    lock(worker);
+    for (struct list *at = worker->slow.next; at != &worker->slow;) {
         struct observer *observer = observer_of_turn(at);
         at = at->next;
         if (call_waiting(observer->call) <= WAITING_BYTES_LOW) {
@@ -159,8 +159,8 @@ static void look_fire(struct loop *loop, struct loop_timer *timer)
             subscribers_wake(observer->group, NULL);
         }
     }
-    unlock(lane);
-    if (!list_is_empty(&lane->slow)) {
+    unlock(worker);
+    if (!list_is_empty(&worker->slow)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LOOK_MS));
     }
 }
@@ -177,7 +177,7 @@ bool subscribers_wants(const struct observer *observer, struct str kind, struct 
  * his connection has to send first. */
 static unsigned tell_change(struct subscribers *group, unsigned left)
 {
-    uint64_t turn = group->lane->turns;
+    uint64_t turn = group->worker->turns;
     while (group->next != &group->listening && left > 0) {
         struct observer *observer = CONTAINER_OF(group->next, struct observer, listens);
         size_t most = list_is_empty(&observer->turn) ? WAITING_BYTES : WAITING_BYTES_PRESENT;
@@ -205,21 +205,21 @@ static unsigned tell_change(struct subscribers *group, unsigned left)
 }
 
 /* Tells the parts that snapshot_step() has collected. */
-static unsigned tell_parts(struct observe_lane *lane, struct observer *observer, bool last, unsigned left)
+static unsigned tell_parts(struct observe_worker *worker, struct observer *observer, bool last, unsigned left)
 {
     size_t waiting = 0;
     if (list_is_empty(&observer->listens)) {
         list_insert(&observer->group->listening, &observer->listens);
     }
-    if (lane->n_parts == 0 && last) { /* nothing was missed; the answer begins all the same */
+    if (worker->n_parts == 0 && last) { /* nothing was missed; the answer begins all the same */
         (void)call_tell(observer->call, STR(""), STR(""));
     }
-    for (size_t i = 0; i < lane->n_parts; i++) {
-        waiting = call_tell(observer->call, lane->parts[i]->packed, lane->parts[i]->event);
-        change_drop(lane->parts[i]);
+    for (size_t i = 0; i < worker->n_parts; i++) {
+        waiting = call_tell(observer->call, worker->parts[i]->packed, worker->parts[i]->event);
+        change_drop(worker->parts[i]);
     }
-    left = lane->n_parts < left ? left - (unsigned)lane->n_parts : 0;
-    lane->n_parts = 0;
+    left = worker->n_parts < left ? left - (unsigned)worker->n_parts : 0;
+    worker->n_parts = 0;
     if (last) {
         list_remove(&observer->turn);
     } else if (waiting > WAITING_BYTES) {
@@ -250,21 +250,21 @@ static void fail_all(struct subscribers *group, const struct error *error)
 /* One step of a group that has something to do; returns the writes that are left. */
 static unsigned step(struct subscribers *group, unsigned left)
 {
-    struct observe_lane *lane = group->lane;
+    struct observe_worker *worker = group->worker;
     const struct topic *topic = group->topic;
     if (group->change != NULL) {
         return tell_change(group, left);
     }
-    lock(lane);
+    lock(worker);
     if (group->lost) {
         group->lost = false;
-        unlock(lane);
+        unlock(worker);
         lag_all(group);
         return left;
     }
     if (topic->stale && topic->state == TOPIC_READY && !group->deaf) {
-        unlock(lane);
-        topic_refresh(lane, group->topic);
+        unlock(worker);
+        topic_refresh(worker, group->topic);
         return left;
     }
     group->change = queue_take(group);
@@ -274,36 +274,36 @@ static unsigned step(struct subscribers *group, unsigned left)
     bool last = false;
     if (group->change == NULL && topic->state == TOPIC_READY && !list_is_empty(&group->asking)) {
         observer = observer_of_turn(group->asking.next);
-        last = snapshot_step(lane, topic, observer);
+        last = snapshot_step(worker, topic, observer);
     }
     if (group->change == NULL && observer == NULL) {
         list_remove(&group->busy);
     } else {
-        list_move(&lane->busy, &group->busy); /* behind the others */
+        list_move(&worker->busy, &group->busy); /* behind the others */
     }
-    unlock(lane);
+    unlock(worker);
     if (failed) {
         fail_all(group, &topic->error);
     } else if (observer != NULL) {
-        left = tell_parts(lane, observer, last, left);
+        left = tell_parts(worker, observer, last, left);
     }
     return left;
 }
 
-static struct subscribers *first_busy(struct observe_lane *lane)
+static struct subscribers *first_busy(struct observe_worker *worker)
 {
-    lock(lane);
-    struct list *first = list_is_empty(&lane->busy) ? NULL : lane->busy.next;
-    unlock(lane);
+    lock(worker);
+    struct list *first = list_is_empty(&worker->busy) ? NULL : worker->busy.next;
+    unlock(worker);
     return first != NULL ? CONTAINER_OF(first, struct subscribers, busy) : NULL;
 }
 
 static void run(struct loop *loop, struct loop_task *task)
 {
-    struct observe_lane *lane = CONTAINER_OF(task, struct observe_lane, task);
-    struct subscribers *group = first_busy(lane);
-    lane->turns++;
-    for (unsigned left = WRITES_A_TURN; group != NULL && left > 0; group = first_busy(lane)) {
+    struct observe_worker *worker = CONTAINER_OF(task, struct observe_worker, task);
+    struct subscribers *group = first_busy(worker);
+    worker->turns++;
+    for (unsigned left = WRITES_A_TURN; group != NULL && left > 0; group = first_busy(worker)) {
         left = step(group, left);
     }
     if (group != NULL) {
@@ -313,12 +313,12 @@ static void run(struct loop *loop, struct loop_task *task)
 
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct observe_lane *lane = CONTAINER_OF(message, struct observe_lane, message);
-    lock(lane);
-    lane->posted = false;
-    unlock(lane);
-    if (!lane->task.queued) {
-        run(loop, &lane->task);
+    struct observe_worker *worker = CONTAINER_OF(message, struct observe_worker, message);
+    lock(worker);
+    worker->posted = false;
+    unlock(worker);
+    if (!worker->task.queued) {
+        run(loop, &worker->task);
     }
 }
 
@@ -331,10 +331,10 @@ static bool needs_filter(const struct observer *observer)
            !authorize_view(observer->call, STR("*"), STR("*"));
 }
 
-void subscribers_reauthorize(struct observe_lane *lane)
+void subscribers_reauthorize(struct observe_worker *worker)
 {
-    for (struct list *group = lane->groups.next; group != &lane->groups; group = group->next) {
-        struct list *observers = &CONTAINER_OF(group, struct subscribers, of_lane)->observers;
+    for (struct list *group = worker->groups.next; group != &worker->groups; group = group->next) {
+        struct list *observers = &CONTAINER_OF(group, struct subscribers, of_worker)->observers;
         for (struct list *at = observers->next; at != observers; at = at->next) {
             struct observer *observer = CONTAINER_OF(at, struct observer, of_group);
             bool was_filtered = observer->filtered;
@@ -348,32 +348,32 @@ void subscribers_reauthorize(struct observe_lane *lane)
 
 void subscribers_add(struct subscribers *group, struct observer *observer)
 {
-    struct observe_lane *lane = group->lane;
+    struct observe_worker *worker = group->worker;
     observer->group = group;
     observer->filtered = needs_filter(observer);
     list_init(&observer->listens);
     list_insert(&group->observers, &observer->of_group);
     list_insert(&group->asking, &observer->turn);
-    loop_timer_stop(lane->lane->loop, &group->leave);
-    lock(lane);
+    loop_timer_stop(worker->worker->loop, &group->leave);
+    lock(worker);
     group->deaf = false;
     subscribers_wake(group, NULL);
-    unlock(lane);
+    unlock(worker);
 }
 
 void subscribers_remove(struct observer *observer)
 {
     struct subscribers *group = observer->group;
-    struct observe_lane *lane = group->lane;
-    struct loop *loop = lane->lane->loop;
+    struct observe_worker *worker = group->worker;
+    struct loop *loop = worker->worker->loop;
     stop_listening(observer);
     list_remove(&observer->turn);
     list_remove(&observer->of_group);
     if (list_is_empty(&group->observers)) {
-        lock(lane);
+        lock(worker);
         group->deaf = true;
         queue_clear(group);
-        unlock(lane);
+        unlock(worker);
         loop_timer_start(loop, &group->leave, mono_add_ms(loop_now(loop), LEAVE_MS));
     }
 }
@@ -385,10 +385,10 @@ static void leave_fire(struct loop *loop, struct loop_timer *timer)
 
 /* --- life --- */
 
-struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *topic)
+struct subscribers *subscribers_new(struct observe_worker *worker, struct topic *topic)
 {
     struct subscribers *group = mem_zalloc(sizeof *group);
-    group->lane = lane;
+    group->worker = worker;
     group->topic = topic;
     group->deaf = true;
     group->leave.fire = leave_fire;
@@ -396,7 +396,7 @@ struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *top
     list_init(&group->observers);
     list_init(&group->listening);
     list_init(&group->asking);
-    list_insert(&lane->groups, &group->of_lane);
+    list_insert(&worker->groups, &group->of_worker);
     list_insert(&topic->groups, &group->of_topic);
     return group;
 }
@@ -404,43 +404,43 @@ struct subscribers *subscribers_new(struct observe_lane *lane, struct topic *top
 void subscribers_free(struct subscribers *group)
 {
     assert(list_is_empty(&group->observers));
-    loop_timer_stop(group->lane->lane->loop, &group->leave);
+    loop_timer_stop(group->worker->worker->loop, &group->leave);
     if (group->change != NULL) {
         change_drop(group->change);
     }
     queue_clear(group);
     list_remove(&group->busy);
-    list_remove(&group->of_lane);
+    list_remove(&group->of_worker);
     list_remove(&group->of_topic);
     mem_free(group);
 }
 
-void subscribers_lane_init(struct observe_lane *lane, struct observe *observe, struct api_lane *api)
+void subscribers_worker_init(struct observe_worker *worker, struct observe *observe, struct api_worker *api)
 {
-    *lane = (struct observe_lane){.observe = observe, .lane = api};
-    lane->message.deliver = deliver;
-    lane->task.run = run;
-    lane->look.fire = look_fire;
-    list_init(&lane->busy);
-    list_init(&lane->slow);
-    list_init(&lane->groups);
+    *worker = (struct observe_worker){.observe = observe, .worker = api};
+    worker->message.deliver = deliver;
+    worker->task.run = run;
+    worker->look.fire = look_fire;
+    list_init(&worker->busy);
+    list_init(&worker->slow);
+    list_init(&worker->groups);
 }
 
-void subscribers_lane_fini(struct observe_lane *lane)
+void subscribers_worker_fini(struct observe_worker *worker)
 {
-    assert(list_is_empty(&lane->slow));
-    while (!list_is_empty(&lane->groups)) {
-        topic_leave(CONTAINER_OF(lane->groups.next, struct subscribers, of_lane));
+    assert(list_is_empty(&worker->slow));
+    while (!list_is_empty(&worker->groups)) {
+        topic_leave(CONTAINER_OF(worker->groups.next, struct subscribers, of_worker));
     }
-    loop_timer_stop(lane->lane->loop, &lane->look);
-    mem_free(lane->parts);
+    loop_timer_stop(worker->worker->loop, &worker->look);
+    mem_free(worker->parts);
 }
 
-void subscribers_finish(struct observe_lane *lane)
+void subscribers_finish(struct observe_worker *worker)
 {
     struct error error = ERROR_NONE;
     (void)error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
-    for (struct list *at = lane->groups.next; at != &lane->groups; at = at->next) {
-        fail_all(CONTAINER_OF(at, struct subscribers, of_lane), &error);
+    for (struct list *at = worker->groups.next; at != &worker->groups; at = at->next) {
+        fail_all(CONTAINER_OF(at, struct subscribers, of_worker), &error);
     }
 }

@@ -181,7 +181,7 @@ static struct change *remember(struct observe *observe, const struct election_ev
 {
     struct change **slot = advance(observe, event->token);
     *slot = change_new(&(struct change_words){
-        .action = election_action_word(event->action),
+        .action = election_action_name(event->action),
         .at = event->at,
         .kind = event->kind,
         .election = event->election,
@@ -249,7 +249,7 @@ struct reading {
     struct election_request request;
     struct arena arena;
     struct loop_task next;
-    struct observe_lane *lane;
+    struct observe_worker *worker;
     struct topic *topic;
     struct buf kinds; /* a line each, */
     size_t kinds_at;  /* those before this were read */
@@ -260,7 +260,7 @@ struct reading {
 /* Behind the lock, which it opens. */
 static void read_over(struct reading *reading)
 {
-    struct observe *observe = reading->lane->observe;
+    struct observe *observe = reading->worker->observe;
     struct topic *topic = reading->topic;
     standings_read_end(&topic->standings);
     topic->reads--;
@@ -276,32 +276,32 @@ static void read_failed(struct reading *reading)
 {
     const struct election_request *request = &reading->request;
     struct topic *topic = reading->topic;
-    struct str why = request->why.n > 0 ? request->why : str_of(err_text(request->err));
-    lock(reading->lane->observe);
+    struct str reason = request->reason.n > 0 ? request->reason : str_of(err_text(request->err));
+    lock(reading->worker->observe);
     if (topic->state == TOPIC_READING) {
         struct error error;
-        (void)error_set(&error, request->err, "store unavailable: %.*s", STR_ARG(why));
-        fail(reading->lane->observe, topic, &error);
+        (void)error_set(&error, request->err, "store unavailable: %.*s", STR_ARG(reason));
+        fail(reading->worker->observe, topic, &error);
     }
     read_over(reading);
 }
 
 static void submit(struct reading *reading)
 {
-    struct api_lane *lane = reading->lane->lane;
+    struct api_worker *worker = reading->worker->worker;
     struct election_request *request = &reading->request;
-    request->start = loop_now(lane->loop);
-    request->deadline = mono_add_ms(request->start, lane->api->options.operation_timeout_ms);
-    request->why = STR("");
-    store_submit(lane->store, lane->index, request);
+    request->start = loop_now(worker->loop);
+    request->deadline = mono_add_ms(request->start, worker->api->options.operation_timeout_ms);
+    request->reason = STR("");
+    store_submit(worker->store, worker->index, request);
 }
 
 static void submit_next(struct loop *loop, struct loop_task *task)
 {
     struct reading *reading = CONTAINER_OF(task, struct reading, next);
-    if (atomic_load(&reading->lane->lane->api->draining)) { /* the store may be closed by now */
+    if (atomic_load(&reading->worker->worker->api->draining)) { /* the store may be closed by now */
         reading->request.err = EA_UNAVAILABLE;
-        reading->request.why = str_of(err_text(EA_LEAVING));
+        reading->request.reason = str_of(err_text(EA_LEAVING));
         read_failed(reading);
     } else {
         submit(reading);
@@ -353,8 +353,8 @@ static void take_row(struct reading *reading, const struct election_leader *row,
 static void read_done(struct election_request *request)
 {
     struct reading *reading = request->user;
-    struct observe *observe = reading->lane->observe;
-    struct wall now = loop_wall(reading->lane->lane->loop);
+    struct observe *observe = reading->worker->observe;
+    struct wall now = loop_wall(reading->worker->worker->loop);
     if (request->err != EA_OK && request->err != EA_NOT_FOUND) {
         read_failed(reading);
         return;
@@ -365,9 +365,9 @@ static void read_done(struct election_request *request)
             take_row(reading, &request->list.leaders[i], now);
         }
     } else if (request->err == EA_OK) {
-        struct election_leader row = {request->election, request->tenure.leader, request->tenure.token,
-                                      request->tenure.metadata};
-        take_row(reading, &row, request->tenure.elected_at);
+        struct election_leader row = {request->election, request->lease.leader, request->lease.token,
+                                      request->lease.metadata};
+        take_row(reading, &row, request->lease.elected_at);
     }
     bool failed = reading->topic->state == TOPIC_FAILED;
     if (failed || !next_page(reading)) {
@@ -377,15 +377,15 @@ static void read_done(struct election_request *request)
     }
     unlock(observe);
     arena_reset(&reading->arena);
-    loop_at_start(reading->lane->lane->loop, &reading->next);
+    loop_at_start(reading->worker->worker->loop, &reading->next);
 }
 
 /* topic->reads counts it already. */
-static void read_begin(struct observe_lane *lane, struct topic *topic)
+static void read_begin(struct observe_worker *worker, struct topic *topic)
 {
-    struct store *store = lane->lane->store;
+    struct store *store = worker->worker->store;
     struct reading *reading = mem_zalloc(sizeof *reading);
-    reading->lane = lane;
+    reading->worker = worker;
     reading->topic = topic;
     reading->next.run = submit_next;
     arena_init(&reading->arena, NULL, 0);
@@ -405,9 +405,9 @@ static void read_begin(struct observe_lane *lane, struct topic *topic)
     submit(reading);
 }
 
-void topic_refresh(struct observe_lane *lane, struct topic *topic)
+void topic_refresh(struct observe_worker *worker, struct topic *topic)
 {
-    struct observe *observe = lane->observe;
+    struct observe *observe = worker->observe;
     lock(observe);
     if (!topic->stale || topic->state != TOPIC_READY) { /* another lane was first */
         unlock(observe);
@@ -424,25 +424,25 @@ void topic_refresh(struct observe_lane *lane, struct topic *topic)
         subscribers_reset(CONTAINER_OF(at, struct subscribers, of_topic));
     }
     unlock(observe);
-    read_begin(lane, topic);
+    read_begin(worker, topic);
 }
 
 /* --- groups --- */
 
-static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_lane *lane)
+static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_worker *worker)
 {
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
         struct subscribers *group = CONTAINER_OF(at, struct subscribers, of_topic);
-        if (group->lane == lane) {
+        if (group->worker == worker) {
             return group;
         }
     }
     return NULL;
 }
 
-struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struct str election)
+struct subscribers *topic_join(struct observe_worker *worker, struct str kind, struct str election)
 {
-    struct observe *observe = lane->observe;
+    struct observe *observe = worker->observe;
     lock(observe);
     struct topic *topic = find(observe, kind, election);
     bool fresh = topic == NULL;
@@ -451,20 +451,20 @@ struct subscribers *topic_join(struct observe_lane *lane, struct str kind, struc
         topic->reads++;
         standings_read_begin(&topic->standings);
     }
-    struct subscribers *group = subscribers_on(topic, lane);
+    struct subscribers *group = subscribers_on(topic, worker);
     if (group == NULL) {
-        group = subscribers_new(lane, topic);
+        group = subscribers_new(worker, topic);
     }
     unlock(observe);
     if (fresh) {
-        read_begin(lane, topic);
+        read_begin(worker, topic);
     }
     return group;
 }
 
 void topic_leave(struct subscribers *group)
 {
-    struct observe *observe = group->lane->observe;
+    struct observe *observe = group->worker->observe;
     struct topic *topic = group->topic;
     lock(observe);
     subscribers_free(group);

@@ -31,7 +31,7 @@ struct assign_call {
     struct group_waiter waiter;
     struct mono waiting_since;       /* MONO_NEVER while a store request is in flight instead */
     struct election_request request; /* for the slot */
-    struct tenure_version lease_version;
+    struct lease_version lease_version;
     int first_untried_slot;
     bool counted;      /* against limits.elections */
     bool is_new_lease; /* the client does not know its slot yet */
@@ -53,11 +53,11 @@ static void stop_waiting(struct assign_call *state)
     struct call *call = state->call;
     if (state->waiting_since.us != MONO_NEVER.us) {
         group_stop_waiting(&state->waiter);
-        call->waited_us += mono_sub(loop_now(call->lane->loop), state->waiting_since);
+        call->waited_us += mono_sub(loop_now(call->worker->loop), state->waiting_since);
         state->waiting_since = MONO_NEVER;
     }
     call->on_gone = NULL;
-    loop_timer_stop(call->lane->loop, &state->timeout);
+    loop_timer_stop(call->worker->loop, &state->timeout);
 }
 
 static void release(struct assign_call *state)
@@ -102,8 +102,8 @@ static void submit(struct assign_call *state, enum election_op op,
                    void (*done)(struct election_request *request))
 {
     struct call *call = state->call;
-    struct api_lane *lane = call->lane;
-    struct mono now = loop_now(lane->loop);
+    struct api_worker *worker = call->worker;
+    struct mono now = loop_now(worker->loop);
     stop_waiting(state);
     state->request = (struct election_request){
         .op = op,
@@ -112,7 +112,7 @@ static void submit(struct assign_call *state, enum election_op op,
         .candidate = state->member,
         .token = state->waiter.token,
         .start = now,
-        .deadline = mono_add_ms(now, lane->api->options.operation_timeout_ms),
+        .deadline = mono_add_ms(now, worker->api->options.operation_timeout_ms),
         .arena = call->arena,
         .done = done,
         .user = state,
@@ -126,7 +126,7 @@ static void submit(struct assign_call *state, enum election_op op,
         state->request.priority = PRIORITY_DEFAULT;
         state->request.metadata = arena_format(call->arena, "%" PRId32, state->in->shards);
     }
-    store_submit(lane->store, lane->index, &state->request);
+    store_submit(worker->store, worker->index, &state->request);
 }
 
 static void on_resigned(struct election_request *request)
@@ -139,7 +139,7 @@ static void on_resigned(struct election_request *request)
 /* Without the resignation, shards would be assigned to the caller until its slot expires. */
 static void resign_and_fail(struct assign_call *state, enum err err, struct str message)
 {
-    if (state->waiter.token == 0 || atomic_load(&state->call->lane->api->draining)) {
+    if (state->waiter.token == 0 || atomic_load(&state->call->worker->api->draining)) {
         fail(state, err, message);
         return;
     }
@@ -167,11 +167,11 @@ static void wait_for_round(struct assign_call *state)
         return;
     }
     call->on_gone = on_gone;
-    state->waiting_since = loop_now(call->lane->loop);
+    state->waiting_since = loop_now(call->worker->loop);
     group_wait(state->group, &state->waiter);
 }
 
-static void hold_slot(struct assign_call *state, const struct election_tenure *lease)
+static void hold_slot(struct assign_call *state, const struct election_lease *lease)
 {
     struct call *call = state->call;
     state->waiter.token = lease->token;
@@ -179,7 +179,7 @@ static void hold_slot(struct assign_call *state, const struct election_tenure *l
     state->timed_out = state->in->wait == 0;
     if (!state->timed_out) {
         call->ex->lasts = true;
-        loop_timer_start(call->lane->loop, &state->timeout, mono_add_ms(call->arrived, state->in->wait));
+        loop_timer_start(call->worker->loop, &state->timeout, mono_add_ms(call->arrived, state->in->wait));
     }
     wait_for_round(state);
 }
@@ -195,7 +195,7 @@ static void on_campaigned(struct election_request *request)
         /* A loss is not reported: a vacant slot is normal, and must not count as an election without a leader. */
         report_result(state->call, request);
         state->is_new_lease = !request->renewed;
-        hold_slot(state, &request->tenure);
+        hold_slot(state, &request->lease);
     } else if (state->call->gone) {
         on_gone(state->call);
     } else {
@@ -211,7 +211,7 @@ static void campaign_for_vacant_slot(struct assign_call *state)
         fail(state, EA_EXHAUSTED,
              arena_format(call->arena, "too many members: all %d slots of group \"%.*s\" are taken",
                           SLOTS_MAX, STR_ARG(state->group_name)));
-    } else if (!state->counted && !election_limit_take(call->lane->api, loop_now(call->lane->loop))) {
+    } else if (!state->counted && !election_limit_take(call->worker->api, loop_now(call->worker->loop))) {
         release(state);
         call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
     } else {
@@ -238,7 +238,7 @@ static void on_renewed(struct election_request *request)
 {
     struct assign_call *state = request->user;
     if (request->err == EA_OK) {
-        hold_slot(state, &request->tenure);
+        hold_slot(state, &request->lease);
     } else if (request->err == EA_NOT_FOUND || request->err == EA_HELD) {
         state->waiter.token = 0;
         wait_for_round(state);
@@ -315,11 +315,11 @@ static void on_round(struct group_waiter *waiter, const struct group_round *roun
     struct call *call = state->call;
     if (round->err == EA_LEAVING) {
         fail(state, EA_LEAVING, str_of(err_text(EA_LEAVING)));
-    } else if (readiness_state(call->lane->api) != READINESS_ACTIVE) {
+    } else if (readiness_state(call->worker->api) != READINESS_ACTIVE) {
         fail(state, EA_STANDBY, STR(CONTROL_STANDBY_MESSAGE));
     } else if (round->err == EA_OK) {
         on_plan(state, round);
-    } else if (state->version == 0 || store_is_down(call->lane->store)) {
+    } else if (state->version == 0 || store_is_down(call->worker->store)) {
         fail_store(state, round->failed); /* otherwise the last assignment stands, and the list is retried */
     }
 }
@@ -358,7 +358,7 @@ static enum err validate_slot(struct assign_call *state, struct error *error)
 static enum err validate(struct assign_call *state, struct error *error)
 {
     const PB(AssignRequest) *in = state->in;
-    const struct api_options *options = &state->call->lane->api->options;
+    const struct api_options *options = &state->call->worker->api->options;
     enum err err = name_check_kind(state->kind, error);
     if (err == EA_OK) {
         err = shard_group_check(state->group_name, error);
@@ -395,7 +395,7 @@ void assign_shards(struct call *call)
     call->state = state;
     struct error error = ERROR_NONE;
     enum err err = validate(state, &error);
-    if (err == EA_OK && atomic_load(&call->lane->api->draining)) {
+    if (err == EA_OK && atomic_load(&call->worker->api->draining)) {
         err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     }
     if (err != EA_OK) {
@@ -405,9 +405,9 @@ void assign_shards(struct call *call)
     if (control_refuses(call)) {
         return;
     }
-    state->group = group_open(call->lane, state->kind, state->group_name, in->term);
+    state->group = group_open(call->worker, state->kind, state->group_name, in->term);
     if (state->waiter.token != 0) {
-        submit(state, OP_EXTEND, on_renewed);
+        submit(state, OP_RENEW, on_renewed);
     } else {
         wait_for_round(state);
     }

@@ -38,7 +38,7 @@ static struct election_request *request_new(struct call *call, enum election_op 
                                             const char *election)
 {
     struct election_request *request = arena_alloc(call->arena, sizeof *request);
-    int64_t timeout_ms = call->lane->api->options.operation_timeout_ms;
+    int64_t timeout_ms = call->worker->api->options.operation_timeout_ms;
     *request = (struct election_request){
         .op = op,
         .kind = kind[0] != '\0' ? str_of(kind) : STR(KIND_DEFAULT),
@@ -77,7 +77,7 @@ static void submit(struct election_request *request)
         (by_leader && check_checkpoint(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
     } else if (!by_leader || !control_refuses(call)) {
-        store_submit(call->lane->store, call->lane->index, request);
+        store_submit(call->worker->store, call->worker->index, request);
     }
 }
 

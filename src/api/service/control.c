@@ -21,13 +21,13 @@ struct order {
     struct loop *loop; /* the call's */
     enum readiness_state state;
     enum err err;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
 };
 
 struct control {
     struct api *api;
     struct loop *loop; /* of lane 0, which owns this struct */
-    struct store_memo memo;
+    struct standby_state_request standby_state;
     bool asking;
     bool began; /* somebody may wait for readiness */
     struct order *first;
@@ -66,27 +66,27 @@ static void give_back(struct loop *loop, struct loop_message *message)
     if (order->err == EA_OK) {
         call_answer(order->call, &value.base);
     } else {
-        call_fail(order->call, order->err, str_of(order->why));
+        call_fail(order->call, order->err, str_of(order->reason));
     }
     mem_free(order);
 }
 
-static void on_memo(struct store_memo *memo)
+static void on_standby_state(struct standby_state_request *standby_state)
 {
-    struct control *control = memo->user;
-    struct order *order = memo->write ? control->first : NULL;
-    bool standby = strcmp(memo->text, words[READINESS_STANDBY]) == 0;
-    bool said = standby || strcmp(memo->text, words[READINESS_ACTIVE]) == 0;
+    struct control *control = standby_state->user;
+    struct order *order = standby_state->write ? control->first : NULL;
+    bool standby = strcmp(standby_state->text, words[READINESS_STANDBY]) == 0;
+    bool said = standby || strcmp(standby_state->text, words[READINESS_ACTIVE]) == 0;
     control->asking = false;
-    if (memo->err == EA_OK) {
+    if (standby_state->err == EA_OK) {
         standby = said ? standby : control->api->options.standby;
         become(control, standby ? READINESS_STANDBY : READINESS_ACTIVE);
     }
     if (order != NULL) {
         control->first = order->next;
         control->end = control->first == NULL ? &control->first : control->end;
-        order->err = memo->err;
-        memcpy(order->why, memo->why, sizeof order->why);
+        order->err = standby_state->err;
+        memcpy(order->reason, standby_state->reason, sizeof order->reason);
         order->message.deliver = give_back;
         loop_post(order->loop, &order->message);
     }
@@ -96,17 +96,18 @@ static void on_memo(struct store_memo *memo)
 static void ask(struct control *control, const struct order *order)
 {
     struct store *store = control->api->options.store;
-    control->memo = (struct store_memo){
+    control->standby_state = (struct standby_state_request){
         .name = control->api->options.name,
         .write = order != NULL,
-        .done = on_memo,
+        .done = on_standby_state,
         .user = control,
     };
     if (order != NULL) {
-        (void)snprintf(control->memo.text, sizeof control->memo.text, "%s", words[order->state]);
+        (void)snprintf(control->standby_state.text, sizeof control->standby_state.text, "%s",
+                       words[order->state]);
     }
     control->asking = true;
-    store_memo(store, &control->memo);
+    store_sync_standby_state(store, &control->standby_state);
 }
 
 static void go_on(struct control *control)
@@ -114,9 +115,10 @@ static void go_on(struct control *control)
     bool known = readiness_state(control->api) != READINESS_UNKNOWN;
     if (control->first != NULL) {
         ask(control, control->first);
-    } else if (!known || control->memo.again_ms > 0) {
-        loop_timer_start(control->loop, &control->timer,
-                         mono_add_ms(loop_now(control->loop), known ? control->memo.again_ms : FIRST_MS));
+    } else if (!known || control->standby_state.again_ms > 0) {
+        loop_timer_start(
+            control->loop, &control->timer,
+            mono_add_ms(loop_now(control->loop), known ? control->standby_state.again_ms : FIRST_MS));
     }
 }
 
@@ -146,7 +148,7 @@ struct control *control_new(struct api *api)
 {
     struct control *control = mem_zalloc(sizeof *control);
     control->api = api;
-    control->loop = api->lanes[0].loop;
+    control->loop = api->workers[0].loop;
     control->end = &control->first;
     control->timer.fire = fire;
     ask(control, NULL);
@@ -169,14 +171,14 @@ void control_free(struct control *control)
 
 bool control_refuses(struct call *call)
 {
-    enum readiness_state state = readiness_state(call->lane->api);
+    enum readiness_state state = readiness_state(call->worker->api);
     if (state == READINESS_ACTIVE) {
         return false;
     }
     if (state == READINESS_UNKNOWN) {
-        char why[API_WHY_BYTES];
-        enum err err = readiness_check(call->lane->api, why);
-        call_fail(call, err != EA_OK ? err : EA_UNAVAILABLE, str_of(why));
+        char reason[API_REASON_BYTES];
+        enum err err = readiness_check(call->worker->api, reason);
+        call_fail(call, err != EA_OK ? err : EA_UNAVAILABLE, str_of(reason));
         return true;
     }
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
@@ -197,8 +199,8 @@ bool control_refuses(struct call *call)
 void control_get_status(struct call *call)
 {
     struct store_status store;
-    store_status(call->lane->store, &store);
-    enum readiness_state state = readiness_state(call->lane->api);
+    store_status(call->worker->store, &store);
+    enum readiness_state state = readiness_state(call->worker->api);
     bool serves = store.state == STORE_UP && state != READINESS_UNKNOWN;
     PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
     /* protobuf-c does not write to what it packs. */
@@ -226,7 +228,7 @@ static enum err check(const PB(AgentStatus) * status, enum readiness_state *stat
 
 void control_set_status(struct call *call)
 {
-    struct api *api = call->lane->api;
+    struct api *api = call->worker->api;
     struct error error = ERROR_NONE;
     enum readiness_state state = READINESS_UNKNOWN;
     if (check((const PB(AgentStatus) *)(const void *)call->request, &state, &error) != EA_OK) {
@@ -237,7 +239,7 @@ void control_set_status(struct call *call)
     order->message.deliver = take;
     order->control = api->control;
     order->call = call;
-    order->loop = call->lane->loop;
+    order->loop = call->worker->loop;
     order->state = state;
     loop_post(api->control->loop, &order->message);
 }

@@ -34,7 +34,7 @@ static int64_t validity_left_ms(const struct election_call *state)
 /* What is left of a lease, for those who look at it. */
 static int64_t lease_shown_ms(const struct election_call *state)
 {
-    return lease_left_ms(state->request.tenure.expires, loop_refresh(state->call->ex->loop));
+    return lease_left_ms(state->request.lease.expires, loop_refresh(state->call->ex->loop));
 }
 
 /* A grant that comes too late is none (promise 3). */
@@ -57,16 +57,16 @@ static const char *quoted(const struct call *call, struct str name)
 
 static struct str held_message(const struct call *call, const struct election_request *request)
 {
-    const char *leader = quoted(call, request->tenure.leader);
+    const char *leader = quoted(call, request->lease.leader);
     if (request->op == OP_HANDOVER) {
-        return request->tenure.leader.n == 0 ? STR("handover condition not met: the election has no leader")
-                                             : arena_format(call->arena, "held by %s with token %" PRIu64,
-                                                            leader, request->tenure.token);
+        return request->lease.leader.n == 0 ? STR("handover condition not met: the election has no leader")
+                                            : arena_format(call->arena, "held by %s with token %" PRIu64,
+                                                           leader, request->lease.token);
     }
-    if (str_eq(request->tenure.leader, request->candidate)) {
+    if (str_eq(request->lease.leader, request->candidate)) {
         return arena_format(call->arena,
                             "the lease with token %" PRIu64 " has ended: %s leads with token %" PRIu64,
-                            request->token, leader, request->tenure.token);
+                            request->token, leader, request->lease.token);
     }
     return arena_format(call->arena, "held by %s", leader);
 }
@@ -76,7 +76,7 @@ static struct str missing_message(const struct election_request *request)
     switch (request->op) {
     case OP_RESIGN:
         return STR("cannot resign: the candidate is not the leader, or the fencing token does not match");
-    case OP_EXTEND:
+    case OP_RENEW:
         return STR("the election has no leader; campaign again");
     case OP_INFO:
         return STR("election not found");
@@ -87,11 +87,11 @@ static struct str missing_message(const struct election_request *request)
 
 struct str election_store_error(const struct call *call, const struct election_request *request)
 {
-    if (request->why.n == 0) {
+    if (request->reason.n == 0) {
         return request->err == EA_FULL ? STR("the store is full") : str_of(err_text(request->err));
     }
     return arena_format(call->arena, "%s%.*s", request->err == EA_UNAVAILABLE ? "store unavailable: " : "",
-                        STR_ARG(request->why));
+                        STR_ARG(request->reason));
 }
 
 static void fail(struct election_call *state)
@@ -124,13 +124,13 @@ static void answer_campaigned(struct election_call *state)
         fail_late(state->call);
         return;
     }
-    result.leader = call_text(state->call, request->tenure.leader);
+    result.leader = call_text(state->call, request->lease.leader);
     result.kind = call_text(state->call, request->kind);
-    result.token = request->tenure.token;
-    result.metadata = call_text(state->call, request->elected ? request->metadata : request->tenure.metadata);
-    result.fail_back_delay = request->tenure.options.fail_back_delay_ms;
-    result.min_tenure = request->tenure.options.min_tenure_ms;
-    result.lock_delay = request->tenure.options.lock_delay_ms;
+    result.token = request->lease.token;
+    result.metadata = call_text(state->call, request->elected ? request->metadata : request->lease.metadata);
+    result.fail_back_delay = request->lease.options.fail_back_delay_ms;
+    result.min_tenure = request->lease.options.min_tenure_ms;
+    result.lock_delay = request->lease.options.lock_delay_ms;
     result.blocked = (char *)election_block_name(request->blocked);
     result.blocked_for = lease_left_ms(request->blocked_until, loop_now(state->call->ex->loop));
     call_answer(state->call, &result.base);
@@ -141,7 +141,7 @@ static void answer_granted(struct election_call *state)
 {
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
-    value.token = state->request.tenure.token;
+    value.token = state->request.lease.token;
     if (state->successor.n > 0) {
         value.successor = call_text(state->call, state->successor);
     }
@@ -166,15 +166,15 @@ static void answer_got(struct election_call *state)
 {
     PB(StringValue) value = GRPC__ELECTION_AGENT__V1__STRING_VALUE__INIT;
     /* A store that reads from many nodes at once may not know it: 0 then. */
-    bool known = state->request.tenure.expires.us != 0;
+    bool known = state->request.lease.expires.us != 0;
     value.expires_in = lease_shown_ms(state);
     if (value.expires_in == 0 && known) { /* nobody is shown as leader past the end of the term */
         call_fail(state->call, EA_NOT_FOUND, missing_message(&state->request));
         return;
     }
-    value.value = call_text(state->call, state->request.tenure.leader);
-    value.metadata = call_text(state->call, state->request.tenure.metadata);
-    value.token = state->request.tenure.token;
+    value.value = call_text(state->call, state->request.lease.leader);
+    value.metadata = call_text(state->call, state->request.lease.metadata);
+    value.token = state->request.lease.token;
     call_answer(state->call, &value.base);
 }
 
@@ -182,13 +182,13 @@ static void answer_got(struct election_call *state)
 static void answer_info(struct election_request *request)
 {
     struct election_call *state = request->user;
-    const struct api_lane *lane = state->call->lane;
+    const struct api_worker *worker = state->call->worker;
     if (request->err != EA_OK && request->err != EA_NOT_FOUND && request->blocked == BLOCK_NONE) {
         fail(state);
         return;
     }
-    scheduler_add_waiters(lane->api->scheduler, request, loop_now(lane->loop), loop_wall(lane->loop));
-    if (readiness_state(lane->api) == READINESS_STANDBY) {
+    scheduler_add_waiters(worker->api->scheduler, request, loop_now(worker->loop), loop_wall(worker->loop));
+    if (readiness_state(worker->api) == READINESS_STANDBY) {
         election_request_block(request, BLOCK_STANDBY, (struct mono){0});
     }
     if (request->err == EA_NOT_FOUND && request->blocked == BLOCK_NONE && request->info.n_candidates == 0) {
@@ -204,7 +204,7 @@ static void answer(struct election_call *state)
     case OP_CAMPAIGN:
         answer_campaigned(state);
         break;
-    case OP_EXTEND:
+    case OP_RENEW:
     case OP_HANDOVER:
         answer_granted(state);
         break;
@@ -226,11 +226,11 @@ static void answer(struct election_call *state)
 
 static void submit(struct election_call *state, struct mono start)
 {
-    struct api_lane *lane = state->call->lane;
+    struct api_worker *worker = state->call->worker;
     state->request.start = start;
     state->request.deadline =
-        mono_min(state->call->deadline, mono_add_ms(start, lane->api->options.operation_timeout_ms));
-    store_submit(lane->store, lane->index, &state->request);
+        mono_min(state->call->deadline, mono_add_ms(start, worker->api->options.operation_timeout_ms));
+    store_submit(worker->store, worker->index, &state->request);
 }
 
 static void retry_fire(struct loop *loop, struct loop_timer *timer)
@@ -257,7 +257,7 @@ static bool retry(struct election_call *state)
     }
     state->retries--;
     call->waited_us += (int64_t)state->retry_interval_ms * 1000;
-    state->request.why = STR("");
+    state->request.reason = STR("");
     state->retry.fire = retry_fire;
     call->on_gone = retry_gone;
     loop_timer_start(call->ex->loop, &state->retry,
@@ -275,12 +275,12 @@ static bool is_grant(const struct election_request *request)
 static bool reveals_lease(const struct election_request *request)
 {
     return (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
-           (request->op == OP_EXTEND && request->token == 0);
+           (request->op == OP_RENEW && request->token == 0);
 }
 
-static struct scheduler_lane *scheduler_lane_of(const struct election_call *state)
+static struct scheduler_worker *scheduler_worker_of(const struct election_call *state)
 {
-    return scheduler_lane(state->call->lane->api->scheduler, state->call->lane->index);
+    return scheduler_worker(state->call->worker->api->scheduler, state->call->worker->index);
 }
 
 static void on_options(struct election_request *read)
@@ -288,7 +288,7 @@ static void on_options(struct election_request *read)
     struct election_call *state = read->user;
     if (read->err == EA_OK) {
         state->successor =
-            succession_successor(scheduler_lane_of(state), &state->request, &read->tenure.options);
+            succession_successor(scheduler_worker_of(state), &state->request, &read->lease.options);
     }
     answer_granted(state);
 }
@@ -298,12 +298,12 @@ static void on_options(struct election_request *read)
 static bool find_successor(struct election_call *state)
 {
     const struct election_request *request = &state->request;
-    const struct api_lane *lane = state->call->lane;
+    const struct api_worker *worker = state->call->worker;
     if (!state->preemptible ||
-        succession_successor(scheduler_lane_of(state), request, &(struct strategy){0}).n == 0) {
+        succession_successor(scheduler_worker_of(state), request, &(struct election_options){0}).n == 0) {
         return false;
     }
-    struct mono now = loop_now(lane->loop);
+    struct mono now = loop_now(worker->loop);
     struct election_request *read = arena_alloc(request->arena, sizeof *read);
     *read = (struct election_request){
         .op = OP_GET,
@@ -316,27 +316,27 @@ static bool find_successor(struct election_call *state)
         .done = on_options,
         .user = state,
     };
-    store_submit(lane->store, lane->index, read);
+    store_submit(worker->store, worker->index, read);
     return true;
 }
 
 static void decided(struct election_request *request)
 {
     struct election_call *state = request->user;
-    if (request->op != OP_EXTEND) {
+    if (request->op != OP_RENEW) {
         report_result(state->call, request);
     }
     if (request->err == EA_OK) {
         if (reveals_lease(request)) {
-            scheduler_keep_grant(state->call->lane->api->scheduler, request);
+            scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
         bool is_seen = state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
         if (request->op == OP_HANDOVER && !is_seen) {
-            succession_handed_over(scheduler_lane_of(state), request);
+            succession_handed_over(scheduler_worker_of(state), request);
         }
-        if (request->op == OP_EXTEND ||
+        if (request->op == OP_RENEW ||
             request->renewed) { /* a leader without a stream: it may have to stop */
-            store_subscribe(state->call->lane->store, STORE_MESSAGES);
+            store_subscribe(state->call->worker->store, STORE_MESSAGES);
         }
         if (!(is_grant(request) ? path_alias_check(state, answer) : find_successor(state))) {
             answer(state);
@@ -375,13 +375,13 @@ static void run(struct call *call, enum election_op op,
         call_fail(call, err, str_of(error.text));
         return;
     }
-    bool decides = op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_RESIGN || op == OP_HANDOVER;
+    bool decides = op == OP_CAMPAIGN || op == OP_RENEW || op == OP_RESIGN || op == OP_HANDOVER;
     if (decides && control_refuses(call)) {
         return;
     }
-    struct scheduler *scheduler = call->lane->api->scheduler;
+    struct scheduler *scheduler = call->worker->api->scheduler;
     state->allowed = MONO_NEVER;
-    if (state->wait_ms == 0 && (op == OP_CAMPAIGN || op == OP_EXTEND)) {
+    if (state->wait_ms == 0 && (op == OP_CAMPAIGN || op == OP_RENEW)) {
         state->allowed = scheduler_allow(scheduler, &state->request, call->arrived);
     }
     if (!mono_before(call->arrived, state->allowed)) {
@@ -402,7 +402,7 @@ void election_campaign(struct call *call)
 
 void election_extend(struct call *call)
 {
-    run(call, OP_EXTEND, validate_extend);
+    run(call, OP_RENEW, validate_extend);
 }
 
 void election_resign(struct call *call)

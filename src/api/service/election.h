@@ -39,7 +39,7 @@ enum err validate_get(struct election_call *state, struct error *error) EA_MUST_
 
 /* The options of an election, as both kinds of candidacies name them. */
 enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
-                          struct strategy *out, struct error *error) EA_MUST_CHECK;
+                          struct election_options *out, struct error *error) EA_MUST_CHECK;
 
 enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct error *error) EA_MUST_CHECK;
 enum err validate_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;

@@ -19,7 +19,7 @@
 #define PAGE_ROWS_MAX   1000
 #define PAGES_MAX       16
 
-struct groups_lane {
+struct groups_worker {
     struct groups *groups;
     struct list all; /* only the lane's thread uses this */
     struct loop_message message;
@@ -34,16 +34,16 @@ struct groups {
     atomic_size_t count; /* lets events skip the lock */
     uv_mutex_t lock;
     struct map map; /* the records of all lanes */
-    unsigned n_lanes;
-    struct groups_lane lanes[];
+    unsigned n_workers;
+    struct groups_worker workers[];
 };
 
 struct group {
-    struct api_lane *lane;
-    struct groups_lane *home;
+    struct api_worker *worker;
+    struct groups_worker *home;
     struct str kind;
     struct str name;
-    struct list of_lane;
+    struct list of_worker;
     struct map_node node; /* protected by the lock, like the next field */
     struct list notified;
 
@@ -72,7 +72,7 @@ static void request_round(struct group *group, struct mono at)
 {
     group->next_round = mono_min(group->next_round, at);
     if (!group->in_round && group->next_round.us != MONO_NEVER.us) {
-        loop_timer_start(group->lane->loop, &group->timer,
+        loop_timer_start(group->worker->loop, &group->timer,
                          mono_max(group->next_round, mono_add_ms(group->last_round, ROUND_INTERVAL_MS)));
     }
 }
@@ -100,11 +100,11 @@ static void serve(struct group *group, const struct group_round *round)
 static void report_vacancies(struct group *group, const struct shard_plan *plan,
                              const struct vacancy_update *update)
 {
-    struct api_lane *lane = group->lane;
-    struct mono now = loop_now(lane->loop);
-    struct metrics_elections *elections = metrics_elections(lane->api->options.metrics);
+    struct api_worker *worker = group->worker;
+    struct mono now = loop_now(worker->loop);
+    struct metrics_elections *elections = metrics_elections(worker->api->options.metrics);
     metrics_elections_group(elections, group->kind, group->name, update->vacant > 0, now);
-    metrics_shard_reassignments(lane->metrics, group->kind, (uint64_t)update->reassigned);
+    metrics_shard_reassignments(worker->metrics, group->kind, (uint64_t)update->reassigned);
     uint64_t suppressed = 0;
     if (update->reassigned > 0 && log_limit_allow(&group->home->groups->warnings, now, &suppressed)) {
         int shard = update->first_reassigned;
@@ -117,7 +117,7 @@ static void report_vacancies(struct group *group, const struct shard_plan *plan,
 
 static void track_vacancies(struct group *group, const struct shard_plan *plan)
 {
-    struct mono now = loop_now(group->lane->loop);
+    struct mono now = loop_now(group->worker->loop);
     bool waiting[SLOTS_MAX] = {false};
     for (struct list *at = group->waiting.next; at != &group->waiting; at = at->next) {
         const struct group_waiter *waiter = CONTAINER_OF(at, struct group_waiter, link);
@@ -154,7 +154,7 @@ static void end_round(struct group *group, enum err err)
     arena_reset(&group->arena);
     group->in_round = false;
     bool retries = err != EA_OK && !list_is_empty(&group->waiting);
-    request_round(group, retries ? mono_add_ms(loop_now(group->lane->loop), ROUND_RETRY_MS) : MONO_NEVER);
+    request_round(group, retries ? mono_add_ms(loop_now(group->worker->loop), ROUND_RETRY_MS) : MONO_NEVER);
 }
 
 static void keep_rows(struct group *group, const struct election_list *page)
@@ -172,20 +172,20 @@ static void on_page(struct election_request *request);
 
 static void read_page(struct group *group, struct str after, size_t rows)
 {
-    struct api_lane *lane = group->lane;
+    struct api_worker *worker = group->worker;
     group->pages++;
     group->request = (struct election_request){
         .op = OP_LIST,
         .kind = group->kind,
         .after = after,
         .page_size = rows < PAGE_ROWS_MAX ? (uint32_t)rows : PAGE_ROWS_MAX,
-        .start = loop_now(lane->loop),
-        .deadline = mono_add_ms(group->last_round, lane->api->options.operation_timeout_ms),
+        .start = loop_now(worker->loop),
+        .deadline = mono_add_ms(group->last_round, worker->api->options.operation_timeout_ms),
         .arena = &group->arena,
         .done = on_page,
         .user = group,
     };
-    store_submit(lane->store, lane->index, &group->request);
+    store_submit(worker->store, worker->index, &group->request);
 }
 
 static void on_page(struct election_request *request)
@@ -221,7 +221,7 @@ static void begin_round(struct loop *loop, struct loop_timer *timer)
     group->next_round = MONO_NEVER;
     group->last_round = loop_now(loop);
     move_all(&group->waiting, &group->arrived);
-    if (atomic_load(&group->lane->api->draining)) {
+    if (atomic_load(&group->worker->api->draining)) {
         serve(group, &(struct group_round){.err = EA_LEAVING});
         return;
     }
@@ -235,7 +235,7 @@ static void begin_round(struct loop *loop, struct loop_timer *timer)
 void group_wait(struct group *group, struct group_waiter *waiter)
 {
     list_insert(&group->arrived, &waiter->link);
-    request_round(group, loop_now(group->lane->loop));
+    request_round(group, loop_now(group->worker->loop));
 }
 
 void group_stop_waiting(struct group_waiter *waiter)
@@ -270,9 +270,9 @@ static void group_free(struct group *group)
     list_remove(&group->notified);
     atomic_store(&groups->count, groups->map.nodes);
     uv_mutex_unlock(&groups->lock);
-    list_remove(&group->of_lane);
-    loop_timer_stop(group->lane->loop, &group->timer);
-    loop_timer_stop(group->lane->loop, &group->idle);
+    list_remove(&group->of_worker);
+    loop_timer_stop(group->worker->loop, &group->timer);
+    loop_timer_stop(group->worker->loop, &group->idle);
     mem_free((char *)group->kind.p);
     mem_free((char *)group->name.p);
     mem_free(group);
@@ -289,12 +289,12 @@ static void on_idle(struct loop *loop, struct loop_timer *timer)
 }
 
 /* The caller holds the lock. */
-static struct group *group_new(struct api_lane *lane, struct str kind, struct str name)
+static struct group *group_new(struct api_worker *worker, struct str kind, struct str name)
 {
-    struct groups *groups = lane->api->groups;
+    struct groups *groups = worker->api->groups;
     struct group *group = mem_zalloc(sizeof *group);
-    group->lane = lane;
-    group->home = &groups->lanes[lane->index];
+    group->worker = worker;
+    group->home = &groups->workers[worker->index];
     group->kind = str_from(mem_text(kind), kind.n);
     group->name = str_from(mem_text(name), name.n);
     group->idle.fire = on_idle;
@@ -304,36 +304,36 @@ static struct group *group_new(struct api_lane *lane, struct str kind, struct st
     list_init(&group->notified);
     list_init(&group->arrived);
     list_init(&group->waiting);
-    list_insert(&group->home->all, &group->of_lane);
+    list_insert(&group->home->all, &group->of_worker);
     map_add(&groups->map, &group->node, hash_of(groups, kind, name));
     atomic_store(&groups->count, groups->map.nodes);
     return group;
 }
 
-struct group *group_open(struct api_lane *lane, struct str kind, struct str name, int32_t term_ms)
+struct group *group_open(struct api_worker *worker, struct str kind, struct str name, int32_t term_ms)
 {
-    struct groups *groups = lane->api->groups;
+    struct groups *groups = worker->api->groups;
     uint64_t hash = hash_of(groups, kind, name);
     struct group *group = NULL;
-    store_subscribe(lane->store, STORE_EVENTS);
+    store_subscribe(worker->store, STORE_EVENTS);
     uv_mutex_lock(&groups->lock);
     for (struct map_node *node = map_first(&groups->map, hash); node != NULL; node = map_next(node, hash)) {
         struct group *other = CONTAINER_OF(node, struct group, node);
-        if (other->lane == lane && str_eq(other->kind, kind) && str_eq(other->name, name)) {
+        if (other->worker == worker && str_eq(other->kind, kind) && str_eq(other->name, name)) {
             group = other;
         }
     }
-    group = group != NULL ? group : group_new(lane, kind, name);
+    group = group != NULL ? group : group_new(worker, kind, name);
     uv_mutex_unlock(&groups->lock);
     group->calls++;
     group->term_ms = term_ms;
-    loop_timer_stop(lane->loop, &group->idle);
+    loop_timer_stop(worker->loop, &group->idle);
     return group;
 }
 
 void group_close(struct group *group)
 {
-    struct loop *loop = group->lane->loop;
+    struct loop *loop = group->worker->loop;
     if (--group->calls == 0) {
         /* A group without members has no vacancies to remember. Rejected calls therefore leave no records. */
         int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
@@ -345,7 +345,7 @@ void group_close(struct group *group)
 
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct groups_lane *home = CONTAINER_OF(message, struct groups_lane, message);
+    struct groups_worker *home = CONTAINER_OF(message, struct groups_worker, message);
     uv_mutex_lock(&home->groups->lock);
     home->posted = false;
     while (!list_is_empty(&home->notified)) {
@@ -363,7 +363,7 @@ static void notify(struct map_node *node, void *unused)
     list_move(&group->home->notified, &group->notified);
     if (!group->home->posted) {
         group->home->posted = true;
-        loop_post(group->lane->loop, &group->home->message);
+        loop_post(group->worker->loop, &group->home->message);
     }
 }
 
@@ -390,16 +390,16 @@ void groups_notify(struct groups *groups, struct str kind, struct str election)
     uv_mutex_unlock(&groups->lock);
 }
 
-void groups_check_readiness(struct groups *groups, const struct api_lane *lane)
+void groups_check_readiness(struct groups *groups, const struct api_worker *worker)
 {
-    const struct list *all = &groups->lanes[lane->index].all;
+    const struct list *all = &groups->workers[worker->index].all;
     for (struct list *at = all->next; at != all; at = at->next) {
-        struct group *group = CONTAINER_OF(at, struct group, of_lane);
-        if (atomic_load(&lane->api->draining)) {
+        struct group *group = CONTAINER_OF(at, struct group, of_worker);
+        if (atomic_load(&worker->api->draining)) {
             move_all(&group->waiting, &group->arrived);
             serve(group, &(struct group_round){.err = EA_LEAVING});
         } else {
-            request_round(group, loop_now(lane->loop));
+            request_round(group, loop_now(worker->loop));
         }
     }
 }
@@ -408,16 +408,16 @@ void groups_check_readiness(struct groups *groups, const struct api_lane *lane)
 
 struct groups *groups_new(struct api *api)
 {
-    unsigned n_lanes = api->options.n_lanes;
-    struct groups *groups = mem_zalloc(sizeof *groups + n_lanes * sizeof groups->lanes[0]);
+    unsigned n_workers = api->options.n_workers;
+    struct groups *groups = mem_zalloc(sizeof *groups + n_workers * sizeof groups->workers[0]);
     if (uv_mutex_init(&groups->lock) != 0) {
         abort(); /* out of memory */
     }
-    groups->seed = rng_next(loop_rng(api->lanes[0].loop));
-    groups->n_lanes = n_lanes;
+    groups->seed = rng_next(loop_rng(api->workers[0].loop));
+    groups->n_workers = n_workers;
     map_init(&groups->map);
-    for (unsigned i = 0; i < n_lanes; i++) {
-        struct groups_lane *home = &groups->lanes[i];
+    for (unsigned i = 0; i < n_workers; i++) {
+        struct groups_worker *home = &groups->workers[i];
         home->groups = groups;
         home->message.deliver = deliver;
         list_init(&home->all);
@@ -428,20 +428,20 @@ struct groups *groups_new(struct api *api)
 
 void groups_close(struct groups *groups)
 {
-    for (unsigned i = 0; i < groups->n_lanes; i++) {
-        struct list *all = &groups->lanes[i].all;
+    for (unsigned i = 0; i < groups->n_workers; i++) {
+        struct list *all = &groups->workers[i].all;
         for (struct list *at = all->next; at != all;) {
-            struct group *group = CONTAINER_OF(at, struct group, of_lane);
+            struct group *group = CONTAINER_OF(at, struct group, of_worker);
             at = at->next;
             group_free(group);
         }
     }
 }
 
-bool groups_is_busy(struct groups *groups, const struct api_lane *lane)
+bool groups_is_busy(struct groups *groups, const struct api_worker *worker)
 {
     uv_mutex_lock(&groups->lock);
-    bool posted = groups->lanes[lane->index].posted;
+    bool posted = groups->workers[worker->index].posted;
     uv_mutex_unlock(&groups->lock);
     return posted;
 }

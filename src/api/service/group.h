@@ -29,7 +29,7 @@ struct group_waiter {
 };
 
 /* Finds or creates the record, and keeps it alive until group_close(). */
-struct group *group_open(struct api_lane *lane, struct str kind, struct str name, int32_t term_ms);
+struct group *group_open(struct api_worker *worker, struct str kind, struct str name, int32_t term_ms);
 void group_close(struct group *group);
 
 /* Requests a round. `on_round` follows for each round that begins after this call, and never within it. */
@@ -46,11 +46,11 @@ int group_pick_slot(struct group *group, int first);
 void groups_notify(struct groups *groups, struct str kind, struct str election);
 
 /* The agent's readiness has changed. Ends the lane's waiting calls in a shutdown, standby or store outage. */
-void groups_check_readiness(struct groups *groups, const struct api_lane *lane);
+void groups_check_readiness(struct groups *groups, const struct api_worker *worker);
 
 struct groups *groups_new(struct api *api);
 /* Frees the records. On the main thread, after the loops have stopped, the store is closed and calls have ended. */
 void groups_close(struct groups *groups);
 /* Whether that lane's loop must run again before groups_free(). */
-bool groups_is_busy(struct groups *groups, const struct api_lane *lane);
+bool groups_is_busy(struct groups *groups, const struct api_worker *worker);
 void groups_free(struct groups *groups);

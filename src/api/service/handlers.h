@@ -16,12 +16,12 @@ void election_get(struct call *call);
 void assign_shards(struct call *call);
 
 /* heartbeat.c */
-void beat_election(struct call *call);
+void heartbeat_election(struct call *call);
 
 /* ../hold/hold.c */
 void hold_election(struct call *call);
 /* The agent drains: who leads on the lane is told to finish. */
-void hold_drain(struct api_lane *lane);
+void hold_drain(struct api_worker *worker);
 
 /* attributes.c */
 void attributes_set_options(struct call *call);
@@ -42,14 +42,14 @@ void control_set_status(struct call *call);
 void health_check(struct call *call);
 void health_watch(struct grpc_call *grpc, struct str message);
 /* The lane's watchers learn the present status. */
-void health_notify(struct api_lane *lane);
+void health_notify(struct api_worker *worker);
 
 /* reflection.c */
 void reflection_info(struct grpc_call *grpc, struct str message);
 
 /* pages.c */
-void pages_livez(struct exchange *ex, struct api_lane *lane);
-void pages_readyz(struct exchange *ex, struct api_lane *lane);
-void pages_metrics(struct exchange *ex, struct api_lane *lane);
-void pages_openapi(struct exchange *ex, struct api_lane *lane);
-void pages_status(struct exchange *ex, struct api_lane *lane);
+void pages_livez(struct exchange *ex, struct api_worker *worker);
+void pages_readyz(struct exchange *ex, struct api_worker *worker);
+void pages_metrics(struct exchange *ex, struct api_worker *worker);
+void pages_openapi(struct exchange *ex, struct api_worker *worker);
+void pages_status(struct exchange *ex, struct api_worker *worker);

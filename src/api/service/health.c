@@ -40,13 +40,13 @@ static const struct service *service_find(const char *name)
 }
 
 /* NULL: a service that nobody knows. */
-static enum serving serving_now(const struct service *service, const struct api_lane *lane)
+static enum serving serving_now(const struct service *service, const struct api_worker *worker)
 {
-    char why[API_WHY_BYTES];
+    char reason[API_REASON_BYTES];
     if (service == NULL) {
         return SERVICE_UNKNOWN;
     }
-    return service->lives || readiness_check(lane->api, why) == EA_OK ? SERVING : NOT_SERVING;
+    return service->lives || readiness_check(worker->api, reason) == EA_OK ? SERVING : NOT_SERVING;
 }
 
 static check_response response_of(enum serving serving)
@@ -64,7 +64,7 @@ void health_check(struct call *call)
         call_fail(call, EA_NOT_FOUND, STR("no such service"));
         return;
     }
-    check_response response = response_of(serving_now(service, call->lane));
+    check_response response = response_of(serving_now(service, call->worker));
     call_answer(call, &response.base);
 }
 
@@ -72,8 +72,8 @@ void health_check(struct call *call)
 
 /* A stream; in its exchange's arena. */
 struct health_watch {
-    struct list of_lane;
-    struct api_lane *lane;
+    struct list of_worker;
+    struct api_worker *worker;
     struct grpc_call *grpc;
     const struct service *service;
     enum serving told;
@@ -92,7 +92,7 @@ static void watch_tell(struct health_watch *watch, enum serving serving)
 /* Sends the status if it is news. */
 static void watch_update(struct health_watch *watch)
 {
-    enum serving serving = serving_now(watch->service, watch->lane);
+    enum serving serving = serving_now(watch->service, watch->worker);
     if (serving != watch->told && !watch->behind) {
         watch_tell(watch, serving);
     }
@@ -108,7 +108,7 @@ static void watch_writable(struct grpc_call *grpc)
 static void watch_cancelled(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
-    list_remove(&watch->of_lane);
+    list_remove(&watch->of_worker);
 }
 
 /* An agent that drains ends the streams, so that their clients go elsewhere. */
@@ -121,8 +121,8 @@ static void watch_drained(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
     watch_update(watch);
-    list_remove(&watch->of_lane);
-    if (atomic_load(&watch->lane->api->draining)) {
+    list_remove(&watch->of_worker);
+    if (atomic_load(&watch->worker->api->draining)) {
         watch_finish(grpc);
     } else {
         grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the connection is closing; reconnect"));
@@ -131,7 +131,7 @@ static void watch_drained(struct grpc_call *grpc)
 
 void health_watch(struct grpc_call *grpc, struct str message)
 {
-    struct api_lane *lane = grpc->server_user;
+    struct api_worker *worker = grpc->server_user;
     struct error error = ERROR_NONE;
     ProtobufCMessage *request = NULL;
     enum err err =
@@ -141,30 +141,30 @@ void health_watch(struct grpc_call *grpc, struct str message)
         return;
     }
     struct health_watch *watch = arena_zalloc(&grpc->ex->arena, sizeof *watch);
-    watch->lane = lane;
+    watch->worker = worker;
     watch->grpc = grpc;
     watch->service = service_find(((check_request *)(void *)request)->service);
-    watch_tell(watch, serving_now(watch->service, lane));
-    if (atomic_load(&lane->api->draining)) {
+    watch_tell(watch, serving_now(watch->service, worker));
+    if (atomic_load(&worker->api->draining)) {
         watch_finish(grpc);
         return;
     }
-    list_insert(&lane->watches, &watch->of_lane);
+    list_insert(&worker->watches, &watch->of_worker);
     grpc->user = watch;
     grpc->on_writable = watch_writable;
     grpc->on_drain = watch_drained;
     grpc->on_cancel = watch_cancelled;
 }
 
-void health_notify(struct api_lane *lane)
+void health_notify(struct api_worker *worker)
 {
-    bool draining = atomic_load(&lane->api->draining);
-    for (struct list *at = lane->watches.next; at != &lane->watches;) {
-        struct health_watch *watch = CONTAINER_OF(at, struct health_watch, of_lane);
+    bool draining = atomic_load(&worker->api->draining);
+    for (struct list *at = worker->watches.next; at != &worker->watches;) {
+        struct health_watch *watch = CONTAINER_OF(at, struct health_watch, of_worker);
         at = at->next;
         watch_update(watch);
         if (draining) {
-            list_remove(&watch->of_lane);
+            list_remove(&watch->of_worker);
             watch_finish(watch->grpc);
         }
     }

@@ -20,7 +20,7 @@ struct live {
 };
 
 /* A call, until the last server has told: longer than the call itself, perhaps. */
-struct beat {
+struct heartbeat {
     struct call *call; /* NULL: it was answered */
     struct loop_timer timer;
     struct live *live;
@@ -28,23 +28,23 @@ struct beat {
     size_t room;
 };
 
-static void answer(struct beat *beat)
+static void answer(struct heartbeat *heartbeat)
 {
-    struct call *call = beat->call;
+    struct call *call = heartbeat->call;
     if (call == NULL) {
         return;
     }
-    beat->call = NULL;
-    loop_timer_stop(call->lane->loop, &beat->timer);
+    heartbeat->call = NULL;
+    loop_timer_stop(call->worker->loop, &heartbeat->timer);
     PB(LiveCandidates) out = GRPC__ELECTION_AGENT__V1__LIVE_CANDIDATES__INIT;
-    PB(LiveCandidate) *rows = arena_alloc(call->arena, beat->n * sizeof *rows + 1);
-    out.candidates = arena_alloc(call->arena, beat->n * sizeof(void *) + 1);
-    out.n_candidates = beat->n;
-    for (size_t i = 0; i < beat->n; i++) {
+    PB(LiveCandidate) *rows = arena_alloc(call->arena, heartbeat->n * sizeof *rows + 1);
+    out.candidates = arena_alloc(call->arena, heartbeat->n * sizeof(void *) + 1);
+    out.n_candidates = heartbeat->n;
+    for (size_t i = 0; i < heartbeat->n; i++) {
         rows[i] = (PB(LiveCandidate))GRPC__ELECTION_AGENT__V1__LIVE_CANDIDATE__INIT;
-        rows[i].name = beat->live[i].name;
-        rows[i].priority = beat->live[i].priority;
-        rows[i].age = beat->live[i].age_us / 1000;
+        rows[i].name = heartbeat->live[i].name;
+        rows[i].priority = heartbeat->live[i].priority;
+        rows[i].age = heartbeat->live[i].age_us / 1000;
         out.candidates[i] = &rows[i];
     }
     call_answer(call, &out.base);
@@ -52,42 +52,42 @@ static void answer(struct beat *beat)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    answer(CONTAINER_OF(timer, struct beat, timer));
+    answer(CONTAINER_OF(timer, struct heartbeat, timer));
 }
 
 /* Several servers tell of the same one: who heard of it last is right. */
 static void seen(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
-    struct beat *beat = user;
+    struct heartbeat *heartbeat = user;
     size_t i = 0;
-    while (i < beat->n && !str_eq(str_of(beat->live[i].name), candidate)) {
+    while (i < heartbeat->n && !str_eq(str_of(heartbeat->live[i].name), candidate)) {
         i++;
     }
-    if (beat->call == NULL || (i == beat->n && i == ALIVE_CANDIDATES_MAX) ||
-        (i < beat->n && beat->live[i].age_us <= age_us)) {
+    if (heartbeat->call == NULL || (i == heartbeat->n && i == HEARTBEAT_CANDIDATES_MAX) ||
+        (i < heartbeat->n && heartbeat->live[i].age_us <= age_us)) {
         return;
     }
-    if (i == beat->room) {
-        beat->room = beat->room == 0 ? 4 : beat->room * 2;
-        beat->live = mem_realloc(beat->live, beat->room * sizeof beat->live[0]);
+    if (i == heartbeat->room) {
+        heartbeat->room = heartbeat->room == 0 ? 4 : heartbeat->room * 2;
+        heartbeat->live = mem_realloc(heartbeat->live, heartbeat->room * sizeof heartbeat->live[0]);
     }
-    assert(beat->live != NULL);
-    beat->n += i == beat->n;
-    memcpy(beat->live[i].name, candidate.p, candidate.n);
-    beat->live[i].name[candidate.n] = '\0';
-    beat->live[i].priority = priority;
-    beat->live[i].age_us = age_us;
+    assert(heartbeat->live != NULL);
+    heartbeat->n += i == heartbeat->n;
+    memcpy(heartbeat->live[i].name, candidate.p, candidate.n);
+    heartbeat->live[i].name[candidate.n] = '\0';
+    heartbeat->live[i].priority = priority;
+    heartbeat->live[i].age_us = age_us;
 }
 
 static void done(void *user)
 {
-    struct beat *beat = user;
-    answer(beat);
-    mem_free(beat->live);
-    mem_free(beat);
+    struct heartbeat *heartbeat = user;
+    answer(heartbeat);
+    mem_free(heartbeat->live);
+    mem_free(heartbeat);
 }
 
-static enum err check(struct election_beat *sign, const PB(BeatRequest) * in, struct error *error)
+static enum err check(struct election_heartbeat *sign, const PB(BeatRequest) * in, struct error *error)
 {
     sign->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
     sign->election = str_of(in->election);
@@ -105,21 +105,21 @@ static enum err check(struct election_beat *sign, const PB(BeatRequest) * in, st
     return err == EA_OK ? range_check_ms("live", in->live, 1, LIVE_MAX_MS, error) : err;
 }
 
-void beat_election(struct call *call)
+void heartbeat_election(struct call *call)
 {
-    struct election_beat sign = {.seen = seen, .done = done};
+    struct election_heartbeat sign = {.seen = seen, .done = done};
     struct error error = ERROR_NONE;
     enum err err = check(&sign, (const PB(BeatRequest) *)(const void *)call->request, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
-    struct api_lane *lane = call->lane;
-    struct beat *beat = mem_zalloc(sizeof *beat);
-    struct mono now = loop_now(lane->loop);
-    beat->call = call;
-    beat->timer.fire = on_timer;
-    sign.user = beat;
-    loop_timer_start(lane->loop, &beat->timer, mono_add_ms(now, PATIENCE_MS));
-    store_beat(lane->store, lane->index, &sign);
+    struct api_worker *worker = call->worker;
+    struct heartbeat *heartbeat = mem_zalloc(sizeof *heartbeat);
+    struct mono now = loop_now(worker->loop);
+    heartbeat->call = call;
+    heartbeat->timer.fire = on_timer;
+    sign.user = heartbeat;
+    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(now, PATIENCE_MS));
+    store_heartbeat(worker->store, worker->index, &sign);
 }

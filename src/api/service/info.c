@@ -46,7 +46,7 @@ static void add_events(const struct call *call, PB(ElectionInfo) * out, const st
         const struct election_event *from = &info->events[i];
         events[i] = (PB(ElectionEvent))GRPC__ELECTION_AGENT__V1__ELECTION_EVENT__INIT;
         events[i].at = time_text(call, from->at);
-        events[i].action = call_text(call, str_of(election_action_word(from->action)));
+        events[i].action = call_text(call, str_of(election_action_name(from->action)));
         events[i].kind = out->kind;
         events[i].election = out->election;
         events[i].leader = call_text(call, from->leader);
@@ -59,7 +59,7 @@ void info_answer_election(struct election_call *state, int64_t left_ms)
 {
     const struct call *call = state->call;
     const struct election_request *request = &state->request;
-    const struct election_tenure *tenure = &request->tenure;
+    const struct election_lease *tenure = &request->lease;
     PB(ElectionInfo) out = GRPC__ELECTION_AGENT__V1__ELECTION_INFO__INIT;
     out.kind = call_text(call, request->kind);
     out.election = call_text(call, request->election);
@@ -76,7 +76,7 @@ void info_answer_election(struct election_call *state, int64_t left_ms)
     out.min_tenure = request->info.options.min_tenure_ms;
     out.lock_delay = request->info.options.lock_delay_ms;
     out.blocked = (char *)election_block_name(request->blocked);
-    out.blocked_for = lease_left_ms(request->blocked_until, loop_now(call->lane->loop));
+    out.blocked_for = lease_left_ms(request->blocked_until, loop_now(call->worker->loop));
     add_candidates(call, &out, &request->info);
     add_events(call, &out, &request->info);
     call_answer(state->call, &out.base);

@@ -33,7 +33,7 @@ static char *time_text(const struct call *call, struct wall at)
 static PB(Job) *
     new_job(const struct call *call, const struct election_leader *row, const struct job_record *record)
 {
-    struct wall now = loop_wall(call->lane->loop);
+    struct wall now = loop_wall(call->worker->loop);
     PB(Job) *job = arena_alloc(call->arena, sizeof *job);
     PB(JobSuccess) *success = arena_alloc(call->arena, sizeof *success);
     PB(JobAttempt) *attempt = arena_alloc(call->arena, sizeof *attempt);
@@ -83,12 +83,12 @@ static bool add_jobs(struct listing *listing, const struct election_list *list)
 
 static void read_page(struct listing *listing)
 {
-    struct api_lane *lane = listing->call->lane;
+    struct api_worker *worker = listing->call->worker;
     struct election_request *request = &listing->request;
-    request->start = loop_now(lane->loop);
+    request->start = loop_now(worker->loop);
     request->deadline = mono_min(listing->call->deadline,
-                                 mono_add_ms(request->start, lane->api->options.operation_timeout_ms));
-    store_submit(lane->store, lane->index, request);
+                                 mono_add_ms(request->start, worker->api->options.operation_timeout_ms));
+    store_submit(worker->store, worker->index, request);
 }
 
 static void take_page(struct loop *loop, struct loop_task *task)
@@ -114,8 +114,8 @@ static void take_page(struct loop *loop, struct loop_task *task)
 static void on_page(struct election_request *request)
 {
     struct listing *listing = request->user;
-    request->why = arena_str(&listing->scratch, request->why);
-    loop_at_start(listing->call->lane->loop, &listing->next);
+    request->reason = arena_str(&listing->scratch, request->reason);
+    loop_at_start(listing->call->worker->loop, &listing->next);
 }
 
 void jobs_list(struct call *call)

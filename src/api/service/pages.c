@@ -15,51 +15,51 @@ static bool contains(struct str text, struct str part)
 static void page_answer(struct exchange *ex, struct str type, struct str body)
 {
     const struct http_field fields[] = {{STR("content-type"), type}, REST_NO_STORE};
-    exchange_answer(ex, 200, fields, ARRAY_LENGTH(fields), body);
+    exchange_respond(ex, 200, fields, ARRAY_LENGTH(fields), body);
 }
 
-void pages_livez(struct exchange *ex, struct api_lane *lane)
+void pages_livez(struct exchange *ex, struct api_worker *worker)
 {
     page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
 }
 
-void pages_readyz(struct exchange *ex, struct api_lane *lane)
+void pages_readyz(struct exchange *ex, struct api_worker *worker)
 {
-    char why[API_WHY_BYTES];
-    enum err err = readiness_check(lane->api, why);
+    char reason[API_REASON_BYTES];
+    enum err err = readiness_check(worker->api, reason);
     if (err == EA_OK) {
         page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
     } else {
-        rest_fail(ex, 503, err, str_of(why));
+        rest_fail(ex, 503, err, str_of(reason));
     }
 }
 
 struct scraper {
-    const struct api_lane *lane;
+    const struct api_worker *worker;
     const struct exchange *ex;
 };
 
 static bool scraper_may_view(void *viewer, struct str kind, struct str election)
 {
     const struct scraper *scraper = viewer;
-    return authorize_exchange_view(scraper->lane, scraper->ex, kind, election);
+    return authorize_exchange_view(scraper->worker, scraper->ex, kind, election);
 }
 
-void pages_metrics(struct exchange *ex, struct api_lane *lane)
+void pages_metrics(struct exchange *ex, struct api_worker *worker)
 {
-    const struct api_options *options = &lane->api->options;
-    struct scraper scraper = {lane, ex};
+    const struct api_options *options = &worker->api->options;
+    struct scraper scraper = {worker, ex};
     struct metrics_gauges gauges = {.may_view = scraper_may_view, .viewer = &scraper};
     if (options->gather != NULL) {
         options->gather(options->user, &gauges);
     }
-    gauges.numbers[METRICS_ID_standby] = readiness_state(lane->api) == READINESS_STANDBY;
-    for (unsigned i = 0; i < options->n_lanes; i++) {
+    gauges.numbers[METRICS_ID_standby] = readiness_state(worker->api) == READINESS_STANDBY;
+    for (unsigned i = 0; i < options->n_workers; i++) {
         gauges.numbers[METRICS_ID_denied] +=
-            atomic_load_explicit(&lane->api->lanes[i].denied, memory_order_relaxed);
+            atomic_load_explicit(&worker->api->workers[i].denied, memory_order_relaxed);
     }
     for (int limit = 0; limit < METRICS_LIMITS; limit++) {
-        gauges.limited[limit] += atomic_load_explicit(&lane->api->limited[limit], memory_order_relaxed);
+        gauges.limited[limit] += atomic_load_explicit(&worker->api->limited[limit], memory_order_relaxed);
     }
     bool openmetrics = contains(ex->header[HTTP_ACCEPT], STR("application/openmetrics-text"));
     struct buf text = BUF_EMPTY;
@@ -68,10 +68,10 @@ void pages_metrics(struct exchange *ex, struct api_lane *lane)
     buf_fini(&text);
 }
 
-void pages_openapi(struct exchange *ex, struct api_lane *lane)
+void pages_openapi(struct exchange *ex, struct api_worker *worker)
 {
     const struct http_field fields[] = {{STR("content-type"), STR("application/yaml")}};
-    exchange_answer(ex, 200, fields, 1, str_from(embedded_openapi, embedded_openapi_bytes));
+    exchange_respond(ex, 200, fields, 1, str_from(embedded_openapi, embedded_openapi_bytes));
 }
 
 /* --- the status page: static files that hold no data and call the API like any other client --- */
@@ -93,7 +93,7 @@ static const struct embedded_web *find(struct str path)
     return NULL;
 }
 
-void pages_status(struct exchange *ex, struct api_lane *lane)
+void pages_status(struct exchange *ex, struct api_worker *worker)
 {
     const struct embedded_web *file = find(ex->path);
     if (file == NULL) {
@@ -109,5 +109,5 @@ void pages_status(struct exchange *ex, struct api_lane *lane)
         {STR("referrer-policy"), STR("no-referrer")},
     };
     bool known = str_eq(ex->header[HTTP_IF_NONE_MATCH], file->etag);
-    exchange_answer(ex, known ? 304 : 200, fields, ARRAY_LENGTH(fields), known ? STR("") : file->bytes);
+    exchange_respond(ex, known ? 304 : 200, fields, ARRAY_LENGTH(fields), known ? STR("") : file->bytes);
 }

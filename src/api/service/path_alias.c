@@ -31,12 +31,12 @@ static bool twin_name(const struct election_request *request, struct arena *aren
 
 static void submit(struct twin *twin, struct election_request *request)
 {
-    struct api_lane *lane = twin->state->call->lane;
+    struct api_worker *worker = twin->state->call->worker;
     request->arena = twin->state->call->arena;
     request->user = twin;
-    request->start = loop_now(lane->loop);
-    request->deadline = mono_add_ms(request->start, lane->api->options.operation_timeout_ms);
-    store_submit(lane->store, lane->index, request);
+    request->start = loop_now(worker->loop);
+    request->deadline = mono_add_ms(request->start, worker->api->options.operation_timeout_ms);
+    store_submit(worker->store, worker->index, request);
 }
 
 static void undone(struct election_request *request)
@@ -49,7 +49,7 @@ static void looked(struct election_request *look)
 {
     struct twin *twin = look->user;
     const struct election_request *request = &twin->state->request;
-    struct str leader = look->tenure.leader;
+    struct str leader = look->lease.leader;
     /* Who changes from one way of asking to the other leads under both names for a while. */
     if (look->err != EA_OK || leader.n == 0 || str_eq(leader, request->candidate)) {
         twin->done(twin->state);
@@ -69,8 +69,8 @@ static void looked(struct election_request *look)
         .kind = request->kind,
         .election = request->election,
         .candidate = request->candidate,
-        .token = request->tenure.token,
-        .version = request->tenure.version,
+        .token = request->lease.token,
+        .version = request->lease.version,
         .done = undone,
     };
     submit(twin, &twin->undo);
@@ -88,7 +88,7 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     struct twin *twin = arena_zalloc(state->call->arena, sizeof *twin);
     twin->state = state;
     twin->done = done;
-    request->tenure.leader = request->candidate; /* the store's own text ends with its callback */
+    request->lease.leader = request->candidate; /* the store's own text ends with its callback */
     twin->look = (struct election_request){.op = OP_GET, .kind = kind, .election = election, .done = looked};
     submit(twin, &twin->look);
     return true;

@@ -22,7 +22,7 @@ struct pods_call {
     struct loop_message message;
     bool posted; /* the message is under way, or another thread writes the answer */
     struct call *call;
-    struct api_lane *lane;
+    struct api_worker *worker;
     struct pods_call *next; /* of the lane */
     struct pods_call **link;
     struct kube_pods_query query;
@@ -69,7 +69,7 @@ static enum err check(const PB(GetPodsRequest) * request, struct error *error)
 /* What was found is JSON's, so it is terminated; on the first lane it is there until a short answer is written. */
 static char *copy(struct pods_call *pods, struct str text)
 {
-    if (pods->lane->index == 0 && pods->query.n_pods < LONG_PODS && text.p != NULL) {
+    if (pods->worker->index == 0 && pods->query.n_pods < LONG_PODS && text.p != NULL) {
         return (char *)text.p;
     }
     return (char *)arena_str(&pods->arena, text).p;
@@ -203,10 +203,10 @@ static void on_found(struct kube_pods_query *query)
     if (pods->err == EA_OK) {
         respond(pods);
     }
-    if (pods->lane->index == 0) {
+    if (pods->worker->index == 0) {
         answer(pods);
     } else {
-        post(pods, pods->lane->loop, on_answer);
+        post(pods, pods->worker->loop, on_answer);
     }
 }
 
@@ -219,8 +219,8 @@ static void on_question(struct loop *loop, struct loop_message *message)
 
 void pods_get(struct call *call)
 {
-    struct api_lane *lane = call->lane;
-    const struct api_options *options = &lane->api->options;
+    struct api_worker *worker = call->worker;
+    const struct api_options *options = &worker->api->options;
     const PB(GetPodsRequest) *request = (const PB(GetPodsRequest) *)call->request;
     struct error error = ERROR_NONE;
     if (options->kube == NULL) {
@@ -236,13 +236,13 @@ void pods_get(struct call *call)
     struct pods_call *pods = mem_zalloc(sizeof *pods);
     arena_init(&pods->arena, NULL, 0);
     pods->call = call;
-    pods->lane = lane;
-    pods->next = lane->pods;
-    pods->link = &lane->pods;
+    pods->worker = worker;
+    pods->next = worker->pods;
+    pods->link = &worker->pods;
     if (pods->next != NULL) {
         pods->next->link = &pods->next;
     }
-    lane->pods = pods;
+    worker->pods = pods;
     pods->query.kube = options->kube;
     pods->query.cache = options->kube_cache;
     pods->query.ns = request->namespace_; /* live as long as the call */
@@ -250,7 +250,7 @@ void pods_get(struct call *call)
     pods->query.pod_name = request->pod_name;
     pods->query.deadline = mono_min(call->deadline, mono_add_ms(call->arrived, API_KUBE_TIMEOUT_MS));
     pods->query.done = on_found;
-    if (lane->index == 0) {
+    if (worker->index == 0) {
         kube_pods_find(&pods->query);
     } else {
         post(pods, options->loops[0], on_question);
@@ -261,8 +261,8 @@ void pods_get(struct call *call)
 
 static bool any_posted(const struct api *api)
 {
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
-        for (const struct pods_call *pods = api->lanes[i].pods; pods != NULL; pods = pods->next) {
+    for (unsigned i = 0; i < api->options.n_workers; i++) {
+        for (const struct pods_call *pods = api->workers[i].pods; pods != NULL; pods = pods->next) {
             if (pods->posted) {
                 return true;
             }
@@ -276,13 +276,13 @@ void pods_end(struct api *api)
     /* A message belongs to its loop until it is delivered, and an answer to the thread that writes it. */
     while (any_posted(api)) {
         (void)sched_yield();
-        for (unsigned i = 0; i < api->options.n_lanes; i++) {
+        for (unsigned i = 0; i < api->options.n_workers; i++) {
             (void)loop_step(api->options.loops[i]);
         }
     }
-    for (unsigned i = 0; i < api->options.n_lanes; i++) {
-        while (api->lanes[i].pods != NULL) {
-            struct pods_call *pods = api->lanes[i].pods;
+    for (unsigned i = 0; i < api->options.n_workers; i++) {
+        while (api->workers[i].pods != NULL) {
+            struct pods_call *pods = api->workers[i].pods;
             assert(!pods->posted);
             kube_pods_cancel(&pods->query);
             call_fail(pods->call, EA_UNAVAILABLE, STR("the agent is shutting down"));

@@ -40,7 +40,7 @@ static enum err check_candidate(struct election_call *state, const char *field, 
 
 static enum err check_term(struct election_call *state, int32_t term_ms, struct error *error)
 {
-    const struct api_options *options = &state->call->lane->api->options;
+    const struct api_options *options = &state->call->worker->api->options;
     state->request.term_ms = term_ms;
     return range_check_ms("term", term_ms, options->min_term_ms, options->max_term_ms, error);
 }
@@ -55,14 +55,14 @@ enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct
 }
 
 enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
-                          struct strategy *out, struct error *error)
+                          struct election_options *out, struct error *error)
 {
-    *out = (struct strategy){fail_back_delay_ms, min_tenure_ms, lock_delay_ms};
-    enum err err = range_check_ms("fail_back_delay", fail_back_delay_ms, 0, STRATEGY_MS_MAX, error);
+    *out = (struct election_options){fail_back_delay_ms, min_tenure_ms, lock_delay_ms};
+    enum err err = range_check_ms("fail_back_delay", fail_back_delay_ms, 0, ELECTION_OPTION_MS_MAX, error);
     if (err == EA_OK) {
-        err = range_check_ms("min_tenure", min_tenure_ms, 0, STRATEGY_MS_MAX, error);
+        err = range_check_ms("min_tenure", min_tenure_ms, 0, ELECTION_OPTION_MS_MAX, error);
     }
-    return err == EA_OK ? range_check_ms("lock_delay", lock_delay_ms, 0, STRATEGY_MS_MAX, error) : err;
+    return err == EA_OK ? range_check_ms("lock_delay", lock_delay_ms, 0, ELECTION_OPTION_MS_MAX, error) : err;
 }
 
 enum err validate_metadata(const char *metadata, struct error *error)
@@ -188,7 +188,7 @@ enum err validate_handover(struct election_call *state, struct error *error)
     }
     if (err == EA_OK) {
         state->drain_ms = in->drain;
-        err = range_check_ms("drain", in->drain, 0, state->call->lane->api->options.max_term_ms, error);
+        err = range_check_ms("drain", in->drain, 0, state->call->worker->api->options.max_term_ms, error);
     }
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }

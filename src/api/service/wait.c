@@ -19,7 +19,7 @@ enum leaving { STAYS, TIME_OVER, CLIENT_GONE, AGENT_GOES, HELD };
 struct waiting {
     struct waiter waiter;
     struct waiter_work work;
-    struct list of_lane; /* api_lane.waiting */
+    struct list of_worker; /* api_worker.waiting */
     struct election_call *state;
     void (*decided)(struct election_request *request);
     struct loop_timer until;
@@ -44,8 +44,8 @@ static struct election_call *end(struct waiting *waiting, struct mono since)
 {
     struct election_call *state = waiting->state;
     struct call *call = state->call;
-    loop_timer_stop(call->lane->loop, &waiting->until);
-    list_remove(&waiting->of_lane);
+    loop_timer_stop(call->worker->loop, &waiting->until);
+    list_remove(&waiting->of_worker);
     call->on_gone = NULL;
     call->waited_us = mono_sub(since, call->arrived);
     state->request.done = waiting->decided;
@@ -62,12 +62,12 @@ static void decided(struct waiter *waiter)
 static void ask_last(struct election_call *state, enum election_op op,
                      void (*done)(struct election_request *request))
 {
-    struct api_lane *lane = state->call->lane;
+    struct api_worker *worker = state->call->worker;
     state->request.op = op;
     state->request.done = done;
-    state->request.start = loop_now(lane->loop);
-    state->request.deadline = mono_add_ms(state->request.start, lane->api->options.operation_timeout_ms);
-    store_submit(lane->store, lane->index, &state->request);
+    state->request.start = loop_now(worker->loop);
+    state->request.deadline = mono_add_ms(state->request.start, worker->api->options.operation_timeout_ms);
+    store_submit(worker->store, worker->index, &state->request);
 }
 
 /* Its time was over before its turn had come. */
@@ -75,9 +75,9 @@ static void looked(struct election_request *request)
 {
     struct election_call *state = request->user;
     request->op = OP_CAMPAIGN;
-    const struct api_lane *lane = state->call->lane;
-    if (request->err == EA_OK && str_eq(request->tenure.leader, request->candidate) && !state->exclusive &&
-        scheduler_allow(lane->api->scheduler, request, loop_now(lane->loop)).us == MONO_NEVER.us) {
+    const struct api_worker *worker = state->call->worker;
+    if (request->err == EA_OK && str_eq(request->lease.leader, request->candidate) && !state->exclusive &&
+        scheduler_allow(worker->api->scheduler, request, loop_now(worker->loop)).us == MONO_NEVER.us) {
         ask_last(state, OP_CAMPAIGN, state->waiting->decided); /* it leads already, and passes nobody */
         return;
     }
@@ -100,7 +100,7 @@ static void told_leader(struct election_request *request)
 static void left(struct waiter *waiter)
 {
     struct waiting *waiting = waiting_of(waiter);
-    struct election_call *state = end(waiting, loop_now(waiting->state->call->lane->loop));
+    struct election_call *state = end(waiting, loop_now(waiting->state->call->worker->loop));
     switch (waiting->leaving) {
     case CLIENT_GONE:
         call_fail(state->call, EA_CANCELLED, STR(""));
@@ -129,10 +129,10 @@ static void left(struct waiter *waiter)
     }
 }
 
-static void leave(struct waiting *waiting, enum leaving why)
+static void leave(struct waiting *waiting, enum leaving reason)
 {
     if (waiting->leaving == STAYS) {
-        waiting->leaving = why;
+        waiting->leaving = reason;
         waiter_leave(&waiting->waiter);
     }
 }
@@ -160,8 +160,8 @@ static void gone(struct call *call)
 
 static bool meets_conditions(const struct election_request *request, uint64_t token)
 {
-    return (request->from.n == 0 || str_eq(request->from, request->tenure.leader)) &&
-           (token == 0 || token == request->tenure.token);
+    return (request->from.n == 0 || str_eq(request->from, request->lease.leader)) &&
+           (token == 0 || token == request->lease.token);
 }
 
 /* A handover looks who leads: whom it is asked to replace, at first. */
@@ -169,7 +169,7 @@ static void look(struct waiter *waiter)
 {
     struct waiting *waiting = waiting_of(waiter);
     const struct election_request *request = waiter->request;
-    const struct election_tenure *tenure = &request->tenure;
+    const struct election_lease *tenure = &request->lease;
     bool is_bound = request->from.n > 0 || waiting->named != 0;
     bool is_first = waiting->token == 0;
     bool goes_on = tenure->token == waiting->token || tenure->token == 0;
@@ -178,7 +178,7 @@ static void look(struct waiter *waiter)
         waiter->leaving = true;
         return;
     }
-    struct mono now = loop_now(waiting->state->call->lane->loop);
+    struct mono now = loop_now(waiting->state->call->worker->loop);
     struct mono enough = mono_add_ms(mono_max(now, tenure->expires), LATE_MS);
     if (is_first) {
         waiting->token = tenure->token;
@@ -190,7 +190,7 @@ static void look(struct waiter *waiter)
     }
     waiting->looked = now;
     if (mono_before(now, waiting->patient)) {
-        loop_timer_start(waiting->state->call->lane->loop, &waiting->until,
+        loop_timer_start(waiting->state->call->worker->loop, &waiting->until,
                          mono_max(waiting->patient, enough));
     }
 }
@@ -203,31 +203,31 @@ static const struct waiter_callbacks handover_callbacks = {
 static void enqueue(struct election_call *state)
 {
     struct call *call = state->call;
-    struct api_lane *lane = call->lane;
-    if (atomic_load(&lane->api->draining)) {
+    struct api_worker *worker = call->worker;
+    if (atomic_load(&worker->api->draining)) {
         call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         return;
     }
     struct waiting *waiting = state->waiting;
     const struct waiter_bid bid = waiter_bid_of(&state->request);
     bool hands_over = state->request.op == OP_HANDOVER;
-    waiter_init(&waiting->waiter, scheduler_lane(lane->api->scheduler, lane->index),
+    waiter_init(&waiting->waiter, scheduler_worker(worker->api->scheduler, worker->index),
                 hands_over ? &handover_callbacks : &campaign_callbacks, &bid);
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
     waiting->waiter.exclusive = hands_over || state->exclusive;
     call->ex->lasts = true;
-    list_insert(&lane->waiting, &waiting->of_lane);
+    list_insert(&worker->waiting, &waiting->of_worker);
     waiting->until.fire = until_fire;
     if (hands_over) { /* what was begun goes on without the one who asked for it */
         waiting->waiter.hands_over = true;
         waiting->waiter.drain_ms = state->drain_ms;
         waiting->named = state->request.token;
-        loop_timer_start(lane->loop, &waiting->until, /* unless the store says who leads */
-                         mono_add_ms(call->arrived, lane->api->options.operation_timeout_ms));
+        loop_timer_start(worker->loop, &waiting->until, /* unless the store says who leads */
+                         mono_add_ms(call->arrived, worker->api->options.operation_timeout_ms));
     } else {
         call->on_gone = gone;
-        loop_timer_start(lane->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
+        loop_timer_start(worker->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
     }
     waiter_begin(&waiting->waiter, state->waited_ms);
 }
@@ -259,10 +259,10 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
     }
 }
 
-void wait_drain(struct api_lane *lane)
+void wait_drain(struct api_worker *worker)
 {
-    for (struct list *at = lane->waiting.next; at != &lane->waiting;) {
-        struct waiting *waiting = CONTAINER_OF(at, struct waiting, of_lane);
+    for (struct list *at = worker->waiting.next; at != &worker->waiting;) {
+        struct waiting *waiting = CONTAINER_OF(at, struct waiting, of_worker);
         at = at->next;
         leave(waiting, AGENT_GOES);
     }

@@ -8,4 +8,4 @@
 void wait_begin(struct election_call *state, void (*decided)(struct election_request *request));
 
 /* The agent drains: who waits on the lane goes elsewhere. */
-void wait_drain(struct api_lane *lane);
+void wait_drain(struct api_worker *worker);

@@ -133,7 +133,7 @@ void rest_free(struct rest *rest)
 static void answer_text(struct exchange *ex, int status, struct str json)
 {
     const struct http_field fields[] = {{STR("content-type"), REST_JSON_TYPE}, REST_NO_STORE};
-    exchange_answer(ex, status, fields, ARRAY_LENGTH(fields), json);
+    exchange_respond(ex, status, fields, ARRAY_LENGTH(fields), json);
 }
 
 static void answer_json(struct exchange *ex, int status, struct json_writer *json)
@@ -161,9 +161,9 @@ static void answer_allow(struct exchange *ex, int status, struct str allow)
                                "lists those that are\"}\n";
     const struct http_field fields[] = {{STR("allow"), allow}, {STR("content-type"), REST_JSON_TYPE}};
     if (status == 204) {
-        exchange_answer(ex, status, fields, 1, STR(""));
+        exchange_respond(ex, status, fields, 1, STR(""));
     } else {
-        exchange_answer(ex, status, fields, 2, str_of(body));
+        exchange_respond(ex, status, fields, 2, str_of(body));
     }
 }
 
@@ -290,7 +290,7 @@ static const struct call_protocol protocol = {
 };
 
 static void run_method(const struct rest_route *route, const struct route_match *match, struct exchange *ex,
-                       struct api_lane *lane)
+                       struct api_worker *worker)
 {
     struct str coding = ex->header[HTTP_CONTENT_ENCODING];
     if (coding.n > 0 && ex->body.n > 0 && !str_eq_nocase(coding, STR("identity"))) {
@@ -301,7 +301,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         sse_call_head(ex); /* a stream that nobody hears would not end */
         return;
     }
-    struct call *call = call_new(lane, route->method, ex);
+    struct call *call = call_new(worker, route->method, ex);
     call->protocol = &protocol;
     call->by_path = true;
     ex->user = call;
@@ -352,18 +352,18 @@ static const struct rest_route *meant(const struct rest *rest, struct route_matc
 }
 
 static void run_route(const struct rest_route *route, const struct route_match *match, struct exchange *ex,
-                      struct api_lane *lane)
+                      struct api_worker *worker)
 {
     if (route->method != NULL) {
-        run_method(route, match, ex, lane);
+        run_method(route, match, ex, worker);
     } else {
-        route->page->handle(ex, lane);
+        route->page->handle(ex, worker);
     }
 }
 
-static void fail_unknown(const struct rest *rest, struct exchange *ex, const struct api_lane *lane)
+static void fail_unknown(const struct rest *rest, struct exchange *ex, const struct api_worker *worker)
 {
-    if (rest == lane->api->rest && ex->method == HTTP_POST && grpc_server_has(lane->grpc, ex->path)) {
+    if (rest == worker->api->rest && ex->method == HTTP_POST && grpc_server_has(worker->grpc, ex->path)) {
         rest_fail(ex, 415, EA_INVALID,
                   STR("this gRPC method requires content-type application/grpc; for JSON see /openapi.yaml"));
     } else {
@@ -373,16 +373,16 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
 
 /* `route` is NULL if none matches: an unauthenticated caller cannot tell which paths exist. */
 static bool is_allowed(const struct rest *rest, const struct rest_route *route, struct exchange *ex,
-                       struct api_lane *lane)
+                       struct api_worker *worker)
 {
     if (route != NULL && route->page != NULL) {
-        return route->page->role == AUTH_NOBODY || authorize_caller(lane, ex);
+        return route->page->role == AUTH_NOBODY || authorize_caller(worker, ex);
     }
-    return (rest != lane->api->admin || authorize_admin_port(lane, ex)) && authorize_caller(lane, ex) &&
-           authorize_origin(lane, ex);
+    return (rest != worker->api->admin || authorize_admin_port(worker, ex)) && authorize_caller(worker, ex) &&
+           authorize_origin(worker, ex);
 }
 
-void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane)
+void rest_request(const struct rest *rest, struct exchange *ex, struct api_worker *worker)
 {
     if (ex->method == HTTP_OPTIONS && str_eq(ex->path, STR("*"))) {
         answer_allow(ex, 204, STR("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
@@ -391,7 +391,7 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane 
     struct route_match match = {.route = -1};
     struct error error = ERROR_NONE;
     enum err err = router_match(rest->router, ex->method, ex->path, &ex->arena, &match, &error);
-    if (!is_allowed(rest, err == EA_OK ? &rest->routes[match.route] : NULL, ex, lane)) {
+    if (!is_allowed(rest, err == EA_OK ? &rest->routes[match.route] : NULL, ex, worker)) {
         return;
     }
     if (ex->method == HTTP_OPTIONS && match.allow != NULL) {
@@ -399,10 +399,10 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane 
     } else if (err == EA_BAD_METHOD) {
         answer_allow(ex, 405, str_of(match.allow));
     } else if (err == EA_UNKNOWN_METHOD) {
-        fail_unknown(rest, ex, lane);
+        fail_unknown(rest, ex, worker);
     } else if (err != EA_OK) {
         rest_fail(ex, err_http(err), err, str_of(error.text));
     } else {
-        run_route(meant(rest, &match, ex), &match, ex, lane);
+        run_route(meant(rest, &match, ex), &match, ex, worker);
     }
 }

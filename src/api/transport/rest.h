@@ -18,7 +18,7 @@ struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struc
 void rest_free(struct rest *rest);
 
 /* Answers a request that has come in whole, now or later. */
-void rest_request(const struct rest *rest, struct exchange *ex, struct api_lane *lane);
+void rest_request(const struct rest *rest, struct exchange *ex, struct api_worker *worker);
 
 /* Responds with {"code": ..., "message": ...}. */
 void rest_fail(struct exchange *ex, int status, enum err err, struct str message);

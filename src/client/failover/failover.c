@@ -32,9 +32,9 @@ void failover_move(struct failover *f, enum election_state to)
 }
 
 void failover_note(struct failover *f, enum election_act act, const char *node, uint64_t token,
-                   const char *why)
+                   const char *reason)
 {
-    f->settings.hooks.note(f->settings.hooks.arg, act, node, token, why);
+    f->settings.hooks.note(f->settings.hooks.arg, act, node, token, reason);
 }
 
 static void set_name(char to[ELECTION_NAME_BYTES], const char *from)
@@ -151,17 +151,17 @@ static void stop_leading(struct failover *f, struct mono now, bool owned)
     f->releases = false;
     f->keep_until = owned ? mono_add_ms(now, f->settings.ttl_ms) : now;
     f->past = f->token > f->past ? f->token : f->past;
-    f->beat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
+    f->heartbeat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
     failover_forget_leader(f);
     if (!f->starting) {
         begin_stop_callback(f, now);
     }
 }
 
-void failover_lose(struct failover *f, struct mono now, const char *why)
+void failover_lose(struct failover *f, struct mono now, const char *reason)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
-        failover_note(f, ELECTION_ACT_LOST, f->settings.node_id, f->token, why);
+        failover_note(f, ELECTION_ACT_LOST, f->settings.node_id, f->token, reason);
         stop_leading(f, now, false);
     } else {
         f->owned = false;
@@ -169,9 +169,9 @@ void failover_lose(struct failover *f, struct mono now, const char *why)
     failover_pause_for_ms(f, now, f->settings.tick_ms);
 }
 
-static void step_down(struct failover *f, struct mono now, bool owned, const char *why)
+static void step_down(struct failover *f, struct mono now, bool owned, const char *reason)
 {
-    failover_note(f, ELECTION_ACT_STEPPED_DOWN, f->settings.node_id, f->token, why);
+    failover_note(f, ELECTION_ACT_STEPPED_DOWN, f->settings.node_id, f->token, reason);
     stop_leading(f, now, owned);
 }
 
@@ -207,7 +207,7 @@ void failover_close(struct failover *f, struct mono now)
         return;
     }
     f->closing = true;
-    f->beat_due = true;
+    f->heartbeat_due = true;
     f->give_up_at = mono_add_ms(now, f->settings.close_timeout_ms);
     if (sm_now(&f->state) == ELECTION_LEADING) {
         step_down(f, now, true, "closing");
@@ -221,12 +221,12 @@ void failover_started(struct failover *f, int result, struct mono now)
     assert(f->starting);
     f->starting = false;
     if (result != 0) {
-        char why[48];
-        (void)snprintf(why, sizeof why, "on_start returned %d", result);
-        failover_note(f, ELECTION_ACT_START_FAILED, f->settings.node_id, f->callback, why);
+        char reason[48];
+        (void)snprintf(reason, sizeof reason, "on_start returned %d", result);
+        failover_note(f, ELECTION_ACT_START_FAILED, f->settings.node_id, f->callback, reason);
         failover_pause_for_ms(f, now, f->settings.tick_ms);
         if (sm_now(&f->state) == ELECTION_LEADING) {
-            step_down(f, now, true, why);
+            step_down(f, now, true, reason);
             return;
         }
     }
@@ -292,7 +292,7 @@ int32_t failover_priority(const struct failover *f, struct mono now)
 int32_t failover_waited_ms(const struct failover *f, struct mono now)
 {
     int64_t ms = mono_sub(now, f->standing_since) / 1000;
-    return ms < 0 ? 0 : ms < STRATEGY_MS_MAX ? (int32_t)ms : STRATEGY_MS_MAX;
+    return ms < 0 ? 0 : ms < ELECTION_OPTION_MS_MAX ? (int32_t)ms : ELECTION_OPTION_MS_MAX;
 }
 
 /* Both this node's setting and the election's option must have elapsed. */
@@ -402,25 +402,26 @@ static void look_for_better(struct failover *f, struct mono now)
     }
 }
 
-void failover_hear(struct failover *f, const struct plea *plea, struct mono now)
+void failover_hear(struct failover *f, const struct peer_message *message, struct mono now)
 {
     char name[ELECTION_NAME_BYTES];
-    (void)snprintf(name, sizeof name, "%.*s", STR_ARG(plea->candidate));
+    (void)snprintf(name, sizeof name, "%.*s", STR_ARG(message->candidate));
     if (failover_is_self(f, name)) {
-        if (plea->what == PLEA_TAKE && plea->token != f->token) {
-            f->offer = plea->token;
-            f->offer_version = plea->version;
+        if (message->what == PEER_TAKE_OVER && message->token != f->token) {
+            f->offer = message->token;
+            f->offer_version = message->version;
             f->urgent = true;
         }
-    } else if (plea->what == PLEA_DONE) {
+    } else if (message->what == PEER_HANDOVER_DONE) {
         f->reserved_until = now;
-    } else if (plea->what == PLEA_MOVE && plea->named) {
+    } else if (message->what == PEER_STEP_DOWN && message->named) {
         f->reserved_until = mono_add_ms(now, RESERVED_MS);
-        if (plea->token == f->token) {
+        if (message->token == f->token) {
             failover_hand_over(f, name, now);
         }
-    } else if (plea->what == PLEA_MOVE && plea->token == f->token && plea->priority < f->settings.priority &&
-               failover_has_elapsed(mono_add_ms(now, -(int64_t)plea->alive_ms), now,
+    } else if (message->what == PEER_STEP_DOWN && message->token == f->token &&
+               message->priority < f->settings.priority &&
+               failover_has_elapsed(mono_add_ms(now, -(int64_t)message->alive_ms), now,
                                     f->settings.fail_back_delay_ms, f->options.fail_back_delay_ms)) {
         failover_preempt(f, name, now);
     }
@@ -472,7 +473,7 @@ void failover_tick(struct failover *f, struct mono now)
     if (!mono_before(now, f->tick_at)) {
         f->tick_at = tick_after(f, now);
         f->urgent = true;
-        f->beat_due = true;
+        f->heartbeat_due = true;
     }
 }
 

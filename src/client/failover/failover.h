@@ -54,10 +54,10 @@ struct failover_question {
     enum failover_ask ask;
     struct mono start;
     struct mono deadline;
-    uint64_t token;                /* extend, resign, hand over: of our tenure */
-    uint64_t past;                 /* campaign */
-    const char *heir;              /* hand over: to whom */
-    struct tenure_version version; /* claim */
+    uint64_t token;               /* extend, resign, hand over: of our tenure */
+    uint64_t past;                /* campaign */
+    const char *heir;             /* hand over: to whom */
+    struct lease_version version; /* claim */
     int32_t priority;
     bool exclusive;    /* campaign: never adopt an existing lease */
     int64_t wait_ms;   /* campaign: long poll */
@@ -78,8 +78,8 @@ struct failover_answer {
     struct mono
         until;    /* campaign, extend: granted until then, if that is sooner than the lease says; 0: not */
     bool adopted; /* campaign: the lease already existed under this name */
-    const char *successor;   /* extend: a waiting candidate with a better priority; NULL or empty: none */
-    struct strategy options; /* of the election, if reported */
+    const char *successor; /* extend: a waiting candidate with a better priority; NULL or empty: none */
+    struct election_options options; /* of the election, if reported */
 };
 
 /* Called inside the functions below; must not call back. */
@@ -90,7 +90,7 @@ struct failover_hooks {
     void (*end)(void *arg, uint64_t token);   /* its context is over */
     void (*stop)(void *arg, uint64_t token);  /* on_stop begins; failover_stopped() tells its end */
     void (*change)(void *arg, const char *leader, const char *previous, uint64_t token);
-    void (*note)(void *arg, enum election_act act, const char *node, uint64_t token, const char *why);
+    void (*note)(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason);
     void *arg;
 };
 
@@ -127,7 +127,7 @@ struct failover {
     struct mono tick_at;
     struct mono pause_until; /* does not stand before */
     unsigned deferred;       /* ticks left to a better node */
-    bool beat_due;
+    bool heartbeat_due;
 
     enum failover_ask busy; /* under way */
     struct mono asked;      /* when */
@@ -143,12 +143,12 @@ struct failover {
     int64_t wait_ms;    /* of the last campaign */
     bool queued;        /* that campaign was lost, so the next one can wait long */
     uint64_t offer;     /* token of a lease to claim; 0: none */
-    struct tenure_version offer_version;
+    struct lease_version offer_version;
     struct mono standing_since;
     struct mono reserved_until; /* a handover to another node is in progress */
     struct mono demoted_until;  /* campaigns with the worst priority until then */
     struct mono challenged_at;  /* since then every renewal has named a successor; 0: the last one did not */
-    struct strategy options;
+    struct election_options options;
     struct mono elected_at;
     struct mono renewed; /* the start of the last proven renewal */
     struct wall renewed_wall;
@@ -194,7 +194,7 @@ void failover_step_down(struct failover *f, struct mono now);
 /* The same, and `heir` leads next. */
 void failover_hand_over(struct failover *f, const char *heir, struct mono now);
 /* A message about this election from another process on the store. */
-void failover_hear(struct failover *f, const struct plea *plea, struct mono now);
+void failover_hear(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /* What hooks.lead prolonged was over already: somebody was told so. */
 void failover_lapsed(struct failover *f, struct mono now);
@@ -221,7 +221,7 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
 struct failover_question failover_next(struct failover *f, struct mono now);
 
 /* Once a tick: whether to tell that this node lives, and to hear who else does. */
-bool failover_beat(struct failover *f);
+bool failover_heartbeat(struct failover *f);
 
 /* When failover_tick() and failover_next() should be called again, if nothing happens before. */
 struct mono failover_wake(const struct failover *f);

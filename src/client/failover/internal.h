@@ -5,12 +5,12 @@
 
 void failover_move(struct failover *f, enum election_state to);
 void failover_note(struct failover *f, enum election_act act, const char *node, uint64_t token,
-                   const char *why);
+                   const char *reason);
 bool failover_is_self(const struct failover *f, const char *name);
 void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms);
 void failover_know_leader(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_forget_leader(struct failover *f);
-void failover_lose(struct failover *f, struct mono now, const char *why);
+void failover_lose(struct failover *f, struct mono now, const char *reason);
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall);
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms);
 const struct failover_node *failover_better_node(const struct failover *f, struct mono now);

@@ -10,10 +10,10 @@
 
 /* --- questions --- */
 
-bool failover_beat(struct failover *f)
+bool failover_heartbeat(struct failover *f)
 {
-    bool due = f->beat_due;
-    f->beat_due = false;
+    bool due = f->heartbeat_due;
+    f->heartbeat_due = false;
     return due;
 }
 
@@ -240,7 +240,7 @@ void failover_answer(struct failover *f, const struct failover_answer *answer, s
     assert(ask != FAILOVER_NOTHING);
     f->busy = FAILOVER_NOTHING;
     if ((ask == FAILOVER_CAMPAIGN && answer->outcome != FAILOVER_UNKNOWN) ||
-        strategy_is_set(&answer->options)) {
+        election_options_are_set(&answer->options)) {
         f->options = answer->options;
     }
     switch (ask) {

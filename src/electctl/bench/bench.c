@@ -60,7 +60,7 @@ struct client {
 
 struct bench {
     const struct bench_options *options;
-    struct http_place places[HTTP_PLACES_MAX];
+    struct http_endpoint places[HTTP_ENDPOINTS_MAX];
     struct buf authority; /* "host:port", terminated */
     struct tls_context *tls;
     struct client *clients;
@@ -73,7 +73,7 @@ struct bench {
 
 /* --- requests --- */
 
-static const enum election_op ops[STEPS] = {OP_CAMPAIGN, OP_EXTEND, OP_CAMPAIGN, OP_RESIGN};
+static const enum election_op ops[STEPS] = {OP_CAMPAIGN, OP_RENEW, OP_CAMPAIGN, OP_RESIGN};
 static const char *const methods[STEPS] = {"Campaign", "ExtendElectedTerm", "Campaign", "Resign"};
 
 /* Fields 1, 2 and 3 are election, who, and term in all four; the kind is 4, of a resignation 3. */
@@ -104,7 +104,7 @@ static void make_http(struct load_request *request, enum step step, const char *
                                         .candidate = str_of(who),
                                         .term_ms = (int32_t)term_ms,
                                         .priority = PRIORITY_DEFAULT};
-    const char *verb = remote_encode(&election, &(struct remote_fields){0}, &path, &json);
+    const char *verb = agent_request_encode(&election, &(struct agent_request_fields){0}, &path, &json);
     load_http(request, host, verb, buf_str(&path), buf_str(&json), shared->bearer);
     buf_fini(&path);
     buf_fini(&json);
@@ -277,7 +277,7 @@ static enum err run(struct bench *bench, struct load *load, double *seconds, str
 static enum err read_target(struct bench *bench, const struct shared *shared, bool grpc, struct error *error)
 {
     unsigned n;
-    if (http_places_read(bench->places, &n, str_of(shared->host), REMOTE_PORT, error) != EA_OK ||
+    if (http_endpoints_parse(bench->places, &n, str_of(shared->host), AGENT_DEFAULT_PORT, error) != EA_OK ||
         http_check_token(str_of(shared->bearer), error) != EA_OK) {
         return EA_CONFIG;
     }
@@ -285,7 +285,7 @@ static enum err read_target(struct bench *bench, const struct shared *shared, bo
         return error_set(error, EA_CONFIG,
                          "--host: this command requires the TCP address of exactly one agent");
     }
-    http_place_write(&bench->places[0], &bench->authority);
+    http_endpoint_format(&bench->places[0], &bench->authority);
     buf_add(&bench->authority, "", 1);
     if (!bench->places[0].tls) {
         return EA_OK;

@@ -45,7 +45,7 @@ static void note_violations(struct simulation *simulation, const struct election
     buf_fini(wrong);
 }
 
-static void lead(struct candidate *candidate, const struct election_tenure *tenure)
+static void lead(struct candidate *candidate, const struct election_lease *tenure)
 {
     struct simulation *simulation = candidate->simulation;
     struct election *election = candidate->election;
@@ -77,7 +77,7 @@ static void stop_leading(struct candidate *candidate, bool gives_up)
 
 /* --- questions --- */
 
-static void answered(struct remote_call *call);
+static void answered(struct agent_call *call);
 
 static void ask(struct candidate *candidate, enum election_op op, struct str who, uint64_t token)
 {
@@ -95,14 +95,14 @@ static void ask(struct candidate *candidate, enum election_op op, struct str who
         .priority = PRIORITY_DEFAULT,
         .deadline = mono_add_ms(now_of(candidate), PATIENCE_MS + (waits ? WAIT_MS : 0)),
     };
-    candidate->call = (struct remote_call){.request = &candidate->request,
-                                           .fields.wait_ms = waits ? WAIT_MS : 0,
-                                           .done = answered,
-                                           .user = candidate};
+    candidate->call = (struct agent_call){.request = &candidate->request,
+                                          .fields.wait_ms = waits ? WAIT_MS : 0,
+                                          .done = answered,
+                                          .user = candidate};
     candidate->known = safety_check_asks(&candidate->election->judge);
     candidate->asking = true;
     simulation->asked++;
-    remote_ask(candidate->remote, &candidate->call);
+    agent_client_send(candidate->remote, &candidate->call);
 }
 
 static void campaign(struct candidate *candidate)
@@ -112,7 +112,7 @@ static void campaign(struct candidate *candidate)
 
 static void extend(struct candidate *candidate)
 {
-    ask(candidate, OP_EXTEND, str_of(candidate->name), candidate->token);
+    ask(candidate, OP_RENEW, str_of(candidate->name), candidate->token);
 }
 
 static void take_campaign(struct candidate *candidate, const struct election_request *request)
@@ -120,12 +120,12 @@ static void take_campaign(struct candidate *candidate, const struct election_req
     if (request->err != EA_OK || !request->elected) {
         plan_after(candidate, candidate->simulation->interval_ms);
     } else if (candidate->waits) { /* what it was granted counts from the answer, which may be late */
-        candidate->token = request->tenure.token;
+        candidate->token = request->lease.token;
         candidate->state = CANDIDATE_LEADING;
         candidate->until = (struct mono){0};
         extend(candidate);
     } else {
-        lead(candidate, &request->tenure);
+        lead(candidate, &request->lease);
         plan_after(candidate, candidate->simulation->term_ms / 3);
     }
 }
@@ -133,7 +133,7 @@ static void take_campaign(struct candidate *candidate, const struct election_req
 static void take_extension(struct candidate *candidate, const struct election_request *request)
 {
     if (request->err == EA_OK) {
-        lead(candidate, &request->tenure);
+        lead(candidate, &request->lease);
         plan_after(candidate, candidate->simulation->term_ms / 3);
     } else if (request->err == EA_HELD || request->err == EA_NOT_FOUND) {
         stop_leading(candidate, true); /* it is told so, and believes it */
@@ -143,7 +143,7 @@ static void take_extension(struct candidate *candidate, const struct election_re
     }
 }
 
-static void answered(struct remote_call *call)
+static void answered(struct agent_call *call)
 {
     struct candidate *candidate = call->user;
     const struct election_request *request = call->request;
@@ -155,7 +155,7 @@ static void answered(struct remote_call *call)
     }
     if (request->op == OP_CAMPAIGN) {
         take_campaign(candidate, request);
-    } else if (request->op == OP_EXTEND) {
+    } else if (request->op == OP_RENEW) {
         take_extension(candidate, request);
     } else { /* Given up, whatever is answered. Without an answer it does not stand before its old validity is over. */
         plan(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
@@ -217,7 +217,7 @@ static void suffer(struct candidate *candidate, enum fault fault)
         break;
     case FAULT_CUT:
         extend(candidate);
-        remote_cancel(&candidate->call);
+        agent_call_cancel(&candidate->call);
         candidate->asking = false;
         plan_after(candidate, simulation->interval_ms);
         break;
@@ -262,7 +262,7 @@ void candidate_stop(struct candidate *candidate)
 {
     loop_timer_stop(candidate->simulation->loop, &candidate->timer);
     if (candidate->asking) {
-        remote_cancel(&candidate->call);
+        agent_call_cancel(&candidate->call);
         candidate->asking = false;
     }
     if (candidate->state == CANDIDATE_LEADING) {

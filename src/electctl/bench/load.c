@@ -63,12 +63,12 @@ static void fail(struct load *load, const char *what, int errnum)
     }
 }
 
-void load_refuse(struct load_conn *conn, const char *why)
+void load_refuse(struct load_conn *conn, const char *reason)
 {
     struct load *load = conn->load;
     if (load->err == EA_OK) {
         load->err = error_set(load->error, EA_PROTOCOL, "%s:%u: %s", load->options.host,
-                              (unsigned)load->options.port, why);
+                              (unsigned)load->options.port, reason);
     }
 }
 
@@ -161,9 +161,9 @@ static void fail_tls(struct load_conn *conn)
 {
     char text[160];
     long verified = conn->ssl != NULL ? SSL_get_verify_result(conn->ssl) : X509_V_OK;
-    const char *why = verified != X509_V_OK ? X509_verify_cert_error_string(verified)
-                                            : ERR_reason_error_string(ERR_get_error());
-    (void)snprintf(text, sizeof text, "TLS: %s", why != NULL ? why : "handshake failed");
+    const char *reason = verified != X509_V_OK ? X509_verify_cert_error_string(verified)
+                                               : ERR_reason_error_string(ERR_get_error());
+    (void)snprintf(text, sizeof text, "TLS: %s", reason != NULL ? reason : "handshake failed");
     load_refuse(conn, text);
 }
 

@@ -53,7 +53,7 @@ static inline struct load_client *load_first(const struct load_conn *conn)
 void load_answered(struct load_client *client);
 
 /* What answers there can't be measured so: the run ends with these words. */
-void load_refuse(struct load_conn *conn, const char *why);
+void load_refuse(struct load_conn *conn, const char *reason);
 
 /* --- A load without a network, for who plays the server itself --- */
 

@@ -46,7 +46,7 @@ const struct option options_simulate[] = {
 struct show_run {
     struct simulation simulation;
     const struct call *call;
-    struct remote **remotes;
+    struct agent_client **remotes;
     uint32_t n_remotes;
     struct mono began;
     struct mono ends;
@@ -219,14 +219,14 @@ static enum err open_remotes(struct show_run *run, struct error *error)
 {
     const struct simulate_options *own = run->call->own;
     enum err err = EA_OK;
-    run->remotes = mem_zalloc(own->clients * sizeof(struct remote *));
+    run->remotes = mem_zalloc(own->clients * sizeof(struct agent_client *));
     for (uint32_t i = 0; i < own->clients && err == EA_OK; i++) {
         struct buf hosts = BUF_EMPTY;
         rotate(run->call->shared->host, i, &hosts);
         struct tls_options tls;
-        struct remote_options options = {
+        struct agent_client_options options = {
             .http = request_options(run->simulation.loop, run->call->shared, buf_str(&hosts), &tls)};
-        err = remote_open(&run->remotes[i], &options, error);
+        err = agent_client_open(&run->remotes[i], &options, error);
         run->n_remotes += err == EA_OK;
         buf_fini(&hosts);
     }
@@ -280,10 +280,11 @@ static int judge_all(const struct show_run *run)
 {
     const struct simulation *simulation = &run->simulation;
     if (simulation->asked == simulation->unanswered || tenures_of(simulation) == 0) {
-        const char *why;
+        const char *reason;
         struct error error;
-        (void)remote_state(run->remotes[0], &why);
-        (void)error_set(&error, EA_TIMEOUT, "no leader was elected%s%s", why[0] != '\0' ? ": " : "", why);
+        (void)agent_client_state(run->remotes[0], &reason);
+        (void)error_set(&error, EA_TIMEOUT, "no leader was elected%s%s", reason[0] != '\0' ? ": " : "",
+                        reason);
         return command_fail(&error);
     }
     if (run->call->shared->output == OUTPUT_JSON) {
@@ -317,7 +318,7 @@ int command_simulate(const struct call *call)
         code = command_fail(&error);
     }
     for (uint32_t i = 0; i < run->n_remotes; i++) {
-        remote_close(run->remotes[i]);
+        agent_client_close(run->remotes[i]);
     }
     if (run->simulation.loop != NULL) {
         loop_free(run->simulation.loop);

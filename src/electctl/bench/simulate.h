@@ -51,7 +51,7 @@ enum candidate_state { CANDIDATE_STANDING, CANDIDATE_LEADING, CANDIDATE_AWAY };
 struct candidate {
     struct simulation *simulation;
     struct election *election;
-    struct remote *remote;
+    struct agent_client *remote;
     char name[SAFETY_CHECK_NAME_BYTES];
     uint32_t number;
     uint32_t life;
@@ -63,7 +63,7 @@ struct candidate {
     uint64_t known;    /* when it asked */
     bool asking;
     struct election_request request;
-    struct remote_call call;
+    struct agent_call call;
     struct loop_timer timer;
 };
 

@@ -168,7 +168,7 @@ static bool submit(struct patient *patient, enum election_op op)
                                        .candidate = STR(TRIAL),
                                        .term_ms = TRIAL_MS,
                                        .priority = PRIORITY_DEFAULT};
-    request_election(&patient->agent, &request, &(struct remote_fields){0}, &patient->answer);
+    request_election(&patient->agent, &request, &(struct agent_request_fields){0}, &patient->answer);
     if (op == OP_CAMPAIGN && patient->answer.result != EA_OK) {
         tell(patient, GRADE_WRONG, "test election failed: %s",
              patient->answer.err != EA_OK ? patient->answer.error.text
@@ -197,7 +197,7 @@ static void try_election(struct patient *patient)
 {
     struct trial trial = {.loop = patient->agent.loop, .timer = {.fire = too_late}};
     struct buf path = BUF_EMPTY;
-    remote_encode_path(&path, "election", str_of(patient->doctor->shared->kind), STR(TRIAL));
+    agent_request_path(&path, "election", str_of(patient->doctor->shared->kind), STR(TRIAL));
     buf_add_str(&path, STR("/events"));
     trial.events = (struct http_request){
         .method = "GET",

@@ -33,7 +33,7 @@ void attempt_report_missed(const struct attempt *attempt, const char *format, ..
     va_start(arguments, format);
     (void)vsnprintf(reason, sizeof reason, format, arguments);
     va_end(arguments);
-    run_say(run, RUN_ALWAYS, "no success of job \"%s\" for %s: %s", run->election,
+    run_log(run, RUN_ALWAYS, "no success of job \"%s\" for %s: %s", run->election,
             period_label(&run->plan, &run->plan.current, label), reason);
 }
 
@@ -49,21 +49,21 @@ static void report_warnings(struct attempt *attempt)
     }
     attempt->warned = verdict->future || verdict->mismatch || verdict->doubled || verdict->missed;
     if (verdict->future) {
-        run_say(run, RUN_ALWAYS, "ignoring a run recorded in the future; check the clocks of all hosts");
+        run_log(run, RUN_ALWAYS, "ignoring a run recorded in the future; check the clocks of all hosts");
     }
     if (verdict->mismatch) {
         char start[WALL_TEXT_BYTES];
         wall_format(record->attempt.period, start);
         (void)str_escape(str_of(record->attempt.host), host, sizeof host);
         (void)str_escape(str_of(record->schedule), text, sizeof text);
-        run_say(run, RUN_ALWAYS,
+        run_log(run, RUN_ALWAYS,
                 "hosts disagree about the period of job \"%s\": the last attempt, on %s, used \"%s\" with a "
                 "period at %s; use the same schedule and time zone on all hosts, or runs may be doubled or "
                 "skipped",
                 run->election, host, text, start);
     }
     if (verdict->doubled) {
-        run_say(
+        run_log(
             run, RUN_ALWAYS,
             "job \"%s\" runs twice around a period boundary: it succeeded in an invocation %s before this "
             "one; use --schedule if both belong to the same run",
@@ -74,21 +74,21 @@ static void report_warnings(struct attempt *attempt)
         if (record->success.finished.us != 0) {
             wall_format(record->success.finished, last);
         }
-        run_say(run, RUN_ALWAYS, "no success of job \"%s\" for %s; last success: %s", run->election,
+        run_log(run, RUN_ALWAYS, "no success of job \"%s\" for %s; last success: %s", run->election,
                 period_label(&run->plan, &run->plan.previous, text), last);
     }
 }
 
-enum err attempt_read(struct attempt *attempt, char why[ELECTION_TEXT_BYTES])
+enum err attempt_read(struct attempt *attempt, char reason[ELECTION_TEXT_BYTES])
 {
     const struct run *run = attempt->leadership->run;
     struct job_record *record = &attempt->record;
     struct job_attempt own = record->attempt;
-    enum err err = job_read_checkpoint(attempt->leadership->election, why);
+    enum err err = job_read_checkpoint(attempt->leadership->election, reason);
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
-    (void)job_record_parse(str_of(err == EA_OK ? why : ""), record);
+    (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
     if (attempt->open && record->attempt.number == own.number && record->attempt.number > 0 &&
         record->attempt.started.us / 1000 == own.started.us / 1000) {
         record->attempt.number--; /* this process recorded the start, but did not get to run the command */
@@ -100,20 +100,20 @@ enum err attempt_read(struct attempt *attempt, char why[ELECTION_TEXT_BYTES])
         char finished[WALL_TEXT_BYTES];
         (void)str_escape(str_of(record->success.host), host, sizeof host);
         wall_format(record->success.finished, finished);
-        run_say(run, RUN_ON_TERMINAL, "skipped: already succeeded in this period, on %s at %s", host,
+        run_log(run, RUN_ON_TERMINAL, "skipped: already succeeded in this period, on %s at %s", host,
                 finished);
     }
     return EA_OK;
 }
 
-static enum err write_record(const struct attempt *attempt, char why[ELECTION_TEXT_BYTES])
+static enum err write_record(const struct attempt *attempt, char reason[ELECTION_TEXT_BYTES])
 {
     char text[JOB_RECORD_BYTES];
     job_record_format(&attempt->record, text);
-    return job_write_checkpoint(attempt->leadership->election, attempt->token, text, why);
+    return job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
 }
 
-enum err attempt_begin(struct attempt *attempt, uint64_t token, char why[ELECTION_TEXT_BYTES])
+enum err attempt_begin(struct attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
 {
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host);
@@ -121,20 +121,20 @@ enum err attempt_begin(struct attempt *attempt, uint64_t token, char why[ELECTIO
                clock_wall(&clock_system));
     attempt->token = token;
     attempt->open = true;
-    return write_record(attempt, why);
+    return write_record(attempt, reason);
 }
 
 static void record_success(const struct attempt *attempt)
 {
     const struct run *run = attempt->leadership->run;
-    char why[ELECTION_TEXT_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
     struct mono deadline = mono_add_ms(clock_mono(&clock_system), run->times.term_ms);
     enum err err;
-    while ((err = write_record(attempt, why)) != EA_OK) {
+    while ((err = write_record(attempt, reason)) != EA_OK) {
         bool lost = err == EA_HELD || err == EA_NOT_FOUND;
         if (lost || !mono_before(clock_mono(&clock_system), deadline)) {
-            run_say(run, RUN_ALWAYS, "cannot record the success: %s; the job may run again in this period",
-                    lost ? "lease lost" : why);
+            run_log(run, RUN_ALWAYS, "cannot record the success: %s; the job may run again in this period",
+                    lost ? "lease lost" : reason);
             break;
         }
         (void)poll(NULL, 0, RECORD_RETRY_MS);
@@ -145,7 +145,7 @@ void attempt_end(struct attempt *attempt, enum job_result result, int status, in
 {
     const struct run *run = attempt->leadership->run;
     struct job_attempt *last = &attempt->record.attempt;
-    char why[ELECTION_TEXT_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
     attempt->open = false;
     attempt->has_run = true;
     last->result = result;
@@ -157,10 +157,10 @@ void attempt_end(struct attempt *attempt, enum job_result result, int status, in
         return;
     }
     /* No process may be left to report the failure when the period ends. */
-    run_say(run, RUN_ALWAYS, "attempt %u of job \"%s\" failed with status %d", last->number, run->election,
+    run_log(run, RUN_ALWAYS, "attempt %u of job \"%s\" failed with status %d", last->number, run->election,
             status);
     /* Without this write, the attempt appears as lost, which also counts as a failure. */
-    if (result != JOB_RESULT_LOST && write_record(attempt, why) != EA_OK) {
-        run_say(run, RUN_VERBOSE, "cannot record the failure: %s", why);
+    if (result != JOB_RESULT_LOST && write_record(attempt, reason) != EA_OK) {
+        run_log(run, RUN_VERBOSE, "cannot record the failure: %s", reason);
     }
 }

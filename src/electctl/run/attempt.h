@@ -14,10 +14,11 @@ struct attempt {
 };
 
 /* Reads the record and sets the verdict. Reports a skip and, once, the warnings. Blocks for up to 3 seconds. */
-enum err attempt_read(struct attempt *attempt, char why[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+enum err attempt_read(struct attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
 /* Records the start before the command runs, so that the attempt counts even if this host dies. Blocks for up to 3 seconds. */
-enum err attempt_begin(struct attempt *attempt, uint64_t token, char why[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+enum err attempt_begin(struct attempt *attempt, uint64_t token,
+                       char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
 /* Records the result and reports a failure. Retries for up to one term to record a success. */
 void attempt_end(struct attempt *attempt, enum job_result result, int status, int64_t duration_ms);

@@ -101,7 +101,7 @@ static void on_stopped(struct frontend *f, int signal)
     if (!wants_terminal || !in_foreground(f)) {
         take_terminal(f);
         if (!stop_job(signal) && wants_terminal && !in_foreground(f)) {
-            run_say(f->run, RUN_ALWAYS,
+            run_log(f->run, RUN_ALWAYS,
                     "the command needs a terminal, but none is available; start it with </dev/null");
             run_send(f->link, RUN_GIVE_UP, 0, NULL);
             return;
@@ -124,7 +124,7 @@ static void on_child(struct frontend *f)
             f->keeper = 0;
             f->code = info.si_code == CLD_EXITED ? info.si_status : RUN_EXIT_SUPERVISOR_DIED;
             if (info.si_code != CLD_EXITED) {
-                run_say(f->run, RUN_ALWAYS, "supervisor killed by signal %d; stopping the command",
+                run_log(f->run, RUN_ALWAYS, "supervisor killed by signal %d; stopping the command",
                         info.si_status);
             }
         } else if (info.si_pid == f->keeper) {

@@ -56,7 +56,7 @@ static void on_log(void *user, enum election_level level, const char *message,
     }
     target_translate(l->run->call, text, sizeof text, line);
     /* wait.c and the supervisor report the consequences of all other warnings. */
-    run_say(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
+    run_log(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
 
 /* --- on the main thread --- */
@@ -123,7 +123,7 @@ int leadership_begin(struct leadership *l, const struct run *run)
         return 0;
     }
     target_translate(run->call, text, sizeof text, words);
-    run_say(run, RUN_ALWAYS, "%s", text);
+    run_log(run, RUN_ALWAYS, "%s", text);
     return err == ELECTION_CONFIG ? OUTCOME_WRONG_USE : err_exit(EA_IO);
 }
 

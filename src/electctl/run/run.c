@@ -111,7 +111,7 @@ const struct option options_run[] = {
 
 /* --- what both processes use --- */
 
-void run_say(const struct run *run, enum run_voice voice, const char *format, ...)
+void run_log(const struct run *run, enum run_voice voice, const char *format, ...)
 {
     char line[LINE_BYTES];
     va_list arguments;
@@ -242,7 +242,7 @@ static void plan_periodic_job(struct run *run)
 {
     struct error error;
     if (zone_check(getenv("TZ"), &error) != EA_OK) {
-        run_say(run, RUN_ALWAYS, "periods follow UTC instead of TZ: %s", error.text);
+        run_log(run, RUN_ALWAYS, "periods follow UTC instead of TZ: %s", error.text);
     }
     tzset();
     plan_once_per(&run->plan, clock_wall(&clock_system), run->options->once_per_us / CONFIG_SECOND_US);
@@ -364,13 +364,13 @@ static int run_all(struct run *run)
     (void)sigprocmask(SIG_SETMASK, &all, &run->mask);
     run->nice = getpriority(PRIO_PROCESS, 0);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, link) != 0 || pipe2(alive, O_CLOEXEC) != 0) {
-        run_say(run, RUN_ALWAYS, "cannot create a socket: %s", strerror(errno));
+        run_log(run, RUN_ALWAYS, "cannot create a socket: %s", strerror(errno));
         return err_exit(EA_IO);
     }
     start_witness(run, alive);
     pid_t keeper = fork();
     if (keeper < 0) {
-        run_say(run, RUN_ALWAYS, "cannot create a process: %s", strerror(errno));
+        run_log(run, RUN_ALWAYS, "cannot create a process: %s", strerror(errno));
         return err_exit(EA_IO);
     }
     (void)close(link[keeper == 0 ? 0 : 1]);
@@ -395,13 +395,13 @@ int command_run(const struct call *call)
     plan_wait(&run);
     int missing = spawn_check(call->words[1]);
     if (missing != 0) {
-        run_say(&run, RUN_ALWAYS, "%s: %s", call->words[1],
+        run_log(&run, RUN_ALWAYS, "%s: %s", call->words[1],
                 missing == SPAWN_NOT_FOUND ? "command not found" : "not executable");
         return missing;
     }
     run.bond = mmap(NULL, sizeof *run.bond, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (run.bond == MAP_FAILED) {
-        run_say(&run, RUN_ALWAYS, "out of memory");
+        run_log(&run, RUN_ALWAYS, "out of memory");
         return err_exit(EA_NOMEM);
     }
     char **command = copy_command(call->words, call->n_words);

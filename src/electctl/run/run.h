@@ -131,7 +131,7 @@ enum run_voice {
 };
 
 /* A line on standard error. It waits for no reader. */
-void run_say(const struct run *run, enum run_voice voice, const char *format, ...)
+void run_log(const struct run *run, enum run_voice voice, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
 /* A timer of CLOCK_BOOTTIME, readable from `at` on; MONO_NEVER: never. */

@@ -91,19 +91,19 @@ static _Noreturn void become(const struct spawn *spawn, pid_t parent, int failed
         read_nothing();
     }
     (void)sigprocmask(SIG_SETMASK, spawn->mask, NULL);
-    int why = ETIME;
+    int reason = ETIME;
     if (spawn->end_us == NULL || clock_mono(&clock_system).us < atomic_load(spawn->end_us)) {
         (void)execvpe(spawn->argv[0], spawn->argv, spawn->env);
-        why = errno;
+        reason = errno;
     }
-    (void)!write(failed, &why, sizeof why);
+    (void)!write(failed, &reason, sizeof reason);
     _exit(SPAWN_NOT_EXECUTABLE);
 }
 
 pid_t spawn_start(const struct spawn *spawn)
 {
     int failed[2];
-    int why = 0;
+    int reason = 0;
     pid_t parent = getpid();
     if (pipe2(failed, O_CLOEXEC) != 0) {
         return -errno;
@@ -115,16 +115,16 @@ pid_t spawn_start(const struct spawn *spawn)
     if (pid == 0) {
         become(spawn, parent, failed[1]);
     }
-    why = pid < 0 ? errno : 0;
+    reason = pid < 0 ? errno : 0;
     (void)close(failed[1]);
-    if (pid > 0 && read(failed[0], &why, sizeof why) == sizeof why) {
+    if (pid > 0 && read(failed[0], &reason, sizeof reason) == sizeof reason) {
         (void)waitpid(pid, NULL, 0);
     }
     (void)close(failed[0]);
-    if (why != 0 && spawn->group != NULL) {
+    if (reason != 0 && spawn->group != NULL) {
         atomic_store(spawn->group, 0);
     }
-    return why != 0 ? -why : pid;
+    return reason != 0 ? -reason : pid;
 }
 
 pid_t spawn_interrupt_probe(pid_t group)

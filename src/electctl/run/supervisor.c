@@ -56,9 +56,9 @@ struct supervisor {
     struct mono kill_at;  /* and this is when it is killed; MONO_NEVER: it was not yet asked to end */
     pid_t command;        /* 0: it has ended */
     int code;             /* then: its exit code */
-    const char *why;      /* the leadership ended before the command; NULL: it did not */
+    const char *reason;   /* the leadership ended before the command; NULL: it did not */
     int leaving;          /* the signal that asked for the end of everything; 0: none did */
-    int abort_code;       /* exit status that goes with `why` */
+    int abort_code;       /* exit status that goes with `reason` */
     bool failed;          /* the command, not the lease, caused the last run to end badly */
     bool forked;          /* the command was setsid(1), which exits at once and leaves the job to its child */
     bool detached;        /* RUNNING: the command has exited, but its processes in other sessions have not */
@@ -89,12 +89,13 @@ static void tell(struct supervisor *k, const char *format, const char *what)
     char text[sizeof((struct run_note *)NULL)->text];
     (void)snprintf(text, sizeof text, format, what);
     run_send(k->link, RUN_STATUS, 0, text);
-    run_say(k->run, RUN_ON_TERMINAL, "%s", text);
+    run_log(k->run, RUN_ON_TERMINAL, "%s", text);
 }
 
 static unsigned signal_command(const struct supervisor *k, int signal)
 {
-    bool spares_daemons = !k->forked && k->command == 0 && k->code == 0 && k->why == NULL && k->leaving == 0;
+    bool spares_daemons =
+        !k->forked && k->command == 0 && k->code == 0 && k->reason == NULL && k->leaving == 0;
     struct process_tree tree = {.group = atomic_load(&k->run->bond->group),
                                 .scope = spares_daemons ? PROCESS_SAME_SESSION : PROCESS_ALL};
     return process_tree_signal(tree, signal);
@@ -113,16 +114,16 @@ static void ask_to_end(struct supervisor *k, struct mono now)
     (void)signal_command(k, SIGCONT); /* a suspended process cannot handle the signal */
 }
 
-/* `why` unless the command has ended by itself: then what it left may still be writing its last lines. */
-static void begin_end(struct supervisor *k, struct mono now, const char *why)
+/* `reason` unless the command has ended by itself: then what it left may still be writing its last lines. */
+static void begin_end(struct supervisor *k, struct mono now, const char *reason)
 {
     k->stage = ENDING;
-    k->why = why;
+    k->reason = reason;
     k->ended_at = now;
     k->kill_at = MONO_NEVER;
     health_stop(&k->health);
-    if (why != NULL) {
-        run_say(k->run, RUN_ALWAYS, "%s; stopping the command", why);
+    if (reason != NULL) {
+        run_log(k->run, RUN_ALWAYS, "%s; stopping the command", reason);
         ask_to_end(k, now);
     }
 }
@@ -157,7 +158,7 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
         return;
     }
     k->started_at = now;
-    k->why = NULL;
+    k->reason = NULL;
     k->abort_code = RUN_EXIT_ABORTED;
     k->failed = false;
     k->forked = false;
@@ -172,7 +173,7 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
         health_start(&k->health, k->env, now);
     } else {
         k->code = pid == -ENOENT ? SPAWN_NOT_FOUND : SPAWN_NOT_EXECUTABLE;
-        run_say(k->run, RUN_ALWAYS, "%s: %s", k->run->command[0], strerror(-pid));
+        run_log(k->run, RUN_ALWAYS, "%s: %s", k->run->command[0], strerror(-pid));
     }
 }
 
@@ -228,7 +229,7 @@ static void on_notes(struct supervisor *k)
 /* SIGINT that electctl did not send came from the keyboard. */
 static void on_probe_exit(struct supervisor *k, int signal)
 {
-    bool sent = k->leaving != 0 || (k->why != NULL && k->run->options->stop_signal == SIGINT);
+    bool sent = k->leaving != 0 || (k->reason != NULL && k->run->options->stop_signal == SIGINT);
     k->probe = 0;
     if (signal == SIGINT && !sent) {
         k->leaving = SIGINT;
@@ -246,7 +247,7 @@ static void on_command_exit(struct supervisor *k, bool exited, int status)
         (void)waitid(P_PID, (id_t)k->probe, &info, WEXITED);
         on_probe_exit(k, info.si_status);
     }
-    if (!exited && k->why == NULL && k->leaving == 0 && (status == SIGHUP || status == SIGINT)) {
+    if (!exited && k->reason == NULL && k->leaving == 0 && (status == SIGHUP || status == SIGINT)) {
         k->leaving = status; /* the terminal was closed, or the user pressed Ctrl-C */
     }
 }
@@ -274,7 +275,7 @@ static void on_children(struct supervisor *k)
             on_probe_exit(k, info.si_status);
         } else if (is_job) {
             k->code = exited ? info.si_status : 128 + info.si_status;
-            k->failed = k->failed || (k->code != 0 && k->why == NULL);
+            k->failed = k->failed || (k->code != 0 && k->reason == NULL);
         } else {
             health_ended(&k->health, info.si_pid, exited && info.si_status == 0);
         }
@@ -367,10 +368,10 @@ static void look_after(struct supervisor *k, struct mono now)
 
 static enum job_result job_result(const struct supervisor *k)
 {
-    if (k->why == NULL && k->leaving == 0) {
+    if (k->reason == NULL && k->leaving == 0) {
         return k->code == 0 ? JOB_RESULT_SUCCEEDED : JOB_RESULT_FAILED;
     }
-    return k->why == lease_lost                ? JOB_RESULT_LOST
+    return k->reason == lease_lost             ? JOB_RESULT_LOST
            : k->abort_code == RUN_EXIT_TIMEOUT ? JOB_RESULT_TIMEOUT
                                                : JOB_RESULT_ABORTED;
 }
@@ -379,7 +380,7 @@ static enum job_result job_result(const struct supervisor *k)
 static void conclude(struct supervisor *k, struct mono now)
 {
     const struct run_options *options = k->run->options;
-    if (k->why != NULL) {
+    if (k->reason != NULL) {
         k->code = k->abort_code;
     } else if (k->code == 0 && k->leaving != 0 && (k->run->is_job || k->detached)) {
         k->code = 128 + k->leaving; /* interrupted, so the job is not done */
@@ -394,7 +395,7 @@ static void conclude(struct supervisor *k, struct mono now)
         int64_t doubled_ms = k->backoff_ms > 0 ? 2 * k->backoff_ms : BACKOFF_MIN_MS;
         k->backoff_ms = doubled_ms < BACKOFF_MAX_MS ? doubled_ms : BACKOFF_MAX_MS;
         job_demote(k->leadership.election, k->backoff_ms);
-        run_say(k->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
+        run_log(k->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
                 (int)(k->backoff_ms / 1000));
     }
 }
@@ -415,12 +416,12 @@ static void end_all(struct supervisor *k, struct mono now)
     } else if (k->kill_at.us == MONO_NEVER.us &&
                (!leads || mono_sub(now, k->ended_at) >= LEFT_MS * INT64_C(1000))) {
         if (has_detached_work(k)) {
-            run_say(k->run, RUN_VERBOSE, "holding the lease until the job under setsid exits");
+            run_log(k->run, RUN_VERBOSE, "holding the lease until the job under setsid exits");
             k->detached = true;
             k->stage = RUNNING;
             health_start(&k->health, k->env, now);
         } else {
-            run_say(k->run, RUN_ALWAYS, "stopping processes that the command left running");
+            run_log(k->run, RUN_ALWAYS, "stopping processes that the command left running");
             ask_to_end(k, now);
         }
     }
@@ -431,7 +432,7 @@ static bool rest(struct supervisor *k, struct mono now, int *code)
 {
     const struct run_options *options = k->run->options;
     /* Who was asked to end, and did so in order, has not done its work. */
-    bool done = (options->once || k->run->is_job) && k->code == 0 && k->why == NULL && k->leaving == 0;
+    bool done = (options->once || k->run->is_job) && k->code == 0 && k->reason == NULL && k->leaving == 0;
     bool leads = prove(k, now);
     *code = k->code;
     if (!options->restart || k->leaving != 0 || done) {
@@ -439,7 +440,7 @@ static bool rest(struct supervisor *k, struct mono now, int *code)
         (void)snprintf(name, sizeof name, "%s" RUN_DONE, k->run->candidate);
         if (done && options->once &&
             (!leads || election_hand_over(k->leadership.election, name) != ELECTION_OK)) {
-            run_say(k->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
+            run_log(k->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
         }
         return true;
     }

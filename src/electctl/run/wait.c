@@ -39,27 +39,27 @@ static bool has_expired(const struct wait *wait, struct mono now)
     return !mono_before(now, deadline(wait)) && !is_connecting(wait, now);
 }
 
-static void report(const struct run *run, const char *what, const char *why)
+static void report(const struct run *run, const char *what, const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
-    target_translate(run->call, text, sizeof text, why[0] != '\0' ? why : "no response");
-    run_say(run, RUN_ALWAYS, "%s: %s", what, text);
+    target_translate(run->call, text, sizeof text, reason[0] != '\0' ? reason : "no response");
+    run_log(run, RUN_ALWAYS, "%s: %s", what, text);
 }
 
 /* --- a job, after the lease has been acquired --- */
 
-static int on_record_error(struct wait *wait, enum err err, const char *what, const char *why,
+static int on_record_error(struct wait *wait, enum err err, const char *what, const char *reason,
                            struct mono now)
 {
     const struct run *run = wait->leadership->run;
     if (err == EA_UNKNOWN_METHOD) {
         report(run,
                run->plan.aligned ? "--once-per requires a newer agent" : "--schedule requires a newer agent",
-               why);
+               reason);
         return RUN_EXIT_CONFIG;
     }
     if (!wait->record_failed) {
-        report(run, what, why);
+        report(run, what, reason);
     }
     wait->record_failed = true;
     leadership_release(wait->leadership, false);
@@ -90,18 +90,18 @@ static int follow_verdict(const struct wait *wait)
 static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
 {
     const struct run *run = wait->leadership->run;
-    char why[ELECTION_TEXT_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
     wait->read_token = 0;
-    enum err err = attempt_begin(wait->attempt, token, why);
+    enum err err = attempt_begin(wait->attempt, token, reason);
     if (err == EA_HELD || err == EA_NOT_FOUND) {
         leadership_release(wait->leadership, false);
         return WAIT_CONTINUE;
     }
     if (err != EA_OK && run->plan.attempts_max > 0) { /* the limit would not hold */
-        return on_record_error(wait, err, "cannot record the attempt", why, now);
+        return on_record_error(wait, err, "cannot record the attempt", reason, now);
     }
     if (err != EA_OK) {
-        run_say(run, RUN_VERBOSE, "cannot record the attempt: %s", why);
+        run_log(run, RUN_VERBOSE, "cannot record the attempt: %s", reason);
     }
     return WAIT_START;
 }
@@ -132,7 +132,7 @@ static int check_job(struct wait *wait, struct election_context *context, struct
             return RUN_EXIT_HELD;
         }
         if (verdict->backoff_ms > 0) {
-            run_say(run, RUN_ON_TERMINAL, "starting attempt %u in %s", verdict->attempts + 1,
+            run_log(run, RUN_ON_TERMINAL, "starting attempt %u in %s", verdict->attempts + 1,
                     output_duration_ms(verdict->backoff_ms, text));
         }
     }
@@ -156,17 +156,17 @@ static int give_up(struct wait *wait, const struct job_status *status, struct mo
 {
     const struct run *run = wait->leadership->run;
     const char *leader = status->leader[0] != '\0' ? status->leader : "another process";
-    char why[ELECTION_TEXT_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
     if (status->failing && status->blocked == BLOCK_NONE) {
-        report(run, "not started: store unavailable", status->why);
+        report(run, "not started: store unavailable", status->reason);
         return RUN_EXIT_UNAVAILABLE;
     }
-    if (run->is_job && !status->failing && attempt_read(wait->attempt, why) == EA_OK &&
+    if (run->is_job && !status->failing && attempt_read(wait->attempt, reason) == EA_OK &&
         wait->attempt->verdict.action == PLAN_SKIP) {
         return 0;
     }
     if (status->blocked != BLOCK_NONE && !status->held) {
-        run_say(run, RUN_ALWAYS, "not started: the election is blocked by %s", block_text(status->blocked));
+        run_log(run, RUN_ALWAYS, "not started: the election is blocked by %s", block_text(status->blocked));
         return RUN_EXIT_UNAVAILABLE;
     }
     if (!wait->contended) {
@@ -174,7 +174,7 @@ static int give_up(struct wait *wait, const struct job_status *status, struct mo
         return RUN_EXIT_UNAVAILABLE;
     }
     if (mono_before(now, run->period_end)) {
-        run_say(run, RUN_ON_TERMINAL, "skipped: held by %s when --wait expired", leader);
+        run_log(run, RUN_ON_TERMINAL, "skipped: held by %s when --wait expired", leader);
     } else {
         attempt_report_missed(wait->attempt, "held by %s when the period ended", leader);
     }
@@ -186,13 +186,13 @@ static void report_outage(struct wait *wait, const struct job_status *status, st
     const struct run *run = wait->leadership->run;
     if (!status->failing) {
         if (wait->outage) {
-            run_say(run, RUN_ON_TERMINAL, "store available again");
+            run_log(run, RUN_ON_TERMINAL, "store available again");
         }
         wait->outage = false;
         wait->healthy_at = now;
     } else if (!wait->outage && !mono_before(now, mono_add_ms(wait->healthy_at, OUTAGE_MS))) {
         wait->outage = true;
-        report(run, "store unavailable, retrying", status->why);
+        report(run, "store unavailable, retrying", status->reason);
     }
 }
 
@@ -203,11 +203,11 @@ static void report_status(struct wait *wait, const struct job_status *status, st
     if (run->options->verbose && !wait->store_reported && !status->failing) {
         wait->store_reported = true;
         job_store_id(wait->leadership->election, text);
-        run_say(run, RUN_VERBOSE, "store ID %s", text[0] != '\0' ? text : "unknown");
+        run_log(run, RUN_VERBOSE, "store ID %s", text[0] != '\0' ? text : "unknown");
     }
     if (status->blocked != BLOCK_NONE && status->blocked != wait->blocked) {
         bool ends = mono_before(now, status->blocked_until) && status->blocked_until.us != MONO_NEVER.us;
-        run_say(run, RUN_ON_TERMINAL, "waiting, the election is blocked by %s%s%s",
+        run_log(run, RUN_ON_TERMINAL, "waiting, the election is blocked by %s%s%s",
                 block_text(status->blocked), ends ? " for " : "",
                 ends ? output_duration(mono_sub(status->blocked_until, now), text) : "");
     }
@@ -242,7 +242,7 @@ int wait_check(struct wait *wait, struct mono now)
                          : mono_min(deadline(wait), mono_add_ms(now, SLOW_POLL_MS));
     const char *leader = status.leader;
     if (run->options->once && str_ends(str_of(leader), STR(RUN_DONE))) {
-        run_say(run, RUN_ON_TERMINAL, "skipped: %.*s succeeded within the last term",
+        run_log(run, RUN_ON_TERMINAL, "skipped: %.*s succeeded within the last term",
                 (int)(strlen(leader) - strlen(RUN_DONE)), leader);
         return 0;
     }
@@ -250,7 +250,7 @@ int wait_check(struct wait *wait, struct mono now)
         return run->is_job ? check_job(wait, context, now) : WAIT_START;
     }
     if (status.permanent && !run->options->restart) {
-        report(run, "configuration error", status.why);
+        report(run, "configuration error", status.reason);
         return RUN_EXIT_CONFIG;
     }
     if (has_expired(wait, now)) {

@@ -27,7 +27,7 @@ struct http_client {
     struct identity *tls;              /* NULL: no server wants it */
     char server_name[HTTP_HOST_BYTES]; /* empty: the host */
     struct http_bearer bearer;
-    struct http_place servers[HTTP_CLIENT_SERVERS_MAX];
+    struct http_endpoint servers[HTTP_CLIENT_SERVERS_MAX];
     unsigned n;
     unsigned present;   /* asked first */
     struct list spares; /* connections without a request: transfers that are over */
@@ -142,15 +142,15 @@ static void finish(struct http_transfer *t, enum err err)
     }
 }
 
-void http_client_place(const struct http_client *client, unsigned server, struct buf *out)
+void http_client_endpoint(const struct http_client *client, unsigned server, struct buf *out)
 {
-    http_place_write(&client->servers[server], out);
+    http_endpoint_format(&client->servers[server], out);
 }
 
 static void fail(struct http_transfer *t, enum err err, const char *words)
 {
     struct buf place = BUF_EMPTY;
-    http_client_place(t->client, t->server, &place);
+    http_client_endpoint(t->client, t->server, &place);
     (void)error_set(&t->request->error, err, "%.*s: %s", STR_ARG(buf_str(&place)), words);
     buf_fini(&place);
     finish(t, err);
@@ -245,7 +245,7 @@ static void on_end(struct stream *stream)
 
 static void try_server(struct http_transfer *t);
 
-static void on_closed(struct stream *stream, enum err why)
+static void on_closed(struct stream *stream, enum err reason)
 {
     struct http_transfer *t = stream->user;
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
@@ -264,9 +264,9 @@ static void on_closed(struct stream *stream, enum err why)
     }
     if (tls[0] != '\0') {
         (void)snprintf(words, sizeof words, "TLS: %s", tls);
-        t->request->sent = t->request->sent && why != EA_UNAUTHENTICATED; /* it was told nothing */
+        t->request->sent = t->request->sent && reason != EA_UNAUTHENTICATED; /* it was told nothing */
     }
-    fail(t, tls[0] != '\0' ? why : EA_CLOSED, words); /* releases it */
+    fail(t, tls[0] != '\0' ? reason : EA_CLOSED, words); /* releases it */
 }
 
 static const struct stream_handler handler = {.on_data = on_data, .on_end = on_end, .on_closed = on_closed};
@@ -276,13 +276,13 @@ static const struct stream_handler handler = {.on_data = on_data, .on_end = on_e
 static void ask(struct http_transfer *t)
 {
     const struct http_request *request = t->request;
-    const struct http_place *server = &t->client->servers[t->server];
+    const struct http_endpoint *server = &t->client->servers[t->server];
     struct buf out = BUF_EMPTY;
     buf_format(&out, "%s ", request->method);
     buf_add_str(&out, buf_str(&t->path));
     buf_add_str(&out, STR(" HTTP/1.1\r\nHost: "));
     if (server->port != 0) {
-        http_place_write(server, &out);
+        http_endpoint_format(server, &out);
     } else {
         buf_add_str(&out, STR("localhost"));
     }
@@ -327,7 +327,7 @@ static void connected(void *user, struct stream *stream, enum err err, const str
 /* Each server that is left has its share of the time to take the connection. */
 static void try_server(struct http_transfer *t)
 {
-    const struct http_place *server = &t->client->servers[t->server];
+    const struct http_endpoint *server = &t->client->servers[t->server];
     struct mono now = loop_now(t->loop);
     struct mono deadline = t->request->deadline;
     unsigned left = t->client->n - t->tried++;
@@ -443,7 +443,7 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
     struct http_client *client = mem_zalloc(sizeof *client);
     list_init(&client->spares);
     client->options = *options;
-    enum err err = http_places_read(client->servers, &client->n, options->servers, options->port, error);
+    enum err err = http_endpoints_parse(client->servers, &client->n, options->servers, options->port, error);
     err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
     err = err == EA_OK ? take_tls(client, options, error) : err;
     /* Not kept. */

@@ -49,7 +49,7 @@ void http_client_close(struct http_client *client);
 unsigned http_client_servers(const struct http_client *client); /* how many there are */
 
 /* Adds one's address: "host:port", "[::1]:port" or "unix:/path". */
-void http_client_place(const struct http_client *client, unsigned server, struct buf *out);
+void http_client_endpoint(const struct http_client *client, unsigned server, struct buf *out);
 
 /* The caller's memory from http_send() until `done` or http_cancel(). Both may be followed by http_send() again. */
 struct http_request {

@@ -8,7 +8,7 @@
 #define UNIX_BYTES 107 /* of a path: what the kernel takes */
 
 /* Takes the scheme off, which tells the port. */
-static void take_scheme(struct http_place *place, struct str *text, int32_t *port)
+static void take_scheme(struct http_endpoint *place, struct str *text, int32_t *port)
 {
     static const struct {
         struct str scheme;
@@ -26,7 +26,7 @@ static void take_scheme(struct http_place *place, struct str *text, int32_t *por
 }
 
 /* NULL, or what is wrong. */
-static const char *take_place(struct http_place *place, struct str text, int32_t port)
+static const char *take_place(struct http_endpoint *place, struct str text, int32_t port)
 {
     struct str host = text;
     int32_t said = 0;
@@ -55,9 +55,9 @@ static const char *take_place(struct http_place *place, struct str text, int32_t
     return NULL;
 }
 
-static enum err add_place(struct http_place *place, struct str text, uint16_t port, struct error *error)
+static enum err add_place(struct http_endpoint *place, struct str text, uint16_t port, struct error *error)
 {
-    *place = (struct http_place){.port = 0};
+    *place = (struct http_endpoint){.port = 0};
     if (text.n > 0 && memchr(text.p, '@', text.n) != NULL) {
         struct buf shown = BUF_EMPTY;
         secret_add_url(&shown, text);
@@ -70,14 +70,15 @@ static enum err add_place(struct http_place *place, struct str text, uint16_t po
     return wrong != NULL ? error_set_str(error, EA_CONFIG, wrong, text) : EA_OK;
 }
 
-enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n, struct str list,
-                          uint16_t port, struct error *error)
+enum err http_endpoints_parse(struct http_endpoint places[HTTP_ENDPOINTS_MAX], unsigned *n, struct str list,
+                              uint16_t port, struct error *error)
 {
     struct str part;
     *n = 0;
     while (str_split(&list, ',', &part)) {
-        if (*n == HTTP_PLACES_MAX) {
-            return error_set(error, EA_CONFIG, "too many servers: at most %d are supported", HTTP_PLACES_MAX);
+        if (*n == HTTP_ENDPOINTS_MAX) {
+            return error_set(error, EA_CONFIG, "too many servers: at most %d are supported",
+                             HTTP_ENDPOINTS_MAX);
         }
         enum err err = add_place(&places[*n], str_trim(part), port, error);
         if (err != EA_OK) {
@@ -88,7 +89,7 @@ enum err http_places_read(struct http_place places[HTTP_PLACES_MAX], unsigned *n
     return *n > 0 ? EA_OK : error_set(error, EA_CONFIG, "expected host:port");
 }
 
-void http_place_write(const struct http_place *place, struct buf *out)
+void http_endpoint_format(const struct http_endpoint *place, struct buf *out)
 {
     bool v6 = place->port != 0 && strchr(place->host, ':') != NULL;
     buf_format(out, "%s%s%s", v6 ? "[" : "", place->host, v6 ? "]" : "");

@@ -301,11 +301,11 @@ static bool http_refuses(struct exchange *ex)
         {STR("allow"), STR("POST")},
     };
     if (ex->version != 2) {
-        exchange_answer(ex, 505, fields, 1, STR("gRPC requires HTTP/2\n"));
+        exchange_respond(ex, 505, fields, 1, STR("gRPC requires HTTP/2\n"));
         return true;
     }
     if (ex->method != HTTP_POST) {
-        exchange_answer(ex, 405, fields, ARRAY_LENGTH(fields), STR("gRPC requires the POST method\n"));
+        exchange_respond(ex, 405, fields, ARRAY_LENGTH(fields), STR("gRPC requires the POST method\n"));
         return true;
     }
     return false;
@@ -351,7 +351,7 @@ static struct grpc_state *settle_down(struct grpc_state *state)
 {
     struct exchange *ex = state->call.ex;
     struct grpc_state kept = *state;
-    exchange_forget(ex);
+    exchange_discard_request(ex);
     state = arena_alloc(&ex->arena, sizeof *state);
     *state = kept;
     ex->user = state;

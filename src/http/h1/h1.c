@@ -175,7 +175,7 @@ static void input_ended(struct h1_conn *h1)
 bool h1_probe(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
-    if (http_method_is_safe(hx->ex.method) || !loop_was_away(h1_loop(h1)) ||
+    if (http_method_is_safe(hx->ex.method) || !loop_was_stalled(h1_loop(h1)) ||
         !stream_has_ended(h1->conn.stream)) {
         return false;
     }
@@ -305,9 +305,9 @@ static bool h1_overdue(const struct http_conn *conn, struct mono since)
     return h1_state(h1) == H1_ANSWER && !h1->hx->ex.lasts && mono_before(h1->hx->ex.arrived, since);
 }
 
-static void h1_closed(struct http_conn *conn, enum err why)
+static void h1_closed(struct http_conn *conn, enum err reason)
 {
-    (void)why;
+    (void)reason;
     struct h1_conn *h1 = h1_of(conn);
     h1_let_go(h1);
     mem_free(h1->pending);

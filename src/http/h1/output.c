@@ -205,7 +205,7 @@ static void hx_consumed(struct exchange *ex, size_t n)
 
 static void hx_patience(struct exchange *ex, int64_t ms)
 {
-    stream_patience(hx_of(ex)->h1->conn.stream, ms);
+    stream_set_ack_timeout(hx_of(ex)->h1->conn.stream, ms);
 }
 
 const struct exchange_ops h1_exchange_ops = {

@@ -197,7 +197,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         return;
     }
     conn->heard = h2_conn_now(conn);
-    if (loop_was_away(conn->shared->loop) && stream_has_more(http->stream)) {
+    if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
         conn->hold =
             mono_add_us(conn->heard, H2_MORE_US); /* more is behind, perhaps the end of these requests */
     }
@@ -269,9 +269,9 @@ static bool h2_overdue(const struct http_conn *http, struct mono since)
     return false;
 }
 
-static void h2_closed(struct http_conn *http, enum err why)
+static void h2_closed(struct http_conn *http, enum err reason)
 {
-    (void)why;
+    (void)reason;
     struct h2_conn *conn = h2_of(http);
     assert(!conn->in_session);
     conn->closing = true;

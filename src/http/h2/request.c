@@ -206,7 +206,7 @@ static void head_came(struct h2_conn *conn, struct h2_stream *stream)
         return;
     }
     /* Behind a request that was not read for long may be the RST_STREAM of a client whose time was up. */
-    bool stale = !http_method_is_safe(ex->method) && loop_was_away(ex->loop);
+    bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
     conn->stale = conn->stale || stale;
     if (stale || conn->waiting != NULL || h2_conn_congested(conn)) {
         stream->input = H2_IN_WAIT;
@@ -474,11 +474,11 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 }
 
 /* nghttp2 answers it itself, by RST_STREAM or GOAWAY. */
-static int on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int why, void *user)
+static int on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int reason, void *user)
 {
     (void)session;
     (void)frame;
-    (void)why;
+    (void)reason;
     struct h2_conn *conn = user;
     conn->head_since = MONO_NEVER;
     return 0;

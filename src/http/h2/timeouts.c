@@ -47,13 +47,13 @@ void h2_time_arm(struct h2_conn *conn, struct mono at)
 static void leave(struct h2_conn *conn)
 {
     const char *over = conn->http.guest.over;
-    char why[64];
-    int n = over != NULL ? snprintf(why, sizeof why, "%s is reached", over) : 0;
-    assert(n >= 0 && (size_t)n < sizeof why);
+    char reason[64];
+    int n = over != NULL ? snprintf(reason, sizeof reason, "%s is reached", over) : 0;
+    assert(n >= 0 && (size_t)n < sizeof reason);
     conn->drain = H2_LEAVING;
     int rv = nghttp2_submit_goaway(conn->nghttp2, NGHTTP2_FLAG_NONE,
                                    nghttp2_session_get_last_proc_stream_id(conn->nghttp2), NGHTTP2_NO_ERROR,
-                                   (const uint8_t *)why, (size_t)n);
+                                   (const uint8_t *)reason, (size_t)n);
     assert(rv == 0);
     h2_conn_flush_later(conn);
 }

@@ -100,19 +100,19 @@ static enum err get_from_file(struct kube *kube, struct error *error)
     if (credential->known && there && memcmp(mark, credential->file_mark, sizeof mark) == 0) {
         return EA_OK;
     }
-    struct error why = ERROR_NONE;
-    enum err err = read_token(kube, &why);
+    struct error reason = ERROR_NONE;
+    enum err err = read_token(kube, &reason);
     if (err == EA_OK) {
         memcpy(credential->file_mark, mark, sizeof mark);
         credential->known = true;
     } else if (credential->bearer.n > 0) {
         log_warning("kube", "cannot reload the Kubernetes token; using the previous one",
-                    LOG_TEXT("why", why.text));
+                    LOG_TEXT("why", reason.text));
         err = EA_OK;
     } else if (kube->access.token != NULL) {
         err = get_from_text(kube, error);
     } else {
-        *error = why;
+        *error = reason;
     }
     return err;
 }
@@ -219,14 +219,14 @@ static void take(struct kube *kube, struct kube_plugin_answer *answer)
 void kube_credential_exec_done(struct kube *kube, enum err err, struct str output, const struct error *error)
 {
     struct kube_plugin_answer answer = {.left_us = 0};
-    struct error why = *error;
+    struct error reason = *error;
     kube->credential.exec = NULL;
     if (err == EA_OK) {
-        err =
-            kube_plugin_read(output, kube->access.plugin->api_version, loop_wall(kube->loop), &answer, &why);
+        err = kube_plugin_read(output, kube->access.plugin->api_version, loop_wall(kube->loop), &answer,
+                               &reason);
     }
     if (err == EA_OK && answer.left_us <= 0) {
-        err = error_set(&why, EA_UNAUTHENTICATED, "the credential plugin returned an expired credential");
+        err = error_set(&reason, EA_UNAUTHENTICATED, "the credential plugin returned an expired credential");
     }
     if (err == EA_OK) {
         take(kube, &answer);
@@ -234,7 +234,7 @@ void kube_credential_exec_done(struct kube *kube, enum err err, struct str outpu
         kube_transfers_go(kube);
     } else {
         kube_plugin_answer_fini(&answer);
-        kube_transfers_fail(kube, &why);
+        kube_transfers_fail(kube, &reason);
     }
 }
 

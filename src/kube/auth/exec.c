@@ -85,12 +85,12 @@ static void tell(struct kube_exec *exec, enum err err)
     }
 }
 
-static void give_up(struct kube_exec *exec, const char *why)
+static void give_up(struct kube_exec *exec, const char *reason)
 {
     if (!exec->exited) {
         (void)uv_process_kill(&exec->process, SIGKILL);
     }
-    (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin %s", why);
+    (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin %s", reason);
     tell(exec, EA_UNAUTHENTICATED);
 }
 

@@ -10,7 +10,7 @@
 #include "net/loop_private.h"
 #include "net/tls/internal.h"
 
-/* Steps of servers' handshakes, see struct loop_toil. One with a key of RSA 2048 takes 1 ms. */
+/* Steps of servers' handshakes, see struct loop_handshake_budget. One with a key of RSA 2048 takes 1 ms. */
 #define STEPS_PER_TURN 4
 
 #define RECORD_HANDSHAKE 22 /* RFC 8446, 5.1: what a client of TLS begins with */
@@ -49,16 +49,16 @@ void tls_report_rejection(struct tls *t)
 bool tls_must_wait(struct tls *t)
 {
     struct loop *loop = t->stream.loop;
-    struct loop_toil *toil = loop_toil(loop);
+    struct loop_handshake_budget *toil = loop_handshake_budget(loop);
     bool waits = t->early != NULL;
 
     if (sm_now(&t->sm) != TLS_HANDSHAKE || !t->context->server) {
         return false;
     }
     if (toil->done == 0) {
-        toil->end = loop_spell(loop);
+        toil->end = loop_time_budget(loop);
     }
-    if ((toil->done == 0 || (toil->done < STEPS_PER_TURN && !loop_spell_is_over(loop, toil->end))) &&
+    if ((toil->done == 0 || (toil->done < STEPS_PER_TURN && !loop_time_budget_is_spent(loop, toil->end))) &&
         (waits || toil->waiting == 0)) {
         toil->done++;
         return false;
@@ -74,7 +74,7 @@ bool tls_must_wait(struct tls *t)
 void tls_forget_early(struct tls *t)
 {
     if (t->early != NULL) {
-        loop_toil(t->stream.loop)->waiting--;
+        loop_handshake_budget(t->stream.loop)->waiting--;
         mem_free(t->early);
         t->early = NULL;
     }

@@ -41,7 +41,7 @@ struct tls {
     struct loop_timer timer; /* a server's handshake; CLOSING */
     struct sm sm;
     char *failure; /* words, or NULL */
-    enum err why;
+    enum err reason;
     bool paused;
     bool inner_paused;
     bool ended; /* the peer's close_notify was seen */

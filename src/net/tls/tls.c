@@ -130,7 +130,7 @@ static void run_gone(struct loop *loop, struct loop_task *task)
         return;
     }
     if (t->stream.handler != NULL) {
-        t->stream.handler->on_closed(&t->stream, t->why);
+        t->stream.handler->on_closed(&t->stream, t->reason);
     }
     SSL_free(t->ssl);
     tls_context_release(t->context);
@@ -140,12 +140,12 @@ static void run_gone(struct loop *loop, struct loop_task *task)
 }
 
 /* Nothing goes in or out any more; the inner stream's end is under way. */
-static void to_ending(struct tls *t, enum err why)
+static void to_ending(struct tls *t, enum err reason)
 {
     struct loop *loop = t->stream.loop;
 
     sm_move(&t->sm, TLS_ENDING);
-    t->why = why;
+    t->reason = reason;
     output_clear(&t->out, loop);
     output_clear(&t->held, loop);
     tls_forget_early(t);
@@ -160,13 +160,13 @@ static void note_failure(struct tls *t, const char *words)
 }
 
 /* What OpenSSL wrote last, an alert most likely, still goes out. */
-static void fail(struct tls *t, enum err why, const char *words)
+static void fail(struct tls *t, enum err reason, const char *words)
 {
     note_failure(t, words);
-    if (t->context->server && state(t) == TLS_HANDSHAKE && why != EA_CLOSED) {
+    if (t->context->server && state(t) == TLS_HANDSHAKE && reason != EA_CLOSED) {
         tls_report_rejection(t);
     }
-    to_ending(t, why);
+    to_ending(t, reason);
     stream_close(t->inner);
 }
 
@@ -184,12 +184,12 @@ static void fail_by_openssl(struct tls *t)
     }
 }
 
-static void begin_close(struct tls *t, enum err why)
+static void begin_close(struct tls *t, enum err reason)
 {
     struct loop *loop = t->stream.loop;
 
     sm_move(&t->sm, TLS_CLOSING);
-    t->why = why;
+    t->reason = reason;
     loop_timer_start(loop, &t->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
     loop_at_end(loop, LOOP_STAGE_STREAM, &t->write);
 }
@@ -357,15 +357,15 @@ static void inner_on_drain(struct stream *inner)
     }
 }
 
-static void inner_on_closed(struct stream *inner, enum err why)
+static void inner_on_closed(struct stream *inner, enum err reason)
 {
     struct tls *t = inner->user;
 
     t->inner = NULL;
     if (state(t) != TLS_ENDING) {
-        to_ending(t, why);
-    } else if (t->why == EA_OK) {
-        t->why = why;
+        to_ending(t, reason);
+    } else if (t->reason == EA_OK) {
+        t->reason = reason;
     }
     loop_at_end(t->stream.loop, LOOP_STAGE_FREE, &t->gone);
 }
@@ -462,7 +462,7 @@ static void end_our_side(struct tls *t)
         (void)SSL_shutdown(t->ssl); /* only writes close_notify; the peer's answer is not waited for */
         ERR_clear_error();
     }
-    to_ending(t, t->why);
+    to_ending(t, t->reason);
     stream_close(t->inner);
 }
 
@@ -588,7 +588,7 @@ static void tls_patience(struct stream *stream, int64_t ms)
 {
     struct tls *t = tls_of(stream);
     if (t->inner != NULL) {
-        stream_patience(t->inner, ms);
+        stream_set_ack_timeout(t->inner, ms);
     }
 }
 

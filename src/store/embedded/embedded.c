@@ -24,22 +24,22 @@ static struct embedded *embedded_of(struct store *store)
 bool embedded_promises(const struct election_request *request)
 {
     return request->err == EA_OK &&
-           (request->op == OP_EXTEND || request->op == OP_HANDOVER || request->elected);
+           (request->op == OP_RENEW || request->op == OP_HANDOVER || request->elected);
 }
 
-void embedded_refuse(struct election_request *request, struct str why)
+void embedded_refuse(struct election_request *request, struct str reason)
 {
-    election_request_clear(request, EA_UNAVAILABLE, why);
+    election_request_clear(request, EA_UNAVAILABLE, reason);
 }
 
 void embedded_answer(struct embedded *store, struct election_request *request)
 {
     if (request->err != EA_UNAVAILABLE) {
-        struct mono now = loop_now(store->lanes[request->lane].loop);
+        struct mono now = loop_now(store->workers[request->worker].loop);
         if (!mono_before(now, request->deadline)) {
             embedded_refuse(request, STR("the request completed too late; if it granted a lease, that lease "
                                          "expires after its term"));
-        } else if (embedded_promises(request) && !mono_before(now, request->tenure.expires)) {
+        } else if (embedded_promises(request) && !mono_before(now, request->lease.expires)) {
             embedded_refuse(request, STR("the lease expired before the response could be sent"));
         }
     }
@@ -62,28 +62,28 @@ static void on_status_message(struct loop *loop, struct loop_message *message)
     tell_status(self);
 }
 
-void embedded_lane_state(struct lane *lane, const char *why)
+void embedded_worker_state(struct embedded_worker *worker, const char *reason)
 {
-    struct embedded *self = lane->store;
+    struct embedded *self = worker->store;
     uv_mutex_lock(&self->status_lock);
-    if (why != NULL) {
-        self->lanes_down++;
-        (void)snprintf(self->why, sizeof self->why, "%.*s", (int)sizeof self->why - 1, why);
+    if (reason != NULL) {
+        self->workers_down++;
+        (void)snprintf(self->reason, sizeof self->reason, "%.*s", (int)sizeof self->reason - 1, reason);
     } else {
-        self->lanes_down--;
+        self->workers_down--;
     }
     uv_mutex_unlock(&self->status_lock);
-    if (why != NULL) {
+    if (reason != NULL) {
         log_error("store",
                   "cannot write the database; existing leases are renewed, but no new leader is elected",
-                  LOG_UINT("lane", lane->index), LOG_TEXT("why", why));
+                  LOG_UINT("lane", worker->index), LOG_TEXT("why", reason));
     } else {
-        log_info("store", "the database is writable again", LOG_UINT("lane", lane->index));
+        log_info("store", "the database is writable again", LOG_UINT("lane", worker->index));
     }
-    if (lane->index == 0) {
+    if (worker->index == 0) {
         tell_status(self);
     } else if (!atomic_exchange_explicit(&self->status_posted, true, memory_order_acq_rel)) {
-        loop_post(self->lanes[0].loop, &self->status_message);
+        loop_post(self->workers[0].loop, &self->status_message);
     }
 }
 
@@ -94,12 +94,12 @@ static void status(struct store *store, struct store_status *out)
     *out = (struct store_status){.state = STORE_UP};
     memcpy(out->id, self->id, sizeof out->id);
     uv_mutex_lock(&self->status_lock);
-    if (self->lanes_down > 0) {
+    if (self->workers_down > 0) {
         out->state = STORE_DOWN;
-        memcpy(out->why, self->why, sizeof out->why);
+        memcpy(out->reason, self->reason, sizeof out->reason);
     } else if (left_us > 0) {
         out->state = STORE_STARTING;
-        (void)snprintf(out->why, sizeof out->why,
+        (void)snprintf(out->reason, sizeof out->reason,
                        "host restarted after an unclean shutdown; elections resume in %" PRId64 " s",
                        left_us / 1000000 + 1);
     }
@@ -117,25 +117,25 @@ static void on_quarantine_over(struct loop *loop, struct loop_timer *timer)
 static void count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
     struct embedded *self = embedded_of(store);
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        tally_tell(&self->lanes[i].tally, row, arg);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        tally_tell(&self->workers[i].tally, row, arg);
     }
 }
 
 /* --- requests --- */
 
 /* The upper half of the hash; the lane's own map uses the lower. */
-static struct lane *owner_of(struct embedded *self, struct str kind, struct str election)
+static struct embedded_worker *owner_of(struct embedded *self, struct str kind, struct str election)
 {
     uint64_t hash = str_hash(election, str_hash(kind, self->seed));
-    return &self->lanes[(hash >> 32) * self->n_lanes >> 32];
+    return &self->workers[(hash >> 32) * self->n_workers >> 32];
 }
 
 static void submit(struct store *store, unsigned index, struct election_request *request)
 {
     struct embedded *self = embedded_of(store);
-    struct lane *lane = &self->lanes[index];
-    election_request_assert_checked(request, self->n_lanes, self->options.max_term_ms);
+    struct embedded_worker *worker = &self->workers[index];
+    election_request_assert_checked(request, self->n_workers, self->options.max_term_ms);
     assert((request->op != OP_INFO && request->op != OP_LIST) || request->arena != NULL);
     if (self->closing) { /* the last turns of the loops: nothing new comes in, or they would never be the last
                           */
@@ -144,19 +144,19 @@ static void submit(struct store *store, unsigned index, struct election_request 
         request->done(request);
         return;
     }
-    if (self->n_lanes == 1) {
-        lane_decide(lane, request);
+    if (self->n_workers == 1) {
+        embedded_worker_decide(worker, request);
         return;
     }
     if (election_op_is_paged(request->op)) {
-        list_submit(lane, request);
+        list_submit(worker, request);
         return;
     }
-    struct lane *owner = owner_of(self, request->kind, request->election);
-    if (owner == lane) {
-        lane_decide(lane, request);
+    struct embedded_worker *owner = owner_of(self, request->kind, request->election);
+    if (owner == worker) {
+        embedded_worker_decide(worker, request);
     } else {
-        hop_ask(lane, owner, request);
+        hop_ask(worker, owner, request);
     }
 }
 
@@ -165,15 +165,15 @@ static void submit(struct store *store, unsigned index, struct election_request 
 static void restore(void *arg, const struct book_record *record)
 {
     struct embedded *self = arg;
-    struct lane *owner = owner_of(self, record->kind, record->election);
-    lane_restore(owner, clock_mono(self->options.clock), record);
+    struct embedded_worker *owner = owner_of(self, record->kind, record->election);
+    embedded_worker_restore(owner, clock_mono(self->options.clock), record);
 }
 
 static void recall(void *arg, const struct memory_line *line)
 {
     struct embedded *self = arg;
-    lane_recall(owner_of(self, line->kind, line->election), clock_mono(self->options.clock),
-                clock_wall(self->options.clock), line);
+    embedded_worker_recall(owner_of(self, line->kind, line->election), clock_mono(self->options.clock),
+                           clock_wall(self->options.clock), line);
 }
 
 static bool keeps_nothing(const struct embedded_options *own)
@@ -207,7 +207,7 @@ static enum err resume(struct embedded *self, struct error *error)
     if (self->startup.quarantine_ms > 0) {
         self->quarantine_until = mono_add_ms(clock_mono(self->options.clock), self->startup.quarantine_ms);
         self->quarantine.fire = on_quarantine_over;
-        loop_timer_start(self->lanes[0].loop, &self->quarantine, self->quarantine_until);
+        loop_timer_start(self->workers[0].loop, &self->quarantine, self->quarantine_until);
         log_warning(
             "store",
             "host restarted after an unclean shutdown; elections are paused until earlier leases expire",
@@ -224,17 +224,17 @@ static enum err resume(struct embedded *self, struct error *error)
     return EA_OK;
 }
 
-static void free_lanes(struct embedded *self, unsigned n)
+static void free_workers(struct embedded *self, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
-        lane_fini(&self->lanes[i]);
+        embedded_worker_fini(&self->workers[i]);
     }
 }
 
 static bool is_quiet(struct embedded *self)
 {
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        if (!lane_is_quiet(&self->lanes[i])) {
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        if (!embedded_worker_is_quiet(&self->workers[i])) {
             return false;
         }
     }
@@ -249,12 +249,12 @@ static bool is_quiet(struct embedded *self)
 static void settle_loops(struct embedded *self)
 {
     while (!is_quiet(self)) {
-        for (unsigned i = 0; i < self->n_lanes; i++) {
-            (void)loop_step(self->lanes[i].loop);
+        for (unsigned i = 0; i < self->n_workers; i++) {
+            (void)loop_step(self->workers[i].loop);
         }
     }
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        lane_abandon(&self->lanes[i]);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        embedded_worker_abandon(&self->workers[i]);
     }
 }
 
@@ -264,17 +264,17 @@ static void close_store(struct store *store)
     bool complete = true;
     self->closing = true;
     if (self->writer != NULL) {
-        loop_timer_stop(self->lanes[0].loop, &self->quarantine);
+        loop_timer_stop(self->workers[0].loop, &self->quarantine);
         writer_stop(self->writer);
     }
     settle_loops(self);
     if (self->writer != NULL) {
-        for (unsigned i = 0; i < self->n_lanes; i++) {
-            complete = lane_write_last(&self->lanes[i]) && complete;
+        for (unsigned i = 0; i < self->n_workers; i++) {
+            complete = embedded_worker_write_last(&self->workers[i]) && complete;
         }
         writer_free(self->writer, complete);
     }
-    free_lanes(self, self->n_lanes);
+    free_workers(self, self->n_workers);
     startup_fini(&self->startup);
     uv_mutex_destroy(&self->status_lock);
     mem_free(self);
@@ -293,14 +293,15 @@ static uint64_t seed_of(const struct store_options *options)
 enum err embedded_open(struct store **out, const struct store_options *options,
                        const struct embedded_seams *seams, struct error *error)
 {
-    assert(options->n_lanes > 0 && options->lanes != NULL && options->clock != NULL && options->own != NULL);
-    struct embedded *self = mem_zalloc(sizeof *self + options->n_lanes * sizeof self->lanes[0]);
+    assert(options->n_workers > 0 && options->workers != NULL && options->clock != NULL &&
+           options->own != NULL);
+    struct embedded *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     unsigned ready = 0;
     enum err err = EA_OK;
     self->store.ops = &store_embedded_ops;
     self->options = *options;
     self->own = *(const struct embedded_options *)options->own;
-    self->n_lanes = options->n_lanes;
+    self->n_workers = options->n_workers;
     self->seed = seed_of(options);
     self->quarantine_until = (struct mono){INT64_MIN / 2};
     self->startup.lock_fd = -1;
@@ -314,8 +315,8 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     if (!keeps_nothing(&self->own)) {
         err = open_file(self, seams, error);
     }
-    for (; err == EA_OK && ready < self->n_lanes; ready += err == EA_OK) {
-        err = lane_init(&self->lanes[ready], self, ready, error);
+    for (; err == EA_OK && ready < self->n_workers; ready += err == EA_OK) {
+        err = embedded_worker_init(&self->workers[ready], self, ready, error);
     }
     if (err == EA_OK && !keeps_nothing(&self->own)) {
         err = resume(self, error);
@@ -324,16 +325,16 @@ enum err embedded_open(struct store **out, const struct store_options *options,
         goto out;
     }
     embedded_load_id(self);
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        lane_start(&self->lanes[i]);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        embedded_worker_start(&self->workers[i]);
     }
-    self->options.lanes = NULL; /* the caller's array; each lane knows its loop */
+    self->options.workers = NULL; /* the caller's array; each lane knows its loop */
     self->options.own = NULL;
     self->own.path = NULL;
     *out = &self->store;
     return EA_OK;
 out:
-    free_lanes(self, ready);
+    free_workers(self, ready);
     startup_fini(&self->startup);
     uv_mutex_destroy(&self->status_lock);
     mem_free(self);
@@ -361,6 +362,6 @@ const struct store_ops store_embedded_ops = {
     .submit = submit,
     .status = status,
     .count = count,
-    .memo = embedded_memo,
+    .standby_state = embedded_standby_state,
     .close = close_store,
 };

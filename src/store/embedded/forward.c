@@ -15,15 +15,15 @@
 
 /* Where an answer's text is until it is delivered. */
 #define SCRATCH_LEADER   0
-#define SCRATCH_WHY      1
+#define SCRATCH_REASON   1
 #define SCRATCH_METADATA 2
 #define IN_PLACE         UINT64_MAX /* the slice is the asker's own memory, or empty */
 
 struct hop {
     struct loop_message message;
     struct hop *next; /* of the box */
-    struct lane *from;
-    struct lane *to;
+    struct embedded_worker *from;
+    struct embedded_worker *to;
     atomic_bool is_free;
     struct requests questions;
     struct requests answers;
@@ -37,21 +37,21 @@ static void box_init(struct box *box)
     requests_init(&box->answers);
 }
 
-void hop_init(struct lane *lane)
+void hop_init(struct embedded_worker *worker)
 {
-    unsigned n = lane->store->n_lanes;
+    unsigned n = worker->store->n_workers;
     if (n > 1) {
-        lane->boxes = mem_alloc(n * sizeof *lane->boxes);
+        worker->boxes = mem_alloc(n * sizeof *worker->boxes);
         for (unsigned i = 0; i < n; i++) {
-            box_init(&lane->boxes[i]);
+            box_init(&worker->boxes[i]);
         }
     }
 }
 
-void hop_fini(struct lane *lane)
+void hop_fini(struct embedded_worker *worker)
 {
-    for (unsigned i = 0; lane->boxes != NULL && i < lane->store->n_lanes; i++) {
-        struct box *box = &lane->boxes[i];
+    for (unsigned i = 0; worker->boxes != NULL && i < worker->store->n_workers; i++) {
+        struct box *box = &worker->boxes[i];
         while (box->hops != NULL) {
             struct hop *hop = box->hops;
             box->hops = hop->next;
@@ -60,7 +60,7 @@ void hop_fini(struct lane *lane)
         }
         buf_fini(&box->texts);
     }
-    mem_free(lane->boxes);
+    mem_free(worker->boxes);
 }
 
 static void requests_move(struct requests *from, struct requests *to)
@@ -81,11 +81,11 @@ static struct election_request *requests_take(struct requests *list)
 
 /* --- packing --- */
 
-void hop_ask(struct lane *from, struct lane *to, struct election_request *request)
+void hop_ask(struct embedded_worker *from, struct embedded_worker *to, struct election_request *request)
 {
     requests_push(&from->boxes[to->index].questions, request);
     from->boxes_filled = true;
-    lane_queue_flush(from);
+    embedded_worker_queue_flush(from);
 }
 
 static uint64_t pack(struct buf *texts, struct str *slice)
@@ -122,19 +122,19 @@ static void own_info(struct election_request *request)
     }
 }
 
-void hop_answer(struct lane *from, struct election_request *request)
+void hop_answer(struct embedded_worker *from, struct election_request *request)
 {
-    struct box *box = &from->boxes[request->lane];
-    bool own_name = request->tenure.leader.p == request->candidate.p;
-    request->scratch[SCRATCH_LEADER] = own_name ? IN_PLACE : pack(&box->texts, &request->tenure.leader);
-    request->scratch[SCRATCH_WHY] = pack(&box->texts, &request->why);
-    request->scratch[SCRATCH_METADATA] = pack(&box->texts, &request->tenure.metadata);
+    struct box *box = &from->boxes[request->worker];
+    bool own_name = request->lease.leader.p == request->candidate.p;
+    request->scratch[SCRATCH_LEADER] = own_name ? IN_PLACE : pack(&box->texts, &request->lease.leader);
+    request->scratch[SCRATCH_REASON] = pack(&box->texts, &request->reason);
+    request->scratch[SCRATCH_METADATA] = pack(&box->texts, &request->lease.metadata);
     if (request->op == OP_INFO) {
         own_info(request);
     }
     requests_push(&box->answers, request);
     from->boxes_filled = true;
-    lane_queue_flush(from);
+    embedded_worker_queue_flush(from);
 }
 
 /* --- delivery --- */
@@ -144,9 +144,9 @@ static void deliver_answers(struct hop *hop)
     struct election_request *request = requests_take(&hop->answers);
     while (request != NULL) {
         struct election_request *next = request->next;
-        unpack(&hop->texts, request->scratch[SCRATCH_LEADER], &request->tenure.leader);
-        unpack(&hop->texts, request->scratch[SCRATCH_WHY], &request->why);
-        unpack(&hop->texts, request->scratch[SCRATCH_METADATA], &request->tenure.metadata);
+        unpack(&hop->texts, request->scratch[SCRATCH_LEADER], &request->lease.leader);
+        unpack(&hop->texts, request->scratch[SCRATCH_REASON], &request->reason);
+        unpack(&hop->texts, request->scratch[SCRATCH_METADATA], &request->lease.metadata);
         embedded_answer(hop->to->store, request);
         request = next;
     }
@@ -159,14 +159,14 @@ static void deliver(struct loop *loop, struct loop_message *message)
     assert(loop == hop->to->loop);
     while (request != NULL) {
         struct election_request *next = request->next;
-        lane_decide(hop->to, request);
+        embedded_worker_decide(hop->to, request);
         request = next;
     }
     deliver_answers(hop);
     atomic_store_explicit(&hop->is_free, true, memory_order_release);
 }
 
-static struct hop *hop_obtain(struct lane *from, unsigned to)
+static struct hop *hop_obtain(struct embedded_worker *from, unsigned to)
 {
     struct box *box = &from->boxes[to];
     for (struct hop *hop = box->hops; hop != NULL; hop = hop->next) {
@@ -177,21 +177,21 @@ static struct hop *hop_obtain(struct lane *from, unsigned to)
     struct hop *hop = mem_zalloc(sizeof *hop);
     hop->message.deliver = deliver;
     hop->from = from;
-    hop->to = &from->store->lanes[to];
+    hop->to = &from->store->workers[to];
     hop->next = box->hops;
     box->hops = hop;
     return hop;
 }
 
-void hop_send(struct lane *lane)
+void hop_send(struct embedded_worker *worker)
 {
-    lane->boxes_filled = false;
-    for (unsigned i = 0; i < lane->store->n_lanes; i++) {
-        struct box *box = &lane->boxes[i];
+    worker->boxes_filled = false;
+    for (unsigned i = 0; i < worker->store->n_workers; i++) {
+        struct box *box = &worker->boxes[i];
         if (box->questions.first == NULL && box->answers.first == NULL) {
             continue;
         }
-        struct hop *hop = hop_obtain(lane, i);
+        struct hop *hop = hop_obtain(worker, i);
         struct buf used = hop->texts;
         requests_move(&box->questions, &hop->questions);
         requests_move(&box->answers, &hop->answers);
@@ -203,10 +203,10 @@ void hop_send(struct lane *lane)
     }
 }
 
-bool hop_is_quiet(const struct lane *lane)
+bool hop_is_quiet(const struct embedded_worker *worker)
 {
-    for (unsigned i = 0; lane->boxes != NULL && i < lane->store->n_lanes; i++) {
-        const struct box *box = &lane->boxes[i];
+    for (unsigned i = 0; worker->boxes != NULL && i < worker->store->n_workers; i++) {
+        const struct box *box = &worker->boxes[i];
         if (box->questions.first != NULL || box->answers.first != NULL) {
             return false;
         }

@@ -60,7 +60,7 @@ struct box {
     struct hop *hops; /* all made for this box */
 };
 
-struct lane {
+struct embedded_worker {
     struct embedded *store;
     unsigned index;
     struct loop *loop;
@@ -79,7 +79,7 @@ struct lane {
     struct batch *flying; /* NULL: none */
     uint64_t durable;     /* the last sequence that is in the file */
     bool down;            /* the last batch failed */
-    char why[sizeof((struct error *)0)->text];
+    char reason[sizeof((struct error *)0)->text];
 
     struct loop_task flush;
     struct loop_timer expiry;
@@ -101,16 +101,16 @@ struct embedded {
     bool closing;
 
     char id[STORE_ID_BYTES];
-    char memo[STORE_MEMO_BYTES]; /* lane 0's; of a store that keeps nothing */
+    char standby_state[STORE_STANDBY_STATE_BYTES]; /* lane 0's; of a store that keeps nothing */
 
     uv_mutex_t status_lock; /* guards what follows */
-    unsigned lanes_down;
-    char why[sizeof((struct store_status *)0)->why];
+    unsigned workers_down;
+    char reason[sizeof((struct store_status *)0)->reason];
 
     struct loop_message status_message; /* to lane 0 */
     atomic_bool status_posted;
-    unsigned n_lanes;
-    struct lane lanes[];
+    unsigned n_workers;
+    struct embedded_worker workers[];
 };
 
 /* --- lists of requests --- */
@@ -130,7 +130,7 @@ static inline void requests_push(struct requests *list, struct election_request 
 
 /* --- standby_state.c --- */
 
-void embedded_memo(struct store *store, struct store_memo *memo);
+void embedded_standby_state(struct store *store, struct standby_state_request *standby_state);
 /* Reads or creates the store ID. If it cannot be stored, it changes at the next start. */
 void embedded_load_id(struct embedded *self);
 
@@ -143,45 +143,47 @@ void embedded_answer(struct embedded *store, struct election_request *request);
 /* The answer promises that the candidate leads. */
 bool embedded_promises(const struct election_request *request);
 
-void embedded_refuse(struct election_request *request, struct str why);
+void embedded_refuse(struct election_request *request, struct str reason);
 
 /* A lane went down (why) or came up again (NULL). On that lane. */
-void embedded_lane_state(struct lane *lane, const char *why);
+void embedded_worker_state(struct embedded_worker *worker, const char *reason);
 
 /* --- worker.c --- */
 
-enum err lane_init(struct lane *lane, struct embedded *store, unsigned index,
-                   struct error *error) EA_MUST_CHECK;
-void lane_restore(struct lane *lane, struct mono now, const struct book_record *record);
+enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *store, unsigned index,
+                              struct error *error) EA_MUST_CHECK;
+void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
+                             const struct book_record *record);
 /* After all tenures. */
-void lane_recall(struct lane *lane, struct mono now, struct wall wall, const struct memory_line *line);
-void lane_start(struct lane *lane);
+void embedded_worker_recall(struct embedded_worker *worker, struct mono now, struct wall wall,
+                            const struct memory_line *line);
+void embedded_worker_start(struct embedded_worker *worker);
 
 /* On the owner's thread: decides, and answers now or when it is durable. */
-void lane_decide(struct lane *lane, struct election_request *request);
+void embedded_worker_decide(struct embedded_worker *worker, struct election_request *request);
 
-void lane_queue_flush(struct lane *lane);
+void embedded_worker_queue_flush(struct embedded_worker *worker);
 
 /* Nothing of it is under way: no message, no task, no batch. */
-bool lane_is_quiet(const struct lane *lane);
+bool embedded_worker_is_quiet(const struct embedded_worker *worker);
 
 /* At the end: answers what still waits. */
-void lane_abandon(struct lane *lane);
+void embedded_worker_abandon(struct embedded_worker *worker);
 
 /* After the writer has stopped: writes what is left. False if it can't. */
-bool lane_write_last(struct lane *lane);
-void lane_fini(struct lane *lane);
+bool embedded_worker_write_last(struct embedded_worker *worker);
+void embedded_worker_fini(struct embedded_worker *worker);
 
 /* --- forward.c --- */
 
-void hop_init(struct lane *lane);
-void hop_ask(struct lane *from, struct lane *to, struct election_request *request);
+void hop_init(struct embedded_worker *worker);
+void hop_ask(struct embedded_worker *from, struct embedded_worker *to, struct election_request *request);
 /* `request` was asked on another lane: sends its answer there. */
-void hop_answer(struct lane *from, struct election_request *request);
-void hop_send(struct lane *lane);
-bool hop_is_quiet(const struct lane *lane);
-void hop_fini(struct lane *lane);
+void hop_answer(struct embedded_worker *from, struct election_request *request);
+void hop_send(struct embedded_worker *worker);
+bool hop_is_quiet(const struct embedded_worker *worker);
+void hop_fini(struct embedded_worker *worker);
 
 /* --- list.c --- */
 
-void list_submit(struct lane *lane, struct election_request *request);
+void list_submit(struct embedded_worker *worker, struct election_request *request);

@@ -59,17 +59,19 @@ static bool read_options(struct str options, struct str locked, struct str leade
 {
     line->leader = leader;
     return name_check("leader", leader, NULL) == EA_OK && str_to_i64(locked, &line->locked.us) &&
-           line->locked.us >= 0 && (options.n == 0 || strategy_read(options, &line->options));
+           line->locked.us >= 0 && (options.n == 0 || election_options_parse(options, &line->options));
 }
 
 void memory_line_write(const struct memory_line *line, struct buf *out)
 {
-    char options[STRATEGY_TEXT_BYTES];
+    char options[ELECTION_OPTIONS_TEXT_BYTES];
     char check[CHECK_DIGITS + 1];
     size_t at = out->n;
     buf_format(out, "%*s %.*s/%.*s\t", CHECK_DIGITS, "", STR_ARG(line->kind), STR_ARG(line->election));
     if (line->type == MEMORY_OPTIONS) {
-        int n = strategy_is_set(&line->options) ? (int)strategy_write(&line->options, options) : 0;
+        int n = election_options_are_set(&line->options)
+                    ? (int)election_options_format(&line->options, options)
+                    : 0;
         buf_format(out, "%.*s\t%" PRId64 " %.*s", n, options, line->locked.us, STR_ARG(line->leader));
     } else {
         write_attachment(line, out);
@@ -137,7 +139,7 @@ static size_t leave_last(struct place *places, size_t n)
         bool last = i + 1 == n || places[i + 1].line.type != line->type ||
                     !str_eq(places[i + 1].line.kind, line->kind) ||
                     !str_eq(places[i + 1].line.election, line->election);
-        if (last && (strategy_is_set(&line->options) || line->text.n > 0)) {
+        if (last && (election_options_are_set(&line->options) || line->text.n > 0)) {
             places[left++] = places[i];
         }
     }

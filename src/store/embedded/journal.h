@@ -6,7 +6,7 @@
  *
  *   CHECK KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n     16 hexadecimal digits of XXH64 over what follows them and the space
  *
- * OPTIONS as strategy_write() writes them, nothing if the election is forgotten; LOCKED until when only LEADER is elected, in
+ * OPTIONS as election_options_format() writes them, nothing if the election is forgotten; LOCKED until when only LEADER is elected, in
  * microseconds since 1970, or 0. No name contains a control character. Lines that are not exactly so are left out.
  *
  * Attachments (store/embedded/table/lease_table.h) have lines of their own, which older agents skip. TEXT is percent-encoded, and empty if deleted:
@@ -31,9 +31,9 @@
 struct memory_line {
     struct str kind;
     struct str election;
-    struct strategy options; /* all 0: forgotten */
-    struct wall locked;      /* 0: it is not */
-    struct str leader;       /* the last */
+    struct election_options options; /* all 0: forgotten */
+    struct wall locked;              /* 0: it is not */
+    struct str leader;               /* the last */
     enum book_attachment_type type;
     uint64_t stamp;
     struct str text;

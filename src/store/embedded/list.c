@@ -94,7 +94,7 @@ static void job_release(struct list_job *job)
     asked->err = EA_OK;
     for (unsigned i = 0; i < job->n && asked->err == EA_OK; i++) {
         if (job->parts[i].request.err != EA_OK) {
-            embedded_refuse(asked, arena_str(asked->arena, job->parts[i].request.why));
+            embedded_refuse(asked, arena_str(asked->arena, job->parts[i].request.reason));
         }
     }
     if (asked->err == EA_OK && asked->op == OP_LIST) {
@@ -113,18 +113,18 @@ static void part_done(struct election_request *request)
 {
     struct list_part *part = request->user;
     if (request->err != EA_OK) {
-        request->why = arena_str(&part->arena, request->why);
+        request->reason = arena_str(&part->arena, request->reason);
     }
     job_release(part->job);
 }
 
-void list_submit(struct lane *lane, struct election_request *request)
+void list_submit(struct embedded_worker *worker, struct election_request *request)
 {
-    struct embedded *store = lane->store;
-    struct list_job *job = mem_zalloc(sizeof *job + store->n_lanes * sizeof job->parts[0]);
+    struct embedded *store = worker->store;
+    struct list_job *job = mem_zalloc(sizeof *job + store->n_workers * sizeof job->parts[0]);
     job->store = store;
     job->asked = request;
-    job->n = store->n_lanes;
+    job->n = store->n_workers;
     job->open = job->n + 1;
     request->decided = request->start;
     election_request_clear(request, EA_OK, STR(""));
@@ -143,12 +143,12 @@ void list_submit(struct lane *lane, struct election_request *request)
             .arena = &part->arena,
             .done = part_done,
             .user = part,
-            .lane = lane->index,
+            .worker = worker->index,
         };
-        if (i == lane->index) {
-            lane_decide(lane, &part->request);
+        if (i == worker->index) {
+            embedded_worker_decide(worker, &part->request);
         } else {
-            hop_ask(lane, &store->lanes[i], &part->request);
+            hop_ask(worker, &store->workers[i], &part->request);
         }
     }
     job_release(job);

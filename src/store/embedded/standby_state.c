@@ -31,7 +31,7 @@ static void name(struct paths *paths, const char *database, const char *file)
 
 static bool write_line(const char *path, const char *text)
 {
-    char line[STORE_MEMO_BYTES + 1];
+    char line[STORE_STANDBY_STATE_BYTES + 1];
     int n = snprintf(line, sizeof line, "%s\n", text);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
     bool good = fd >= 0 && write(fd, line, (size_t)n) == n && fsync(fd) == 0;
@@ -62,9 +62,9 @@ static bool replace_file(const struct paths *paths, const char *text)
 }
 
 /* No file: nothing was ever written. */
-static bool read_line(const char *path, char text[STORE_MEMO_BYTES])
+static bool read_line(const char *path, char text[STORE_STANDBY_STATE_BYTES])
 {
-    char line[STORE_MEMO_BYTES + 1] = "";
+    char line[STORE_STANDBY_STATE_BYTES + 1] = "";
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         text[0] = '\0';
@@ -75,33 +75,35 @@ static bool read_line(const char *path, char text[STORE_MEMO_BYTES])
     (void)close(fd);
     errno = failed;
     line[strcspn(line, "\r\n")] = '\0';
-    (void)snprintf(text, STORE_MEMO_BYTES, "%.*s", STORE_MEMO_BYTES - 1, line);
+    (void)snprintf(text, STORE_STANDBY_STATE_BYTES, "%.*s", STORE_STANDBY_STATE_BYTES - 1, line);
     return n >= 0;
 }
 
-void embedded_memo(struct store *store, struct store_memo *memo)
+void embedded_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
     struct embedded *self = CONTAINER_OF(store, struct embedded, store);
     struct paths paths = {.file = ""};
     bool good = true;
     if (self->writer == NULL) {
-        memcpy(memo->write ? self->memo : memo->text, memo->write ? memo->text : self->memo,
-               STORE_MEMO_BYTES);
+        memcpy(standby_state->write ? self->standby_state : standby_state->text,
+               standby_state->write ? standby_state->text : self->standby_state, STORE_STANDBY_STATE_BYTES);
     } else {
         name(&paths, self->startup.path, "status");
-        good = memo->write ? replace_file(&paths, memo->text) : read_line(paths.file, memo->text);
+        good = standby_state->write ? replace_file(&paths, standby_state->text)
+                                    : read_line(paths.file, standby_state->text);
     }
-    memo->err = good ? EA_OK : EA_UNAVAILABLE;
+    standby_state->err = good ? EA_OK : EA_UNAVAILABLE;
     if (!good) {
-        (void)snprintf(memo->why, sizeof memo->why, "%.400s: %.80s", paths.file, strerror(errno));
+        (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%.400s: %.80s", paths.file,
+                       strerror(errno));
     }
-    memo->done(memo);
+    standby_state->done(standby_state);
 }
 
 void embedded_load_id(struct embedded *self)
 {
     struct paths paths;
-    char text[STORE_MEMO_BYTES];
+    char text[STORE_STANDBY_STATE_BYTES];
     store_id_generate(self->id);
     if (self->writer == NULL) {
         return;

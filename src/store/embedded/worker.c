@@ -22,48 +22,48 @@
 
 static void on_keep(void *arg, const struct book_record *record)
 {
-    struct lane *lane = arg;
-    bool begins = record->token > lane->last_token; /* T1: a new tenure has a new, greater token */
-    lane->last_token = begins ? record->token : lane->last_token;
-    if (lane->store->writer != NULL) {
-        batch_keep(lane->filling, record, begins);
-        if (lane->flying != NULL && !lane->down && lane->filling->changes.n >= EMBEDDED_BEHIND_BYTES) {
-            book_freeze(lane->book, "the disk cannot keep up with writes; retry later");
+    struct embedded_worker *worker = arg;
+    bool begins = record->token > worker->last_token; /* T1: a new tenure has a new, greater token */
+    worker->last_token = begins ? record->token : worker->last_token;
+    if (worker->store->writer != NULL) {
+        batch_keep(worker->filling, record, begins);
+        if (worker->flying != NULL && !worker->down && worker->filling->changes.n >= EMBEDDED_BEHIND_BYTES) {
+            book_freeze(worker->book, "the disk cannot keep up with writes; retry later");
         }
     }
 }
 
 static void on_drop(void *arg, struct str kind, struct str election, bool answered)
 {
-    struct lane *lane = arg;
-    if (lane->store->writer != NULL) {
-        batch_drop(lane->filling, kind, election);
-        lane_queue_flush(lane);
+    struct embedded_worker *worker = arg;
+    if (worker->store->writer != NULL) {
+        batch_drop(worker->filling, kind, election);
+        embedded_worker_queue_flush(worker);
     }
 }
 
 /* Written with the batch, but to another file. Before the loops run (a start that recalls more than there is place for)
  * it waits for the first one. */
-static void add_memory(struct lane *lane, const struct memory_line *line)
+static void add_memory(struct embedded_worker *worker, const struct memory_line *line)
 {
-    if (lane->store->writer != NULL) {
-        batch_remember(lane->filling, line);
+    if (worker->store->writer != NULL) {
+        batch_remember(worker->filling, line);
     }
 }
 
 static void on_remember(void *arg, const struct book_memory *memory)
 {
-    struct lane *lane = arg;
+    struct embedded_worker *worker = arg;
     struct wall locked = {0};
     if (memory->locked.us != 0) {
-        locked.us = loop_wall(lane->loop).us + mono_sub(memory->locked, lane->now);
+        locked.us = loop_wall(worker->loop).us + mono_sub(memory->locked, worker->now);
     }
-    add_memory(lane, &(struct memory_line){.kind = memory->kind,
-                                           .election = memory->election,
-                                           .options = memory->options,
-                                           .locked = locked.us > 0 ? locked : (struct wall){0},
-                                           .leader = memory->leader.n > 0 ? memory->leader : STR("-")});
-    lane_queue_flush(lane);
+    add_memory(worker, &(struct memory_line){.kind = memory->kind,
+                                             .election = memory->election,
+                                             .options = memory->options,
+                                             .locked = locked.us > 0 ? locked : (struct wall){0},
+                                             .leader = memory->leader.n > 0 ? memory->leader : STR("-")});
+    embedded_worker_queue_flush(worker);
 }
 
 static void on_forget(void *arg, struct str kind, struct str election)
@@ -78,22 +78,22 @@ static void on_attach(void *arg, const struct book_attachment *attachment)
                                           .type = attachment->type,
                                           .stamp = attachment->stamp,
                                           .text = attachment->text});
-    lane_queue_flush(arg);
+    embedded_worker_queue_flush(arg);
 }
 
 static void on_event(void *arg, const struct election_event *event)
 {
-    const struct lane *lane = arg;
-    const struct store_options *options = &lane->store->options;
+    const struct embedded_worker *worker = arg;
+    const struct store_options *options = &worker->store->options;
     if (options->on_event != NULL) {
-        options->on_event(options->user, lane->index, event);
+        options->on_event(options->user, worker->index, event);
     }
 }
 
 static void on_kind(void *arg, void **slot, struct str kind, uint64_t led)
 {
-    struct lane *lane = arg;
-    tally_set(&lane->tally, slot, kind, led);
+    struct embedded_worker *worker = arg;
+    tally_set(&worker->tally, slot, kind, led);
 }
 
 /* --- time --- */
@@ -103,74 +103,74 @@ static void on_kind(void *arg, void **slot, struct str kind, uint64_t led)
  * which may be younger than our turn), since validity is counted from there (L2); and never before the last
  * decision.
  */
-static struct mono lane_time(struct lane *lane, struct mono not_before)
+static struct mono worker_time(struct embedded_worker *worker, struct mono not_before)
 {
-    lane->now = mono_max(lane->now, mono_max(loop_now(lane->loop), not_before));
-    return lane->now;
+    worker->now = mono_max(worker->now, mono_max(loop_now(worker->loop), not_before));
+    return worker->now;
 }
 
-static void arm_expiry(struct lane *lane, struct mono at)
+static void arm_expiry(struct embedded_worker *worker, struct mono at)
 {
-    if (at.us != MONO_NEVER.us && mono_before(at, lane->expiry_at)) {
-        lane->expiry_at = at;
-        loop_timer_start(lane->loop, &lane->expiry, at);
+    if (at.us != MONO_NEVER.us && mono_before(at, worker->expiry_at)) {
+        worker->expiry_at = at;
+        loop_timer_start(worker->loop, &worker->expiry, at);
     }
 }
 
 static void on_expiry(struct loop *loop, struct loop_timer *timer)
 {
-    struct lane *lane = CONTAINER_OF(timer, struct lane, expiry);
-    struct mono now = lane_time(lane, loop_now(loop));
-    lane->expiry_at = MONO_NEVER;
-    bool behind = lane->flying != NULL && lane->filling->n_changes >= EMBEDDED_BEHIND_MAX;
-    bool more = behind || book_expire(lane->book, now, loop_wall(loop), EMBEDDED_EXPIRE_PER_TURN);
+    struct embedded_worker *worker = CONTAINER_OF(timer, struct embedded_worker, expiry);
+    struct mono now = worker_time(worker, loop_now(loop));
+    worker->expiry_at = MONO_NEVER;
+    bool behind = worker->flying != NULL && worker->filling->n_changes >= EMBEDDED_BEHIND_MAX;
+    bool more = behind || book_expire(worker->book, now, loop_wall(loop), EMBEDDED_EXPIRE_PER_TURN);
     /* A crowd of expiries takes several turns, with requests answered in between. */
-    arm_expiry(lane, more ? mono_add_ms(now, 1) : book_next(lane->book));
+    arm_expiry(worker, more ? mono_add_ms(now, 1) : book_next(worker->book));
 }
 
 /* --- answers --- */
 
-static void lane_answer(struct lane *lane, struct election_request *request)
+static void worker_answer(struct embedded_worker *worker, struct election_request *request)
 {
-    if (request->lane == lane->index) {
-        embedded_answer(lane->store, request);
+    if (request->worker == worker->index) {
+        embedded_answer(worker->store, request);
     } else {
-        hop_answer(lane, request);
+        hop_answer(worker, request);
     }
 }
 
-static void arm_deadline(struct lane *lane, struct mono at)
+static void arm_deadline(struct embedded_worker *worker, struct mono at)
 {
-    if (at.us != MONO_NEVER.us && mono_before(at, lane->deadline_at)) {
-        lane->deadline_at = at;
-        loop_timer_start(lane->loop, &lane->deadline, at);
+    if (at.us != MONO_NEVER.us && mono_before(at, worker->deadline_at)) {
+        worker->deadline_at = at;
+        loop_timer_start(worker->loop, &worker->deadline, at);
     }
 }
 
-static struct batch *batch_of(struct lane *lane, uint64_t sequence)
+static struct batch *batch_of(struct embedded_worker *worker, uint64_t sequence)
 {
-    if (lane->flying != NULL && lane->flying->sequence == sequence) {
-        return lane->flying;
+    if (worker->flying != NULL && worker->flying->sequence == sequence) {
+        return worker->flying;
     }
     /* A batch that failed has handed its changes to the one that is filling. */
-    return lane->filling;
+    return worker->filling;
 }
 
 /* The answer has to wait until `sequence` is in the file. What it points at may change meanwhile; a promise
  * names the candidate itself, which the request keeps. */
-static void lane_wait(struct lane *lane, struct election_request *request, uint64_t sequence)
+static void worker_wait(struct embedded_worker *worker, struct election_request *request, uint64_t sequence)
 {
-    struct batch *batch = batch_of(lane, sequence);
-    if (request->tenure.token != 0) {
-        assert(str_eq(request->tenure.leader, request->candidate));
-        request->tenure.leader = request->candidate;
-        request->tenure.metadata = request->metadata;
+    struct batch *batch = batch_of(worker, sequence);
+    if (request->lease.token != 0) {
+        assert(str_eq(request->lease.leader, request->candidate));
+        request->lease.leader = request->candidate;
+        request->lease.metadata = request->metadata;
     }
     request->next = NULL;
     *batch->waiting_end = request;
     batch->waiting_end = &request->next;
-    arm_deadline(lane, request->deadline);
-    lane_queue_flush(lane);
+    arm_deadline(worker, request->deadline);
+    embedded_worker_queue_flush(worker);
 }
 
 static struct election_request *take_waiting(struct batch *batch)
@@ -181,19 +181,19 @@ static struct election_request *take_waiting(struct batch *batch)
     return waiting;
 }
 
-static void refuse_all(struct lane *lane, struct election_request *waiting, struct str why)
+static void refuse_all(struct embedded_worker *worker, struct election_request *waiting, struct str reason)
 {
     while (waiting != NULL) {
         struct election_request *request = waiting;
         waiting = request->next;
-        embedded_refuse(request, why);
-        lane_answer(lane, request);
+        embedded_refuse(request, reason);
+        worker_answer(worker, request);
     }
 }
 
 /* Takes those out of the batch whose time is over, and answers them: the tenure stands, nobody is told of it.
  */
-static void refuse_late(struct lane *lane, struct batch *batch, struct mono now)
+static void refuse_late(struct embedded_worker *worker, struct batch *batch, struct mono now)
 {
     struct election_request *waiting = take_waiting(batch);
     while (waiting != NULL) {
@@ -203,24 +203,24 @@ static void refuse_late(struct lane *lane, struct batch *batch, struct mono now)
             request->next = NULL;
             *batch->waiting_end = request;
             batch->waiting_end = &request->next;
-            arm_deadline(lane, request->deadline);
+            arm_deadline(worker, request->deadline);
         } else {
             embedded_refuse(
                 request,
                 STR("the disk was too slow; if it granted a lease, that lease expires after its term"));
-            lane_answer(lane, request);
+            worker_answer(worker, request);
         }
     }
 }
 
 static void on_deadline(struct loop *loop, struct loop_timer *timer)
 {
-    struct lane *lane = CONTAINER_OF(timer, struct lane, deadline);
+    struct embedded_worker *worker = CONTAINER_OF(timer, struct embedded_worker, deadline);
     struct mono now = loop_now(loop);
-    lane->deadline_at = MONO_NEVER;
-    refuse_late(lane, lane->filling, now);
-    if (lane->flying != NULL) {
-        refuse_late(lane, lane->flying, now);
+    worker->deadline_at = MONO_NEVER;
+    refuse_late(worker, worker->filling, now);
+    if (worker->flying != NULL) {
+        refuse_late(worker, worker->flying, now);
     }
 }
 
@@ -228,22 +228,22 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
 
 static void withdraw(void *arg, const struct book_record *record)
 {
-    struct lane *lane = arg;
-    (void)book_withdraw(lane->book, lane_time(lane, lane->now), loop_wall(lane->loop), record->kind,
+    struct embedded_worker *worker = arg;
+    (void)book_withdraw(worker->book, worker_time(worker, worker->now), loop_wall(worker->loop), record->kind,
                         record->election, record->token);
 }
 
-static void batch_failed(struct lane *lane, struct batch *batch)
+static void batch_failed(struct embedded_worker *worker, struct batch *batch)
 {
-    struct batch *later = lane->filling;
+    struct batch *later = worker->filling;
     struct election_request *waiting = take_waiting(batch);
     struct election_request *waiting_later = take_waiting(later);
-    (void)snprintf(lane->why, sizeof lane->why, "%s", batch->outcome.text);
-    if (!lane->down) {
-        lane->down = true;
-        embedded_lane_state(lane, lane->why);
+    (void)snprintf(worker->reason, sizeof worker->reason, "%s", batch->outcome.text);
+    if (!worker->down) {
+        worker->down = true;
+        embedded_worker_state(worker, worker->reason);
     }
-    book_freeze(lane->book, lane->why);
+    book_freeze(worker->book, worker->reason);
     /*
      * S1: also what was decided while the batch was flying is refused, and its tenures withdrawn: it may rely
      * on what failed (a leader whose grant was in the air campaigned again, with a longer term). Nobody was
@@ -252,92 +252,92 @@ static void batch_failed(struct lane *lane, struct batch *batch)
      */
     batch_prepend(later, batch);
     batch->sequence = later->sequence;
-    lane->filling = batch;
-    batch_each_begun(later, withdraw, lane);
+    worker->filling = batch;
+    batch_each_begun(later, withdraw, worker);
     batch_prepend(batch, later);
     batch_waive_checkpoints(batch);
-    refuse_all(lane, waiting, str_of(lane->why));
-    refuse_all(lane, waiting_later, str_of(lane->why));
-    loop_timer_start(lane->loop, &lane->retry, mono_add_ms(loop_now(lane->loop), EMBEDDED_RETRY_MS));
+    refuse_all(worker, waiting, str_of(worker->reason));
+    refuse_all(worker, waiting_later, str_of(worker->reason));
+    loop_timer_start(worker->loop, &worker->retry, mono_add_ms(loop_now(worker->loop), EMBEDDED_RETRY_MS));
 }
 
-static void batch_written(struct lane *lane, struct batch *batch)
+static void batch_written(struct embedded_worker *worker, struct batch *batch)
 {
     struct election_request *waiting = take_waiting(batch);
-    lane->durable = batch->sequence;
+    worker->durable = batch->sequence;
     batch_clear(batch);
-    book_freeze(lane->book, NULL);
-    if (lane->down) {
-        lane->down = false;
-        embedded_lane_state(lane, NULL);
+    book_freeze(worker->book, NULL);
+    if (worker->down) {
+        worker->down = false;
+        embedded_worker_state(worker, NULL);
     }
     while (waiting != NULL) {
         struct election_request *request = waiting;
         waiting = request->next;
-        lane_answer(lane, request);
+        worker_answer(worker, request);
     }
 }
 
 static void on_batch(struct loop *loop, struct loop_message *message)
 {
     struct batch *batch = CONTAINER_OF(message, struct batch, message);
-    struct lane *lane = batch->lane;
-    assert(lane->flying == batch && loop == lane->loop);
-    lane->flying = NULL;
+    struct embedded_worker *worker = batch->worker;
+    assert(worker->flying == batch && loop == worker->loop);
+    worker->flying = NULL;
     if (batch->outcome.code == EA_OK) {
-        batch_written(lane, batch);
-        lane_queue_flush(lane); /* what came meanwhile */
+        batch_written(worker, batch);
+        embedded_worker_queue_flush(worker); /* what came meanwhile */
     } else {
-        batch_failed(lane, batch);
+        batch_failed(worker, batch);
     }
 }
 
-static void fly(struct lane *lane)
+static void fly(struct embedded_worker *worker)
 {
-    struct batch *batch = lane->filling;
-    lane->filling = batch == &lane->batches[0] ? &lane->batches[1] : &lane->batches[0];
-    lane->filling->sequence = batch->sequence + 1;
-    lane->flying = batch;
-    writer_post(lane->store->writer, batch);
+    struct batch *batch = worker->filling;
+    worker->filling = batch == &worker->batches[0] ? &worker->batches[1] : &worker->batches[0];
+    worker->filling->sequence = batch->sequence + 1;
+    worker->flying = batch;
+    writer_post(worker->store->writer, batch);
 }
 
 static void on_retry(struct loop *loop, struct loop_timer *timer)
 {
-    struct lane *lane = CONTAINER_OF(timer, struct lane, retry);
-    if (lane->flying == NULL && !lane->store->closing) {
-        fly(lane); /* even an empty one: it tells whether the file can be written again */
+    struct embedded_worker *worker = CONTAINER_OF(timer, struct embedded_worker, retry);
+    if (worker->flying == NULL && !worker->store->closing) {
+        fly(worker); /* even an empty one: it tells whether the file can be written again */
     }
 }
 
 static void on_flush(struct loop *loop, struct loop_task *task)
 {
-    struct lane *lane = CONTAINER_OF(task, struct lane, flush);
-    if (lane->boxes_filled) {
-        hop_send(lane);
+    struct embedded_worker *worker = CONTAINER_OF(task, struct embedded_worker, flush);
+    if (worker->boxes_filled) {
+        hop_send(worker);
     }
-    bool may_fly = lane->store->writer != NULL && !lane->store->closing && !lane->down;
-    if (may_fly && lane->flying == NULL && lane->filling->n_changes > 0) {
-        fly(lane);
+    bool may_fly = worker->store->writer != NULL && !worker->store->closing && !worker->down;
+    if (may_fly && worker->flying == NULL && worker->filling->n_changes > 0) {
+        fly(worker);
     }
-    arm_expiry(lane, book_next(lane->book));
+    arm_expiry(worker, book_next(worker->book));
 }
 
-void lane_queue_flush(struct lane *lane)
+void embedded_worker_queue_flush(struct embedded_worker *worker)
 {
-    loop_at_end(lane->loop, LOOP_STAGE_STORE, &lane->flush);
+    loop_at_end(worker->loop, LOOP_STAGE_STORE, &worker->flush);
 }
 
 /* --- deciding --- */
 
 static bool changes_or_confirms(enum election_op op)
 {
-    return op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_HANDOVER;
+    return op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER;
 }
 
 /* S5, and the time after a reboot: whether the request may reach the book. */
-static bool admit(struct lane *lane, struct election_request *request, struct mono now)
+static bool admit(struct embedded_worker *worker, struct election_request *request, struct mono now)
 {
-    if (lane->store->closing) {
+    if (worker->store->closing) {
         embedded_refuse(request, STR("the agent is shutting down"));
         return false;
     }
@@ -345,7 +345,7 @@ static bool admit(struct lane *lane, struct election_request *request, struct mo
         embedded_refuse(request, STR("the request reached the store after its deadline"));
         return false;
     }
-    if (changes_or_confirms(request->op) && mono_before(now, lane->store->quarantine_until)) {
+    if (changes_or_confirms(request->op) && mono_before(now, worker->store->quarantine_until)) {
         embedded_refuse(request,
                         STR("the host restarted and may have lost recent writes; campaigns and renewals "
                             "are rejected until earlier leases expire"));
@@ -354,64 +354,65 @@ static bool admit(struct lane *lane, struct election_request *request, struct mo
     return true;
 }
 
-void lane_decide(struct lane *lane, struct election_request *request)
+void embedded_worker_decide(struct embedded_worker *worker, struct election_request *request)
 {
     struct book_outcome outcome = {.changed = false};
-    struct mono now = lane_time(lane, request->start);
+    struct mono now = worker_time(worker, request->start);
     uint64_t need = 0;
     request->decided = now;
-    if (!admit(lane, request, now)) {
-        lane_answer(lane, request);
+    if (!admit(worker, request, now)) {
+        worker_answer(worker, request);
         return;
     }
-    book_decide(lane->book, now, loop_wall(lane->loop), request, &outcome);
+    book_decide(worker->book, now, loop_wall(worker->loop), request, &outcome);
     if (outcome.changed) {
-        lane_queue_flush(lane); /* the batch, and the timer */
-        need = lane->filling->sequence;
+        embedded_worker_queue_flush(worker); /* the batch, and the timer */
+        need = worker->filling->sequence;
         if (outcome.mark != NULL) {
             *outcome.mark = need;
         }
     } else if (outcome.mark != NULL && embedded_promises(request)) {
         need = *outcome.mark; /* S1: of the tenure it confirms */
     }
-    if (need > lane->durable && lane->store->writer != NULL) {
-        lane_wait(lane, request, need);
+    if (need > worker->durable && worker->store->writer != NULL) {
+        worker_wait(worker, request, need);
     } else {
-        lane_answer(lane, request);
+        worker_answer(worker, request);
     }
 }
 
 /* --- beginning and end --- */
 
-enum err lane_init(struct lane *lane, struct embedded *store, unsigned index, struct error *error)
+enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *store, unsigned index,
+                              struct error *error)
 {
-    lane->store = store;
-    lane->index = index;
-    lane->loop = store->options.lanes[index];
-    lane->now = clock_mono(store->options.clock);
-    lane->last_token = store->startup.first_token;
-    lane->expiry_at = MONO_NEVER;
-    lane->deadline_at = MONO_NEVER;
-    lane->flush.run = on_flush;
-    lane->expiry.fire = on_expiry;
-    lane->deadline.fire = on_deadline;
-    lane->retry.fire = on_retry;
-    for (size_t i = 0; i < ARRAY_LENGTH(lane->batches); i++) {
-        batch_init(&lane->batches[i], lane->loop, on_batch);
-        lane->batches[i].lane = lane;
+    worker->store = store;
+    worker->index = index;
+    worker->loop = store->options.workers[index];
+    worker->now = clock_mono(store->options.clock);
+    worker->last_token = store->startup.first_token;
+    worker->expiry_at = MONO_NEVER;
+    worker->deadline_at = MONO_NEVER;
+    worker->flush.run = on_flush;
+    worker->expiry.fire = on_expiry;
+    worker->deadline.fire = on_deadline;
+    worker->retry.fire = on_retry;
+    for (size_t i = 0; i < ARRAY_LENGTH(worker->batches); i++) {
+        batch_init(&worker->batches[i], worker->loop, on_batch);
+        worker->batches[i].worker = worker;
     }
-    lane->filling = &lane->batches[0];
-    lane->filling->sequence = 1;
-    enum err err = tally_init(&lane->tally, error);
+    worker->filling = &worker->batches[0];
+    worker->filling->sequence = 1;
+    enum err err = tally_init(&worker->tally, error);
     if (err != EA_OK) {
         return err;
     }
     struct book_options options = {
-        .now = lane->now,
+        .now = worker->now,
         .seed = store->seed,
         .first_token = store->startup.first_token, /* S4 */
-        .vacant_kept = EMBEDDED_VACANT_KEPT / store->n_lanes,
-        .vacant_bytes = EMBEDDED_VACANT_BYTES / store->n_lanes,
+        .vacant_kept = EMBEDDED_VACANT_KEPT / store->n_workers,
+        .vacant_bytes = EMBEDDED_VACANT_BYTES / store->n_workers,
         .hooks = {.keep = on_keep,
                   .drop = on_drop,
                   .remember = on_remember,
@@ -419,27 +420,30 @@ enum err lane_init(struct lane *lane, struct embedded *store, unsigned index, st
                   .attach = on_attach,
                   .event = on_event,
                   .kind = on_kind,
-                  .arg = lane},
+                  .arg = worker},
     };
-    lane->book = book_new(&options);
-    hop_init(lane);
+    worker->book = book_new(&options);
+    hop_init(worker);
     return EA_OK;
 }
 
-void lane_restore(struct lane *lane, struct mono now, const struct book_record *record)
+void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
+                             const struct book_record *record)
 {
-    bool restored = book_restore(lane->book, now, record);
+    bool restored = book_restore(worker->book, now, record);
     assert(restored); /* keys of the file are in strict order, so there is none twice */
     (void)restored;
-    lane->last_token = record->token > lane->last_token ? record->token : lane->last_token;
+    worker->last_token = record->token > worker->last_token ? record->token : worker->last_token;
 }
 
 /* A clock that was set back makes nobody wait for longer than the delay. */
-void lane_recall(struct lane *lane, struct mono now, struct wall wall, const struct memory_line *line)
+void embedded_worker_recall(struct embedded_worker *worker, struct mono now, struct wall wall,
+                            const struct memory_line *line)
 {
     if (line->type != MEMORY_OPTIONS) {
-        book_restore_attachment(lane->book, &(struct book_attachment){line->type, line->kind, line->election,
-                                                                      line->stamp, line->text});
+        book_restore_attachment(
+            worker->book,
+            &(struct book_attachment){line->type, line->kind, line->election, line->stamp, line->text});
         return;
     }
     struct book_memory memory = {
@@ -449,53 +453,53 @@ void lane_recall(struct lane *lane, struct mono now, struct wall wall, const str
     if (left_us > 0) {
         memory.locked = mono_add_us(now, left_us < delay_us ? left_us : delay_us);
     }
-    book_recall(lane->book, &memory);
+    book_recall(worker->book, &memory);
 }
 
-void lane_start(struct lane *lane)
+void embedded_worker_start(struct embedded_worker *worker)
 {
-    arm_expiry(lane, book_next(lane->book));
+    arm_expiry(worker, book_next(worker->book));
 }
 
-bool lane_is_quiet(const struct lane *lane)
+bool embedded_worker_is_quiet(const struct embedded_worker *worker)
 {
-    return lane->flying == NULL && !lane->flush.queued && hop_is_quiet(lane);
+    return worker->flying == NULL && !worker->flush.queued && hop_is_quiet(worker);
 }
 
-void lane_abandon(struct lane *lane)
+void embedded_worker_abandon(struct embedded_worker *worker)
 {
-    struct election_request *waiting = take_waiting(lane->filling);
+    struct election_request *waiting = take_waiting(worker->filling);
     while (waiting != NULL) {
         struct election_request *request = waiting;
         waiting = request->next;
         embedded_refuse(request, STR("the agent is shutting down"));
-        embedded_answer(lane->store, request);
+        embedded_answer(worker->store, request);
     }
 }
 
-bool lane_write_last(struct lane *lane)
+bool embedded_worker_write_last(struct embedded_worker *worker)
 {
     struct error error = ERROR_NONE;
-    assert(lane->flying == NULL);
-    if (lane->filling->n_changes == 0) {
+    assert(worker->flying == NULL);
+    if (worker->filling->n_changes == 0) {
         return true;
     }
-    enum err err = writer_write(lane->store->writer, lane->filling, &error);
+    enum err err = writer_write(worker->store->writer, worker->filling, &error);
     if (err != EA_OK) {
         log_error("store", "cannot write the last changes before shutdown", LOG_TEXT("why", error.text));
     }
     return err == EA_OK;
 }
 
-void lane_fini(struct lane *lane)
+void embedded_worker_fini(struct embedded_worker *worker)
 {
-    loop_timer_stop(lane->loop, &lane->expiry);
-    loop_timer_stop(lane->loop, &lane->deadline);
-    loop_timer_stop(lane->loop, &lane->retry);
-    book_free(lane->book);
-    tally_fini(&lane->tally);
-    hop_fini(lane);
-    for (size_t i = 0; i < ARRAY_LENGTH(lane->batches); i++) {
-        batch_fini(&lane->batches[i]);
+    loop_timer_stop(worker->loop, &worker->expiry);
+    loop_timer_stop(worker->loop, &worker->deadline);
+    loop_timer_stop(worker->loop, &worker->retry);
+    book_free(worker->book);
+    tally_fini(&worker->tally);
+    hop_fini(worker);
+    for (size_t i = 0; i < ARRAY_LENGTH(worker->batches); i++) {
+        batch_fini(&worker->batches[i]);
     }
 }

@@ -15,15 +15,15 @@
 #include "store/embedded/startup.h"
 #include "store/embedded/table/lease_table.h"
 
-struct lane;
+struct embedded_worker;
 struct writer;
 
 struct batch {
-    struct loop_message message; /* its delivery; set `deliver` once */
-    struct batch *next;          /* the writer's */
-    struct lane *lane;           /* whose it is; the writer does not look at it */
-    struct loop *loop;           /* where it goes back to */
-    uint64_t sequence;           /* the lane's batches are numbered */
+    struct loop_message message;    /* its delivery; set `deliver` once */
+    struct batch *next;             /* the writer's */
+    struct embedded_worker *worker; /* whose it is; the writer does not look at it */
+    struct loop *loop;              /* where it goes back to */
+    uint64_t sequence;              /* the lane's batches are numbered */
     struct buf changes;
     size_t n_changes;
     uint64_t max_token; /* of its records */

@@ -22,7 +22,7 @@ static void on_response(struct kube_lease_call *request)
 {
     struct cas_record record = {.owned = NULL};
     struct cas_result result = {.outcome = outcome_of(request),
-                                .why = request->error.text,
+                                .reason = request->error.text,
                                 .retry_after_us = request->retry_after_us};
     if (request->err == EA_OK) {
         lease_to_record(&request->lease, &record);
@@ -117,8 +117,8 @@ static void see(struct kubernetes *store, const struct kube_lease *lease)
 {
     if (strcmp(lease->name, WORDS_LEASE) == 0) {
         words_see(store, lease, !store->cas.synced || store->cas.loading.us != MONO_NEVER.us);
-    } else if (strcmp(lease->name, MEMO_LEASE) == 0) {
-        memo_see(store, lease);
+    } else if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
+        standby_state_see(store, lease);
     } else {
         struct election_id id;
         struct cas_record record;
@@ -143,15 +143,15 @@ static void on_watch(void *user, enum kube_event event, const struct kube_lease 
     switch (event) {
     case KUBE_LISTING:
         cas_cache_load_begin(&store->cas);
-        memo_list(store, true);
+        standby_state_list(store, true);
         break;
     case KUBE_ADDED:
     case KUBE_MODIFIED:
         see(store, lease);
         break;
     case KUBE_DELETED:
-        if (strcmp(lease->name, MEMO_LEASE) == 0) {
-            memo_see_gone(store, lease);
+        if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
+            standby_state_see_gone(store, lease);
         } else {
             cas_cache_see_gone(&store->cas, lease->name, lease->uid);
         }
@@ -159,7 +159,7 @@ static void on_watch(void *user, enum kube_event event, const struct kube_lease 
     case KUBE_SYNCED:
         store->rolled_back = false;
         cas_cache_load_end(&store->cas);
-        memo_list(store, false);
+        standby_state_list(store, false);
         set_watch_state(store, STORE_UP);
         break;
     case KUBE_RESUMED:

@@ -24,20 +24,20 @@ static void ask(struct kubernetes *store);
 void check_report(struct kubernetes *store)
 {
     struct store_status status = {.state = STORE_DOWN};
-    const char *why = "";
+    const char *reason = "";
     store->cas.current = store->heard == STORE_UP && store->probe.error.code == EA_OK;
     if (!store->check.passed && store->check.trouble[0] != '\0') {
-        why = store->check.trouble;
+        reason = store->check.trouble;
     } else if (store->heard == STORE_DOWN) {
-        why = kube_lease_watch_error(store->watch)->text;
+        reason = kube_lease_watch_error(store->watch)->text;
     } else if (store->probe.error.code != EA_OK) {
-        why = store->probe.error.text;
+        reason = store->probe.error.text;
     } else if (store->heard == STORE_UP && store->check.passed) {
         status.state = STORE_UP;
     } else {
         return;
     }
-    (void)snprintf(status.why, sizeof status.why, "%s", why);
+    (void)snprintf(status.reason, sizeof status.reason, "%s", reason);
     cas_set_status(&store->cas, &status);
 }
 

@@ -40,9 +40,9 @@ struct probe {
 };
 
 /* See standby_state.c. */
-struct memo {
-    struct kube_lease lease;  /* as it was seen last; version empty: there is none */
-    struct store_memo *asked; /* NULL: nobody asks */
+struct standby_state {
+    struct kube_lease lease;             /* as it was seen last; version empty: there is none */
+    struct standby_state_request *asked; /* NULL: nobody asks */
     struct mono deadline;
     bool listed; /* the list that arrives has it */
     bool looks;  /* it is read anew before anything else */
@@ -60,7 +60,7 @@ struct kubernetes {
     struct check check;
     struct probe probe;
     struct words words;
-    struct memo memo;
+    struct standby_state standby_state;
     struct buf candidates; /* the next message of candidates.c */
     struct loop_timer candidates_timer;
     uint64_t sender; /* random; identifies this agent's own messages of candidates.c */
@@ -90,14 +90,14 @@ void candidates_close(struct kubernetes *store);
 
 /* --- standby_state.c --- */
 
-#define MEMO_LEASE "election-agent--status" /* no election has this name: see name.c */
+#define STANDBY_STATE_LEASE "election-agent--status" /* no election has this name: see name.c */
 
-void memo_ask(struct kubernetes *store, struct store_memo *asked); /* store_ops.memo */
-void memo_close(struct kubernetes *store);
+void standby_state_ask(struct kubernetes *store, struct standby_state_request *asked); /* store_ops.memo */
+void standby_state_close(struct kubernetes *store);
 /* The Lease was seen so, or was deleted. */
-void memo_see(struct kubernetes *store, const struct kube_lease *lease);
-void memo_see_gone(struct kubernetes *store, const struct kube_lease *lease);
-void memo_list(struct kubernetes *store, bool begins); /* a list of all Leases; or it has ended */
+void standby_state_see(struct kubernetes *store, const struct kube_lease *lease);
+void standby_state_see_gone(struct kubernetes *store, const struct kube_lease *lease);
+void standby_state_list(struct kubernetes *store, bool begins); /* a list of all Leases; or it has ended */
 
 /* --- check.c --- */
 

@@ -15,9 +15,9 @@ static struct kubernetes *self_of(struct store *store)
     return CONTAINER_OF(store, struct kubernetes, cas.store);
 }
 
-static void say(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+static void say(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
 {
-    words_say(self_of(store), lane, text);
+    words_say(self_of(store), worker, text);
 }
 
 static void subscribe(struct store *store, unsigned mask)
@@ -25,9 +25,9 @@ static void subscribe(struct store *store, unsigned mask)
     atomic_store(&self_of(store)->probe.wanted, true);
 }
 
-static void memo(struct store *store, struct store_memo *asked)
+static void standby_state(struct store *store, struct standby_state_request *asked)
 {
-    memo_ask(self_of(store), asked);
+    standby_state_ask(self_of(store), asked);
 }
 
 /* --- life --- */
@@ -71,7 +71,7 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
 
 static enum err check_options(const struct store_options *options, struct error *error)
 {
-    struct kubernetes self = {.cas.loop = options->lanes[0]};
+    struct kubernetes self = {.cas.loop = options->workers[0]};
     enum err err = open_kube(&self, options->own, error);
     if (err == EA_OK) {
         kube_close(self.kube);
@@ -82,7 +82,7 @@ static enum err check_options(const struct store_options *options, struct error 
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    assert(options->n_lanes > 0 && options->lanes != NULL && options->own != NULL);
+    assert(options->n_workers > 0 && options->workers != NULL && options->own != NULL);
     struct kubernetes *self = mem_zalloc(sizeof *self);
     enum err err = cas_open(&self->cas, &store_kubernetes_ops, &lease_backend, options,
                             "the Leases have not been listed yet", error);
@@ -113,7 +113,7 @@ static void close_store(struct store *store)
     kube_lease_watch_stop(self->watch);
     candidates_close(self);
     words_close(self);
-    memo_close(self);
+    standby_state_close(self);
     cas_close(&self->cas);
     kube_close(self->kube);
     free_store(self);
@@ -129,6 +129,6 @@ const struct store_ops store_kubernetes_ops = {
     .status = cas_status,
     .count = cas_count,
     .peers = {.publish = say, .subscribe = subscribe, .note_candidate = cas_note_candidate},
-    .memo = memo,
+    .standby_state = standby_state,
     .close = close_store,
 };

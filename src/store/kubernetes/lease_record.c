@@ -62,8 +62,8 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
     memcpy(out->version, lease->version, sizeof out->version);
     memcpy(out->uid, lease->uid, sizeof out->uid);
     memcpy(out->holder, lease->holder, sizeof out->holder);
-    if (!strategy_read(kube_lease_annotation(lease, LEASE_OPTIONS_NOTE), &out->options)) {
-        out->options = (struct strategy){0};
+    if (!election_options_parse(kube_lease_annotation(lease, LEASE_OPTIONS_NOTE), &out->options)) {
+        out->options = (struct election_options){0};
     }
     if (out->holder[0] != '\0' && name_check("holder", str_of(out->holder), &ignored) != EA_OK) {
         out->invalid =
@@ -85,12 +85,12 @@ static void write_annotations(const struct cas_record *record, struct kube_lease
 {
     struct buf text = BUF_EMPTY;
     if (record->last != ACTION_COUNT) {
-        buf_format(&text, "%s %" PRId64, election_action_word(record->last), record->token);
+        buf_format(&text, "%s %" PRId64, election_action_name(record->last), record->token);
         annotate(lease, LEASE_LAST_NOTE, &text);
     }
-    if (strategy_is_set(&record->options)) {
-        char options[STRATEGY_TEXT_BYTES];
-        buf_add(&text, options, strategy_write(&record->options, options));
+    if (election_options_are_set(&record->options)) {
+        char options[ELECTION_OPTIONS_TEXT_BYTES];
+        buf_add(&text, options, election_options_format(&record->options, options));
     }
     annotate(lease, LEASE_OPTIONS_NOTE, &text);
     if (record->metadata.n > 0) {

@@ -26,40 +26,41 @@ static bool read_line(struct str line, struct str name, struct str *text)
     return is && text->n > 0 && memchr(text->p, ' ', text->n) == NULL;
 }
 
-static void read_text(const struct memo *memo, const char *name, char out[STORE_MEMO_BYTES])
+static void read_text(const struct standby_state *standby_state, const char *name,
+                      char out[STORE_STANDBY_STATE_BYTES])
 {
-    struct str rest = kube_lease_annotation(&memo->lease, NOTE);
+    struct str rest = kube_lease_annotation(&standby_state->lease, NOTE);
     struct str text;
     out[0] = '\0';
     for (struct str line; str_split(&rest, '\n', &line);) {
-        if (read_line(line, str_of(name), &text) && text.n < STORE_MEMO_BYTES) {
-            (void)snprintf(out, STORE_MEMO_BYTES, "%.*s", STR_ARG(text));
+        if (read_line(line, str_of(name), &text) && text.n < STORE_STANDBY_STATE_BYTES) {
+            (void)snprintf(out, STORE_STANDBY_STATE_BYTES, "%.*s", STR_ARG(text));
         }
     }
 }
 
 /* The other names' lines stay. */
-static void add_lines(const struct memo *memo, struct buf *out)
+static void add_lines(const struct standby_state *standby_state, struct buf *out)
 {
-    struct str rest = kube_lease_annotation(&memo->lease, NOTE);
+    struct str rest = kube_lease_annotation(&standby_state->lease, NOTE);
     struct str ignored;
     for (struct str line; str_split(&rest, '\n', &line);) {
-        if (line.n > 0 && !read_line(line, str_of(memo->asked->name), &ignored)) {
+        if (line.n > 0 && !read_line(line, str_of(standby_state->asked->name), &ignored)) {
             buf_format(out, "%.*s\n", STR_ARG(line));
         }
     }
-    buf_format(out, "%s %s\n", memo->asked->name, memo->asked->text);
+    buf_format(out, "%s %s\n", standby_state->asked->name, standby_state->asked->text);
 }
 
-static void answer(struct kubernetes *store, enum err err, const char *why)
+static void answer(struct kubernetes *store, enum err err, const char *reason)
 {
-    struct store_memo *asked = store->memo.asked;
-    store->memo.asked = NULL;
+    struct standby_state_request *asked = store->standby_state.asked;
+    store->standby_state.asked = NULL;
     asked->again_ms = AGAIN_MS;
     asked->err = err;
-    (void)snprintf(asked->why, sizeof asked->why, "%s", why);
+    (void)snprintf(asked->reason, sizeof asked->reason, "%s", reason);
     if (err == EA_OK) {
-        read_text(&store->memo, asked->name, asked->text);
+        read_text(&store->standby_state, asked->name, asked->text);
     }
     asked->done(asked);
 }
@@ -69,33 +70,33 @@ static void answer(struct kubernetes *store, enum err err, const char *why)
 static void take(struct kubernetes *store, const struct kube_lease *lease)
 {
     char id[STORE_ID_BYTES];
-    kube_lease_copy(&store->memo.lease, lease);
-    store->memo.listed = true;
+    kube_lease_copy(&store->standby_state.lease, lease);
+    store->standby_state.listed = true;
     store_id_format(str_hash(str_of(lease->uid), 0), id);
     cas_set_id(&store->cas, id);
 }
 
-void memo_see(struct kubernetes *store, const struct kube_lease *lease)
+void standby_state_see(struct kubernetes *store, const struct kube_lease *lease)
 {
-    if (!cas_version_is_older(lease->version, store->memo.lease.version)) {
+    if (!cas_version_is_older(lease->version, store->standby_state.lease.version)) {
         take(store, lease);
     }
 }
 
-void memo_see_gone(struct kubernetes *store, const struct kube_lease *lease)
+void standby_state_see_gone(struct kubernetes *store, const struct kube_lease *lease)
 {
-    if (!cas_version_is_older(lease->version, store->memo.lease.version)) {
-        kube_lease_fini(&store->memo.lease);
+    if (!cas_version_is_older(lease->version, store->standby_state.lease.version)) {
+        kube_lease_fini(&store->standby_state.lease);
     }
 }
 
-void memo_list(struct kubernetes *store, bool begins)
+void standby_state_list(struct kubernetes *store, bool begins)
 {
-    struct memo *memo = &store->memo;
+    struct standby_state *standby_state = &store->standby_state;
     if (begins) {
-        memo->listed = false;
-    } else if (!memo->listed && memo->lease.version[0] != '\0') {
-        memo->looks = true; /* it is gone, or the list is older */
+        standby_state->listed = false;
+    } else if (!standby_state->listed && standby_state->lease.version[0] != '\0') {
+        standby_state->looks = true; /* it is gone, or the list is older */
         go_on(store);
     }
 }
@@ -103,27 +104,27 @@ void memo_list(struct kubernetes *store, bool begins)
 static void on_called(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
-    struct memo *memo = &store->memo;
+    struct standby_state *standby_state = &store->standby_state;
     bool looked = call->request.method == KUBE_GET;
-    memo->busy = false;
-    memo->looks = memo->looks && !looked; /* else a list has come meanwhile */
-    if (memo->creating) {                 /* if another agent was first, the watch reports its Lease */
-        memo->creating = false;
+    standby_state->busy = false;
+    standby_state->looks = standby_state->looks && !looked; /* else a list has come meanwhile */
+    if (standby_state->creating) { /* if another agent was first, the watch reports its Lease */
+        standby_state->creating = false;
         if (call->err == EA_OK) {
-            memo_see(store, &call->lease);
+            standby_state_see(store, &call->lease);
         }
     } else if (call->err == EA_OK) {
         take(store, &call->lease);
         if (!looked) {
             answer(store, EA_OK, "");
         }
-    } else if (call->err == EA_NOT_FOUND && (looked || memo->lease.version[0] != '\0')) {
-        kube_lease_fini(&memo->lease); /* else the namespace is */
+    } else if (call->err == EA_NOT_FOUND && (looked || standby_state->lease.version[0] != '\0')) {
+        kube_lease_fini(&standby_state->lease); /* else the namespace is */
     } else if (call->err == EA_HELD) {
-        memo->looks = true; /* another agent was first */
+        standby_state->looks = true; /* another agent was first */
     } else {
-        memo->looks = memo->looks || looked; /* whoever asks next has it tried again */
-        if (memo->asked != NULL) {
+        standby_state->looks = standby_state->looks || looked; /* whoever asks next has it tried again */
+        if (standby_state->asked != NULL) {
             answer(store, EA_UNAVAILABLE, call->error.text);
         }
         return;
@@ -133,48 +134,50 @@ static void on_called(struct kube_lease_call *call)
 
 static void go_on(struct kubernetes *store)
 {
-    struct memo *memo = &store->memo;
+    struct standby_state *standby_state = &store->standby_state;
     struct mono now = loop_now(store->cas.loop);
-    bool idle = !memo->looks && memo->asked == NULL;
-    bool missing =
-        memo->lease.version[0] == '\0' && store->cas.synced && !mono_before(now, memo->create_from);
-    if (memo->busy || store->cas.closing || (idle && !missing)) {
+    bool idle = !standby_state->looks && standby_state->asked == NULL;
+    bool missing = standby_state->lease.version[0] == '\0' && store->cas.synced &&
+                   !mono_before(now, standby_state->create_from);
+    if (standby_state->busy || store->cas.closing || (idle && !missing)) {
         return;
     }
-    memo->busy = true;
-    memo->call.done = on_called;
-    memo->call.user = store;
-    memo->call.deadline =
-        memo->asked != NULL ? memo->deadline : mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
-    if (memo->looks) {
-        kube_lease_get(store->kube, &memo->call, store->ns, MEMO_LEASE);
+    standby_state->busy = true;
+    standby_state->call.done = on_called;
+    standby_state->call.user = store;
+    standby_state->call.deadline = standby_state->asked != NULL
+                                       ? standby_state->deadline
+                                       : mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
+    if (standby_state->looks) {
+        kube_lease_get(store->kube, &standby_state->call, store->ns, STANDBY_STATE_LEASE);
         return;
     }
     struct buf lines = BUF_EMPTY;
     if (idle) {
-        memo->creating = true;
-        memo->create_from = mono_add_ms(now, CREATE_AGAIN_MS);
+        standby_state->creating = true;
+        standby_state->create_from = mono_add_ms(now, CREATE_AGAIN_MS);
     } else {
-        add_lines(memo, &lines);
+        add_lines(standby_state, &lines);
     }
-    words_write(store, &memo->call, &memo->lease, MEMO_LEASE, NOTE, buf_str(&lines));
+    words_write(store, &standby_state->call, &standby_state->lease, STANDBY_STATE_LEASE, NOTE,
+                buf_str(&lines));
     buf_fini(&lines);
 }
 
 /* --- the store's operation --- */
 
-void memo_ask(struct kubernetes *store, struct store_memo *asked)
+void standby_state_ask(struct kubernetes *store, struct standby_state_request *asked)
 {
-    struct memo *memo = &store->memo;
+    struct standby_state *standby_state = &store->standby_state;
     struct store_status status;
-    memo->asked = asked;
+    standby_state->asked = asked;
     if (store->cas.closing) {
         answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
     } else if (!store->cas.synced) {
         store_status(&store->cas.store, &status);
-        answer(store, EA_UNAVAILABLE, status.why);
+        answer(store, EA_UNAVAILABLE, status.reason);
     } else {
-        memo->deadline = mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
+        standby_state->deadline = mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
         if (!asked->write) {
             answer(store, EA_OK, "");
         }
@@ -182,15 +185,15 @@ void memo_ask(struct kubernetes *store, struct store_memo *asked)
     }
 }
 
-void memo_close(struct kubernetes *store)
+void standby_state_close(struct kubernetes *store)
 {
-    struct memo *memo = &store->memo;
-    if (memo->busy) {
-        kube_lease_cancel(&memo->call);
-        memo->busy = false;
+    struct standby_state *standby_state = &store->standby_state;
+    if (standby_state->busy) {
+        kube_lease_cancel(&standby_state->call);
+        standby_state->busy = false;
     }
-    if (memo->asked != NULL) {
+    if (standby_state->asked != NULL) {
         answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
     }
-    kube_lease_fini(&memo->lease);
+    kube_lease_fini(&standby_state->lease);
 }

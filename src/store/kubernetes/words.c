@@ -103,8 +103,8 @@ void words_see(struct kubernetes *store, const struct kube_lease *lease, bool fi
     }
     kube_lease_copy(&words->lease, lease);
     struct str text = kube_lease_annotation(&words->lease, NOTE);
-    if (!first && text.n > 0 && !candidates_receive(store, text) && store->cas.options.on_say != NULL) {
-        store->cas.options.on_say(store->cas.options.user, text);
+    if (!first && text.n > 0 && !candidates_receive(store, text) && store->cas.options.on_message != NULL) {
+        store->cas.options.on_message(store->cas.options.user, text);
     }
 }
 
@@ -124,7 +124,7 @@ static void take(struct loop *loop, struct loop_message *message)
     atomic_fetch_sub_explicit(&store->cas.open, 1, memory_order_release);
 }
 
-void words_say(struct kubernetes *store, unsigned lane, struct str text)
+void words_say(struct kubernetes *store, unsigned worker, struct str text)
 {
     struct word *word = mem_zalloc(sizeof *word + text.n);
     word->store = store;

@@ -26,7 +26,7 @@ void words_open(struct kubernetes *store);
 void words_close(struct kubernetes *store);
 
 /* store_ops.say, on any lane. */
-void words_say(struct kubernetes *store, unsigned lane, struct str text);
+void words_say(struct kubernetes *store, unsigned worker, struct str text);
 
 /* Writes an annotation of a Lease that is no election: into what is known of it, or anew where that has no version. */
 void words_write(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,

@@ -51,9 +51,9 @@ struct election {
     struct text kind;
     struct text name;
     bool led;
-    struct tenure tenure; /* of the present leader, or of the last one */
-    struct buf metadata;  /* the current leader's */
-    struct strategy options;
+    struct tenure lease; /* of the present leader, or of the last one */
+    struct buf metadata; /* the current leader's */
+    struct election_options options;
     struct mono locked;           /* not led: until then only the last leader is elected */
     uint64_t vacated;             /* not led: its place in the order in which elections became vacant */
     struct candidate *candidates; /* without the leader, most recently seen first */
@@ -217,9 +217,9 @@ static void tell(struct ledger *ledger, struct election *election, enum election
     }
     election->events = mem_realloc(election->events, (election->n_events + 1) * sizeof election->events[0]);
     struct happening *happening = &election->events[election->n_events++];
-    happening->leader = election->tenure.leader;
+    happening->leader = election->lease.leader;
     happening->previous = *previous;
-    happening->event = (struct election_event){.at = at, .action = action, .token = election->tenure.token};
+    happening->event = (struct election_event){.at = at, .action = action, .token = election->lease.token};
     if (ledger->options.event != NULL) {
         struct election_event event = happening->event;
         event.kind = str_of_text(&election->kind);
@@ -234,7 +234,7 @@ static void tell(struct ledger *ledger, struct election *election, enum election
 /* The present leader leads no more, and becomes a candidate like any other. */
 static void unseat(struct election *election, struct mono now)
 {
-    const struct tenure *old = &election->tenure;
+    const struct tenure *old = &election->lease;
     assert(election->led);
     election->led = false;
     buf_clear(&election->metadata);
@@ -245,12 +245,12 @@ static void unseat(struct election *election, struct mono now)
 static void seat(struct election *election, struct mono now, struct wall wall, struct str leader,
                  uint64_t token, int32_t term_ms, struct mono not_before)
 {
-    assert(!election->led && token > election->tenure.token);
+    assert(!election->led && token > election->lease.token);
     forget_candidates(election, now);
     int32_t priority = take_candidate(election, leader);
     election->led = true;
     election->locked = (struct mono){0};
-    election->tenure = (struct tenure){
+    election->lease = (struct tenure){
         .leader = text_of(leader),
         .token = token,
         .expires = lease_expiry(now, term_ms, not_before),
@@ -266,7 +266,7 @@ static void seat(struct election *election, struct mono now, struct wall wall, s
 static void grant(struct ledger *ledger, struct election *election, struct mono now, struct wall wall,
                   struct str leader, uint64_t token, int32_t term_ms)
 {
-    struct text previous = election->tenure.leader;
+    struct text previous = election->lease.leader;
     seat(election, now, wall, leader, token, term_ms, now);
     tell(ledger, election, ACTION_ELECTED, wall, &previous);
 }
@@ -278,9 +278,9 @@ static void end(struct ledger *ledger, struct election *election, struct mono no
     tell(ledger, election, action, at, &(struct text){0});
 }
 
-static void set_options(struct election *election, const struct strategy *options)
+static void set_options(struct election *election, const struct election_options *options)
 {
-    if (!strategy_is_set(&election->options)) {
+    if (!election_options_are_set(&election->options)) {
         election->options = *options;
     }
 }
@@ -296,13 +296,13 @@ static void vacate(struct ledger *ledger, struct election *election, struct mono
 /* L5: over at exactly `expires`. */
 static bool is_over(const struct election *election, struct mono now)
 {
-    return election->led && !mono_before(now, election->tenure.expires);
+    return election->led && !mono_before(now, election->lease.expires);
 }
 
 static void expire(struct ledger *ledger, struct election *election, struct mono now, struct wall wall)
 {
-    struct wall at = {wall.us - mono_sub(now, election->tenure.expires)};
-    election->locked = mono_add_ms(election->tenure.expires, election->options.lock_delay_ms);
+    struct wall at = {wall.us - mono_sub(now, election->lease.expires)};
+    election->locked = mono_add_ms(election->lease.expires, election->options.lock_delay_ms);
     vacate(ledger, election, now, at, ACTION_EXPIRED);
 }
 
@@ -313,7 +313,7 @@ void ledger_sweep(struct ledger *ledger, struct mono now, struct wall wall)
         for (size_t i = 0; i < ledger->n; i++) {
             struct election *election = ledger->elections[i];
             if (is_over(election, now) &&
-                (first == NULL || mono_before(election->tenure.expires, first->tenure.expires))) {
+                (first == NULL || mono_before(election->lease.expires, first->lease.expires))) {
                 first = election;
             }
         }
@@ -341,19 +341,19 @@ static bool is_led(const struct question *q)
 
 static bool leads(const struct question *q, struct str name)
 {
-    return is_led(q) && same(&q->election->tenure.leader, name);
+    return is_led(q) && same(&q->election->lease.leader, name);
 }
 
-static struct tenure_version version_of(const struct tenure *tenure)
+static struct lease_version version_of(const struct tenure *tenure)
 {
-    return (struct tenure_version){.at = (uint64_t)tenure->seen.us, .by = 1 + tenure->renewals};
+    return (struct lease_version){.at = (uint64_t)tenure->seen.us, .by = 1 + tenure->renewals};
 }
 
 static enum err show_tenure(const struct question *q, enum err err)
 {
     if (is_led(q)) {
-        const struct tenure *tenure = &q->election->tenure;
-        q->request->tenure = (struct election_tenure){
+        const struct tenure *tenure = &q->election->lease;
+        q->request->lease = (struct election_lease){
             .leader = str_of_text(&tenure->leader),
             .token = tenure->token,
             .version = version_of(tenure),
@@ -373,7 +373,7 @@ static uint64_t next_token(const struct question *q)
 {
     uint64_t token = hlc_next(&q->ledger->tokens, q->wall);
     if (token == 0) {
-        q->request->why = STR("the range of fencing tokens is exhausted");
+        q->request->reason = STR("the range of fencing tokens is exhausted");
     }
     return token;
 }
@@ -389,7 +389,7 @@ static void take_metadata(const struct question *q)
 /* A leader is heard of again: its term starts anew, and nothing it was promised gets shorter. */
 static void renew(const struct question *q)
 {
-    struct tenure *tenure = &q->election->tenure;
+    struct tenure *tenure = &q->election->lease;
     tenure->term_ms = q->request->term_ms;
     tenure->expires = lease_expiry(q->now, q->request->term_ms, tenure->expires); /* L3 */
     if (tenure->recorded_ms < q->request->term_ms) {
@@ -406,9 +406,9 @@ static enum err campaign(struct question *q)
     struct election_request *request = q->request;
     request->renewed = false;
     if (q->election != NULL && !is_led(q) && mono_before(q->now, q->election->locked) && !request->named &&
-        !same(&q->election->tenure.leader, request->candidate)) { /* E10 */
-        request->tenure.expires = q->election->locked;
-        request->tenure.options = q->election->options;
+        !same(&q->election->lease.leader, request->candidate)) { /* E10 */
+        request->lease.expires = q->election->locked;
+        request->lease.options = q->election->options;
         election_request_block(request, BLOCK_LOCK_DELAY, q->election->locked);
         return EA_OK;
     }
@@ -420,7 +420,7 @@ static enum err campaign(struct question *q)
                       &(struct candidate){text_of(request->candidate), request->priority, q->now, q->wall});
         return show_tenure(q, EA_OK);
     }
-    request->renewed = is_led(q) && q->election->tenure.token > request->past;
+    request->renewed = is_led(q) && q->election->lease.token > request->past;
     if (request->renewed) { /* T3, T4: adopted */
         renew(q);
     } else {
@@ -437,7 +437,7 @@ static enum err campaign(struct question *q)
         grant(q->ledger, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
         set_options(q->election, &request->options);
     }
-    q->election->tenure.priority = request->priority;
+    q->election->lease.priority = request->priority;
     request->elected = true;
     return show_tenure(q, EA_OK);
 }
@@ -448,13 +448,13 @@ static enum err extend(struct question *q)
         return EA_NOT_FOUND; /* E4 */
     }
     uint64_t token = q->request->token;
-    if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->tenure.token)) {
+    if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->lease.token)) {
         return show_tenure(q, EA_HELD);
     }
-    struct tenure_version replaced = version_of(&q->election->tenure);
+    struct lease_version replaced = version_of(&q->election->lease);
     renew(q);
     enum err err = show_tenure(q, EA_OK);
-    q->request->tenure.replaced = replaced;
+    q->request->lease.replaced = replaced;
     return err;
 }
 
@@ -462,9 +462,9 @@ static enum err resign(struct question *q)
 {
     const struct election_request *request = q->request;
     bool led = leads(q, request->candidate);
-    bool other = led && request->token != 0 && request->token != q->election->tenure.token;
+    bool other = led && request->token != 0 && request->token != q->election->lease.token;
     bool promised = led && request->version.by != 0 &&
-                    !tenure_version_is(request->version, version_of(&q->election->tenure));
+                    !lease_version_is(request->version, version_of(&q->election->lease));
     if (!led || other || promised) {
         return EA_NOT_FOUND; /* E5 */
     }
@@ -476,9 +476,9 @@ static enum err handover(struct question *q)
 {
     const struct election_request *request = q->request;
     bool from_fails = request->from.n > 0 && !leads(q, request->from);
-    bool token_fails = request->token != 0 && (!is_led(q) || request->token != q->election->tenure.token);
+    bool token_fails = request->token != 0 && (!is_led(q) || request->token != q->election->lease.token);
     bool promised = request->version.by != 0 &&
-                    (!is_led(q) || !tenure_version_is(request->version, version_of(&q->election->tenure)));
+                    (!is_led(q) || !lease_version_is(request->version, version_of(&q->election->lease)));
     if (from_fails || token_fails || promised) {
         return show_tenure(q, EA_HELD); /* E6 */
     }
@@ -496,17 +496,17 @@ static enum err handover(struct question *q)
     }
     /* E7: in one step, and not shorter than what the old leader was promised. */
     bool to_itself = leads(q, request->candidate);
-    int32_t old_priority = q->election->tenure.priority;
-    struct text previous = q->election->tenure.leader;
-    struct mono old_expires = q->election->tenure.expires;
+    int32_t old_priority = q->election->lease.priority;
+    struct text previous = q->election->lease.leader;
+    struct mono old_expires = q->election->lease.expires;
     int64_t old_left_ms = (mono_sub(old_expires, q->now) + US_PER_MS - 1) / US_PER_MS;
     unseat(q->election, q->now);
     seat(q->election, q->now, q->wall, request->candidate, token, request->term_ms, old_expires);
-    if (q->election->tenure.recorded_ms < old_left_ms) {
-        q->election->tenure.recorded_ms = (int32_t)old_left_ms;
+    if (q->election->lease.recorded_ms < old_left_ms) {
+        q->election->lease.recorded_ms = (int32_t)old_left_ms;
     }
     if (to_itself) {
-        q->election->tenure.priority = old_priority;
+        q->election->lease.priority = old_priority;
     }
     take_metadata(q);
     tell(q->ledger, q->election, ACTION_HANDED_OVER, q->wall, &previous);
@@ -538,7 +538,7 @@ static enum err replace_options(struct question *q)
 static enum err set_checkpoint(struct question *q)
 {
     uint64_t token = q->request->token;
-    if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->tenure.token)) {
+    if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->lease.token)) {
         return show_tenure(q, is_led(q) ? EA_HELD : EA_NOT_FOUND);
     }
     checkpoints_expire(&q->ledger->checkpoints, q->wall, NULL, NULL);
@@ -562,14 +562,14 @@ static void show_candidate(const struct question *q, struct election_candidate c
 static void show_candidates(const struct question *q)
 {
     const struct election *election = q->election;
-    const struct election_candidate leader = {str_of_text(&election->tenure.leader),
-                                              election->tenure.priority, election->tenure.renewed_at, true};
+    const struct election_candidate leader = {str_of_text(&election->lease.leader), election->lease.priority,
+                                              election->lease.renewed_at, true};
     bool leader_due = election->led;
     q->request->info.candidates =
         arena_alloc(q->request->arena, (election->n_candidates + 1) * sizeof(struct election_candidate));
     for (size_t i = 0; i < election->n_candidates; i++) {
         const struct candidate *candidate = &election->candidates[i];
-        if (leader_due && !mono_before(election->tenure.seen, candidate->seen)) {
+        if (leader_due && !mono_before(election->lease.seen, candidate->seen)) {
             show_candidate(q, leader);
             leader_due = false;
         }
@@ -626,8 +626,8 @@ static enum err list(struct question *q)
             str_cmp(str_of_text(&election->name), request->after) > 0) {
             answer->leaders[answer->n++] = (struct election_leader){
                 .election = arena_str(request->arena, str_of_text(&election->name)),
-                .leader = arena_str(request->arena, str_of_text(&election->tenure.leader)),
-                .token = election->tenure.token,
+                .leader = arena_str(request->arena, str_of_text(&election->lease.leader)),
+                .token = election->lease.token,
                 .metadata = arena_str(request->arena, buf_str(&election->metadata)),
             };
         }
@@ -647,7 +647,7 @@ static enum err list_checkpoints(struct question *q)
         struct election_leader *row = &q->request->list.leaders[i];
         const struct election *election = find(q->ledger, row->kind, row->election);
         if (election != NULL && election->led && !is_over(election, q->now)) {
-            row->leader = arena_str(q->request->arena, str_of_text(&election->tenure.leader));
+            row->leader = arena_str(q->request->arena, str_of_text(&election->lease.leader));
         }
     }
     return EA_OK;
@@ -657,7 +657,7 @@ void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall, str
 {
     static enum err (*const operations[OP_COUNT])(struct question *) = {
         [OP_CAMPAIGN] = campaign,
-        [OP_EXTEND] = extend,
+        [OP_RENEW] = extend,
         [OP_RESIGN] = resign,
         [OP_HANDOVER] = handover,
         [OP_GET] = get,
@@ -706,10 +706,10 @@ void ledger_each(const struct ledger *ledger, void (*visit)(void *arg, const str
             struct book_record record = {
                 .kind = str_of_text(&election->kind),
                 .election = str_of_text(&election->name),
-                .leader = str_of_text(&election->tenure.leader),
-                .token = election->tenure.token,
-                .term_ms = election->tenure.recorded_ms,
-                .elected_at = election->tenure.elected_at,
+                .leader = str_of_text(&election->lease.leader),
+                .token = election->lease.token,
+                .term_ms = election->lease.recorded_ms,
+                .elected_at = election->lease.elected_at,
             };
             visit(arg, &record);
         }
@@ -742,7 +742,7 @@ void ledger_count(const struct ledger *ledger, struct mono now,
 
 static void check_election(const struct ledger *ledger, const struct election *election, struct mono now)
 {
-    const struct tenure *tenure = &election->tenure;
+    const struct tenure *tenure = &election->lease;
     assert(find(ledger, str_of_text(&election->kind), str_of_text(&election->name)) == election); /* N2, E1 */
     if (!election->led && tenure->token == 0) {
         return; /* it has options, and never had a leader */

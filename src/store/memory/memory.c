@@ -16,8 +16,8 @@ struct memory_store {
     char id[STORE_ID_BYTES];
     pthread_mutex_t lock; /* guards everything below */
     struct ledger *ledger;
-    unsigned lane; /* on which the ledger is asked now */
-    char memo[STORE_MEMO_BYTES];
+    unsigned worker; /* on which the ledger is asked now */
+    char standby_state[STORE_STANDBY_STATE_BYTES];
 };
 
 static struct memory_store *memory_of(struct store *store)
@@ -43,7 +43,7 @@ static void tell_event(void *arg, const struct election_event *event)
 {
     struct memory_store *self = arg;
     if (self->options.on_event != NULL) {
-        self->options.on_event(self->options.user, self->lane, event);
+        self->options.on_event(self->options.user, self->worker, event);
     }
 }
 
@@ -73,30 +73,30 @@ static void close_store(struct store *store)
     mem_free(self);
 }
 
-static void submit(struct store *store, unsigned lane, struct election_request *request)
+static void submit(struct store *store, unsigned worker, struct election_request *request)
 {
     struct memory_store *self = memory_of(store);
     char leader[NAME_BYTES_MAX]; /* the answer's, which must outlive the lock */
     char metadata[METADATA_BYTES_MAX];
 
-    election_request_assert_checked(request, lane + 1, self->options.max_term_ms);
+    election_request_assert_checked(request, worker + 1, self->options.max_term_ms);
     assert((request->op != OP_INFO && request->op != OP_LIST) || request->arena != NULL);
     lock(self);
     struct mono now = clock_mono(self->options.clock);
-    self->lane = lane;
+    self->worker = worker;
     if (mono_before(now, request->deadline)) {
         ledger_decide(self->ledger, now, clock_wall(self->options.clock), request);
-        if (request->tenure.leader.n > 0) {
-            memcpy(leader, request->tenure.leader.p, request->tenure.leader.n);
-            request->tenure.leader.p = leader;
+        if (request->lease.leader.n > 0) {
+            memcpy(leader, request->lease.leader.p, request->lease.leader.n);
+            request->lease.leader.p = leader;
         }
-        if (request->tenure.metadata.n > 0) {
-            request->tenure.metadata.p =
-                memcpy(metadata, request->tenure.metadata.p, request->tenure.metadata.n);
+        if (request->lease.metadata.n > 0) {
+            request->lease.metadata.p =
+                memcpy(metadata, request->lease.metadata.p, request->lease.metadata.n);
         }
     } else { /* S5 */
         request->err = EA_UNAVAILABLE;
-        request->why = STR("the request reached the store after its deadline");
+        request->reason = STR("the request reached the store after its deadline");
     }
     request->decided = now;
     unlock(self);
@@ -107,17 +107,18 @@ void memory_sweep(struct store *store)
 {
     struct memory_store *self = memory_of(store);
     lock(self);
-    self->lane = 0;
+    self->worker = 0;
     ledger_sweep(self->ledger, clock_mono(self->options.clock), clock_wall(self->options.clock));
     unlock(self);
 }
 
-static void memo(struct store *store, struct store_memo *memo)
+static void standby_state(struct store *store, struct standby_state_request *standby_state)
 {
     struct memory_store *self = memory_of(store);
-    memcpy(memo->write ? self->memo : memo->text, memo->write ? memo->text : self->memo, STORE_MEMO_BYTES);
-    memo->err = EA_OK;
-    memo->done(memo);
+    memcpy(standby_state->write ? self->standby_state : standby_state->text,
+           standby_state->write ? standby_state->text : self->standby_state, STORE_STANDBY_STATE_BYTES);
+    standby_state->err = EA_OK;
+    standby_state->done(standby_state);
 }
 
 static void status(struct store *store, struct store_status *out)
@@ -141,7 +142,7 @@ const struct store_ops store_memory_ops = {
     .submit = submit,
     .status = status,
     .count = count,
-    .memo = memo,
+    .standby_state = standby_state,
     .sweep = memory_sweep,
     .close = close_store,
 };

@@ -86,13 +86,13 @@ void pg_op_cancel(struct postgres *pg, struct pg_op *op)
     }
 }
 
-void pg_queue_end(struct postgres *pg, const char *why)
+void pg_queue_end(struct postgres *pg, const char *reason)
 {
     /* Bounded, because a callback may queue a retry. */
     for (size_t n = pg->n_queued; n > 0 && pg->n_queued > 0; n--) {
         struct pg_op *op = unqueue(pg, list_is_empty(&pg->queue) ? pg->urgent.next : pg->queue.next);
-        op->why = why == NULL && op->write != PG_NO_WRITE ? READ_ONLY_TEXT : why;
-        op->outcome = op->why != NULL ? CAS_FAILED : CAS_DONE;
+        op->reason = reason == NULL && op->write != PG_NO_WRITE ? READ_ONLY_TEXT : reason;
+        op->outcome = op->reason != NULL ? CAS_FAILED : CAS_DONE;
         finish(pg, op);
     }
 }
@@ -146,7 +146,7 @@ void pg_batch_build(struct postgres *pg)
         struct pg_op *op = pg->batch[i]; /* its key needs no JSON escaping: see pg_escape() */
         if (op->write != PG_NO_WRITE && pg->cas.options.read_only) {
             op->outcome = CAS_FAILED;
-            op->why = READ_ONLY_TEXT;
+            op->reason = READ_ONLY_TEXT;
             continue;
         }
         if (op->write != PG_NO_WRITE) {
@@ -220,7 +220,7 @@ void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n)
     pg->n_batch = 0;
 }
 
-void pg_batch_abort(struct postgres *pg, const char *why)
+void pg_batch_abort(struct postgres *pg, const char *reason)
 {
     for (size_t i = 0; i < pg->n_batch; i++) {
         struct pg_op *op = pg->batch[i];
@@ -230,7 +230,7 @@ void pg_batch_abort(struct postgres *pg, const char *why)
             pg->n_queued++;
         } else {
             op->outcome = CAS_UNKNOWN;
-            op->why = why;
+            op->reason = reason;
             finish(pg, op);
         }
     }

@@ -110,9 +110,9 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
     if (r->nonce != 0) {
         buf_format(out, ",\"nonce\":%" PRIu32, r->nonce);
     }
-    if (strategy_is_set(&r->options)) {
-        char text[STRATEGY_TEXT_BYTES];
-        add_string(out, ",\"options\":", str_from(text, strategy_write(&r->options, text)));
+    if (election_options_are_set(&r->options)) {
+        char text[ELECTION_OPTIONS_TEXT_BYTES];
+        add_string(out, ",\"options\":", str_from(text, election_options_format(&r->options, text)));
     }
     if (r->metadata.n > 0) {
         add_string(out, ",\"metadata\":", r->metadata);
@@ -122,7 +122,7 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
     }
     buf_add_str(out, STR(",\"events\":["));
     for (size_t i = 0; i < r->n_recent; i++) {
-        buf_format(out, "%s[\"%s\",%" PRId64, i > 0 ? "," : "", election_action_word(r->recent[i].action),
+        buf_format(out, "%s[\"%s\",%" PRId64, i > 0 ? "," : "", election_action_name(r->recent[i].action),
                    r->recent[i].token);
         add_string(out, ",", r->recent[i].holder);
         buf_format(out, ",%" PRId64 "]", r->recent[i].at.us);
@@ -158,7 +158,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     bool ok = json_integer_value(json_object_get(doc, "format")) == FORMAT &&
               json_array_size(events) <= CAS_CHANGES_KEPT;
     struct str holder = get_holder(json_object_get(doc, "leader"), &ok);
-    struct str options = get_optional_text(json_object_get(doc, "options"), STRATEGY_TEXT_BYTES, &ok);
+    struct str options = get_optional_text(json_object_get(doc, "options"), ELECTION_OPTIONS_TEXT_BYTES, &ok);
     memcpy(r->holder, holder.p, holder.n);
     r->token = get_number(json_object_get(doc, "token"), pg_format.token_max, &ok);
     r->term_ms = (int32_t)get_number(json_object_get(doc, "term"), INT32_MAX, &ok);
@@ -185,7 +185,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
         r->last = change->action;
         ok = ok && change->action != ACTION_COUNT;
     }
-    return ok && (options.n == 0 || strategy_read(options, &r->options)) &&
+    return ok && (options.n == 0 || election_options_parse(options, &r->options)) &&
            (holder.n == 0 || r->duration_ms > 0);
 }
 

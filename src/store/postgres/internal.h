@@ -44,7 +44,7 @@ struct pg_op {
 
     bool sent;
     enum cas_outcome outcome;
-    const char *why;
+    const char *reason;
     const PGresult *rows; /* valid during `done` */
     int first_row;
     int n_rows;
@@ -154,16 +154,16 @@ void pg_op_cancel(struct postgres *pg, struct pg_op *op);
 void pg_batch_build(struct postgres *pg);
 void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n);
 /* Ends the writes in flight with an unknown outcome, and queues the reads again. */
-void pg_batch_abort(struct postgres *pg, const char *why);
-/* Ends the queued operations without sending them. If `why` is NULL, reads succeed and find nothing. */
-void pg_queue_end(struct postgres *pg, const char *why);
+void pg_batch_abort(struct postgres *pg, const char *reason);
+/* Ends the queued operations without sending them. If `reason` is NULL, reads succeed and find nothing. */
+void pg_queue_end(struct postgres *pg, const char *reason);
 /* Appends a write that must be committed and replicated, but does not depend on the epoch. */
 void pg_probe_build(struct postgres *pg);
 
 /* peers.c: hooks of struct store_ops */
-void pg_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text);
-void pg_beat(struct store *store, unsigned lane, const struct election_beat *beat);
-void pg_memo(struct store *store, struct store_memo *memo);
+void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text);
+void pg_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
+void pg_standby_state(struct store *store, struct standby_state_request *standby_state);
 /* peers.c: hooks of struct cas_backend */
 void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candidate);
 void pg_load_candidates(struct cas_store *cas, struct str kind, struct str election);

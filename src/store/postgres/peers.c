@@ -2,16 +2,16 @@
  * Rows other than elections. They are overwritten without a version check, and safety does not depend on them.
  *
  *   message/KIND/NAME/ID        store_publish(); a row, because notifications do not pass through a pooler
- *   alive/KIND/NAME/CANDIDATE   store_beat(): the priority, or empty after the candidate has left
+ *   alive/KIND/NAME/CANDIDATE   store_heartbeat(): the priority, or empty after the candidate has left
  *   alive//KIND/NAME/CANDIDATE  a waiting candidate: its priority and term. Earlier versions also delete old rows under alive/.
- *   memo/NAME                   store_memo()
+ *   memo/NAME                   store_sync_standby_state()
  *   store/id                    the store ID, which is only ever inserted
  */
 #include "store/postgres/internal.h"
 
-#define MESSAGE_SLOTS 4096
-#define QUEUED_MAX    10000 /* messages and heartbeats are dropped beyond this */
-#define MEMO_AGAIN_MS 1000
+#define MESSAGE_SLOTS          4096
+#define QUEUED_MAX             10000 /* messages and heartbeats are dropped beyond this */
+#define STANDBY_STATE_AGAIN_MS 1000
 
 struct live_candidate {
     char name[NAME_BYTES_MAX + 1];
@@ -26,8 +26,8 @@ struct transit {
     struct buf key;
     struct buf text; /* of a message */
     size_t prefix_bytes;
-    unsigned lane;
-    struct election_beat beat; /* its strings are no longer valid */
+    unsigned worker;
+    struct election_heartbeat heartbeat; /* its strings are no longer valid */
     struct live_candidate *live;
     size_t n_live;
 };
@@ -72,7 +72,7 @@ static void queue_message(struct loop *loop, struct loop_message *message)
     transit_free(transit);
 }
 
-void pg_publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
 {
     struct transit *transit = transit_new(store, queue_message);
     pg_key_prefix("message", kind, election, &transit->key);
@@ -87,15 +87,15 @@ static void report_live(struct loop *loop, struct loop_message *message)
     struct transit *transit = CONTAINER_OF(message, struct transit, message);
     for (size_t i = 0; i < transit->n_live; i++) {
         const struct live_candidate *live = &transit->live[i];
-        transit->beat.seen(transit->beat.user, str_of(live->name), live->priority, live->age_us);
+        transit->heartbeat.seen(transit->heartbeat.user, str_of(live->name), live->priority, live->age_us);
     }
-    if (transit->beat.done != NULL) {
-        transit->beat.done(transit->beat.user);
+    if (transit->heartbeat.done != NULL) {
+        transit->heartbeat.done(transit->heartbeat.user);
     }
     transit_free(transit);
 }
 
-static void on_beat(struct postgres *pg, struct pg_op *op)
+static void on_heartbeat(struct postgres *pg, struct pg_op *op)
 {
     struct transit *transit = op->user;
     struct buf text = BUF_EMPTY;
@@ -107,8 +107,9 @@ static void on_beat(struct postgres *pg, struct pg_op *op)
         struct str name =
             key.n > op->read_bytes ? pg_unescape(str_of(key.p + op->read_bytes), &text) : STR("");
         int64_t age_us = pg_age_us(op->rows, row, PG_AGE);
-        if (age_us <= transit->beat.live_us && str_to_u64(pg_field(op->rows, row, PG_VALUE), &priority) &&
-            priority <= INT32_MAX && name_check("candidate", name, &ignored) == EA_OK) {
+        if (age_us <= transit->heartbeat.live_us &&
+            str_to_u64(pg_field(op->rows, row, PG_VALUE), &priority) && priority <= INT32_MAX &&
+            name_check("candidate", name, &ignored) == EA_OK) {
             struct live_candidate *live = &transit->live[transit->n_live++];
             memcpy(live->name, name.p, name.n);
             live->priority = (int32_t)priority;
@@ -116,38 +117,38 @@ static void on_beat(struct postgres *pg, struct pg_op *op)
         }
     }
     buf_fini(&text);
-    loop_post(pg->cas.lanes[transit->lane], &transit->message);
+    loop_post(pg->cas.workers[transit->worker], &transit->message);
 }
 
-static void queue_beat(struct loop *loop, struct loop_message *message)
+static void queue_heartbeat(struct loop *loop, struct loop_message *message)
 {
     struct transit *transit = CONTAINER_OF(message, struct transit, message);
     struct postgres *pg = transit->pg;
     message->deliver = report_live;
     if (pg->n_queued >= QUEUED_MAX) {
-        loop_post(pg->cas.lanes[transit->lane], message);
+        loop_post(pg->cas.workers[transit->worker], message);
         return;
     }
     struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
     buf_add_str(&op->key, buf_str(&transit->key));
-    if (transit->beat.stands) {
-        buf_format(&op->value, "%d", transit->beat.priority);
+    if (transit->heartbeat.stands) {
+        buf_format(&op->value, "%d", transit->heartbeat.priority);
     }
     op->read_bytes = transit->prefix_bytes;
-    op->done = on_beat;
+    op->done = on_heartbeat;
     op->user = transit;
 }
 
-void pg_beat(struct store *store, unsigned lane, const struct election_beat *beat)
+void pg_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat)
 {
-    struct transit *transit = transit_new(store, queue_beat);
-    transit->lane = lane;
-    transit->beat = *beat;
-    pg_key_prefix("alive", beat->kind, beat->election, &transit->key);
+    struct transit *transit = transit_new(store, queue_heartbeat);
+    transit->worker = worker;
+    transit->heartbeat = *heartbeat;
+    pg_key_prefix("alive", heartbeat->kind, heartbeat->election, &transit->key);
     transit->prefix_bytes = transit->key.n;
-    pg_escape(&transit->key, beat->candidate);
-    if (lane == 0) {
-        queue_beat(transit->pg->cas.loop, &transit->message); /* joins a final resignation's batch */
+    pg_escape(&transit->key, heartbeat->candidate);
+    if (worker == 0) {
+        queue_heartbeat(transit->pg->cas.loop, &transit->message); /* joins a final resignation's batch */
     } else {
         loop_post(transit->pg->cas.loop, &transit->message);
     }
@@ -253,30 +254,30 @@ void pg_identify(struct postgres *pg)
 
 /* --- the memo --- */
 
-static void on_memo(struct postgres *pg, struct pg_op *op)
+static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {
-    struct store_memo *memo = op->user;
-    memo->again_ms = MEMO_AGAIN_MS;
-    memo->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
-    (void)snprintf(memo->why, sizeof memo->why, "%s",
-                   op->why != NULL ? op->why : "the status row is locked; retry");
-    if (memo->err == EA_OK) {
+    struct standby_state_request *standby_state = op->user;
+    standby_state->again_ms = STANDBY_STATE_AGAIN_MS;
+    standby_state->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
+    (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%s",
+                   op->reason != NULL ? op->reason : "the status row is locked; retry");
+    if (standby_state->err == EA_OK) {
         struct buf buffer = BUF_EMPTY;
         struct str text =
             pg_unescape(op->n_rows > 0 ? pg_field(op->rows, op->first_row, PG_VALUE) : STR(""), &buffer);
-        (void)snprintf(memo->text, sizeof memo->text, "%.*s", STR_ARG(text));
+        (void)snprintf(standby_state->text, sizeof standby_state->text, "%.*s", STR_ARG(text));
         buf_fini(&buffer);
     }
-    memo->done(memo);
+    standby_state->done(standby_state);
 }
 
-void pg_memo(struct store *store, struct store_memo *memo)
+void pg_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
-    struct pg_op *op = pg_op_queue(postgres_of(store), memo->write ? PG_PUT : PG_NO_WRITE, false);
+    struct pg_op *op = pg_op_queue(postgres_of(store), standby_state->write ? PG_PUT : PG_NO_WRITE, false);
     buf_add_str(&op->key, STR("memo/"));
-    pg_escape(&op->key, str_of(memo->name));
-    pg_escape(&op->value, memo->write ? str_of(memo->text) : STR(""));
+    pg_escape(&op->key, str_of(standby_state->name));
+    pg_escape(&op->value, standby_state->write ? str_of(standby_state->text) : STR(""));
     op->read_bytes = op->key.n;
-    op->done = on_memo;
-    op->user = memo;
+    op->done = on_standby_state;
+    op->user = standby_state;
 }

@@ -25,7 +25,7 @@ static void on_done(struct postgres *pg, struct pg_op *op)
     }
     cas_call_done(op->user, &(struct cas_result){.outcome = op->outcome,
                                                  .record = record.version[0] != '\0' ? &record : NULL,
-                                                 .why = op->why});
+                                                 .reason = op->reason});
     cas_record_fini(&record);
 }
 
@@ -155,6 +155,6 @@ const struct store_ops store_postgres_ops = {
     .status = cas_status,
     .count = cas_count,
     .metrics = metrics,
-    .memo = pg_memo,
-    .peers = {.publish = pg_publish, .beat = pg_beat, .note_candidate = cas_note_candidate},
+    .standby_state = pg_standby_state,
+    .peers = {.publish = pg_publish, .heartbeat = pg_heartbeat, .note_candidate = cas_note_candidate},
 };

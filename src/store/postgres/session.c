@@ -58,11 +58,11 @@ void pg_session_report(struct postgres *pg)
                                   .permanent = pg->failure.cause == PG_PERMANENT && !pg->ever_up};
     if (is_empty(pg)) {
         (void)snprintf(
-            status.why, sizeof status.why,
+            status.reason, sizeof status.reason,
             "nothing is stored under key prefix \"%s\": table %s_records does not exist in this database",
             pg->sql.prefix, pg->sql.prefix);
     } else {
-        (void)snprintf(status.why, sizeof status.why, "%s", pg->failure.text);
+        (void)snprintf(status.reason, sizeof status.reason, "%s", pg->failure.text);
     }
     cas_set_status(&pg->cas, &status);
 }
@@ -188,9 +188,9 @@ static void feed_row(struct postgres *pg, const PGresult *rows, int row)
         pg_row_read(pg, rows, row, &record);
         cas_cache_see(&pg->cas, key.p, &id, &record);
         cas_record_fini(&record);
-    } else if (str_starts(key, STR("message/")) && pg->cas.options.on_say != NULL) {
+    } else if (str_starts(key, STR("message/")) && pg->cas.options.on_message != NULL) {
         struct buf text = BUF_EMPTY;
-        pg->cas.options.on_say(pg->cas.options.user, pg_unescape(pg_field(rows, row, PG_VALUE), &text));
+        pg->cas.options.on_message(pg->cas.options.user, pg_unescape(pg_field(rows, row, PG_VALUE), &text));
         buf_fini(&text);
     }
 }

@@ -38,7 +38,7 @@ enum cas_outcome {
 struct cas_result {
     enum cas_outcome outcome;
     const struct cas_record *record; /* CAS_DONE: the current record; NULL: absent */
-    const char *why;                 /* CAS_FAILED, CAS_UNKNOWN */
+    const char *reason;              /* CAS_FAILED, CAS_UNKNOWN */
     int64_t retry_after_us;
 };
 
@@ -84,7 +84,7 @@ struct cas_store {
     const struct cas_backend *backend;
     struct store_options options;
     struct loop *loop; /* of lane 0 */
-    struct loop **lanes;
+    struct loop **workers;
     _Atomic unsigned open; /* requests and messages in transit; cas_close() waits for them */
     bool closing;
     bool synced;         /* the initial load has finished */
@@ -108,7 +108,7 @@ struct cas_store {
     uint64_t generation;
     struct mono share_from;           /* limits how often campaigns cause share_candidate() */
     _Atomic int64_t holdoff_until_us; /* the latest end that a rejected request was given */
-    char trouble[STORE_WHY_BYTES];    /* the last failure that was logged */
+    char trouble[STORE_REASON_BYTES]; /* the last failure that was logged */
 
     uv_mutex_t lock; /* guards what follows */
     struct kind *kinds;
@@ -123,14 +123,14 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
 void cas_close(struct cas_store *store);
 
 /* For struct store_ops. */
-void cas_submit(struct store *base, unsigned lane, struct election_request *request);
+void cas_submit(struct store *base, unsigned worker, struct election_request *request);
 void cas_status(struct store *base, struct store_status *out);
 void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
 /* A lease that this process has confirmed may still be running. */
 bool cas_holds_lease(const struct cas_store *store);
 
-void cas_note_candidate(struct store *base, unsigned lane, const struct election_request *campaign);
+void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign);
 
 /* Seconds until the hold-off of every rejected request has ended. Any thread. */
 uint64_t cas_holdoff_seconds(struct cas_store *store);

@@ -193,8 +193,8 @@ void cas_cache_list(struct cas_store *store, struct job *job)
     if (!store->current || store->loading.us != MONO_NEVER.us) {
         store_status(&store->store, &status);
         cas_refuse(job, EA_UNAVAILABLE,
-                   status.why[0] != '\0' ? str_of(status.why)
-                                         : STR("elections are being reloaded; retry later"));
+                   status.reason[0] != '\0' ? str_of(status.reason)
+                                            : STR("elections are being reloaded; retry later"));
         return;
     }
     if (request->op == OP_LIST_CHECKPOINTS) {

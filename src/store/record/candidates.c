@@ -100,7 +100,7 @@ static struct str append(char **end, struct str text)
     return copy;
 }
 
-void cas_note_candidate(struct store *base, unsigned lane, const struct election_request *campaign)
+void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign)
 {
     struct transit *transit =
         mem_zalloc(sizeof *transit + campaign->kind.n + campaign->election.n + campaign->candidate.n);
@@ -142,8 +142,8 @@ void cas_info_complete(struct entry *entry, struct election_request *request)
     if (!led) {
         explain_vacancy(view, request, now);
     }
-    if (request->err == EA_NOT_FOUND &&
-        (request->info.n_candidates > 0 || request->info.n_events > 0 || strategy_is_set(&view->options))) {
+    if (request->err == EA_NOT_FOUND && (request->info.n_candidates > 0 || request->info.n_events > 0 ||
+                                         election_options_are_set(&view->options))) {
         request->err = EA_OK;
     }
 }

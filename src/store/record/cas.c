@@ -40,28 +40,28 @@ void cas_answer(struct job *job)
         job->store->holdoff_until_us = request->blocked_until.us;
     }
     /* They point into what goes on changing, and the answer may have a way to go. */
-    copy_to_arena(request->arena, &request->tenure.leader);
-    copy_to_arena(request->arena, &request->tenure.metadata);
+    copy_to_arena(request->arena, &request->lease.leader);
+    copy_to_arena(request->arena, &request->lease.metadata);
     copy_to_arena(request->arena, &request->info.checkpoint);
-    copy_to_arena(request->arena, &request->why);
+    copy_to_arena(request->arena, &request->reason);
     job->message.deliver = deliver_answer;
-    if (request->lane == 0) {
+    if (request->worker == 0) {
         deliver_answer(job->store->loop, &job->message);
     } else {
-        loop_post(job->store->lanes[request->lane], &job->message);
+        loop_post(job->store->workers[request->worker], &job->message);
     }
 }
 
-void cas_refuse(struct job *job, enum err err, struct str why)
+void cas_refuse(struct job *job, enum err err, struct str reason)
 {
-    election_request_clear(job->request, err, why);
+    election_request_clear(job->request, err, reason);
     cas_answer(job);
 }
 
 static void note_term(struct cas_store *store, const struct election_request *request)
 {
     struct mono now = loop_now(store->loop);
-    bool has_term = request->op == OP_CAMPAIGN || request->op == OP_EXTEND;
+    bool has_term = request->op == OP_CAMPAIGN || request->op == OP_RENEW;
     if (has_term && (request->term_ms <= store->term_ms || !mono_before(now, store->term_until))) {
         store->term_ms = request->term_ms;
         store->term_until =
@@ -92,7 +92,7 @@ static void take(struct job *job)
         cas_refuse(job, EA_UNAVAILABLE, STR(CAS_CLOSING_TEXT));
     } else if (!store->synced) {
         store_status(&store->store, &status);
-        cas_refuse(job, EA_UNAVAILABLE, str_of(status.why));
+        cas_refuse(job, EA_UNAVAILABLE, str_of(status.reason));
     } else if (election_op_is_paged(request->op)) {
         cas_cache_list(store, job);
     } else {
@@ -108,16 +108,16 @@ static void deliver_question(struct loop *loop, struct loop_message *message)
     take(CONTAINER_OF(message, struct job, message));
 }
 
-void cas_submit(struct store *base, unsigned lane, struct election_request *request)
+void cas_submit(struct store *base, unsigned worker, struct election_request *request)
 {
     struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
-    election_request_assert_checked(request, store->options.n_lanes, store->options.max_term_ms);
+    election_request_assert_checked(request, store->options.n_workers, store->options.max_term_ms);
     assert(request->arena != NULL);
     struct job *job = mem_zalloc(sizeof *job);
     job->store = store;
     job->request = request;
     atomic_fetch_add_explicit(&store->open, 1, memory_order_relaxed);
-    if (lane == 0) {
+    if (worker == 0) {
         take(job);
     } else {
         job->message.deliver = deliver_question;
@@ -182,14 +182,14 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     store->backend = backend;
     store->options = *options;
     store->options.own = NULL; /* both are the caller's */
-    store->options.lanes = NULL;
-    store->lanes = mem_dup(options->lanes, options->n_lanes * sizeof(struct loop *));
-    store->loop = store->lanes[0];
+    store->options.workers = NULL;
+    store->workers = mem_dup(options->workers, options->n_workers * sizeof(struct loop *));
+    store->loop = store->workers[0];
     store->seed = options->seed != 0 ? options->seed : rng_next(loop_rng(store->loop));
     store->loading = MONO_NEVER;
     store->term_ms = options->max_term_ms < ASSUMED_TERM_MS ? options->max_term_ms : ASSUMED_TERM_MS;
     store->status.state = STORE_STARTING;
-    (void)snprintf(store->status.why, sizeof store->status.why, "%s", starting);
+    (void)snprintf(store->status.reason, sizeof store->status.reason, "%s", starting);
     map_init(&store->entries);
     list_init(&store->disposable);
     return EA_OK;
@@ -201,8 +201,8 @@ void cas_close(struct cas_store *store)
     cas_cache_close(store);
     while (atomic_load_explicit(&store->open, memory_order_acquire) > 0) { /* on their way between lanes */
         bool any = false;
-        for (unsigned i = 0; i < store->options.n_lanes; i++) {
-            any = loop_step(store->lanes[i]) || any;
+        for (unsigned i = 0; i < store->options.n_workers; i++) {
+            any = loop_step(store->workers[i]) || any;
         }
         if (!any) {
             (void)nanosleep(&(struct timespec){.tv_nsec = CLOSE_PAUSE_NS}, NULL);
@@ -210,5 +210,5 @@ void cas_close(struct cas_store *store)
     }
     uv_mutex_destroy(&store->lock);
     buf_fini(&store->key);
-    mem_free(store->lanes);
+    mem_free(store->workers);
 }

@@ -27,7 +27,7 @@ static bool is_allowed(const struct view *view, const struct election_request *r
     case OP_CAMPAIGN:
     case OP_HANDOVER:
         return false; /* H1 */
-    case OP_EXTEND:
+    case OP_RENEW:
         return request->token != 0 && (current || can_restore(view, request->token, now));
     default:
         return current; /* H3 */
@@ -36,7 +36,7 @@ static bool is_allowed(const struct view *view, const struct election_request *r
 
 struct mono holdoff_until(const struct view *view, const struct election_request *request, struct mono now)
 {
-    bool has_term = request->op == OP_CAMPAIGN || request->op == OP_HANDOVER || request->op == OP_EXTEND;
+    bool has_term = request->op == OP_CAMPAIGN || request->op == OP_HANDOVER || request->op == OP_RENEW;
     if (is_allowed(view, request, now)) {
         return now;
     }

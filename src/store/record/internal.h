@@ -68,7 +68,7 @@ struct entry {
 
 /* The request is answered on its lane; slices are copied. The job is gone. */
 void cas_answer(struct job *job);
-void cas_refuse(struct job *job, enum err err, struct str why);
+void cas_refuse(struct job *job, enum err err, struct str reason);
 
 /* --- request_queue.c --- */
 

@@ -50,7 +50,7 @@ enum election_action cas_action_parse(struct str word)
 {
     unsigned action = 0;
     while (action < ACTION_COUNT &&
-           !str_eq(word, str_of(election_action_word((enum election_action)action)))) {
+           !str_eq(word, str_of(election_action_name((enum election_action)action)))) {
         action++;
     }
     return (enum election_action)action;

@@ -45,7 +45,7 @@ struct cas_record {
     struct wall acquired;
     struct wall renewed;
     enum election_action last; /* how the lease with `token` began or ended; ACTION_COUNT: a foreign holder */
-    struct strategy options;
+    struct election_options options;
     struct str metadata;
     struct str checkpoint;
     uint32_t nonce; /* of the plan that wrote it; 0: the back end does not store one */

@@ -57,10 +57,10 @@ static void unqueue(struct job *job)
     }
 }
 
-static void refuse(struct job *job, struct str why)
+static void refuse(struct job *job, struct str reason)
 {
     unqueue(job);
-    cas_refuse(job, EA_UNAVAILABLE, why);
+    cas_refuse(job, EA_UNAVAILABLE, reason);
 }
 
 static void cancel_call(struct entry *entry)
@@ -117,7 +117,7 @@ static void begin_call(struct entry *entry, enum entry_call what, const char *op
         .key = entry->key,
         .id = &entry->view.id,
         .deadline = deadline,
-        .urgent = entry->first != NULL && entry->first->request->op == OP_EXTEND,
+        .urgent = entry->first != NULL && entry->first->request->op == OP_RENEW,
     };
 }
 
@@ -190,12 +190,12 @@ static void succeed(struct entry *entry)
 
 /* --- what came of a call --- */
 
-static void tell_trouble(struct entry *entry, const char *why)
+static void tell_trouble(struct entry *entry, const char *reason)
 {
     struct cas_store *store = entry->store;
-    if (strcmp(store->trouble, why) != 0) {
-        (void)snprintf(store->trouble, sizeof store->trouble, "%s", why);
-        log_warning(store->store.ops->name, "store request failed", LOG_TEXT("why", why));
+    if (strcmp(store->trouble, reason) != 0) {
+        (void)snprintf(store->trouble, sizeof store->trouble, "%s", reason);
+        log_warning(store->store.ops->name, "store request failed", LOG_TEXT("why", reason));
     }
     if (store->backend->on_failure != NULL) {
         store->backend->on_failure(store);
@@ -252,10 +252,10 @@ static void looked(struct entry *entry, const struct cas_result *result)
         }
         return;
     }
-    tell_trouble(entry, result->why);
+    tell_trouble(entry, result->reason);
     rest_for_a_while(entry, result);
     if (entry->first != NULL && !mono_before(entry->io.deadline, entry->first->request->deadline)) {
-        refuse(entry->first, str_of(result->why));
+        refuse(entry->first, str_of(result->reason));
     }
     if (entry->unsure && !mono_before(now_of(entry), entry->plan.expires)) {
         entry->unsure = false; /* what may have been granted has ended by itself */
@@ -285,9 +285,9 @@ static void wrote(struct entry *entry, const struct cas_result *result)
     if (result->outcome != CAS_DONE && (!entry->unsure || !mono_before(now_of(entry), entry->io.deadline))) {
         entry->undo = false;
         rest_for_a_while(entry, result);
-        tell_trouble(entry, result->why);
+        tell_trouble(entry, result->reason);
         if (entry->writer != NULL) {
-            refuse(entry->writer, str_of(result->why));
+            refuse(entry->writer, str_of(result->reason));
         }
     }
     if (!entry->unsure) {

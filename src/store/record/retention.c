@@ -21,7 +21,7 @@ struct mono retention_due(const struct entry *entry)
     int64_t kept_ms = VACANT_KEPT_MS;
     if (entry->evicted && view->record.checkpoint.n == 0) {
         kept_ms = 0;
-    } else if (view->record.checkpoint.n > 0 || strategy_is_set(&view->options)) {
+    } else if (view->record.checkpoint.n > 0 || election_options_are_set(&view->options)) {
         kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the margin covers clock differences */
     }
     /* A lock delay and a hold-off both depend on the record. */

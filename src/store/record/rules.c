@@ -29,7 +29,7 @@ static bool answer(const struct question *q, enum err err)
 /* With who leads. */
 static bool answer_tenure(const struct question *q, enum err err)
 {
-    q->request->tenure = view_tenure(q->view, q->now);
+    q->request->lease = view_tenure(q->view, q->now);
     return answer(q, err);
 }
 
@@ -41,9 +41,9 @@ static bool leads(const struct question *q, struct str name)
 /* --- plans --- */
 
 /* `renewed` changes with every renewal: see hold(). */
-static struct tenure_version version_of(struct wall renewed)
+static struct lease_version version_of(struct wall renewed)
 {
-    return (struct tenure_version){.at = (uint64_t)renewed.us, .by = 1};
+    return (struct lease_version){.at = (uint64_t)renewed.us, .by = 1};
 }
 
 static int64_t next_token(const struct question *q)
@@ -62,8 +62,8 @@ static int64_t round_up_ms(const struct view *view, int64_t us)
 static void hold(const struct question *q, struct mono not_before)
 {
     struct plan *plan = q->plan;
-    const struct strategy *kept = &q->view->options;
-    plan->options = strategy_is_set(kept) ? *kept : q->request->options;
+    const struct election_options *kept = &q->view->options;
+    plan->options = election_options_are_set(kept) ? *kept : q->request->options;
     plan->term_ms = (int32_t)round_up_ms(q->view, (int64_t)q->request->term_ms * US_PER_MS);
     plan->metadata = q->request->metadata;
     plan->decided = q->now;
@@ -79,7 +79,7 @@ static bool grant(const struct question *q, enum election_action action, struct 
 {
     int64_t token = next_token(q);
     if (token > q->view->format->token_max) { /* T5 */
-        q->request->why = STR("fencing tokens of this election are exhausted; use another election name");
+        q->request->reason = STR("fencing tokens of this election are exhausted; use another election name");
         return answer(q, EA_UNAVAILABLE);
     }
     *q->plan = (struct plan){.kind = PLAN_GRANT, .action = action, .token = token, .acquired = q->wall};
@@ -110,7 +110,7 @@ void plan_end(const struct view *view, enum election_action action, struct wall 
 }
 
 /* A write that leaves the lease as the view shows it, also if the record was deleted or rolled back. */
-static void keep_lease(const struct question *q, enum plan_kind kind, struct strategy options)
+static void keep_lease(const struct question *q, enum plan_kind kind, struct election_options options)
 {
     const struct view *view = q->view;
     const struct cas_record *record = &view->record;
@@ -153,8 +153,8 @@ void plan_write_back(const struct view *view, struct mono now, struct wall wall,
 static bool note(const struct question *q)
 {
     const struct view *view = q->view;
-    if (!strategy_is_set(&q->request->options) || strategy_is_set(&view->options) || !view->ours ||
-        view->forever || !view_exists(view)) {
+    if (!election_options_are_set(&q->request->options) || election_options_are_set(&view->options) ||
+        !view->ours || view->forever || !view_exists(view)) {
         return false;
     }
     keep_lease(q, PLAN_NOTE, q->request->options);
@@ -175,8 +175,8 @@ static bool is_locked(const struct question *q)
 static bool campaign(const struct question *q)
 {
     if (is_locked(q)) {
-        q->request->tenure =
-            (struct election_tenure){.expires = view_locked(q->view), .options = q->view->options};
+        q->request->lease =
+            (struct election_lease){.expires = view_locked(q->view), .options = q->view->options};
         election_request_block(q->request, BLOCK_LOCK_DELAY, view_locked(q->view));
         return answer(q, EA_OK);
     }
@@ -209,7 +209,7 @@ static bool extend(const struct question *q)
 static bool was_promised(const struct question *q)
 {
     return q->request->version.by != 0 &&
-           !tenure_version_is(q->request->version, version_of(q->view->renewed_at));
+           !lease_version_is(q->request->version, version_of(q->view->renewed_at));
 }
 
 static bool resign(const struct question *q)
@@ -268,7 +268,7 @@ bool rules_decide(const struct view *view, struct election_request *request, str
 {
     static bool (*const operations[OP_COUNT])(const struct question *q) = {
         [OP_CAMPAIGN] = campaign,
-        [OP_EXTEND] = extend,
+        [OP_RENEW] = extend,
         [OP_RESIGN] = resign,
         [OP_HANDOVER] = handover,
         [OP_GET] = look,
@@ -281,13 +281,13 @@ bool rules_decide(const struct view *view, struct election_request *request, str
     assert(operations[request->op] != NULL);
     election_request_clear(request, EA_OK, STR(""));
     if (view->record.invalid != NULL) {
-        request->why = str_of(view->record.invalid);
+        request->reason = str_of(view->record.invalid);
         return answer(&q, EA_UNAVAILABLE);
     }
     struct mono until = holdoff_until(view, request, now);
     if (mono_before(now, until)) {
         election_request_block(request, BLOCK_HOLD_OFF, until);
-        request->why =
+        request->reason =
             arena_format(request->arena,
                          "election is in its hold-off: the database may have lost leases in a crash, "
                          "failover or restore; retry in %" PRId64 " ms",
@@ -388,13 +388,13 @@ void plan_done(const struct plan *plan, struct view *view)
 void plan_answer(const struct plan *plan, struct election_request *request)
 {
     request->err = EA_OK;
-    request->why = str_from(NULL, 0);
+    request->reason = str_from(NULL, 0);
     request->elected = request->op == OP_CAMPAIGN;
     request->renewed = plan->kind == PLAN_RENEW;
-    request->tenure = (struct election_tenure){.token = 0};
+    request->lease = (struct election_lease){.token = 0};
     request->info.options = plan->options;
     if (confirms_lease(plan)) {
-        request->tenure = (struct election_tenure){
+        request->lease = (struct election_lease){
             .leader = request->candidate,
             .token = (uint64_t)plan->token,
             .version = version_of(plan->renewed),

@@ -24,11 +24,11 @@ struct plan {
     int64_t duration_ms;
     struct wall acquired;
     struct wall renewed;
-    struct strategy options; /* of the election from now on; all 0: none */
+    struct election_options options; /* of the election from now on; all 0: none */
     /* Borrowed from the request. Empty: the stored value is kept. */
     struct str metadata;
     struct str checkpoint;
-    struct tenure_version replaced; /* PLAN_RENEW */
+    struct lease_version replaced; /* PLAN_RENEW */
     /* What the record cannot say exactly. */
     struct mono decided;
     struct mono expires;

@@ -378,13 +378,13 @@ void view_see_gone(struct view *view, const char *uid, struct mono now, struct w
     }
 }
 
-struct election_tenure view_tenure(const struct view *view, struct mono now)
+struct election_lease view_tenure(const struct view *view, struct mono now)
 {
     if (!view_is_led(view, now)) {
-        return (struct election_tenure){.token = 0};
+        return (struct election_lease){.token = 0};
     }
     struct mono unknown = {0};
-    return (struct election_tenure){
+    return (struct election_lease){
         .leader = view_leader(view),
         .token = view->token,
         .expires = view->forever ? unknown : view->expires,

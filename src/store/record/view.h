@@ -44,7 +44,7 @@ struct view {
     struct wall renewed_at;
     struct mono seen; /* when its leader was last heard of */
     int32_t priority;
-    struct strategy options;
+    struct election_options options;
     struct mono
         lapsed; /* not led: when the last lease expired, which starts the lock delay; 0: it did not expire */
 
@@ -113,4 +113,4 @@ struct mono view_holdoff_end(const struct view *view, int32_t term_ms);
 void view_end(struct view *view, struct mono now, struct wall wall);
 
 /* Who leads, for an answer; all zero if nobody does. Slices point into the view. */
-struct election_tenure view_tenure(const struct view *view, struct mono now);
+struct election_lease view_tenure(const struct view *view, struct mono now);

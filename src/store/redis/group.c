@@ -32,13 +32,13 @@ static void send_command(void *arg, struct quorum_command *command)
 static void event(void *arg, const struct election_event *event)
 {
     struct redis_group *group = arg;
-    const struct store_options *options = &group->lane->store->options;
+    const struct store_options *options = &group->worker->store->options;
     if (event->action == ACTION_RESIGNED) {
-        redis_counts_ended(&group->lane->tally, redis_hash(event->kind, event->election));
+        redis_counts_ended(&group->worker->tally, redis_hash(event->kind, event->election));
     }
-    bool watched = atomic_load_explicit(&group->lane->store->watched, memory_order_relaxed);
+    bool watched = atomic_load_explicit(&group->worker->store->watched, memory_order_relaxed);
     if (options->on_event != NULL && !watched) {
-        options->on_event(options->user, group->lane->index, event);
+        options->on_event(options->user, group->worker->index, event);
     }
 }
 
@@ -47,70 +47,70 @@ static void lost(void *arg, const struct quorum_names *names, int32_t priority)
     redis_candidates_add(arg, names, priority);
 }
 
-static void node(void *arg, unsigned index, enum quorum_node_state state, const char *why)
+static void node(void *arg, unsigned index, enum quorum_node_state state, const char *reason)
 {
     struct redis_group *group = arg;
     group->seats[index].state = state;
-    health_group_node(group, index, state, why);
+    health_group_node(group, index, state, reason);
 }
 
 static const char *explain(void *arg)
 {
     const struct redis_group *group = arg;
-    return health_explain(group->lane);
+    return health_explain(group->worker);
 }
 
 /* --- calls into the quorum --- */
 
 void group_touch(struct redis_group *group)
 {
-    loop_at_end(group->lane->loop, LOOP_STAGE_STORE, &group->settle);
+    loop_at_end(group->worker->loop, LOOP_STAGE_STORE, &group->settle);
 }
 
 static void use(struct redis_group *group, int64_t term_ms)
 {
-    const struct redis_lane *lane = group->lane;
-    if (lane->clusters == NULL) {
+    const struct redis_worker *worker = group->worker;
+    if (worker->clusters == NULL) {
         return; /* it is never freed */
     }
-    int64_t ms = UNUSED_MS + lane->store->redis.operation_timeout_ms + term_ms;
-    struct mono until = mono_add_ms(loop_now(lane->loop), ms);
+    int64_t ms = UNUSED_MS + worker->store->redis.operation_timeout_ms + term_ms;
+    struct mono until = mono_add_ms(loop_now(worker->loop), ms);
     group->used_until = mono_before(group->used_until, until) ? until : group->used_until;
 }
 
 /* The first slot's says whether a quorum can be had at all, and stays. */
 static bool is_unused(const struct redis_group *group)
 {
-    return group->lane->clusters != NULL && group->index != 0 &&
-           mono_before(group->used_until, loop_now(group->lane->loop));
+    return group->worker->clusters != NULL && group->index != 0 &&
+           mono_before(group->used_until, loop_now(group->worker->loop));
 }
 
 void group_submit(struct redis_group *group, struct election_request *request)
 {
     use(group, request->term_ms);
-    quorum_submit(group->quorum, redis_now(group->lane), request);
+    quorum_submit(group->quorum, redis_now(group->worker), request);
     group_touch(group);
 }
 
 void group_reply(struct redis_seat *seat, struct quorum_command *command, const struct quorum_reply *reply)
 {
-    quorum_reply(seat->group->quorum, redis_now(seat->group->lane), command, reply);
+    quorum_reply(seat->group->quorum, redis_now(seat->group->worker), command, reply);
     group_touch(seat->group);
 }
 
 bool group_is_new(const struct redis_group *group)
 {
-    const struct redis_lane *lane = group->lane;
-    int64_t age_ms = mono_sub(loop_now(lane->loop), group->made_at) / 1000;
-    return !group->was_up && age_ms < lane->store->redis.operation_timeout_ms;
+    const struct redis_worker *worker = group->worker;
+    int64_t age_ms = mono_sub(loop_now(worker->loop), group->made_at) / 1000;
+    return !group->was_up && age_ms < worker->store->redis.operation_timeout_ms;
 }
 
 /* What was no news while it was new. */
 static void tell_slow_start(struct redis_group *group)
 {
-    for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
+    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
         if (group->seats[i].state == QUORUM_NODE_RECOVERING) {
-            health_group_node(group, i, QUORUM_NODE_RECOVERING, quorum_why_recovering);
+            health_group_node(group, i, QUORUM_NODE_RECOVERING, quorum_reason_recovering);
         }
     }
 }
@@ -120,11 +120,11 @@ static void fire(struct loop *loop, struct loop_timer *timer)
     struct redis_group *group = CONTAINER_OF(timer, struct redis_group, timer);
     group->timer_at = MONO_NEVER;
     group->fired_at = loop_now(loop);
-    quorum_timer(group->quorum, redis_now(group->lane));
-    if (group->lane->clusters != NULL && group->index != 0 && !group->was_up && !group_is_new(group)) {
+    quorum_timer(group->quorum, redis_now(group->worker));
+    if (group->worker->clusters != NULL && group->index != 0 && !group->was_up && !group_is_new(group)) {
         tell_slow_start(group);
     }
-    redis_counts_sweep(&group->lane->tally, loop_now(loop));
+    redis_counts_sweep(&group->worker->tally, loop_now(loop));
     group_touch(group);
 }
 
@@ -162,7 +162,7 @@ static bool is_at_rest(const struct redis_group *group)
     if (!quorum_idle(group->quorum) || group->homeless.first != NULL) {
         return false;
     }
-    for (size_t i = 0; i < group->lane->store->n_nodes; i++) {
+    for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
         const struct redis_seat *seat = &group->seats[i];
         bool coming = seat->state == QUORUM_NODE_CHECKING || seat->state == QUORUM_NODE_RECOVERING;
         if (coming || seat->arriving || seat->held.first != NULL) {
@@ -184,16 +184,16 @@ static void leave_server(struct redis_seat *seat)
 
 static void retire(struct redis_group *group)
 {
-    struct redis_lane *lane = group->lane;
-    for (size_t i = 0; i < lane->store->n_nodes; i++) {
+    struct redis_worker *worker = group->worker;
+    for (size_t i = 0; i < worker->store->n_nodes; i++) {
         if (group->seats[i].server != NULL) {
             leave_server(&group->seats[i]);
         }
     }
-    lane->groups_waited_for -= group->was_up && !group->is_up;
-    lane->groups[group->index] = NULL;
+    worker->groups_waited_for -= group->was_up && !group->is_up;
+    worker->groups[group->index] = NULL;
     group_free(group);
-    health_lane(lane);
+    health_worker(worker);
 }
 
 static void plan_timer(struct redis_group *group, bool unused)
@@ -203,14 +203,14 @@ static void plan_timer(struct redis_group *group, bool unused)
     next = unused && mono_before(next, rarely) ? rarely : next;
     if (next.us != group->timer_at.us) {
         group->timer_at = next;
-        loop_timer_start(group->lane->loop, &group->timer, next); /* MONO_NEVER stops it */
+        loop_timer_start(group->worker->loop, &group->timer, next); /* MONO_NEVER stops it */
     }
 }
 
 /* For the metrics: what has changed since the last turn. An unsigned difference takes away, too. */
 static void tell_counts(struct redis_group *group, uint64_t claims_low, uint64_t undos, uint64_t thin)
 {
-    struct redis_store *store = group->lane->store;
+    struct redis_store *store = group->worker->store;
     if (thin != group->told_thin) {
         atomic_fetch_add_explicit(&store->thin, thin - group->told_thin, memory_order_relaxed);
         group->told_thin = thin;
@@ -229,20 +229,20 @@ static void tell_counts(struct redis_group *group, uint64_t claims_low, uint64_t
 /* The lane tells of the group that takes longest. */
 static void tell_wait(struct redis_group *group, int64_t wait_ms)
 {
-    struct redis_lane *lane = group->lane;
-    int64_t at = wait_ms > 0 ? loop_now(lane->loop).us + wait_ms * 1000 : 0;
-    if (lane->recovering == group || at > atomic_load_explicit(&lane->counts_at, memory_order_relaxed)) {
-        atomic_store_explicit(&lane->counts_at, at, memory_order_relaxed);
-        lane->recovering = at > 0 ? group : NULL;
+    struct redis_worker *worker = group->worker;
+    int64_t at = wait_ms > 0 ? loop_now(worker->loop).us + wait_ms * 1000 : 0;
+    if (worker->recovering == group || at > atomic_load_explicit(&worker->counts_at, memory_order_relaxed)) {
+        atomic_store_explicit(&worker->counts_at, at, memory_order_relaxed);
+        worker->recovering = at > 0 ? group : NULL;
     }
 }
 
 /* True if a majority can be counted on. Where one is ready and refuses what elections need, requests are told so. */
 static bool weigh(struct redis_group *group, const struct quorum_status *status)
 {
-    struct redis_lane *lane = group->lane;
+    struct redis_worker *worker = group->worker;
     unsigned refusing = 0;
-    for (size_t i = 0; i < lane->store->n_nodes; i++) {
+    for (size_t i = 0; i < worker->store->n_nodes; i++) {
         const struct redis_seat *seat = &group->seats[i];
         bool serves = seat->state == QUORUM_NODE_READY || status->holding_off;
         refusing += serves && seat->server != NULL && seat->server->refuses;
@@ -272,10 +272,10 @@ static void settle(struct loop *loop, struct loop_task *task)
     bool up = weigh(group, &status);
     if (up != group->is_up) {
         group->is_up = up;
-        group->lane->groups_waited_for += !up;
-        group->lane->groups_waited_for -= up && group->was_up;
+        group->worker->groups_waited_for += !up;
+        group->worker->groups_waited_for -= up && group->was_up;
         group->was_up = true;
-        health_lane(group->lane);
+        health_worker(group->worker);
     }
 }
 
@@ -284,7 +284,7 @@ static void settle(struct loop *loop, struct loop_task *task)
 void seat_up(struct redis_seat *seat)
 {
     struct redis_group *group = seat->group;
-    const struct redis_store *store = group->lane->store;
+    const struct redis_store *store = group->worker->store;
     const struct redis_conn *conn = &seat->server->conn;
     wire_node_init(&seat->wire, conn->edition, &conn->hello,
                    store->slot_tags != NULL ? store->slot_tags[group->index] : 0);
@@ -294,10 +294,10 @@ void seat_up(struct redis_seat *seat)
     }
     if (seat->arriving) {
         seat->arriving = false;
-        quorum_node_moved(group->quorum, redis_now(group->lane), seat->node, &conn->hello);
+        quorum_node_moved(group->quorum, redis_now(group->worker), seat->node, &conn->hello);
     } else {
         seat->up = true;
-        quorum_node_up(group->quorum, redis_now(group->lane), seat->node, &conn->hello);
+        quorum_node_up(group->quorum, redis_now(group->worker), seat->node, &conn->hello);
     }
     group_touch(group);
 }
@@ -306,7 +306,7 @@ void seat_renewed(struct redis_seat *seat)
 {
     struct redis_group *group = seat->group;
     if (seat->up && !seat->arriving) {
-        quorum_node_renewed(group->quorum, redis_now(group->lane), seat->node, &seat->server->conn.hello);
+        quorum_node_renewed(group->quorum, redis_now(group->worker), seat->node, &seat->server->conn.hello);
         group_touch(group);
     }
 }
@@ -317,7 +317,7 @@ void seat_down(struct redis_seat *seat)
         redirect_recall(seat);
         seat->up = false;
         seat->arriving = false;
-        quorum_node_down(seat->group->quorum, redis_now(seat->group->lane), seat->node);
+        quorum_node_down(seat->group->quorum, redis_now(seat->group->worker), seat->node);
         group_touch(seat->group);
     }
 }
@@ -340,7 +340,7 @@ void seat_move(struct redis_seat *seat, struct redis_server *server)
         if (seat->up) {                  /* in a moment, and not within an answer of the old server */
             conn_recheck(&server->conn); /* it may have been a replica until now */
             seat->arriving = true;
-            loop_timer_start(seat->group->lane->loop, &seat->retry, loop_now(seat->group->lane->loop));
+            loop_timer_start(seat->group->worker->loop, &seat->retry, loop_now(seat->group->worker->loop));
         } else if (conn_is_ready(&server->conn)) {
             seat_up(seat);
         }
@@ -349,16 +349,16 @@ void seat_move(struct redis_seat *seat, struct redis_server *server)
 
 /* --- life --- */
 
-struct redis_group *group_new(struct redis_lane *lane, unsigned index)
+struct redis_group *group_new(struct redis_worker *worker, unsigned index)
 {
-    const struct redis_store *store = lane->store;
+    const struct redis_store *store = worker->store;
     struct redis_group *group = mem_zalloc(sizeof *group + store->n_nodes * sizeof group->seats[0]);
     bool small = store->redis.mode == REDIS_CLUSTER;
-    group->lane = lane;
+    group->worker = worker;
     group->index = index;
     group->timer.fire = fire;
     group->timer_at = MONO_NEVER;
-    group->made_at = loop_now(lane->loop);
+    group->made_at = loop_now(worker->loop);
     group->settle.run = settle;
     queue_init(&group->homeless);
     for (unsigned i = 0; i < store->n_nodes; i++) {
@@ -367,8 +367,8 @@ struct redis_group *group_new(struct redis_lane *lane, unsigned index)
     }
     struct quorum_options options = {
         .nodes = (unsigned)store->n_nodes,
-        .agent = lane->agent,
-        .seed = rng_next(loop_rng(lane->loop)),
+        .agent = worker->agent,
+        .seed = rng_next(loop_rng(worker->loop)),
         .operation_timeout_ms = store->redis.operation_timeout_ms,
         .max_term_ms = store->options.max_term_ms,
         .holdoff_ms = store->redis.holdoff_ms,
@@ -378,21 +378,21 @@ struct redis_group *group_new(struct redis_lane *lane, unsigned index)
         .undos_max = small ? CLUSTER_UNDOS : 0,
         .hooks = {.send = send_command,
                   .event = event,
-                  .lost = lane->losers != NULL ? lost : NULL,
+                  .lost = worker->losers != NULL ? lost : NULL,
                   .node = node,
                   .explain = explain,
                   .arg = group},
     };
-    group->quorum = quorum_new(&options, redis_now(lane));
+    group->quorum = quorum_new(&options, redis_now(worker));
     group_touch(group);
     return group;
 }
 
 void group_free(struct redis_group *group)
 {
-    loop_timer_stop(group->lane->loop, &group->timer);
-    for (size_t i = 0; i < group->lane->store->n_nodes; i++) {
-        loop_timer_stop(group->lane->loop, &group->seats[i].retry);
+    loop_timer_stop(group->worker->loop, &group->timer);
+    for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
+        loop_timer_stop(group->worker->loop, &group->seats[i].retry);
     }
     tell_counts(group, group->told_claims_low, 0, 0);
     tell_wait(group, 0);
@@ -402,21 +402,21 @@ void group_free(struct redis_group *group)
     mem_free(group);
 }
 
-struct redis_group *group_of(struct redis_lane *lane, struct str kind, struct str election)
+struct redis_group *group_of(struct redis_worker *worker, struct str kind, struct str election)
 {
-    struct redis_store *store = lane->store;
+    struct redis_store *store = worker->store;
     if (store->redis.mode != REDIS_CLUSTER) {
-        return lane
+        return worker
             ->groups[store->shards == 1 ? 0 : redis_shard_of(&store->keys, kind, election, store->shards)];
     }
     unsigned slot = redis_slot_of(&store->keys, kind, election);
-    if (lane->groups[slot] == NULL) {
-        struct redis_group *group = group_new(lane, slot);
-        lane->groups[slot] = group;
+    if (worker->groups[slot] == NULL) {
+        struct redis_group *group = group_new(worker, slot);
+        worker->groups[slot] = group;
         for (unsigned i = 0; i < store->n_nodes; i++) {
-            seat_move(&group->seats[i], lane_server(lane, i, slot));
+            seat_move(&group->seats[i], worker_server(worker, i, slot));
         }
     }
-    use(lane->groups[slot], 0);
-    return lane->groups[slot];
+    use(worker->groups[slot], 0);
+    return worker->groups[slot];
 }

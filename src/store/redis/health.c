@@ -20,31 +20,31 @@ static struct redis_health *health_of(struct redis_store *store, unsigned node, 
 }
 
 /* True if that is news. With the lock. */
-static bool note(struct redis_health *health, enum quorum_node_state state, const char *why)
+static bool note(struct redis_health *health, enum quorum_node_state state, const char *reason)
 {
-    bool news = health->state != state || (state != QUORUM_NODE_READY && strcmp(health->why, why) != 0);
+    bool news = health->state != state || (state != QUORUM_NODE_READY && strcmp(health->reason, reason) != 0);
     health->state = state;
-    (void)snprintf(health->why, sizeof health->why, "%.*s", (int)sizeof health->why - 1, why);
+    (void)snprintf(health->reason, sizeof health->reason, "%.*s", (int)sizeof health->reason - 1, reason);
     return news;
 }
 
 static void tell(struct redis_store *store, struct redis_health *health, const struct redis_conn *conn,
-                 enum quorum_node_state state, const char *why, int64_t holdoff_ms)
+                 enum quorum_node_state state, const char *reason, int64_t holdoff_ms)
 {
     const char *name = redis_url_name(conn->options.url, conn->options.address);
     struct error unfit;
     if (state == QUORUM_NODE_UNFIT) {
-        (void)error_set(&unfit, EA_CONFIG, "%s", why);
+        (void)error_set(&unfit, EA_CONFIG, "%s", reason);
         conn_name_peer(conn, &unfit);
-        why = unfit.text;
+        reason = unfit.text;
     }
     uv_mutex_lock(&store->lock);
     enum quorum_node_state before = health->state;
-    bool news = note(health, state, why);
+    bool news = note(health, state, reason);
     /* A replica may be promoted. */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
-    bool starting = store->lanes_started < store->n_lanes;
+    bool starting = store->workers_started < store->n_workers;
     bool refuses = health->refuses;
     uv_mutex_unlock(&store->lock);
     if (!news || store->closing) {
@@ -58,36 +58,36 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
         log_info("redis", "node is ready", LOG_TEXT("node", name),
                  LOG_TEXT("was", quorum_node_state_word(before)));
     } else if (state == QUORUM_NODE_CHECKING) {
-        log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", why));
+        log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
     } else if (holdoff_ms > 0) {
         log_warning("redis", "hold-off in effect; leases can be renewed but not granted",
                     LOG_TEXT("node", name), LOG_TEXT("state", word),
-                    LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", why));
+                    LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", reason));
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
         /* Every new deployment begins so, and is over it in a moment: nothing to be alarmed by. */
         log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", word),
-                 LOG_TEXT("why", why));
+                 LOG_TEXT("why", reason));
     } else {
         log_warning("redis", "node is excluded from the quorum", LOG_TEXT("node", name),
-                    LOG_TEXT("state", word), LOG_TEXT("why", why));
+                    LOG_TEXT("state", word), LOG_TEXT("why", reason));
     }
 }
 
 void health_address(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, enum quorum_node_state state, const char *why)
+                    const struct redis_conn *conn, enum quorum_node_state state, const char *reason)
 {
-    tell(store, health_of(store, node, position), conn, state, why, 0);
+    tell(store, health_of(store, node, position), conn, state, reason, 0);
 }
 
-void health_node(struct redis_server *server, enum quorum_node_state state, const char *why)
+void health_node(struct redis_server *server, enum quorum_node_state state, const char *reason)
 {
-    health_address(server->lane->store, server->node, server->position, &server->conn, state, why);
+    health_address(server->worker->store, server->node, server->position, &server->conn, state, reason);
 }
 
 void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
-                       const char *why)
+                       const char *reason)
 {
-    struct redis_store *store = group->lane->store;
+    struct redis_store *store = group->worker->store;
     const struct redis_server *server = group->seats[node].server;
     if (state == QUORUM_NODE_DOWN || server == NULL) {
         return; /* told by the connection, which knows why */
@@ -99,7 +99,7 @@ void health_group_node(struct redis_group *group, unsigned node, enum quorum_nod
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
     struct quorum_status status;
     quorum_status(group->quorum, &status);
-    tell(store, health_of(store, node, position), &server->conn, state, why,
+    tell(store, health_of(store, node, position), &server->conn, state, reason,
          status.holding_off ? status.wait_ms : 0);
 }
 
@@ -137,12 +137,13 @@ void health_refusal(struct redis_store *store, unsigned node, unsigned position,
 void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
                     const char *words)
 {
-    health_refusal(server->lane->store, server->node, server->position, &server->conn, what, failure, words);
+    health_refusal(server->worker->store, server->node, server->position, &server->conn, what, failure,
+                   words);
 }
 
 void health_refuses(struct redis_server *server, bool refuses)
 {
-    struct redis_store *store = server->lane->store;
+    struct redis_store *store = server->worker->store;
     struct redis_health *health = health_of(store, server->node, server->position);
     uv_mutex_lock(&store->lock);
     bool over = health->refuses && !refuses && health->state == QUORUM_NODE_READY;
@@ -165,23 +166,23 @@ void health_message(struct loop *loop, struct loop_message *message)
     }
 }
 
-void health_lane(struct redis_lane *lane)
+void health_worker(struct redis_worker *worker)
 {
-    struct redis_store *store = lane->store;
-    bool up = lane->groups_waited_for == 0 && store->topology->is_up(lane);
-    if (up == lane->is_up) {
+    struct redis_store *store = worker->store;
+    bool up = worker->groups_waited_for == 0 && store->topology->is_up(worker);
+    if (up == worker->is_up) {
         return;
     }
-    lane->is_up = up;
+    worker->is_up = up;
     uv_mutex_lock(&store->lock);
-    bool was_all = store->lanes_up == store->n_lanes;
-    store->lanes_up += up ? 1U : UINT_MAX;
-    store->lanes_started += up && !lane->was_up;
-    bool is_all = store->lanes_up == store->n_lanes;
+    bool was_all = store->workers_up == store->n_workers;
+    store->workers_up += up ? 1U : UINT_MAX;
+    store->workers_started += up && !worker->was_up;
+    bool is_all = store->workers_up == store->n_workers;
     uv_mutex_unlock(&store->lock);
-    lane->was_up = true;
+    worker->was_up = true;
     if (was_all != is_all && !atomic_exchange_explicit(&store->status_posted, true, memory_order_acq_rel)) {
-        loop_post(store->lanes[0].loop, &store->status_message);
+        loop_post(store->workers[0].loop, &store->status_message);
     }
 }
 
@@ -206,7 +207,7 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
         bool connected = health->state != QUORUM_NODE_DOWN && health->state != QUORUM_NODE_UNFIT;
         if (health->state != QUORUM_NODE_READY) {
             at += snprintf(out + at, cap - (size_t)at, "; %s %s: %s", health->name,
-                           quorum_node_state_word(health->state), health->why);
+                           quorum_node_state_word(health->state), health->reason);
         }
         if (connected && !counts(health) && health->failure != NULL && at > 0 && (size_t)at < cap) {
             const char *joint = health->state == QUORUM_NODE_READY ? health->name : "and it";
@@ -217,17 +218,17 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
     return bad;
 }
 
-const char *health_explain(struct redis_lane *lane)
+const char *health_explain(struct redis_worker *worker)
 {
-    if (lane->explained_at.us != loop_now(lane->loop).us) {
-        lane->explained_at = loop_now(lane->loop);
-        uv_mutex_lock(&lane->store->lock);
-        if (explain(lane->store, lane->explanation, sizeof lane->explanation) == 0) {
-            lane->explanation[0] = '\0';
+    if (worker->explained_at.us != loop_now(worker->loop).us) {
+        worker->explained_at = loop_now(worker->loop);
+        uv_mutex_lock(&worker->store->lock);
+        if (explain(worker->store, worker->explanation, sizeof worker->explanation) == 0) {
+            worker->explanation[0] = '\0';
         }
-        uv_mutex_unlock(&lane->store->lock);
+        uv_mutex_unlock(&worker->store->lock);
     }
-    return lane->explanation[0] != '\0' ? lane->explanation : NULL;
+    return worker->explanation[0] != '\0' ? worker->explanation : NULL;
 }
 
 /* Sets `permanent` and `readmitting`. With the lock. */
@@ -252,9 +253,9 @@ void health_status(struct redis_store *store, struct store_status *out)
     uv_mutex_lock(&store->lock);
     if (store->closing) {
         out->state = STORE_CLOSING;
-    } else if (store->lanes_up < store->n_lanes) {
-        out->state = store->lanes_started < store->n_lanes ? STORE_STARTING : STORE_DOWN;
-        explain(store, out->why, sizeof out->why);
+    } else if (store->workers_up < store->n_workers) {
+        out->state = store->workers_started < store->n_workers ? STORE_STARTING : STORE_DOWN;
+        explain(store, out->reason, sizeof out->reason);
     }
     classify(store, out);
     uv_mutex_unlock(&store->lock);

@@ -27,7 +27,7 @@
 #include "store/redis/schema/wire.h"
 #include "store/redis/topology/topology.h"
 
-struct redis_lane;
+struct redis_worker;
 struct redis_group;
 struct redis_server;
 
@@ -74,7 +74,7 @@ struct redis_seat {
 };
 
 struct redis_group {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     unsigned index; /* the shard; the slot */
     struct quorum *quorum;
     struct loop_timer timer;
@@ -97,7 +97,7 @@ struct redis_group {
 };
 
 struct redis_server {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     unsigned node;     /* which URL */
     unsigned position; /* sharding: which shard; cluster: unused */
     struct redis_address *address;
@@ -129,7 +129,7 @@ struct redis_server {
 struct redis_cluster;
 struct redis_pubsub;
 
-struct redis_lane {
+struct redis_worker {
     struct redis_store *store;
     unsigned index;
     struct loop *loop;
@@ -144,7 +144,7 @@ struct redis_lane {
     atomic_int_least64_t
         counts_at; /* when the last node that recovers will count, in mono's us; 0: none does */
     const struct redis_group *recovering; /* whose node that is */
-    char explanation[STORE_WHY_BYTES];    /* health_explain() */
+    char explanation[STORE_REASON_BYTES]; /* health_explain() */
     struct mono explained_at;
     struct election_request *deferred; /* pubsub_defer(), linked by `next` */
     struct election_request **deferred_end;
@@ -165,7 +165,7 @@ struct redis_lane {
 struct redis_health {
     const char *name; /* "host:port"; cluster: its first seed */
     enum quorum_node_state state;
-    char why[sizeof((struct error *)0)->text];
+    char reason[sizeof((struct error *)0)->text];
     const struct redis_error *failure; /* what it refuses commands for, if it does; and in words */
     char trouble[sizeof((struct error *)0)->text];
     bool refuses;   /* what elections need */
@@ -174,29 +174,29 @@ struct redis_health {
 };
 
 /* memo.c */
-struct redis_memo_call {
+struct redis_standby_state_call {
     struct redis_call call;
-    struct redis_memo *memo;
+    struct redis_standby_state *standby_state;
     uint64_t round;
     bool out;
 };
 
-struct redis_memo {
+struct redis_standby_state {
     struct redis_store *store;
-    struct store_memo *memo; /* NULL: nobody asks */
-    const char *field;       /* of the node key; NULL: the status of the agents with the memo's name */
-    uint64_t version;        /* of what we know */
-    char text[STORE_MEMO_BYTES];
+    struct standby_state_request *standby_state; /* NULL: nobody asks */
+    const char *field; /* of the node key; NULL: the status of the agents with the memo's name */
+    uint64_t version;  /* of what we know */
+    char text[STORE_STANDBY_STATE_BYTES];
     uint64_t round;
     unsigned pending;
     unsigned good;
-    struct redis_memo_call calls[REDIS_NODES_MAX];
+    struct redis_standby_state_call calls[REDIS_NODES_MAX];
 };
 
 /* store_id.c */
 struct redis_store_id {
-    struct redis_memo replicas;
-    struct store_memo exchange;
+    struct redis_standby_state replicas;
+    struct standby_state_request exchange;
     struct loop_timer timer;
     unsigned confirmations;    /* of `text`, in a row */
     char text[STORE_ID_BYTES]; /* guarded by the store's lock */
@@ -224,8 +224,8 @@ struct redis_store {
 
     uv_mutex_t lock; /* guards what follows */
     struct redis_health health[REDIS_NODES_MAX * REDIS_SERVERS_MAX];
-    unsigned lanes_up;
-    unsigned lanes_started;
+    unsigned workers_up;
+    unsigned workers_started;
 
     atomic_uint_least64_t claims_low; /* over all lanes: see store_metrics() */
     atomic_uint_least64_t undos;
@@ -243,32 +243,32 @@ struct redis_store {
     struct redis_layout_probe *layout_probe; /* of lane 0; NULL: not needed */
     atomic_uint starts;                      /* of lanes, on their way */
     struct redis_catalog *catalog;
-    struct redis_memo memo; /* of lane 0 */
+    struct redis_standby_state standby_state; /* of lane 0 */
     struct redis_store_id id;
-    unsigned n_lanes;
-    struct redis_lane lanes[];
+    unsigned n_workers;
+    struct redis_worker workers[];
 };
 
-static inline struct quorum_now redis_now(const struct redis_lane *lane)
+static inline struct quorum_now redis_now(const struct redis_worker *worker)
 {
-    return (struct quorum_now){loop_now(lane->loop), loop_wall(lane->loop)};
+    return (struct quorum_now){loop_now(worker->loop), loop_wall(worker->loop)};
 }
 
 /* --- redis.c --- */
 
 /* What every connection to a server of that node has in common: the caller adds what it is for. */
-struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsigned node,
+struct redis_conn_options redis_conn_options(const struct redis_worker *worker, unsigned node,
                                              const struct redis_address *address);
 
 /* The layout is known: every lane opens, on its own loop. */
-void redis_open_lanes(struct redis_store *store, enum redis_layout layout);
+void redis_open_workers(struct redis_store *store, enum redis_layout layout);
 
 /* Answers that nothing could be decided. */
-void redis_refuse(struct election_request *request, enum err err, struct str why);
+void redis_refuse(struct election_request *request, enum err err, struct str reason);
 
 /* --- group.c --- */
 
-struct redis_group *group_new(struct redis_lane *lane, unsigned index);
+struct redis_group *group_new(struct redis_worker *worker, unsigned index);
 void group_free(struct redis_group *group);
 
 /* It has had no quorum yet, and not waited for one for long. */
@@ -276,7 +276,7 @@ bool group_is_new(const struct redis_group *group);
 
 /* The group of an election. In cluster mode it is made when it is used, and freed when it has not been used for a while
  * and no promise of it can be left: keep it no longer than a request takes. */
-struct redis_group *group_of(struct redis_lane *lane, struct str kind, struct str election);
+struct redis_group *group_of(struct redis_worker *worker, struct str kind, struct str election);
 
 /* After any call into its quorum: timers and status follow at the end of the turn. */
 void group_touch(struct redis_group *group);
@@ -295,7 +295,7 @@ void seat_down(struct redis_seat *seat);
 
 /* --- server.c --- */
 
-struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned position,
+struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsigned position,
                                 struct redis_address *address);
 void server_free(struct redis_server *server); /* its connection is closed */
 
@@ -342,22 +342,24 @@ void redirect_init(struct redis_seat *seat);
 
 /* --- topology.h --- */
 
-static inline struct redis_server *lane_server(const struct redis_lane *lane, unsigned node, unsigned group)
+static inline struct redis_server *worker_server(const struct redis_worker *worker, unsigned node,
+                                                 unsigned group)
 {
-    return lane->store->topology->server_for(lane, node, group);
+    return worker->store->topology->server_for(worker, node, group);
 }
 
-static inline struct redis_server *lane_next_server(const struct redis_lane *lane,
-                                                    const struct redis_server *server)
+static inline struct redis_server *worker_next_server(const struct redis_worker *worker,
+                                                      const struct redis_server *server)
 {
-    return lane->open ? lane->store->topology->next_server(lane, server) : NULL;
+    return worker->open ? worker->store->topology->next_server(worker, server) : NULL;
 }
 
 /* --- memo.c --- */
 
-void redis_memo(struct store *store, struct store_memo *memo);
-/* Writes self->text to the nodes that have a lower version than self->version, and returns the highest version in `memo`. */
-void redis_memo_exchange(struct redis_memo *self, struct store_memo *memo);
+void redis_standby_state(struct store *store, struct standby_state_request *standby_state);
+/* Writes self->text to the nodes that have a lower version than self->version, and returns the highest version in `standby_state`. */
+void redis_standby_state_exchange(struct redis_standby_state *self,
+                                  struct standby_state_request *standby_state);
 
 /* --- store_id.c --- */
 
@@ -384,21 +386,21 @@ void layout_probe_free(struct redis_layout_probe *survey);
 /* --- health.c --- */
 
 void health_address(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, enum quorum_node_state state, const char *why);
+                    const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
 /* NULL: it takes commands. */
 void health_refusal(struct redis_store *store, unsigned node, unsigned position,
                     const struct redis_conn *conn, const char *what, const struct redis_error *failure,
                     const char *words);
-void health_node(struct redis_server *server, enum quorum_node_state state, const char *why);
+void health_node(struct redis_server *server, enum quorum_node_state state, const char *reason);
 void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
-                       const char *why);
+                       const char *reason);
 /* `what` is refused (a verb; "set"), in the server's words, if it said any. NULL: it is done again. */
 void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
                     const char *words);
 void health_refuses(struct redis_server *server, bool refuses);
-void health_lane(struct redis_lane *lane);
+void health_worker(struct redis_worker *worker);
 /* Why there is no quorum, node by node; NULL if all nodes are ready. Valid for this loop iteration. */
-const char *health_explain(struct redis_lane *lane);
+const char *health_explain(struct redis_worker *worker);
 void health_status(struct redis_store *store, struct store_status *out);
 void health_message(struct loop *loop, struct loop_message *message);
 
@@ -411,10 +413,10 @@ enum err redis_identity_admit(struct redis_conn *conn, struct error *error);
 enum err redis_identity_refuse_same(const char *other, struct error *error);
 
 /* Not in cluster mode. Closed and freed like connections. */
-void redis_identity_scouts_open(struct redis_lane *lane);
-void redis_identity_scouts_close(struct redis_lane *lane);
-bool redis_identity_scouts_are_closed(const struct redis_lane *lane);
-void redis_identity_scouts_free(struct redis_lane *lane);
+void redis_identity_scouts_open(struct redis_worker *worker);
+void redis_identity_scouts_close(struct redis_worker *worker);
+bool redis_identity_scouts_are_closed(const struct redis_worker *worker);
+void redis_identity_scouts_free(struct redis_worker *worker);
 
 /* --- write_probe.c --- */
 
@@ -444,9 +446,9 @@ bool pubsub_is_closed(const struct redis_pubsub *listen);
 void pubsub_free(struct redis_pubsub *listen);
 
 /* Queues a request while the first subscription is being established. Otherwise an observer could read the state and miss a change that follows it. */
-bool pubsub_defer(struct redis_lane *lane, struct election_request *request);
+bool pubsub_defer(struct redis_worker *worker, struct election_request *request);
 /* Submits the queued requests again. */
-void pubsub_release(struct redis_lane *lane);
+void pubsub_release(struct redis_worker *worker);
 
 /* Any lane was answered who leads: how that goes on is to be told. */
 void pubsub_learnt(struct redis_store *store, const struct election_request *request);
@@ -465,29 +467,30 @@ void redis_meta_renew(struct redis_server *server, const struct quorum_command *
 /* As group_submit(), of a request that may name options, or is answered with those of its election. */
 void redis_options_submit(struct redis_group *group, struct election_request *request);
 /* A node told what an election has; the text of a script's answer. */
-void redis_options_hear(struct redis_lane *lane, uint64_t hash, const struct kept_strategy *kept);
-void redis_options_take(struct redis_lane *lane, const struct quorum_names *names,
+void redis_options_hear(struct redis_worker *worker, uint64_t hash, const struct kept_strategy *kept);
+void redis_options_take(struct redis_worker *worker, const struct quorum_names *names,
                         const struct resp_value *text);
 /* What was heard lately; all 0: nothing. */
-struct strategy redis_options_of(const struct redis_lane *lane, struct str kind, struct str election);
+struct election_options redis_options_of(const struct redis_worker *worker, struct str kind,
+                                         struct str election);
 
 /* --- candidates.c, info.c, list.c --- */
 
-void redis_candidates_beat(struct redis_group *group, const struct election_beat *beat);
+void redis_candidates_heartbeat(struct redis_group *group, const struct election_heartbeat *heartbeat);
 void pubsub_publish(struct redis_group *group, struct str text);
 
 void redis_info_submit(struct redis_group *group, struct election_request *request);
 /* Submits OP_LIST, OP_KINDS or OP_LIST_CHECKPOINTS. */
-void redis_list_submit(struct redis_lane *lane, struct election_request *request);
+void redis_list_submit(struct redis_worker *worker, struct election_request *request);
 /* Answers those that wait. */
-void redis_lists_close(struct redis_lane *lane);
+void redis_lists_close(struct redis_worker *worker);
 
 /* Submits OP_SET_OPTIONS, OP_SET_CHECKPOINT or OP_GET_CHECKPOINT. */
 void redis_register_submit(struct redis_group *group, struct election_request *request);
 /* Submits a request without applying lock_delay. */
-void redis_submit(struct redis_lane *lane, struct election_request *request);
+void redis_submit(struct redis_worker *worker, struct election_request *request);
 /* Submits a campaign, which does not win while the election's lock_delay is running. */
-void redis_lock_delay_campaign(struct redis_lane *lane, struct election_request *request);
+void redis_lock_delay_campaign(struct redis_worker *worker, struct election_request *request);
 /* The end of the delay after the last expired lease of another candidate in this history; 0 if none is running. */
-struct mono redis_lock_delay_end(const struct redis_lane *lane, const struct election_info *info,
+struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct election_info *info,
                                  int32_t lock_delay_ms, struct str candidate);

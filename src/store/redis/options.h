@@ -29,7 +29,8 @@ struct redis_options {
     int64_t
         holdoff_ms; /* store.holdoff: with one node, the shortest term assumed for a lease that may be lost */
     bool allow_eviction;
-    bool beats; /* every candidate tells of itself by store_beat(): who loses need not be told of besides */
+    bool
+        heartbeats; /* every candidate tells of itself by store_heartbeat(): who loses need not be told of besides */
     bool old_servers;   /* treat every server as one before 7.0; for tests */
     const char *tls_ca; /* NULL: the system's; files in PEM */
     const char *tls_cert;

@@ -27,10 +27,10 @@ static struct redis_store *redis_of(struct store *store)
     return CONTAINER_OF(store, struct redis_store, store);
 }
 
-struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsigned node,
+struct redis_conn_options redis_conn_options(const struct redis_worker *worker, unsigned node,
                                              const struct redis_address *address)
 {
-    struct redis_store *store = lane->store;
+    struct redis_store *store = worker->store;
     struct redis_lineage *lineage = NULL; /* clusters and Sentinels report the primary themselves */
     if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
         size_t shard = (size_t)(address - store->urls[node].servers);
@@ -40,7 +40,7 @@ struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsi
         .lineage = lineage,
         .lineage_lock = &store->lock,
         .resolver = store->resolvers[node],
-        .loop = lane->loop,
+        .loop = worker->loop,
         .address = address,
         .url = &store->urls[node],
         .tls = store->urls[node].tls ? store->tls : NULL,
@@ -53,39 +53,39 @@ struct redis_conn_options redis_conn_options(const struct redis_lane *lane, unsi
 
 /* --- requests --- */
 
-void redis_refuse(struct election_request *request, enum err err, struct str why)
+void redis_refuse(struct election_request *request, enum err err, struct str reason)
 {
-    election_request_clear(request, err, why);
+    election_request_clear(request, err, reason);
     request->done(request);
 }
 
-void redis_submit(struct redis_lane *lane, struct election_request *request)
+void redis_submit(struct redis_worker *worker, struct election_request *request)
 {
-    struct redis_store *self = lane->store;
+    struct redis_store *self = worker->store;
     struct error error;
-    election_request_assert_checked(request, self->n_lanes, self->options.max_term_ms);
+    election_request_assert_checked(request, self->n_workers, self->options.max_term_ms);
     assert(request->arena != NULL);
     election_request_block(request, BLOCK_NONE, (struct mono){0});
     if (self->closing) {
         redis_refuse(request, EA_UNAVAILABLE, STR("the store is shutting down"));
         return;
     }
-    if (!lane->open) {
-        redis_refuse(request, EA_UNAVAILABLE, str_of(health_explain(lane)));
+    if (!worker->open) {
+        redis_refuse(request, EA_UNAVAILABLE, str_of(health_explain(worker)));
         return;
     }
-    if (pubsub_defer(lane, request)) {
+    if (pubsub_defer(worker, request)) {
         return;
     }
     if (election_op_is_paged(request->op)) {
-        redis_list_submit(lane, request);
+        redis_list_submit(worker, request);
         return;
     }
     if (redis_keys_check_name(&self->keys, request->kind, request->election, &error) != EA_OK) {
         redis_refuse(request, EA_INVALID, arena_format(request->arena, "%s", error.text));
         return;
     }
-    struct redis_group *group = group_of(lane, request->kind, request->election);
+    struct redis_group *group = group_of(worker, request->kind, request->election);
     if (request->op == OP_INFO) {
         redis_info_submit(group, request);
     } else if (request->op == OP_SET_OPTIONS || request->op == OP_SET_CHECKPOINT ||
@@ -98,29 +98,30 @@ void redis_submit(struct redis_lane *lane, struct election_request *request)
 
 static void submit(struct store *store, unsigned index, struct election_request *request)
 {
-    struct redis_lane *lane = &redis_of(store)->lanes[index];
+    struct redis_worker *worker = &redis_of(store)->workers[index];
     if (request->op == OP_CAMPAIGN && !request->named) {
-        redis_lock_delay_campaign(lane, request);
+        redis_lock_delay_campaign(worker, request);
     } else {
-        redis_submit(lane, request);
+        redis_submit(worker, request);
     }
 }
 
-static void beat(struct store *store, unsigned lane, const struct election_beat *beat)
+static void heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat)
 {
     struct redis_store *self = redis_of(store);
-    if (!self->closing && self->lanes[lane].open) {
-        redis_candidates_beat(group_of(&self->lanes[lane], beat->kind, beat->election), beat);
-    } else if (beat->done != NULL) {
-        beat->done(beat->user);
+    if (!self->closing && self->workers[worker].open) {
+        redis_candidates_heartbeat(group_of(&self->workers[worker], heartbeat->kind, heartbeat->election),
+                                   heartbeat);
+    } else if (heartbeat->done != NULL) {
+        heartbeat->done(heartbeat->user);
     }
 }
 
-static void note_candidate(struct store *store, unsigned lane, const struct election_request *campaign)
+static void note_candidate(struct store *store, unsigned worker, const struct election_request *campaign)
 {
     struct redis_store *self = redis_of(store);
-    if (!self->closing && self->lanes[lane].open && self->lanes[lane].losers != NULL) {
-        struct redis_group *group = group_of(&self->lanes[lane], campaign->kind, campaign->election);
+    if (!self->closing && self->workers[worker].open && self->workers[worker].losers != NULL) {
+        struct redis_group *group = group_of(&self->workers[worker], campaign->kind, campaign->election);
         const struct quorum_names names = {.kind = campaign->kind,
                                            .election = campaign->election,
                                            .candidate = campaign->candidate,
@@ -130,19 +131,19 @@ static void note_candidate(struct store *store, unsigned lane, const struct elec
     }
 }
 
-static void say(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+static void say(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
 {
     struct redis_store *self = redis_of(store);
-    if (!self->closing && self->lanes[lane].open) {
-        pubsub_publish(group_of(&self->lanes[lane], kind, election), text);
+    if (!self->closing && self->workers[worker].open) {
+        pubsub_publish(group_of(&self->workers[worker], kind, election), text);
     }
 }
 
 static bool shard_is_up(struct store *store, unsigned index, struct str kind, struct str election)
 {
     struct redis_store *self = redis_of(store);
-    struct redis_lane *lane = &self->lanes[index];
-    return self->groups > 1 && lane->open && !self->closing && group_of(lane, kind, election)->is_up;
+    struct redis_worker *worker = &self->workers[index];
+    return self->groups > 1 && worker->open && !self->closing && group_of(worker, kind, election)->is_up;
 }
 
 static void status(struct store *store, struct store_status *out)
@@ -154,8 +155,8 @@ static void status(struct store *store, struct store_status *out)
 static void count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
     struct redis_store *self = redis_of(store);
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        redis_counts_tell(&self->lanes[i].tally, row, arg);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        redis_counts_tell(&self->workers[i].tally, row, arg);
     }
 }
 
@@ -166,8 +167,8 @@ static void numbers(struct store *store, uint64_t *out)
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
     out[METRICS_ID_thin] = atomic_load_explicit(&self->thin, memory_order_relaxed);
     int64_t now_us = clock_mono(&clock_system).us;
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        int64_t left_us = atomic_load_explicit(&self->lanes[i].counts_at, memory_order_relaxed) - now_us;
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        int64_t left_us = atomic_load_explicit(&self->workers[i].counts_at, memory_order_relaxed) - now_us;
         uint64_t left_s = left_us > 0 ? ((uint64_t)left_us + 999999) / 1000000 : 0;
         out[METRICS_ID_store_wait] =
             left_s > out[METRICS_ID_store_wait] ? left_s : out[METRICS_ID_store_wait];
@@ -208,7 +209,7 @@ static void reload(struct store *store)
 static void watch_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *self = CONTAINER_OF(message, struct redis_store, watch_message);
-    bool is_open = self->lanes[0].open; /* else it begins when the lane opens */
+    bool is_open = self->workers[0].open; /* else it begins when the lane opens */
     if (!self->closing && is_open && self->pubsub == NULL) {
         self->pubsub = pubsub_new(self);
     }
@@ -224,7 +225,7 @@ static void subscribe(struct store *store, unsigned mask)
     if (!atomic_load_explicit(&self->hears, memory_order_relaxed) &&
         !atomic_exchange_explicit(&self->hears, true, memory_order_acq_rel)) {
         atomic_store_explicit(&self->watch_posted, true, memory_order_relaxed);
-        loop_post(self->lanes[0].loop, &self->watch_message);
+        loop_post(self->workers[0].loop, &self->watch_message);
     }
 }
 
@@ -232,8 +233,8 @@ static void subscribe(struct store *store, unsigned mask)
 static void step(struct redis_store *self)
 {
     bool any = false;
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        any = loop_step(self->lanes[i].loop) || any;
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        any = loop_step(self->workers[i].loop) || any;
     }
     if (!any) {
         (void)nanosleep(&(struct timespec){.tv_nsec = STEP_PAUSE_NS}, NULL);
@@ -273,7 +274,7 @@ static void name_nodes(struct redis_store *self)
         const struct redis_url *url = &self->urls[i / self->shards];
         health->name = redis_url_name(url, &url->servers[i % self->shards]);
         health->state = QUORUM_NODE_DOWN;
-        (void)snprintf(health->why, sizeof health->why, "not connected yet");
+        (void)snprintf(health->reason, sizeof health->reason, "not connected yet");
     }
 }
 
@@ -311,43 +312,43 @@ static enum err configure(struct redis_store *self, struct error *error)
     return EA_OK;
 }
 
-static void start_lane(struct loop *loop, struct loop_message *message);
+static void start_worker(struct loop *loop, struct loop_message *message);
 
-static void prepare_lane(struct redis_store *self, unsigned index)
+static void prepare_worker(struct redis_store *self, unsigned index)
 {
-    struct redis_lane *lane = &self->lanes[index];
+    struct redis_worker *worker = &self->workers[index];
     struct rng random;
-    lane->store = self;
-    lane->index = index;
-    lane->loop = self->options.lanes[index];
-    lane->start.deliver = start_lane;
+    worker->store = self;
+    worker->index = index;
+    worker->loop = self->options.workers[index];
+    worker->start.deliver = start_worker;
     if (self->options.seed != 0) {
         rng_seed(&random, self->options.seed + index);
     } else {
         rng_seed_system(&random);
     }
-    lane->agent = rng_next(&random) | 1; /* not 0 */
-    lane->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
-    redis_counts_init(&lane->tally);
-    lane->losers = self->redis.beats ? NULL : mem_zalloc(sizeof *lane->losers);
+    worker->agent = rng_next(&random) | 1; /* not 0 */
+    worker->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
+    redis_counts_init(&worker->tally);
+    worker->losers = self->redis.heartbeats ? NULL : mem_zalloc(sizeof *worker->losers);
 }
 
-static void open_lane(struct redis_lane *lane)
+static void open_worker(struct redis_worker *worker)
 {
-    lane->open = true;
-    lane->store->topology->open(lane);
+    worker->open = true;
+    worker->store->topology->open(worker);
 }
 
-static void start_lane(struct loop *loop, struct loop_message *message)
+static void start_worker(struct loop *loop, struct loop_message *message)
 {
-    struct redis_lane *lane = CONTAINER_OF(message, struct redis_lane, start);
-    struct redis_store *self = lane->store;
+    struct redis_worker *worker = CONTAINER_OF(message, struct redis_worker, start);
+    struct redis_store *self = worker->store;
     if (!self->closing) {
-        open_lane(lane);
-        if (lane->index == 0) {
+        open_worker(worker);
+        if (worker->index == 0) {
             redis_store_id_start(self);
         }
-        if (lane->index == 0 && atomic_load_explicit(&self->hears, memory_order_relaxed) &&
+        if (worker->index == 0 && atomic_load_explicit(&self->hears, memory_order_relaxed) &&
             !atomic_load_explicit(&self->watch_posted, memory_order_relaxed)) {
             self->pubsub = pubsub_new(self);
         }
@@ -367,12 +368,12 @@ static void name_places(struct redis_store *self)
     }
 }
 
-void redis_open_lanes(struct redis_store *store, enum redis_layout layout)
+void redis_open_workers(struct redis_store *store, enum redis_layout layout)
 {
     store->keys.layout = layout;
     name_places(store);
-    for (unsigned i = 0; i < store->n_lanes; i++) {
-        loop_post(store->lanes[i].loop, &store->lanes[i].start);
+    for (unsigned i = 0; i < store->n_workers; i++) {
+        loop_post(store->workers[i].loop, &store->workers[i].start);
     }
 }
 
@@ -432,13 +433,13 @@ static void find_layout(struct redis_store *self)
         self->redis.layout == REDIS_KIND) {
         self->keys.layout = self->redis.layout;
         name_places(self);
-        for (unsigned i = 0; i < self->n_lanes; i++) {
-            open_lane(&self->lanes[i]);
+        for (unsigned i = 0; i < self->n_workers; i++) {
+            open_worker(&self->workers[i]);
         }
         return;
     }
     struct mono give_up = mono_add_us(clock_mono(&clock_system), OPEN_PATIENCE_US);
-    atomic_store_explicit(&self->starts, self->n_lanes, memory_order_relaxed);
+    atomic_store_explicit(&self->starts, self->n_workers, memory_order_relaxed);
     self->layout_probe = layout_probe_new(self);
     while (atomic_load_explicit(&self->starts, memory_order_relaxed) > 0 &&
            layout_probe_is_coming(self->layout_probe) && mono_before(clock_mono(&clock_system), give_up)) {
@@ -448,13 +449,14 @@ static void find_layout(struct redis_store *self)
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    assert(options->n_lanes > 0 && options->lanes != NULL && options->clock != NULL && options->own != NULL);
-    struct redis_store *self = mem_zalloc(sizeof *self + options->n_lanes * sizeof self->lanes[0]);
+    assert(options->n_workers > 0 && options->workers != NULL && options->clock != NULL &&
+           options->own != NULL);
+    struct redis_store *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     self->store.ops = &store_redis_ops;
     self->options = *options;
     self->redis = *(const struct redis_options *)options->own;
-    self->n_lanes = options->n_lanes;
-    self->memo.store = self;
+    self->n_workers = options->n_workers;
+    self->standby_state.store = self;
     self->status_message.deliver = health_message;
     self->watch_message.deliver = watch_message;
     int failed = uv_mutex_init(&self->lock);
@@ -472,17 +474,17 @@ static enum err open_store(struct store **out, const struct store_options *optio
         return err;
     }
     tell_start(self);
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        prepare_lane(self, i);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        prepare_worker(self, i);
     }
     for (size_t i = 0; i < self->n_nodes; i++) {
-        self->resolvers[i] =
-            resolver_new(self->lanes[0].loop, &self->urls[i], self->tls, str_of(self->redis.tls_server_name));
+        self->resolvers[i] = resolver_new(self->workers[0].loop, &self->urls[i], self->tls,
+                                          str_of(self->redis.tls_server_name));
     }
     find_layout(self);
     self->store.operation_timeout_ms = self->redis.operation_timeout_ms;
     self->options.own = NULL;
-    self->options.lanes = NULL; /* the caller's array; each lane knows its loop */
+    self->options.workers = NULL; /* the caller's array; each lane knows its loop */
     self->redis.urls = NULL;
     *out = &self->store;
     return EA_OK;
@@ -492,9 +494,9 @@ static enum err open_store(struct store **out, const struct store_options *optio
 
 static bool is_idle(const struct redis_store *self)
 {
-    for (unsigned i = 0; i < self->n_lanes; i++) {
+    for (unsigned i = 0; i < self->n_workers; i++) {
         for (unsigned j = 0; j < self->groups; j++) {
-            const struct redis_group *group = self->lanes[i].groups[j];
+            const struct redis_group *group = self->workers[i].groups[j];
             if (group != NULL && !quorum_idle(group->quorum)) {
                 return false;
             }
@@ -511,9 +513,9 @@ static bool is_starting(const struct redis_store *self)
 
 static bool is_closed(struct redis_store *self)
 {
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        for (struct redis_server *server = lane_next_server(&self->lanes[i], NULL); server != NULL;
-             server = lane_next_server(&self->lanes[i], server)) {
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        for (struct redis_server *server = worker_next_server(&self->workers[i], NULL); server != NULL;
+             server = worker_next_server(&self->workers[i], server)) {
             if (!conn_is_closed(&server->conn) || !feed_is_closed(server)) {
                 return false;
             }
@@ -524,7 +526,7 @@ static bool is_closed(struct redis_store *self)
             return false;
         }
     }
-    return redis_identity_scouts_are_closed(&self->lanes[0]) &&
+    return redis_identity_scouts_are_closed(&self->workers[0]) &&
            (self->pubsub == NULL || pubsub_is_closed(self->pubsub)) &&
            (self->layout_probe == NULL || layout_probe_is_closed(self->layout_probe)) && !is_starting(self) &&
            !atomic_load_explicit(&self->watch_posted, memory_order_acquire) &&
@@ -535,37 +537,37 @@ static bool is_closed(struct redis_store *self)
 
 static void stop_quorums(struct redis_store *self)
 {
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        struct redis_lane *lane = &self->lanes[i];
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        struct redis_worker *worker = &self->workers[i];
         for (unsigned j = 0; j < self->groups; j++) {
-            if (lane->groups[j] != NULL) {
-                quorum_stop(lane->groups[j]->quorum, redis_now(lane));
-                group_touch(lane->groups[j]);
+            if (worker->groups[j] != NULL) {
+                quorum_stop(worker->groups[j]->quorum, redis_now(worker));
+                group_touch(worker->groups[j]);
             }
         }
     }
 }
 
-static void close_lane(struct redis_lane *lane)
+static void close_worker(struct redis_worker *worker)
 {
-    struct redis_store *self = lane->store;
+    struct redis_store *self = worker->store;
     struct redis_server *next;
     for (unsigned j = 0; j < self->groups; j++) {
-        if (lane->groups[j] != NULL) {
-            group_free(lane->groups[j]);
+        if (worker->groups[j] != NULL) {
+            group_free(worker->groups[j]);
         }
     }
-    for (struct redis_server *server = lane_next_server(lane, NULL); server != NULL; server = next) {
-        next = lane_next_server(lane, server);
+    for (struct redis_server *server = worker_next_server(worker, NULL); server != NULL; server = next) {
+        next = worker_next_server(worker, server);
         server_free(server);
     }
-    self->topology->close(lane);
-    redis_counts_fini(&lane->tally);
-    checkpoint_scan_free(lane->checkpoints);
-    mem_free(lane->losers);
-    mem_free(lane->strategies);
-    leader_metadata_fini(lane);
-    mem_free(lane->groups);
+    self->topology->close(worker);
+    redis_counts_fini(&worker->tally);
+    checkpoint_scan_free(worker->checkpoints);
+    mem_free(worker->losers);
+    mem_free(worker->strategies);
+    leader_metadata_fini(worker);
+    mem_free(worker->groups);
 }
 
 static void close_store(struct store *store)
@@ -575,18 +577,18 @@ static void close_store(struct store *store)
     uv_mutex_lock(&self->lock);
     self->closing = true;
     uv_mutex_unlock(&self->lock);
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        pubsub_release(&self->lanes[i]);
-        redis_lists_close(&self->lanes[i]);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        pubsub_release(&self->workers[i]);
+        redis_lists_close(&self->workers[i]);
     }
     redis_store_id_stop(self);
     stop_quorums(self);
     while (!is_idle(self) && mono_before(clock_mono(&clock_system), give_up)) {
         step(self);
     }
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        for (struct redis_server *server = lane_next_server(&self->lanes[i], NULL); server != NULL;
-             server = lane_next_server(&self->lanes[i], server)) {
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        for (struct redis_server *server = worker_next_server(&self->workers[i], NULL); server != NULL;
+             server = worker_next_server(&self->workers[i], server)) {
             conn_close(&server->conn);
             feed_close(server);
         }
@@ -594,7 +596,7 @@ static void close_store(struct store *store)
     for (size_t i = 0; i < self->n_nodes; i++) {
         resolver_close(self->resolvers[i]);
     }
-    redis_identity_scouts_close(&self->lanes[0]);
+    redis_identity_scouts_close(&self->workers[0]);
     if (self->pubsub != NULL) {
         pubsub_close(self->pubsub);
     }
@@ -605,8 +607,8 @@ static void close_store(struct store *store)
         step(self);
     }
     step(self); /* what the last callbacks left for the turn's end */
-    for (unsigned i = 0; i < self->n_lanes; i++) {
-        close_lane(&self->lanes[i]);
+    for (unsigned i = 0; i < self->n_workers; i++) {
+        close_worker(&self->workers[i]);
     }
     if (self->pubsub != NULL) {
         pubsub_free(self->pubsub);
@@ -630,8 +632,11 @@ const struct store_ops store_redis_ops = {
     .shard_is_up = shard_is_up,
     .count = count,
     .close = close_store,
-    .memo = redis_memo,
+    .standby_state = redis_standby_state,
     .metrics = metrics,
     .reload = reload,
-    .peers = {.publish = say, .subscribe = subscribe, .beat = beat, .note_candidate = note_candidate},
+    .peers = {.publish = say,
+              .subscribe = subscribe,
+              .heartbeat = heartbeat,
+              .note_candidate = note_candidate},
 };

@@ -80,11 +80,11 @@ static void free_work(struct work *work)
 
 static void tell_operation(const struct work *work, enum quorum_verb verb, bool ok)
 {
-    const struct redis_lane *lane = work->server->lane;
-    const struct store_options *options = &lane->store->options;
+    const struct redis_worker *worker = work->server->worker;
+    const struct store_options *options = &worker->store->options;
     if (options->on_operation != NULL) {
-        options->on_operation(options->user, lane->index, lane->store->health[work->server->node].name,
-                              quorum_verb_word(verb), ok, mono_sub(loop_now(lane->loop), work->sent));
+        options->on_operation(options->user, worker->index, worker->store->health[work->server->node].name,
+                              quorum_verb_word(verb), ok, mono_sub(loop_now(worker->loop), work->sent));
     }
 }
 
@@ -95,7 +95,7 @@ static void look_at_failure(struct redis_server *server, enum quorum_verb verb,
         write_probe_took(server, quorum_verb_word(verb));
         return;
     }
-    server->lane->store->topology->on_error(server, failure);
+    server->worker->store->topology->on_error(server, failure);
     if (redis_error_is(failure, "READONLY") || redis_error_is(failure, "MASTERDOWN")) {
         conn_recheck(&server->conn);
     }
@@ -108,7 +108,7 @@ static bool goes_again(struct redis_server *server, struct quorum_command *comma
                        const struct redis_error *failure)
 {
     if (!redis_error_is(failure, "NOSCRIPT") || ++command->redirects > LOADS_MAX ||
-        server->lane->store->closing) {
+        server->worker->store->closing) {
         return false;
     }
     conn_load_scripts(&server->conn);
@@ -127,7 +127,7 @@ static bool went_on(struct work *work, struct item *item, const struct quorum_re
         return false;
     }
     item->command = NULL;
-    work->server->lane->store->topology->on_error(work->server, failure);
+    work->server->worker->store->topology->on_error(work->server, failure);
     return true;
 }
 
@@ -153,7 +153,7 @@ static void take_options(const struct work *work, const struct quorum_command *c
                : command != NULL && command->verb == QUORUM_HANDOVER ? 4
                                                                      : 0;
     if (n > 0 && value->type == RESP_ARRAY && value->n == n) {
-        redis_options_take(work->server->lane, command->names, &value->items[n - 1]);
+        redis_options_take(work->server->worker, command->names, &value->items[n - 1]);
     }
 }
 
@@ -183,7 +183,7 @@ static enum err one_reply(struct redis_conn *conn, struct redis_call *call, cons
     }
     enum quorum_verb verb = work->one.command->verb;
     note_error(work, value);
-    enum err err = wire_read(&server->lane->store->wire, work->one.command, work->edition, left, value,
+    enum err err = wire_read(&server->worker->store->wire, work->one.command, work->edition, left, value,
                              &server->before, &reply, &failure);
     if (err != EA_OK) {
         reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* what it did we can't tell */
@@ -302,7 +302,7 @@ static bool fits(const struct work *batch, const struct quorum_command *command)
 {
     const struct redis_seat *seat = command->user;
     const struct redis_seat *other = batch->items[0].command->user;
-    return seat->group->lane->store->redis.mode != REDIS_CLUSTER || seat == other;
+    return seat->group->worker->store->redis.mode != REDIS_CLUSTER || seat == other;
 }
 
 /* Equal reads are asked once. Looks and claims are not equal: each has an owner. */
@@ -374,7 +374,7 @@ static void each_with_metadata(const struct work *work, void (*visit)(struct red
 
 static void write_work(struct redis_server *server, struct work *work)
 {
-    const struct wire *wire = &server->lane->store->wire;
+    const struct wire *wire = &server->worker->store->wire;
     struct buf *out = &server->conn.output;
     const struct redis_seat *seat = work->items[0].command->user;
     const struct quorum_command *commands[WIRE_READS_MAX];
@@ -393,7 +393,7 @@ static void write_work(struct redis_server *server, struct work *work)
     case WORK_ASKING:
         break; /* written by server_ask() */
     }
-    work->sent = loop_now(server->lane->loop);
+    work->sent = loop_now(server->worker->loop);
     conn_sent(&server->conn, &work->call);
 }
 
@@ -402,18 +402,18 @@ static void write_work(struct redis_server *server, struct work *work)
 void server_queue(struct redis_server *server, struct quorum_command *command)
 {
     if (server->queue.first == NULL) {
-        server->queued = loop_now(server->lane->loop);
+        server->queued = loop_now(server->worker->loop);
     }
     if (command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER) {
         layout_guard_write(server, command);
     }
     queue_put(&server->queue, command);
-    loop_at_end(server->lane->loop, LOOP_STAGE_STORE, &server->flush);
+    loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
 }
 
 static bool is_late(const struct redis_server *server, const struct quorum_command *command)
 {
-    return !mono_before(loop_now(server->lane->loop), command->deadline);
+    return !mono_before(loop_now(server->worker->loop), command->deadline);
 }
 
 /* Hands back what is too late, or all of it; the rest stays in order. */
@@ -466,7 +466,7 @@ static void send_queue(struct redis_server *server)
  * costs agent and server more than a renewal does. */
 static bool is_gathering(const struct redis_server *server, struct loop *loop)
 {
-    return loop_timers_wait(loop) && server->queue.first != NULL &&
+    return loop_has_due_timers(loop) && server->queue.first != NULL &&
            mono_before(loop_now(loop), mono_add_us(server->queued, GATHER_US));
 }
 
@@ -521,13 +521,13 @@ void server_ask(struct redis_server *server, struct quorum_command *command)
     struct work *work = add_work(server, &turn, WORK_ONE, 1);
     add_item(work, command, 0);
     write_work(server, work);
-    loop_at_end(server->lane->loop, LOOP_STAGE_STORE, &server->flush);
+    loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
 }
 
 struct buf *server_call(struct redis_server *server, struct redis_call *call)
 {
     conn_sent(&server->conn, call);
-    loop_at_end(server->lane->loop, LOOP_STAGE_STORE, &server->flush);
+    loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
     return &server->conn.output;
 }
 
@@ -588,7 +588,7 @@ static void up(struct redis_conn *conn)
             seat_up(seat);
         }
     }
-    server->lane->store->topology->on_up(server);
+    server->worker->store->topology->on_up(server);
 }
 
 static void renewed(struct redis_conn *conn)
@@ -599,27 +599,27 @@ static void renewed(struct redis_conn *conn)
     }
 }
 
-static void down(struct redis_conn *conn, const char *why)
+static void down(struct redis_conn *conn, const char *reason)
 {
     struct redis_server *server = conn->options.user;
     write_probe_down(server);
     while (server->queue.first != NULL) {
         drop(server, true); /* an answer may make the quorum send more, until it knows */
     }
-    if (server->lane->store->topology->is_needed(server)) {
-        health_node(server, QUORUM_NODE_DOWN, why);
+    if (server->worker->store->topology->is_needed(server)) {
+        health_node(server, QUORUM_NODE_DOWN, reason);
     }
     for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
         seat_down(seat);
     }
 }
 
-struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned position,
+struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsigned position,
                                 struct redis_address *address)
 {
-    struct redis_store *store = lane->store;
+    struct redis_store *store = worker->store;
     struct redis_server *server = mem_zalloc(sizeof *server);
-    server->lane = lane;
+    server->worker = worker;
     server->node = node;
     server->position = position;
     server->address = address;
@@ -627,7 +627,7 @@ struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned
     server->flush.run = flush;
     server->retry.fire = retry;
     slab_init(&server->calls, sizeof(struct work), CALLS_KEEP);
-    struct redis_conn_options options = redis_conn_options(lane, node, address);
+    struct redis_conn_options options = redis_conn_options(worker, node, address);
     options.admit = redis_identity_admit;
     options.up = up;
     options.renewed = renewed;
@@ -643,8 +643,8 @@ struct redis_server *server_new(struct redis_lane *lane, unsigned node, unsigned
 
 void server_free(struct redis_server *server)
 {
-    loop_timer_stop(server->lane->loop, &server->retry);
-    loop_timer_stop(server->lane->loop, &server->probe_timer);
+    loop_timer_stop(server->worker->loop, &server->retry);
+    loop_timer_stop(server->worker->loop, &server->probe_timer);
     conn_fini(&server->conn);
     feed_free(server);
     slab_fini(&server->calls);

@@ -19,7 +19,7 @@ static struct redis_server *server_of(struct redis_call *probe)
 
 static void plan(struct redis_server *server, int64_t ms)
 {
-    struct loop *loop = server->lane->loop;
+    struct loop *loop = server->worker->loop;
     loop_timer_start(loop, &server->probe_timer, mono_add_ms(loop_now(loop), ms));
 }
 
@@ -116,7 +116,7 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
 /* In cluster mode the key is one of a slot that the server has. */
 static void ask(struct redis_server *server)
 {
-    const struct redis_store *store = server->lane->store;
+    const struct redis_store *store = server->worker->store;
     char key[REDIS_KEY_BYTES_MAX];
     bool cluster = store->redis.mode == REDIS_CLUSTER;
     if (server->probing || !conn_is_ready(&server->conn) || !server->conn.hello.master ||
@@ -149,7 +149,7 @@ void write_probe_up(struct redis_server *server)
 
 void write_probe_down(struct redis_server *server)
 {
-    loop_timer_stop(server->lane->loop, &server->probe_timer);
+    loop_timer_stop(server->worker->loop, &server->probe_timer);
     server->trouble = NULL;
     set_refuses(server, false);
 }

@@ -61,7 +61,7 @@ static void count_answer(struct qsim *sim, const struct ask *ask)
     case OP_CAMPAIGN:
         counters->losses += answer->elected ? 0 : 1;
         break;
-    case OP_EXTEND:
+    case OP_RENEW:
         counters->extensions += answer->err == EA_OK ? 1 : 0;
         counters->refusals += answer->err == EA_OK ? 0 : 1;
         break;
@@ -117,15 +117,15 @@ static void done(struct election_request *request)
     ask->answer = (struct answer){
         .err = request->err,
         .elected = request->err == EA_OK && request->elected,
-        .leader = request->tenure.leader.n == 1 ? (uint8_t)(request->tenure.leader.p[0] - 'A') : NOBODY,
-        .token = request->tenure.token,
-        .version = request->tenure.version,
+        .leader = request->lease.leader.n == 1 ? (uint8_t)(request->lease.leader.p[0] - 'A') : NOBODY,
+        .token = request->lease.token,
+        .version = request->lease.version,
     };
     const struct question *question = &ask->question;
     NOTE(sim, "agent %u answers #%" PRIu64 " %s: %s%s leader=%c t=%" PRIu64 " %.*s", ask->agent, question->id,
          election_op_name(question->op), ask->answer.err == EA_OK ? "ok" : err_text(ask->answer.err),
          ask->answer.elected ? " elected" : "", name_letter(ask->answer.leader), ask->answer.token,
-         STR_ARG(request->why));
+         STR_ARG(request->reason));
     count_answer(sim, ask);
     check_answer(sim, ask);
     bool is_heard = question->client < sim->n_clients && question->id != 0;
@@ -209,10 +209,10 @@ static void hook_send(void *arg, struct quorum_command *command)
     }
 }
 
-static void hook_node(void *arg, unsigned node, enum quorum_node_state state, const char *why)
+static void hook_node(void *arg, unsigned node, enum quorum_node_state state, const char *reason)
 {
     const struct ask *self = arg;
-    NOTE(self->sim, "agent %u: node %u is %s (%s)", self->agent, node, quorum_node_state_word(state), why);
+    NOTE(self->sim, "agent %u: node %u is %s (%s)", self->agent, node, quorum_node_state_word(state), reason);
     if (self->sim->week.on) {
         weeks_node(self->sim, self->agent, node, state);
     }

@@ -114,7 +114,7 @@ static void check_grant(struct qsim *sim, struct ask *ask)
     }
     struct grant *grant = grant_find(facts, ask->answer.token);
     /* A replica can renew a lease whose resignation it missed, but no client leads by such a reply. */
-    if (!tokens_uncovered(sim) && !(sim->replicated && op == OP_EXTEND)) {
+    if (!tokens_uncovered(sim) && !(sim->replicated && op == OP_RENEW)) {
         check_token_grows(sim, facts, ask);
         if (grant != NULL) {
             check_token_unique(sim, grant, name);
@@ -315,7 +315,7 @@ static void check_answer_bounded(struct qsim *sim, const struct ask *ask)
 static void check_calm_extend(struct qsim *sim, const struct ask *ask)
 {
     const struct question *question = &ask->question;
-    if (!sim->calm || ask->submitted < sim->calm_since || question->op != OP_EXTEND ||
+    if (!sim->calm || ask->submitted < sim->calm_since || question->op != OP_RENEW ||
         question->client >= sim->n_clients || sim->weather.twins || sim->weather.foreign) {
         return;
     }
@@ -349,10 +349,10 @@ void check_answer(struct qsim *sim, struct ask *ask)
     }
     if (op == OP_CAMPAIGN && good && !ask->answer.elected) {
         check_loss(sim, ask);
-    } else if ((op == OP_CAMPAIGN || op == OP_EXTEND || op == OP_HANDOVER) && good) {
+    } else if ((op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER) && good) {
         check_grant(sim, ask);
     }
-    if (op == OP_EXTEND) {
+    if (op == OP_RENEW) {
         check_promise_kept(sim, ask);
     } else if (op == OP_RESIGN || op == OP_HANDOVER) {
         note_end(sim, ask);

@@ -151,7 +151,7 @@ static void lead(struct qsim *sim, unsigned client)
     struct question question;
     dice = sim->calm_since != 0 ? dice * 66 / 100 : dice; /* at the end they only lead */
     if (dice < 58) {
-        question = make_question(sim, client, OP_EXTEND);
+        question = make_question(sim, client, OP_RENEW);
         question.token = self->plain || qsim_chance(sim, 20) ? 0 : self->token;
     } else if (dice < 66) {
         question = make_question(sim, client, OP_CAMPAIGN);
@@ -298,7 +298,7 @@ void client_hear(struct qsim *sim, const struct question *question, const struct
         return;
     }
     bool led = (question->op == OP_CAMPAIGN && answer->err == EA_OK && answer->elected) ||
-               (question->op == OP_EXTEND && answer->err == EA_OK);
+               (question->op == OP_RENEW && answer->err == EA_OK);
     if (led) {
         believe(sim, self, question, answer);
     }

@@ -96,7 +96,7 @@ void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned whic
     sim->counters->evictions++;
     sim->nodes[node].memory.evicted = true;
     keys->lease = (which & 1) != 0 ? NOBODY : keys->lease;
-    keys->tenure.there = keys->tenure.there && (which & 2) == 0;
+    keys->grant.there = keys->grant.there && (which & 2) == 0;
     keys->fence = (which & 4) != 0 ? 0 : keys->fence;
 }
 
@@ -115,8 +115,8 @@ static struct keys *keys_now(struct qsim *sim, unsigned node, uint8_t election)
     if (keys->lease != NOBODY && now > keys->lease_expires_ms) {
         keys->lease = NOBODY;
     }
-    if (keys->tenure.there && now > keys->tenure.expires_ms) {
-        keys->tenure.there = false;
+    if (keys->grant.there && now > keys->grant.expires_ms) {
+        keys->grant.there = false;
     }
     if (keys->fence != 0 && now > keys->fence_expires_ms) {
         keys->fence = 0;
@@ -126,7 +126,7 @@ static struct keys *keys_now(struct qsim *sim, unsigned node, uint8_t election)
 
 static const struct tenure_key *counted(const struct qsim *sim, const struct keys *keys)
 {
-    const struct tenure_key *t = &keys->tenure;
+    const struct tenure_key *t = &keys->grant;
     bool same_time = t->expires_ms == keys->lease_expires_ms || sim->mutation == MUTATION_STALE_TENURE_COUNTS;
     return keys->lease != NOBODY && t->there && t->name == keys->lease && same_time ? t : NULL;
 }
@@ -144,7 +144,7 @@ uint8_t node_lease(struct qsim *sim, unsigned node, uint8_t election)
 bool node_is_named(struct qsim *sim, unsigned node, uint8_t election)
 {
     const struct keys *keys = keys_now(sim, node, election);
-    return keys->tenure.there && keys->tenure.name == keys->lease;
+    return keys->grant.there && keys->grant.name == keys->lease;
 }
 
 /* What foreign programs do: SET NX PX, compare-and-expire (they set what is missing), compare-and-delete, by name. */
@@ -219,7 +219,7 @@ static void write_until(struct call *call, uint8_t name, struct quorum_claim cla
     call->keys->ends_ms = expires_ms;
     call->keys->lease = name;
     call->keys->lease_expires_ms = expires_ms;
-    call->keys->tenure =
+    call->keys->grant =
         (struct tenure_key){.there = true, .name = name, .claim = claim, .expires_ms = expires_ms};
 }
 
@@ -238,7 +238,7 @@ static void write_lease(struct call *call, uint8_t name, struct quorum_claim cla
 static void delete_both(struct call *call)
 {
     call->keys->lease = NOBODY;
-    call->keys->tenure.there = false;
+    call->keys->grant.there = false;
 }
 
 static bool too_low(const struct call *call)
@@ -257,7 +257,7 @@ static void run_set(struct call *call, bool sets)
         call->r->answer = QUORUM_NAME;
         call->r->left_ms = keys->lease_expires_ms - call->now_ms;
         reply_name(call, keys->lease);
-        const struct tenure_key *t = &keys->tenure;
+        const struct tenure_key *t = &keys->grant;
         call->r->token = t->there && t->name == keys->lease ? t->claim.token : 0;
         return;
     }
@@ -292,8 +292,8 @@ static void run_claim(struct call *call)
     } else {
         uint64_t former = call->t != NULL && call->t->claimed ? call->t->old_fence : call->keys->fence;
         write_lease(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner});
-        call->keys->tenure.claimed = true;
-        call->keys->tenure.old_fence = former;
+        call->keys->grant.claimed = true;
+        call->keys->grant.old_fence = former;
         set_fence(call, c->token);
     }
 }
@@ -370,7 +370,7 @@ static void run_repair(struct call *call)
 static void run_undo(struct call *call)
 {
     const struct quorum_command *c = call->c;
-    const struct tenure_key *tenure = &call->keys->tenure; /* whether it counts or not */
+    const struct tenure_key *tenure = &call->keys->grant; /* whether it counts or not */
     bool named = tenure->there && tenure->name == call->keys->lease;
     bool brief = call->keys->lease_expires_ms - call->now_ms <= c->term_ms;
     bool ours = (!named && brief) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
@@ -444,11 +444,11 @@ static void run_handover(struct call *call)
         int64_t until = call->now_ms + c->term_ms;
         write_until(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner},
                     old_expires > until ? old_expires : until);
-        keys->tenure.replaced = true;
-        keys->tenure.old_lease = old;
-        keys->tenure.old_committed = seen.token != 0;
-        keys->tenure.old_claim = seen;
-        keys->tenure.old_expires_ms = old_expires;
+        keys->grant.replaced = true;
+        keys->grant.old_lease = old;
+        keys->grant.old_committed = seen.token != 0;
+        keys->grant.old_claim = seen;
+        keys->grant.old_expires_ms = old_expires;
         set_fence(call, c->token);
         call->r->token = seen.token;
         reply_name(call, old);
@@ -471,7 +471,7 @@ static void run_restore(struct call *call)
     call->sim->counters->restores++;
     if (t.replaced && t.old_lease != NOBODY && call->now_ms <= t.old_expires_ms) {
         write_until(call, t.old_lease, t.old_claim, t.old_expires_ms);
-        call->keys->tenure.there = t.old_committed;
+        call->keys->grant.there = t.old_committed;
     }
 }
 
@@ -480,7 +480,7 @@ static void run_restore_expiry(struct call *call)
     if (is_that(call)) {
         call->sim->counters->expiries_put_back++;
         call->keys->lease_expires_ms = call->c->expires_ms;
-        call->keys->tenure.expires_ms = call->c->expires_ms;
+        call->keys->grant.expires_ms = call->c->expires_ms;
     }
 }
 
@@ -494,7 +494,7 @@ static void run_read(struct call *call)
         call->r->answer = forgot ? QUORUM_AMNESIAC : QUORUM_NONE;
         return;
     }
-    const struct tenure_key *t = &keys->tenure;
+    const struct tenure_key *t = &keys->grant;
     call->r->answer = QUORUM_NAME;
     reply_name(call, keys->lease);
     call->r->left_ms = keys->lease_expires_ms - call->now_ms;
@@ -572,7 +572,7 @@ static void run_scan(struct call *call)
     uint64_t at = call->c->cursor;
     (void)keys_now(call->sim, call->node, (uint8_t)at);
     call->r->elections = &elections[at];
-    call->r->n_elections = call->self->memory.keys[at].tenure.there ? 1 : 0;
+    call->r->n_elections = call->self->memory.keys[at].grant.there ? 1 : 0;
     call->r->cursor = (at + 1) % call->sim->n_elections;
 }
 

@@ -96,7 +96,7 @@ struct tenure_key {
 struct keys {
     uint8_t lease; /* NOBODY: no such key */
     int64_t lease_expires_ms;
-    struct tenure_key tenure;
+    struct tenure_key grant;
     uint64_t fence;
     int64_t fence_expires_ms;
     int64_t granted_ms; /* the term of the last grant */
@@ -193,7 +193,7 @@ struct question {
     uint8_t from; /* NOBODY: no condition */
     unsigned agent;
     uint64_t token;
-    struct tenure_version version;
+    struct lease_version version;
     uint64_t past;
     int32_t term_ms;
     int64_t sent;
@@ -204,7 +204,7 @@ struct answer {
     bool elected;
     uint8_t leader;
     uint64_t token;
-    struct tenure_version version;
+    struct lease_version version;
 };
 
 struct message {

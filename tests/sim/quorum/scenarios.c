@@ -228,7 +228,7 @@ static void s11_a_claim_under_way_is_not_completed(struct stage *stage)
     int64_t expires_ms = node_ms(stage->sim, 2) + LONG_MS;
     keys->lease = C;
     keys->lease_expires_ms = expires_ms;
-    keys->tenure = (struct tenure_key){.there = true, .name = C, .claim = claim, .expires_ms = expires_ms};
+    keys->grant = (struct tenure_key){.there = true, .name = C, .claim = claim, .expires_ms = expires_ms};
     keys->fence = claim.token;
     keys->fence_expires_ms = INT64_MAX;
     node_flush(stage->sim, 0);

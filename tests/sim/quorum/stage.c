@@ -46,7 +46,7 @@ struct ask *stage_campaign(struct stage *stage, unsigned agent, unsigned name, i
 
 struct ask *stage_extend(struct stage *stage, unsigned agent, unsigned name, int32_t term_ms, uint64_t token)
 {
-    struct question q = stage_question(agent, OP_EXTEND, name);
+    struct question q = stage_question(agent, OP_RENEW, name);
     q.term_ms = term_ms;
     q.token = token;
     return stage_put(stage, &q);

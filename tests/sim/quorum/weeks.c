@@ -149,7 +149,7 @@ void weeks_think(struct qsim *sim, unsigned client)
         ask(sim, client, OP_RESIGN);
         self->token = 0;
     } else {
-        ask(sim, client, OP_EXTEND);
+        ask(sim, client, OP_RENEW);
     }
 }
 
@@ -175,10 +175,10 @@ void weeks_hear(struct qsim *sim, const struct question *question, const struct 
         return;
     }
     self->waiting = 0;
-    bool good = answer->err == EA_OK && (question->op == OP_EXTEND || answer->elected);
+    bool good = answer->err == EA_OK && (question->op == OP_RENEW || answer->elected);
     if (!good) { /* a leader tries again soon, a candidate now and then */
         int64_t ms =
-            question->op == OP_EXTEND ? rng_range(&sim->rng, 20, 200) : rng_range(&sim->rng, 100, 20000);
+            question->op == OP_RENEW ? rng_range(&sim->rng, 20, 200) : rng_range(&sim->rng, 100, 20000);
         think_at(sim, question->client, sim->now + ms * US_PER_MS);
         return;
     }

@@ -118,7 +118,7 @@ static void check_end(const struct commit *c, struct lease *lease, enum election
     check(action != ACTION_STEPPED_DOWN || !lease->replaced_another, "E7",
           "a handover was rolled back while its former leader may still be acting");
     if (action == ACTION_RESIGNED || action == ACTION_HANDED_OVER) {
-        const struct tenure_version *version = c->cause != NULL ? &c->cause->request.version : NULL;
+        const struct lease_version *version = c->cause != NULL ? &c->cause->request.version : NULL;
         check(version == NULL || version->by == 0 || c->inherited ||
                   version->at == (uint64_t)c->before.renewed.us,
               "E5", "a request ended a lease that was renewed after the version it specified");
@@ -189,7 +189,7 @@ static void check_continuation(const struct commit *c, struct lease *lease)
     check(c->inherited || held_lease(&c->before) == lease, "E4", "a lease was revived");
     check(!c->inherited || mono_before(c->decided, lease->confirmed_until[c->process]), "H2",
           "a lease was restored by a process that had no running confirmation of it");
-    bool renews = (is_op(c, OP_CAMPAIGN) || is_op(c, OP_EXTEND)) && matches(c, lease);
+    bool renews = (is_op(c, OP_CAMPAIGN) || is_op(c, OP_RENEW)) && matches(c, lease);
     if (renews) {
         struct mono expires = mono_add_ms(c->decided, c->question->term_ms);
         check(!is_op(c, OP_CAMPAIGN) || lease->facts.token > c->question->past, "T4",
@@ -246,7 +246,7 @@ static void check_attachments(const struct commit *c)
     struct str checkpoint = is_op(c, OP_SET_CHECKPOINT) ? c->cause->request.checkpoint : c->before.checkpoint;
     check(c->inherited || str_eq(c->after.checkpoint, checkpoint), "E8",
           "the checkpoint is not the last one written");
-    const struct strategy *options =
+    const struct election_options *options =
         is_op(c, OP_SET_OPTIONS) ? &c->cause->request.options : &c->before.options;
     check(c->inherited || c->after.options.lock_delay_ms == options->lock_delay_ms, "E8",
           "the options are not the last ones set");
@@ -282,7 +282,7 @@ void check_commit(const struct row *before, const struct message *write)
         trace_note(world.trace, world.clock.mono,
                    "commit for %s, decided at %" PRId64 ": %s \"%s\" %" PRId64 " for %" PRId64 " ms",
                    cause != NULL ? election_op_name(cause->question.op) : "no request", c.decided.us / 1000,
-                   c.after.last != ACTION_COUNT ? election_action_word(c.after.last) : "-", c.after.holder,
+                   c.after.last != ACTION_COUNT ? election_action_name(c.after.last) : "-", c.after.holder,
                    c.after.token, c.after.duration_ms);
     }
     check(cause == NULL || !mono_before(cause->request.deadline, c.decided), "S5",
@@ -320,7 +320,7 @@ static bool explains(const struct exchange *x, const struct lease *lease)
     bool result_matches = r->op == OP_CAMPAIGN ? expected == EA_HELD || r->blocked == BLOCK_LOCK_DELAY
                                                : expected == r->err || r->version.by != 0;
     return result_matches &&
-           (r->op == OP_RESIGN || r->tenure.token == (lease != NULL ? lease->facts.token : 0));
+           (r->op == OP_RESIGN || r->lease.token == (lease != NULL ? lease->facts.token : 0));
 }
 
 /* A response without a write describes a state that was stored while the request was pending. */
@@ -350,8 +350,8 @@ void check_response(const struct exchange *exchange)
         return;
     }
     check(world.acknowledging, "S1", "a request succeeded without an acknowledged write");
-    if (r->op == OP_CAMPAIGN || r->op == OP_EXTEND || r->op == OP_HANDOVER) {
-        struct lease *lease = find_lease(r->tenure.token);
+    if (r->op == OP_CAMPAIGN || r->op == OP_RENEW || r->op == OP_HANDOVER) {
+        struct lease *lease = find_lease(r->lease.token);
         check(lease != NULL && lease->facts.leader == exchange->question.candidate &&
                   !mono_before(lease->facts.expires, mono_add_ms(r->start, r->term_ms)),
               "L2", "a response confirms more than was stored");

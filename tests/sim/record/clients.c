@@ -12,7 +12,7 @@ const char *const names[CLIENTS] = {"a", "b", "c"};
 static struct list network;
 static struct exchange *newest;
 static uint64_t highest;
-static struct election_tenure last_confirmed; /* operators act on this, so they are often out of date */
+static struct election_lease last_confirmed; /* operators act on this, so they are often out of date */
 
 uint64_t leading_token(void)
 {
@@ -30,7 +30,7 @@ uint64_t leading_token(void)
 
 static bool confirms(const struct election_request *request)
 {
-    return request->err == EA_OK && (request->elected || request->op == OP_EXTEND);
+    return request->err == EA_OK && (request->elected || request->op == OP_RENEW);
 }
 
 static void on_done(struct election_request *r)
@@ -41,14 +41,14 @@ static void on_done(struct election_request *r)
                    "epoch %u, process %td: %s%s %.*s %" PRIu64 " -> %s %.*s %" PRIu64, world.epoch,
                    x->process - world.processes, x->client == NULL ? "operator " : "",
                    election_op_name(r->op), STR_ARG(r->candidate), r->token, err_name(r->err),
-                   STR_ARG(r->tenure.leader), r->tenure.token);
+                   STR_ARG(r->lease.leader), r->lease.token);
     }
     check(!x->answered, "S6", "a request completed twice");
     check_response(x);
     if (confirms(r)) {
-        check(r->renewed || r->tenure.token > x->highest, "T1", "a new lease has a lower token");
-        highest = r->tenure.token > highest ? r->tenure.token : highest;
-        last_confirmed = r->tenure;
+        check(r->renewed || r->lease.token > x->highest, "T1", "a new lease has a lower token");
+        highest = r->lease.token > highest ? r->lease.token : highest;
+        last_confirmed = r->lease;
     }
     if (r->op == OP_GET && r->err == EA_NOT_FOUND && world.reads_are_checked &&
         x->leading == leading_token() && x->leading != 0) {
@@ -103,7 +103,7 @@ static unsigned any_name(void)
 
 void client_send(struct client *client, enum election_op op, uint64_t token)
 {
-    bool shorter = op == OP_EXTEND && !world.calm && one_in(6);
+    bool shorter = op == OP_RENEW && !world.calm && one_in(6);
     struct question question = {.op = op,
                                 .candidate = op == OP_HANDOVER ? any_name() : client->name,
                                 .from = SIM_NOBODY,
@@ -132,13 +132,13 @@ static void take_response(const struct exchange *x)
     if (client == NULL || x->sequence != client->sequence) {
         return;
     }
-    if (confirms(r) && r->tenure.token > client->past) {
+    if (confirms(r) && r->lease.token > client->past) {
         struct mono until = lease_valid_until(r->start, r->term_ms);
-        client->until = r->tenure.token == client->token ? mono_max(client->until, until) : until;
-        client->token = r->tenure.token;
+        client->until = r->lease.token == client->token ? mono_max(client->until, until) : until;
+        client->token = r->lease.token;
     } else if (r->op == OP_RESIGN && r->err == EA_OK) {
         client->past = x->past;
-    } else if (r->op == OP_EXTEND && r->err != EA_UNAVAILABLE && is_due(client->until)) {
+    } else if (r->op == OP_RENEW && r->err != EA_UNAVAILABLE && is_due(client->until)) {
         client->token = 0;
     }
     client->next = mono_add_ms(world.clock.mono, rng_range(&world.rng, 0, one_in(15) ? 2500 : 150));
@@ -147,7 +147,7 @@ static void take_response(const struct exchange *x)
 /* Clients also renew late, without a token, and after resigning, and write checkpoints with a former token. */
 void client_act(struct client *client)
 {
-    static const enum election_op others[] = {OP_GET, OP_GET, OP_EXTEND, OP_EXTEND, OP_SET_CHECKPOINT};
+    static const enum election_op others[] = {OP_GET, OP_GET, OP_RENEW, OP_RENEW, OP_SET_CHECKPOINT};
     client->process = one_in(3) ? (unsigned)rng_below(&world.rng, PROCESSES) : client->process;
     if (one_in(3)) {
         enum election_op op = others[rng_below(&world.rng, ARRAY_LENGTH(others))];
@@ -155,7 +155,7 @@ void client_act(struct client *client)
     } else if (client->token == 0) {
         client_send(client, OP_CAMPAIGN, 0);
     } else {
-        client_send(client, one_in(4) ? OP_RESIGN : one_in(10) ? OP_HANDOVER : OP_EXTEND, client->token);
+        client_send(client, one_in(4) ? OP_RESIGN : one_in(10) ? OP_HANDOVER : OP_RENEW, client->token);
     }
 }
 
@@ -214,7 +214,7 @@ void clients_init(void)
 {
     list_init(&network);
     highest = 0;
-    last_confirmed = (struct election_tenure){.token = 0};
+    last_confirmed = (struct election_lease){.token = 0};
 }
 
 void clients_fini(void)

@@ -229,7 +229,7 @@ void database_tick(void)
 /* --- processes --- */
 
 /* Like the API, this drops an event that begins a lease which is known to have ended. */
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct process *process = user;
     check_event(process, event);
@@ -260,8 +260,8 @@ void process_start(struct process *process)
                                          .read = queue_read,
                                          .write = queue_write,
                                          .cancel = cancel};
-    struct store_options options = {.lanes = &world.loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &world.loop,
+                                    .n_workers = 1,
                                     .max_term_ms = INT32_MAX,
                                     .on_event = on_event,
                                     .on_lagged = on_lagged,

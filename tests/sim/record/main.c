@@ -93,9 +93,9 @@ static void check_progress(void)
     /* Without a token, a renewal could come from a client whose resignation was lost. */
     static struct client tokenless;
     tokenless = (struct client){.name = leader->name, .term_ms = leader->term_ms};
-    client_send(&tokenless, OP_EXTEND, 0);
+    client_send(&tokenless, OP_RENEW, 0);
     for (int i = 0; i < 20; i++) {
-        call(leader, OP_EXTEND);
+        call(leader, OP_RENEW);
         check(!is_due(leader->until) && leader->token == token, "H2",
               "a renewing leader did not survive the loss of its grant");
     }
@@ -127,7 +127,7 @@ static void check_switchover(void)
     world.processes[confirming].poll_at = world.clock.mono;
     leader->process = (confirming + 1) % PROCESSES; /* as behind a load balancer */
     for (int i = 0; i < 6; i++) {
-        call(leader, OP_EXTEND);
+        call(leader, OP_RENEW);
     }
     check(token != 0 && leading_token() == token, "liveness",
           "a leader could not renew at another process after a switchover");

@@ -20,7 +20,7 @@ static bool skips_holdoff(const struct view *view, const struct election_request
     case MUTATION_H1_SAME_CANDIDATE:
         return campaign && view->led && str_eq(view_leader(view), request->candidate);
     case MUTATION_H2_NOT_CONFIRMED_HERE:
-        return request->op == OP_EXTEND && request->token != 0 && view->led && request->token == view->token;
+        return request->op == OP_RENEW && request->token != 0 && view->led && request->token == view->token;
     case MUTATION_H3_READS:
         return request->op == OP_GET;
     default:
@@ -97,18 +97,18 @@ bool __wrap_rules_decide(const struct view *view, struct election_request *reque
     enum mutation m = world.mutation;
     struct view changed;
     if (m == MUTATION_L5_EXPIRES_EARLY ||
-        (m == MUTATION_E4_RENEWAL_REVIVES && request->op == OP_EXTEND && view->token != 0)) {
+        (m == MUTATION_E4_RENEWAL_REVIVES && request->op == OP_RENEW && view->token != 0)) {
         changed = *view;
         changed.led = view->led || m == MUTATION_E4_RENEWAL_REVIVES;
         changed.expires = mono_add_ms(view->expires, m == MUTATION_L5_EXPIRES_EARLY ? -100 : 100);
         view = &changed;
     }
-    struct tenure_version version = request->version;
+    struct lease_version version = request->version;
     drop_conditions(request);
     bool answered = __real_rules_decide(view, request, now, wall, plan);
     request->version = version; /* the checks read it */
     if (answered) {
-        request->tenure.leader = arena_str(request->arena, request->tenure.leader);
+        request->lease.leader = arena_str(request->arena, request->lease.leader);
         return true;
     }
     if ((m == MUTATION_L3_RENEWAL_SHORTENS && plan->kind == PLAN_RENEW) ||

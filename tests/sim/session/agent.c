@@ -40,7 +40,7 @@ static void step(struct agent *agent)
     bool any;
     do {
         any = false;
-        for (unsigned i = 0; i < agent->n_lanes; i++) {
+        for (unsigned i = 0; i < agent->n_workers; i++) {
             any = loop_step(agent->loops[i]) || any;
         }
     } while (any);
@@ -69,7 +69,7 @@ static void turn(struct world *world, void *what, uint64_t number)
     }
     step(agent);
     struct mono next = MONO_NEVER;
-    for (unsigned i = 0; i < agent->n_lanes; i++) {
+    for (unsigned i = 0; i < agent->n_workers; i++) {
         next = mono_min(next, loop_next(agent->loops[i]));
     }
     if (next.us != MONO_NEVER.us) {
@@ -99,15 +99,15 @@ static void open_loops(struct agent *agent)
 {
     struct world *world = agent->world;
     static const double buckets[] = {0.001, 0.1};
-    agent->n_lanes = (unsigned)rng_range(&world->rng, 1, SSIM_LANES);
-    for (unsigned i = 0; i < agent->n_lanes; i++) {
+    agent->n_workers = (unsigned)rng_range(&world->rng, 1, SSIM_WORKERS);
+    for (unsigned i = 0; i < agent->n_workers; i++) {
         struct loop_options options = {.index = i, .clock = &agent->clock, .seed = rng_next(&world->rng) | 1};
         if (loop_new(&agent->loops[i], &options, NULL) != EA_OK) {
             (void)fputs("ssim: the kernel gives no event loop\n", stderr);
             abort();
         }
     }
-    agent->metrics = metrics_new(&(struct metrics_options){.lanes = agent->n_lanes,
+    agent->metrics = metrics_new(&(struct metrics_options){.workers = agent->n_workers,
                                                            .agent = STR("sim"),
                                                            .buckets = buckets,
                                                            .n_buckets = 2,
@@ -134,20 +134,20 @@ void agent_boot(struct agent *agent)
         .store = &agent->store,
         .metrics = agent->metrics,
         .loops = agent->loops,
-        .n_lanes = agent->n_lanes,
+        .n_workers = agent->n_workers,
         .min_term_ms = MIN_TERM_MS,
         .max_term_ms = MAX_TERM_MS,
         .operation_timeout_ms = TIMEOUT_MS,
     });
-    for (unsigned i = 0; i < agent->n_lanes; i++) {
+    for (unsigned i = 0; i < agent->n_workers; i++) {
         agent->servers[i] = http_server_new(&(struct http_server_options){
             .loop = agent->loops[i],
             .limits = http_limits_default,
             .handler = &api_handler,
-            .user = api_lane(agent->api, i),
+            .user = api_worker(agent->api, i),
         });
     }
-    NOTE(world, "agent %u starts with %u lanes", agent->index, agent->n_lanes);
+    NOTE(world, "agent %u starts with %u lanes", agent->index, agent->n_workers);
     agent_wake(agent);
 }
 
@@ -180,12 +180,12 @@ void agent_crash(struct agent *agent)
         agent->streams = stream->next;
         talk_free(stream);
     }
-    for (unsigned i = 0; i < agent->n_lanes; i++) {
+    for (unsigned i = 0; i < agent->n_workers; i++) {
         http_server_free(agent->servers[i]);
     }
     api_free(agent->api);
     metrics_free(agent->metrics);
-    for (unsigned i = 0; i < agent->n_lanes; i++) {
+    for (unsigned i = 0; i < agent->n_workers; i++) {
         loop_free(agent->loops[i]);
     }
     agent->up = false;

@@ -214,7 +214,7 @@ static bool has_stood(const struct talk *stream, const struct talk *leader, int6
 void check_drain(const struct talk *stream, const struct news *news)
 {
     struct world *world = stream->world;
-    const struct strategy *options = &world->facts[stream->client->election].options;
+    const struct election_options *options = &world->facts[stream->client->election].options;
     if (strcmp(news->code, "PREEMPTED") != 0) {
         return;
     }
@@ -369,10 +369,10 @@ void check_invariants(struct world *world)
     for (unsigned i = 0; i < world->n_agents; i++) {
         const struct agent *agent = &world->agents[i];
         const char *violation = agent->up ? scheduler_check(agent->api->scheduler) : NULL;
-        for (unsigned lane = 0; agent->up && lane < agent->n_lanes; lane++) {
-            const struct list *all = &api_lane(agent->api, lane)->holds;
+        for (unsigned worker = 0; agent->up && worker < agent->n_workers; worker++) {
+            const struct list *all = &api_worker(agent->api, worker)->holds;
             for (struct list *at = all->next; at != all && violation == NULL; at = at->next) {
-                violation = hold_session_check(CONTAINER_OF(at, struct hold_session, of_lane));
+                violation = hold_session_check(CONTAINER_OF(at, struct hold_session, of_worker));
             }
         }
         if (violation != NULL) {

@@ -19,8 +19,8 @@ REAL(struct line_place *, line_leave, struct lines *lines, struct line_place *pl
 REAL(enum hold_due, hold_due, struct hold *hold, struct mono now)
 REAL(struct mono, hold_finish, struct hold *hold, struct mono by, struct mono now)
 REAL(int64_t, hold_left_ms, const struct hold *hold, struct mono now)
-REAL(struct mono, strategy_due, const struct strategy *strategy, const struct claim *leader,
-     const struct claim *rival)
+REAL(struct mono, preemption_time, const struct election_options *strategy, const struct seniority *leader,
+     const struct seniority *rival)
 
 void __wrap_line_join(struct lines *lines, struct line_place *place, struct str kind, struct str election,
                       int32_t priority)
@@ -63,17 +63,17 @@ int64_t __wrap_hold_left_ms(const struct hold *hold, struct mono now)
     return __real_hold_left_ms(&copy, now);
 }
 
-struct mono __wrap_strategy_due(const struct strategy *strategy, const struct claim *leader,
-                                const struct claim *rival)
+struct mono __wrap_preemption_time(const struct election_options *strategy, const struct seniority *leader,
+                                   const struct seniority *rival)
 {
     if (faults_now == MUTATION_fault_no_fail_back) {
         return MONO_NEVER;
     }
-    struct strategy copy = *strategy;
+    struct election_options copy = *strategy;
     if (faults_now == MUTATION_fault_min_tenure_ignored) {
         copy.min_tenure_ms = 0;
     } else if (faults_now == MUTATION_fault_fail_back_at_once) {
         copy.fail_back_delay_ms = 0;
     }
-    return __real_strategy_due(&copy, leader, rival);
+    return __real_preemption_time(&copy, leader, rival);
 }

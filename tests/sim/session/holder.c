@@ -16,9 +16,9 @@ static void open_stream(struct client *client)
     CLIENT_STANDS(client, first, GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY);
     first.fast_release = client->fast;
     first.token = goes_on ? client->token : client->fast ? client->past : 0;
-    first.heartbeat = ++client->beats;
-    client->sent[client->beats % SSIM_BEATS] = world->now;
-    client->beat_at = world->now + client->term_ms * US_PER_MS / 3;
+    first.heartbeat = ++client->heartbeats;
+    client->sent[client->heartbeats % SSIM_HEARTBEATS] = world->now;
+    client->heartbeat_at = world->now + client->term_ms * US_PER_MS / 3;
     client->told = goes_on && !client->fast;
     client->told_token = client->token;
     client->resumes = goes_on && client->way == WAY_HTTP;
@@ -36,12 +36,12 @@ static void say(struct client *client, bool drained, bool leaving)
 {
     struct world *world = client_world(client);
     PB(HoldRequest) request = GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__INIT;
-    request.heartbeat = ++client->beats;
+    request.heartbeat = ++client->heartbeats;
     request.drained = drained;
     request.drained_token = drained ? client->token : 0;
     request.leaving = leaving;
-    client->sent[client->beats % SSIM_BEATS] = world->now;
-    client->beat_at = world->now + client->term_ms * US_PER_MS / 3;
+    client->sent[client->heartbeats % SSIM_HEARTBEATS] = world->now;
+    client->heartbeat_at = world->now + client->term_ms * US_PER_MS / 3;
     talk_say(client->stream, &request.base);
 }
 
@@ -149,7 +149,7 @@ void holder_think(struct client *client)
         finish(client, false);
         return;
     }
-    if (client->way == WAY_HOLD && world->now >= client->beat_at) {
+    if (client->way == WAY_HOLD && world->now >= client->heartbeat_at) {
         say(client, false, false);
     }
     if (!world->calm && world_chance(world, world->weather.trouble_permille)) {
@@ -163,7 +163,8 @@ static void lead(struct client *client, const struct news *news)
 {
     client->token = news->token;
     if (client->way == WAY_HOLD) {
-        client_believe(client, news->token, client->sent[news->heartbeat % SSIM_BEATS], news->expires_in);
+        client_believe(client, news->token, client->sent[news->heartbeat % SSIM_HEARTBEATS],
+                       news->expires_in);
     } else if (client->question == NULL) { /* the event may be old */
         client_extend(client);
     }

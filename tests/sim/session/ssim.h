@@ -26,14 +26,14 @@
 #include "http/server.h"
 #include "store/driver.h"
 
-#define SSIM_AGENTS    3
-#define SSIM_LANES     2
-#define SSIM_CLIENTS   9
-#define SSIM_ELECTIONS 2
-#define SSIM_BEATS     256 /* a power of two: heartbeats whose time is remembered */
-#define US_PER_MS      1000
-#define NEVER          INT64_MAX
-#define NO_ELECTION    SSIM_ELECTIONS /* who hands over stands for none */
+#define SSIM_AGENTS     3
+#define SSIM_WORKERS    2
+#define SSIM_CLIENTS    9
+#define SSIM_ELECTIONS  2
+#define SSIM_HEARTBEATS 256 /* a power of two: heartbeats whose time is remembered */
+#define US_PER_MS       1000
+#define NEVER           INT64_MAX
+#define NO_ELECTION     SSIM_ELECTIONS /* who hands over stands for none */
 
 enum mutation {
     MUTATION_NONE,
@@ -68,9 +68,9 @@ struct agent {
     struct clock clock;
     struct ticker mono;
     struct ticker wall;
-    unsigned n_lanes;
-    struct loop *loops[SSIM_LANES];
-    struct http_server *servers[SSIM_LANES];
+    unsigned n_workers;
+    struct loop *loops[SSIM_WORKERS];
+    struct http_server *servers[SSIM_WORKERS];
     struct metrics *metrics;
     struct api *api;
     struct store store; /* its way to the shared one */
@@ -106,7 +106,7 @@ struct talk {
     struct client *client;
     struct agent *agent;
     uint64_t boot; /* the agent's process */
-    unsigned lane;
+    unsigned worker;
     enum ask ask;
     bool broken;   /* nothing passes any more */
     bool accepted; /* by the agent: `ex` is there */
@@ -173,16 +173,16 @@ struct client {
     uint64_t past;
     uint64_t gave_up;  /* the same, of all that had its name */
     uint64_t resigned; /* by a call of its own */
-    uint64_t beats;
-    int64_t sent[SSIM_BEATS]; /* true times */
-    int64_t beat_at;
+    uint64_t heartbeats;
+    int64_t sent[SSIM_HEARTBEATS]; /* true times */
+    int64_t heartbeat_at;
     int64_t asked_at; /* `question`, or a campaign, was sent */
 };
 
 /* --- what is known: kept apart from the code under test --- */
 
 struct facts {
-    struct strategy options;
+    struct election_options options;
     int64_t granted_at;       /* the last tenure */
     bool kept;                /* its leader had the election before: a handover gave it to that name */
     int64_t ended_at;         /* the last one that ended, */
@@ -276,16 +276,16 @@ struct world {
     } while (0)
 
 /* Who stands, and for how long, says the same in each message that has room for it. */
-#define CLIENT_STANDS(client, request, priority_given)                                              \
-    do {                                                                                            \
-        const struct strategy *options_ = &client_world(client)->facts[(client)->election].options; \
-        (request).candidate = (client)->name;                                                       \
-        (request).term = (client)->term_ms;                                                         \
-        (request).priority_given_case = (priority_given);                                           \
-        (request).priority = (client)->priority;                                                    \
-        (request).fail_back_delay = options_->fail_back_delay_ms;                                   \
-        (request).min_tenure = options_->min_tenure_ms;                                             \
-        (request).lock_delay = options_->lock_delay_ms;                                             \
+#define CLIENT_STANDS(client, request, priority_given)                                                      \
+    do {                                                                                                    \
+        const struct election_options *options_ = &client_world(client)->facts[(client)->election].options; \
+        (request).candidate = (client)->name;                                                               \
+        (request).term = (client)->term_ms;                                                                 \
+        (request).priority_given_case = (priority_given);                                                   \
+        (request).priority = (client)->priority;                                                            \
+        (request).fail_back_delay = options_->fail_back_delay_ms;                                           \
+        (request).min_tenure = options_->min_tenure_ms;                                                     \
+        (request).lock_delay = options_->lock_delay_ms;                                                     \
     } while (0)
 
 /* world.c */

@@ -79,15 +79,15 @@ static void arrive_back(struct world *world, void *what, uint64_t number)
     const struct election_request *copy = &flight->copy;
     forget(flight);
     request->err = copy->err;
-    request->why = copy->why;
+    request->reason = copy->reason;
     request->elected = copy->elected;
     request->renewed = copy->renewed;
-    request->tenure = copy->tenure;
-    if (copy->tenure.expires.us != 0) {
-        request->tenure.expires = mono_add_us(agent_now(agent), flight->left_us);
+    request->lease = copy->lease;
+    if (copy->lease.expires.us != 0) {
+        request->lease.expires = mono_add_us(agent_now(agent), flight->left_us);
     }
     if (world->mutation == MUTATION_TOKENS_REPEAT && request->elected && !request->renewed) {
-        request->tenure.token = 1;
+        request->lease.token = 1;
     }
     request->done(request);
     agent_wake(agent);
@@ -130,8 +130,8 @@ static void decided(struct election_request *copy)
 {
     struct flight *flight = copy->user;
     struct world *world = flight->agent->world;
-    copy->tenure.leader = arena_str(&world->arena, copy->tenure.leader);
-    flight->left_us = copy->tenure.expires.us - world->now;
+    copy->lease.leader = arena_str(&world->arena, copy->lease.leader);
+    flight->left_us = copy->lease.expires.us - world->now;
     if (!is_lost(world)) {
         world_at(world, world_arrival(world, &flight->arrival), arrive_back, flight, 0);
     } else {
@@ -159,7 +159,7 @@ static void note_question(struct agent *agent, const struct election_request *re
     }
 }
 
-static void submit(struct store *store, unsigned lane, struct election_request *request)
+static void submit(struct store *store, unsigned worker, struct election_request *request)
 {
     struct agent *agent = CONTAINER_OF(store, struct agent, store);
     struct world *world = agent->world;
@@ -178,7 +178,7 @@ static void submit(struct store *store, unsigned lane, struct election_request *
     copy->from = arena_str(&world->arena, request->from);
     int64_t deadline = ticker_when(&agent->mono, request->deadline.us);
     if (world->mutation == MUTATION_GIVEN_BACK_ANYHOW) {
-        copy->version = (struct tenure_version){0};
+        copy->version = (struct lease_version){0};
     }
     copy->deadline = (struct mono){deadline};
     copy->start = (struct mono){world->now};
@@ -237,12 +237,12 @@ static void tell_all(struct world *world, const struct notice *notice)
     }
 }
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct world *world = user;
     struct facts *facts = facts_of(world, event->election);
     NOTE(world, "store: %.*s %s %.*s t=%" PRIu64, STR_ARG(event->election),
-         election_action_word(event->action), STR_ARG(event->leader), event->token);
+         election_action_name(event->action), STR_ARG(event->leader), event->token);
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         facts->granted_at = world->now;
         facts->kept = str_eq(event->leader, event->previous) && event->action == ACTION_HANDED_OVER;
@@ -262,7 +262,7 @@ static void on_event(void *user, unsigned lane, const struct election_event *eve
     tell_all(world, &notice);
 }
 
-static void say(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+static void say(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
 {
     struct agent *agent = CONTAINER_OF(store, struct agent, store);
     struct world *world = agent->world;
@@ -336,7 +336,7 @@ void store_begin(struct world *world)
     struct error error = ERROR_NONE;
     world->clock = (struct clock){.mono = read_mono, .wall = read_wall, .arg = world};
     struct store_options options = {.driver = "memory",
-                                    .n_lanes = 1,
+                                    .n_workers = 1,
                                     .clock = &world->clock,
                                     .max_term_ms = MAX_TERM_MS,
                                     .on_event = on_event,

@@ -295,8 +295,8 @@ static void accept_stream(struct talk *stream, const struct said *said)
     arena_init(&ex->arena, NULL, 0);
     ex->ops = &ops;
     ex->header = stream->header;
-    ex->server = agent->servers[stream->lane];
-    ex->loop = agent->loops[stream->lane];
+    ex->server = agent->servers[stream->worker];
+    ex->loop = agent->loops[stream->worker];
     ex->method = HTTP_POST;
     ex->version = 2;
     ex->stable = true;
@@ -306,14 +306,14 @@ static void accept_stream(struct talk *stream, const struct said *said)
     exchange_hold(ex); /* the connection's */
     if (is_http) {
         ex->body = said->bytes;
-        if (api_handler.on_head(ex, api_lane(agent->api, stream->lane)) == HTTP_BUFFER) {
-            api_handler.on_request(ex, api_lane(agent->api, stream->lane));
+        if (api_handler.on_head(ex, api_worker(agent->api, stream->worker)) == HTTP_BUFFER) {
+            api_handler.on_request(ex, api_worker(agent->api, stream->worker));
         }
         return;
     }
     ex->header[HTTP_CONTENT_TYPE] = STR("application/grpc");
     ex->header[HTTP_TE] = STR("trailers");
-    if (api_handler.on_head(ex, api_lane(agent->api, stream->lane)) == HTTP_DONE) {
+    if (api_handler.on_head(ex, api_worker(agent->api, stream->worker)) == HTTP_DONE) {
         ex->on_data = NULL;
     }
 }
@@ -333,7 +333,7 @@ static void arrive_at_agent(struct world *world, void *what, uint64_t number)
     if (!agent_listens(agent, arrive_at_agent, what, number)) {
         return;
     }
-    loop_enter(agent->loops[stream->lane]);
+    loop_enter(agent->loops[stream->worker]);
     bool is_first = !stream->accepted;
     if (is_first) {
         stream->opened = world->now;
@@ -394,7 +394,7 @@ struct talk *talk_open(struct client *client, unsigned agent, enum ask ask, cons
     stream->client = client;
     stream->agent = &world->agents[agent];
     stream->boot = stream->agent->boot;
-    stream->lane = (unsigned)rng_below(&world->rng, stream->agent->n_lanes);
+    stream->worker = (unsigned)rng_below(&world->rng, stream->agent->n_workers);
     stream->ask = ask;
     if (ask == ASK_HOLD_HTTP) {
         send_http(stream, (const PB(HoldRequest) *)(const void *)first);

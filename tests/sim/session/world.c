@@ -127,12 +127,12 @@ static void pick_weather(struct world *world)
     };
     bool has_options = world_chance(world, 500);
     for (unsigned i = 0; i < world->n_elections; i++) {
-        struct strategy options = {
+        struct election_options options = {
             .fail_back_delay_ms = (int32_t)rng_range(rng, 0, 3000),
             .min_tenure_ms = (int32_t)rng_range(rng, 0, 5000),
             .lock_delay_ms = (int32_t)rng_range(rng, 0, 1500),
         };
-        world->facts[i].options = has_options ? options : (struct strategy){0};
+        world->facts[i].options = has_options ? options : (struct election_options){0};
         world->facts[i].served = world->now;
     }
 }

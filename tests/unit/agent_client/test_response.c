@@ -9,20 +9,20 @@
 
 static void what_an_agent_says_is_read(void **state)
 {
-    struct remote_answer a;
+    struct agent_response a;
     assert_true(
-        remote_answer_read(&a, STR("{\"elected\":true,\"leader\":\"a\",\"token\":\"1797563337198076\","
-                                   "\"expires_in\":2947,\"more\":[]}")));
+        agent_response_parse(&a, STR("{\"elected\":true,\"leader\":\"a\",\"token\":\"1797563337198076\","
+                                     "\"expires_in\":2947,\"more\":[]}")));
     assert_true(a.elected);
     assert_string_equal(a.leader, "a");
     assert_int_equal(a.token, 1797563337198076);
     assert_int_equal(a.expires_in_ms, 2947);
     assert_string_equal(a.action, "");
-    assert_true(remote_answer_read(&a, STR("{\"action\":\"handed_over\",\"leader\":\"\xc3\xa9\"}")));
+    assert_true(agent_response_parse(&a, STR("{\"action\":\"handed_over\",\"leader\":\"\xc3\xa9\"}")));
     assert_string_equal(a.action, "handed_over");
-    assert_true(remote_answer_read(&a, STR("{\"message\":\"the agent shuts down\"}")));
+    assert_true(agent_response_parse(&a, STR("{\"message\":\"the agent shuts down\"}")));
     assert_string_equal(a.message, "the agent shuts down");
-    assert_true(remote_answer_read(&a, STR("{}")));
+    assert_true(agent_response_parse(&a, STR("{}")));
     assert_string_equal(a.message, "");
     assert_false(a.elected);
 }
@@ -45,9 +45,9 @@ static void what_else_comes_is_no_answer(void **state)
         "{\"expires_in\":9223372036854775807}",
         "{\"action\":\"longer than any that there is\"}",
     };
-    struct remote_answer a;
+    struct agent_response a;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        if (remote_answer_read(&a, str_of(rows[i]))) {
+        if (agent_response_parse(&a, str_of(rows[i]))) {
             fail_msg("%s", rows[i]);
         }
     }
@@ -70,12 +70,12 @@ static void candidates_are_read_one_by_one(void **state)
         "{\"candidates\":[{\"name\":\"a\",\"priority\":1,\"age\":99999999999}]}",
     };
     int64_t sum = 0;
-    assert_true(remote_candidates_read(STR("{\"candidates\":[{\"name\":\"abc\",\"priority\":4,\"age\":5},"
+    assert_true(agent_candidates_parse(STR("{\"candidates\":[{\"name\":\"abc\",\"priority\":4,\"age\":5},"
                                            "{\"name\":\"d\",\"priority\":2,\"age\":1}]}"),
                                        note, &sum));
     assert_int_equal(sum, 4006006);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        if (remote_candidates_read(str_of(wrong[i]), note, &sum)) {
+        if (agent_candidates_parse(str_of(wrong[i]), note, &sum)) {
             fail_msg("%s", wrong[i]);
         }
     }
@@ -84,8 +84,8 @@ static void candidates_are_read_one_by_one(void **state)
 
 static enum err result_of(int status, const char *body)
 {
-    struct remote_answer answer;
-    return remote_answer_result(remote_answer_read(&answer, str_of(body)) ? &answer : NULL, status);
+    struct agent_response answer;
+    return agent_response_result(agent_response_parse(&answer, str_of(body)) ? &answer : NULL, status);
 }
 
 static void error_code_overrides_status_and_text(void **state)

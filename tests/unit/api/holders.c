@@ -29,7 +29,7 @@ struct fake_exchange *hold_grpc(struct fixture *fx, const PB(HoldRequest) * firs
     return fake;
 }
 
-void beat(struct fake_exchange *fake, uint64_t number, bool drained)
+void heartbeat(struct fake_exchange *fake, uint64_t number, bool drained)
 {
     PB(HoldRequest) request = GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__INIT;
     request.heartbeat = number;
@@ -72,7 +72,7 @@ const char *actions(struct fake_exchange *fake)
 
 static struct store *memory; /* for the options */
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     api_event(((struct fixture *)user)->api, event);
 }
@@ -86,7 +86,7 @@ struct store *use_memory(struct fixture *fx)
 {
     struct error error = ERROR_NONE;
     struct store_options options = {.driver = "memory",
-                                    .n_lanes = 1,
+                                    .n_workers = 1,
                                     .clock = &fx->clock.clock,
                                     .max_term_ms = 3600000,
                                     .on_event = on_event,

@@ -11,7 +11,7 @@ struct fake_exchange *hold_rest(struct fixture *fx, const char *candidate);
 /* The first message, to be changed; a stream that begins with it; and what follows. */
 PB(HoldRequest) opening(const char *candidate);
 struct fake_exchange *hold_grpc(struct fixture *fx, const PB(HoldRequest) * first);
-void beat(struct fake_exchange *fake, uint64_t number, bool drained);
+void heartbeat(struct fake_exchange *fake, uint64_t number, bool drained);
 void leave(struct fake_exchange *fake);
 
 /* "action leader token: reason; ..." of all that was told over gRPC; until the next call. */

@@ -15,10 +15,10 @@
 
 /* --- the store --- */
 
-static void fake_submit(struct store *store, unsigned lane, struct election_request *request)
+static void fake_submit(struct store *store, unsigned worker, struct election_request *request)
 {
     struct fake_store *fake = (struct fake_store *)(void *)store;
-    assert_int_equal(lane, 0);
+    assert_int_equal(worker, 0);
     assert_true(fake->n < PENDING_MAX);
     fake->pending[fake->n++] = request;
 }
@@ -198,8 +198,8 @@ static void deliver(struct fixture *fx, const struct http_handler *handler, stru
         }
         slices[i]->p = copies[i];
     }
-    if (handler->on_head(ex, fx->lane) == HTTP_BUFFER) {
-        handler->on_request(ex, fx->lane);
+    if (handler->on_head(ex, fx->worker) == HTTP_BUFFER) {
+        handler->on_request(ex, fx->worker);
     }
     for (size_t i = 0; i < 3; i++) {
         mem_free(copies[i]);
@@ -246,7 +246,7 @@ static struct fake_exchange *grpc_head(struct fixture *fx, const char *path, con
     fake->ex.header[HTTP_TE] = STR("trailers");
     fake->ex.header[HTTP_GRPC_TIMEOUT] = str_of(timeout);
     fake->ex.user = NULL;
-    if (api_handler.on_head(&fake->ex, fx->lane) == HTTP_DONE) {
+    if (api_handler.on_head(&fake->ex, fx->worker) == HTTP_DONE) {
         fake->ex.on_data = NULL;
     }
     return fake;
@@ -364,7 +364,7 @@ static struct api_options options_of(struct fixture *fx)
         .store = &fx->store.base,
         .metrics = fx->metrics,
         .loops = &fx->loop,
-        .n_lanes = 1,
+        .n_workers = 1,
         .min_term_ms = 1000,
         .max_term_ms = 3600000,
         .metrics_page = true,
@@ -375,7 +375,7 @@ static struct metrics *metrics_make(void)
 {
     static const double buckets[] = {0.001, 0.01, 0.1};
     return metrics_new(&(struct metrics_options){
-        .lanes = 1,
+        .workers = 1,
         .agent = STR("test"),
         .buckets = buckets,
         .n_buckets = 3,
@@ -395,9 +395,9 @@ int fixture_setup(void **state)
     fx->metrics = metrics_make();
     struct api_options options = options_of(fx);
     fx->api = api_new(&options);
-    fx->lane = api_lane(fx->api, 0);
+    fx->worker = api_worker(fx->api, 0);
     fx->server = http_server_new(&(struct http_server_options){
-        .loop = fx->loop, .limits = http_limits_default, .handler = &api_handler, .user = fx->lane});
+        .loop = fx->loop, .limits = http_limits_default, .handler = &api_handler, .user = fx->worker});
     *state = fx;
     return 0;
 }
@@ -408,7 +408,7 @@ void fixture_restart(struct fixture *fx, void (*edit)(struct api_options *option
     struct api_options options = options_of(fx);
     edit(&options);
     fx->api = api_new(&options);
-    fx->lane = api_lane(fx->api, 0);
+    fx->worker = api_worker(fx->api, 0);
 }
 
 int fixture_teardown(void **state)

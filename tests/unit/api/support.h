@@ -45,10 +45,10 @@ struct fixture {
     struct metrics *metrics;
     struct http_server *server; /* for the exchanges; has no connection */
     struct api *api;
-    struct api_lane *lane;
+    struct api_worker *worker;
     struct fake_exchange *exchanges;
-    struct str names;         /* in the client certificate of the next exchanges */
-    struct http_guest *guest; /* whose connection the next ones have; NULL: nobody counts it */
+    struct str names;          /* in the client certificate of the next exchanges */
+    struct http_caller *guest; /* whose connection the next ones have; NULL: nobody counts it */
 };
 
 /* cmocka's set-up and tear-down: *state is a struct fixture with min_term 1000, max_term 3600000. The

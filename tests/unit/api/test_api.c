@@ -15,15 +15,15 @@
 #include "http/server.h"
 #include "memstream.h"
 
-#define LANES 2
+#define WORKERS 2
 
 struct agent {
     struct clock_fake clock;
-    struct loop *loops[LANES];
+    struct loop *loops[WORKERS];
     struct store *store;
     struct metrics *metrics;
     struct api *api;
-    struct http_server *servers[LANES];
+    struct http_server *servers[WORKERS];
 };
 
 /* The client's end of a connection: what the server sent. */
@@ -37,7 +37,7 @@ static void turn(struct agent *agent)
 {
     for (bool more = true; more;) {
         more = false;
-        for (unsigned i = 0; i < LANES; i++) {
+        for (unsigned i = 0; i < WORKERS; i++) {
             more = loop_step(agent->loops[i]) || more;
         }
     }
@@ -48,18 +48,18 @@ static int setup(void **state)
     static const double buckets[] = {0.001};
     struct agent *agent = mem_zalloc(sizeof *agent);
     clock_fake_init(&agent->clock);
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         const struct loop_options options = {.index = i, .clock = &agent->clock.clock, .seed = 1};
         assert_int_equal(loop_new(&agent->loops[i], &options, NULL), EA_OK);
     }
     const struct store_options store = {.driver = "memory",
-                                        .lanes = agent->loops,
-                                        .n_lanes = LANES,
+                                        .workers = agent->loops,
+                                        .n_workers = WORKERS,
                                         .clock = &agent->clock.clock,
                                         .seed = 1,
                                         .max_term_ms = 3600000};
     assert_int_equal(store_open(&agent->store, &store, NULL), EA_OK);
-    agent->metrics = metrics_new(&(struct metrics_options){.lanes = LANES,
+    agent->metrics = metrics_new(&(struct metrics_options){.workers = WORKERS,
                                                            .agent = STR("a"),
                                                            .buckets = buckets,
                                                            .n_buckets = 1,
@@ -68,14 +68,14 @@ static int setup(void **state)
     agent->api = api_new(&(struct api_options){.store = agent->store,
                                                .metrics = agent->metrics,
                                                .loops = agent->loops,
-                                               .n_lanes = LANES,
+                                               .n_workers = WORKERS,
                                                .min_term_ms = 1000,
                                                .max_term_ms = 3600000});
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         agent->servers[i] = http_server_new(&(struct http_server_options){.loop = agent->loops[i],
                                                                           .limits = http_limits_default,
                                                                           .handler = &api_handler,
-                                                                          .user = api_lane(agent->api, i)});
+                                                                          .user = api_worker(agent->api, i)});
     }
     *state = agent;
     return 0;
@@ -85,13 +85,13 @@ static int teardown(void **state)
 {
     struct agent *agent = *state;
     turn(agent);
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         http_server_free(agent->servers[i]);
     }
     store_close(agent->store);
     api_free(agent->api);
     metrics_free(agent->metrics);
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         loop_free(agent->loops[i]);
     }
     mem_free(agent);
@@ -103,20 +103,20 @@ static void client_data(struct stream *stream, const uint8_t *bytes, size_t n)
     buf_add(&((struct client *)stream->user)->got, bytes, n);
 }
 
-static void client_closed(struct stream *stream, enum err why)
+static void client_closed(struct stream *stream, enum err reason)
 {
     ((struct client *)stream->user)->closed = true;
 }
 
 static const struct stream_handler client_handler = {.on_data = client_data, .on_closed = client_closed};
 
-static void client_connect(struct client *client, struct agent *agent, unsigned lane)
+static void client_connect(struct client *client, struct agent *agent, unsigned worker)
 {
     struct stream *server = NULL;
     *client = (struct client){.got = BUF_EMPTY};
-    memstream_pair(agent->loops[lane], &(struct memstream_options){0}, &client->stream, &server);
+    memstream_pair(agent->loops[worker], &(struct memstream_options){0}, &client->stream, &server);
     stream_start(client->stream, &client_handler, client);
-    http_server_accept(agent->servers[lane], server);
+    http_server_accept(agent->servers[worker], server);
 }
 
 static void client_close(struct client *client, struct agent *agent)
@@ -218,15 +218,15 @@ static void a_connection_lives_through_errors_of_its_requests(void **state)
     client_close(&client, agent);
 }
 
-static void draining_is_seen_on_every_lane(void **state)
+static void draining_is_seen_on_every_worker(void **state)
 {
     struct agent *agent = *state;
-    char why[API_WHY_BYTES];
-    assert_true(api_ready(agent->api, why));
+    char reason[API_REASON_BYTES];
+    assert_true(api_ready(agent->api, reason));
     api_set_draining(agent->api);
-    assert_false(api_ready(agent->api, why));
-    assert_string_equal(why, "the agent is shutting down");
-    for (unsigned i = 0; i < LANES; i++) {
+    assert_false(api_ready(agent->api, reason));
+    assert_string_equal(reason, "the agent is shutting down");
+    for (unsigned i = 0; i < WORKERS; i++) {
         struct client client;
         client_connect(&client, agent, i);
         assert_int_equal(ask(&client, agent, "GET", "/readyz", NULL), 503);
@@ -243,7 +243,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(two_candidates_compete_over_http),
         TEST(a_connection_lives_through_errors_of_its_requests),
-        TEST(draining_is_seen_on_every_lane),
+        TEST(draining_is_seen_on_every_worker),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

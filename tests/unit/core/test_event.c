@@ -10,11 +10,11 @@
 
 static void every_action_has_its_word(void **state)
 {
-    assert_string_equal(election_action_word(ACTION_ELECTED), "elected");
-    assert_string_equal(election_action_word(ACTION_RESIGNED), "resigned");
-    assert_string_equal(election_action_word(ACTION_HANDED_OVER), "handed_over");
-    assert_string_equal(election_action_word(ACTION_EXPIRED), "expired");
-    assert_string_equal(election_action_word(ACTION_STEPPED_DOWN), "stepped_down");
+    assert_string_equal(election_action_name(ACTION_ELECTED), "elected");
+    assert_string_equal(election_action_name(ACTION_RESIGNED), "resigned");
+    assert_string_equal(election_action_name(ACTION_HANDED_OVER), "handed_over");
+    assert_string_equal(election_action_name(ACTION_EXPIRED), "expired");
+    assert_string_equal(election_action_name(ACTION_STEPPED_DOWN), "stepped_down");
     assert_int_equal(ACTION_COUNT, 5);
 }
 

@@ -12,7 +12,7 @@
 
 #define MS INT64_C(1000)
 
-static struct alive alive;
+static struct heartbeats alive;
 static struct mono now = {1000000000};
 static char told[4000];
 
@@ -24,18 +24,18 @@ static void seen(void *user, struct str candidate, int32_t priority, int64_t age
 }
 
 /* What the candidate hears: "name/priority@age ". */
-static const char *beat(const char *election, const char *candidate, int32_t priority, bool stands)
+static const char *heartbeat(const char *election, const char *candidate, int32_t priority, bool stands)
 {
     told[0] = '\0';
-    alive_beat(&alive,
-               &(struct election_beat){.kind = STR("k"),
-                                       .election = str_of(election),
-                                       .candidate = str_of(candidate),
-                                       .priority = priority,
-                                       .stands = stands,
-                                       .live_us = 1000 * MS,
-                                       .seen = seen},
-               now);
+    heartbeats_record(&alive,
+                      &(struct election_heartbeat){.kind = STR("k"),
+                                                   .election = str_of(election),
+                                                   .candidate = str_of(candidate),
+                                                   .priority = priority,
+                                                   .stands = stands,
+                                                   .live_us = 1000 * MS,
+                                                   .seen = seen},
+                      now);
     return told;
 }
 
@@ -46,69 +46,69 @@ static void pass_ms(int64_t ms)
 
 static int setup(void **state)
 {
-    alive_init(&alive, 7);
+    heartbeats_init(&alive, 7);
     return 0;
 }
 
 static int teardown(void **state)
 {
-    alive_fini(&alive);
+    heartbeats_fini(&alive);
     return 0;
 }
 
 static void a_candidate_hears_of_those_who_spoke_lately(void **state)
 {
-    assert_string_equal(beat("e", "a", 5, true), "a/5@0 ");
+    assert_string_equal(heartbeat("e", "a", 5, true), "a/5@0 ");
     pass_ms(300);
-    assert_string_equal(beat("e", "b", 1, true), "a/5@300 b/1@0 ");
-    assert_string_equal(beat("other", "c", 1, true), "c/1@0 ");
+    assert_string_equal(heartbeat("e", "b", 1, true), "a/5@300 b/1@0 ");
+    assert_string_equal(heartbeat("other", "c", 1, true), "c/1@0 ");
     pass_ms(700);
-    assert_string_equal(beat("e", "b", 2, true), "a/5@1000 b/2@0 ");
+    assert_string_equal(heartbeat("e", "b", 2, true), "a/5@1000 b/2@0 ");
     pass_ms(1);
-    assert_string_equal(beat("e", "b", 2, true), "b/2@0 "); /* a was silent for too long */
-    assert_string_equal(beat("e", "a", 5, true), "b/2@0 a/5@0 ");
+    assert_string_equal(heartbeat("e", "b", 2, true), "b/2@0 "); /* a was silent for too long */
+    assert_string_equal(heartbeat("e", "a", 5, true), "b/2@0 a/5@0 ");
 }
 
 static void who_does_not_stand_only_asks(void **state)
 {
-    assert_string_equal(beat("e", "a", 1, false), "");
+    assert_string_equal(heartbeat("e", "a", 1, false), "");
     assert_int_equal(alive.elections.nodes, 0);
-    (void)beat("e", "a", 1, true);
-    (void)beat("e", "b", 1, true);
-    assert_string_equal(beat("e", "a", 1, false), "b/1@0 ");
-    assert_string_equal(beat("e", "c", 1, false), "b/1@0 ");
+    (void)heartbeat("e", "a", 1, true);
+    (void)heartbeat("e", "b", 1, true);
+    assert_string_equal(heartbeat("e", "a", 1, false), "b/1@0 ");
+    assert_string_equal(heartbeat("e", "c", 1, false), "b/1@0 ");
 }
 
 static void the_silent_are_forgotten(void **state)
 {
-    (void)beat("e", "a", 1, true);
-    (void)beat("f", "b", 1, true);
+    (void)heartbeat("e", "a", 1, true);
+    (void)heartbeat("f", "b", 1, true);
     pass_ms(59999);
-    (void)beat("f", "c", 1, true);
+    (void)heartbeat("f", "c", 1, true);
     assert_int_equal(alive.elections.nodes, 2);
     pass_ms(1);
-    (void)beat("f", "c", 1, true);
+    (void)heartbeat("f", "c", 1, true);
     assert_int_equal(alive.elections.nodes, 1);
 }
 
 static void there_is_a_bound_and_the_most_silent_goes_first(void **state)
 {
     char name[16];
-    for (int i = 0; i <= ALIVE_CANDIDATES_MAX; i++) {
+    for (int i = 0; i <= HEARTBEAT_CANDIDATES_MAX; i++) {
         (void)snprintf(name, sizeof name, "n%d", i);
-        (void)beat("e", name, 1, true);
+        (void)heartbeat("e", name, 1, true);
         pass_ms(1);
     }
-    (void)beat("e", "nobody", 1, false);
+    (void)heartbeat("e", "nobody", 1, false);
     assert_null(strstr(told, "n0/"));
     assert_non_null(strstr(told, "n1/"));
     assert_non_null(strstr(told, name));
-    for (int i = 0; i <= ALIVE_ELECTIONS_MAX; i++) {
+    for (int i = 0; i <= HEARTBEAT_ELECTIONS_MAX; i++) {
         (void)snprintf(name, sizeof name, "e%d", i);
-        (void)beat(name, "a", 1, true);
+        (void)heartbeat(name, "a", 1, true);
     }
-    assert_int_equal(alive.elections.nodes, ALIVE_ELECTIONS_MAX);
-    assert_string_equal(beat("e", "nobody", 1, false), "");
+    assert_int_equal(alive.elections.nodes, HEARTBEAT_ELECTIONS_MAX);
+    assert_string_equal(heartbeat("e", "nobody", 1, false), "");
 }
 
 int main(void)

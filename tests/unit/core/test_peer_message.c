@@ -8,8 +8,8 @@
 
 #include "core/peer_message.h"
 
-static const struct plea plea = {
-    .what = PLEA_MOVE,
+static const struct peer_message message = {
+    .what = PEER_STEP_DOWN,
     .kind = {"default", 7},
     .election = {"a b", 3},
     .token = 1234567890123,
@@ -24,17 +24,17 @@ static void what_is_written_is_read(void **state)
 {
     (void)state;
     struct buf text = BUF_EMPTY;
-    struct plea out;
-    plea_write(&plea, &text);
-    assert_true(plea_read(buf_str(&text), &out));
-    assert_int_equal(out.what, plea.what);
-    assert_true(str_eq(out.kind, plea.kind) && str_eq(out.election, plea.election) &&
-                str_eq(out.candidate, plea.candidate));
-    assert_true(out.token == plea.token && out.priority == 3 && out.named);
+    struct peer_message out;
+    peer_message_format(&message, &text);
+    assert_true(peer_message_parse(buf_str(&text), &out));
+    assert_int_equal(out.what, message.what);
+    assert_true(str_eq(out.kind, message.kind) && str_eq(out.election, message.election) &&
+                str_eq(out.candidate, message.candidate));
+    assert_true(out.token == message.token && out.priority == 3 && out.named);
     assert_int_equal(out.alive_ms, 4000);
     assert_int_equal(out.drain_ms, 500);
     for (size_t n = 0; n < text.n; n++) { /* the last number may be shorter */
-        assert_true(!plea_read(str_from(text.p, n), &out) || n > text.n - 3);
+        assert_true(!peer_message_parse(str_from(text.p, n), &out) || n > text.n - 3);
     }
     buf_fini(&text);
 }
@@ -43,16 +43,17 @@ static void a_version_goes_with_it(void **state)
 {
     (void)state;
     struct buf text = BUF_EMPTY;
-    struct plea out;
-    struct plea bound = plea;
-    bound.version = (struct tenure_version){.at = 1234567890123456, .by = UINT64_MAX};
-    plea_write(&bound, &text);
-    assert_true(plea_read(buf_str(&text), &out));
-    assert_true(tenure_version_is(out.version, bound.version) && out.drain_ms == 500);
-    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7"), &out));
-    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t0"), &out));
-    assert_true(!plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t8\t9"), &out));
-    assert_true(plea_read(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0"), &out) && out.version.by == 0);
+    struct peer_message out;
+    struct peer_message bound = message;
+    bound.version = (struct lease_version){.at = 1234567890123456, .by = UINT64_MAX};
+    peer_message_format(&bound, &text);
+    assert_true(peer_message_parse(buf_str(&text), &out));
+    assert_true(lease_version_is(out.version, bound.version) && out.drain_ms == 500);
+    assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7"), &out));
+    assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t0"), &out));
+    assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t8\t9"), &out));
+    assert_true(peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0"), &out) &&
+                out.version.by == 0);
     buf_fini(&text);
 }
 
@@ -62,10 +63,10 @@ static void every_word_is_read(void **state)
     static const char *const words[] = {"move", "who", "take", "give", "here", "done"};
     for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++) {
         struct buf text = BUF_EMPTY;
-        struct plea out;
-        const char *candidate = i == PLEA_WHO ? "" : "a";
+        struct peer_message out;
+        const char *candidate = i == PEER_LEADER_PRIORITY ? "" : "a";
         buf_format(&text, "plea\t%s\t5\tdefault\te\t%s\t1\t0\t0\t0", words[i], candidate);
-        assert_true(plea_read(buf_str(&text), &out));
+        assert_true(peer_message_parse(buf_str(&text), &out));
         assert_int_equal(out.what, i);
         buf_fini(&text);
     }
@@ -90,8 +91,8 @@ static void what_is_no_plea_is_refused(void **state)
         "plea\tmove\t5\tdefault\te\ta\t1\t0\t0\t0\t0",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        struct plea out;
-        assert_false(plea_read(str_of(texts[i]), &out));
+        struct peer_message out;
+        assert_false(peer_message_parse(str_of(texts[i]), &out));
     }
 }
 

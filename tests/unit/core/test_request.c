@@ -11,7 +11,7 @@
 static void every_operation_has_a_name_of_its_own(void **state)
 {
     assert_string_equal(election_op_name(OP_CAMPAIGN), "campaign");
-    assert_string_equal(election_op_name(OP_EXTEND), "extend");
+    assert_string_equal(election_op_name(OP_RENEW), "extend");
     assert_string_equal(election_op_name(OP_RESIGN), "resign");
     assert_string_equal(election_op_name(OP_HANDOVER), "handover");
     assert_string_equal(election_op_name(OP_GET), "get");

@@ -72,7 +72,7 @@ static void client_data(struct stream *stream, const uint8_t *bytes, size_t n)
     buf_add(&c->text, (const char *)bytes, n);
 }
 
-static void client_closed(struct stream *stream, enum err why)
+static void client_closed(struct stream *stream, enum err reason)
 {
     struct client *c = stream->user;
     c->stream = NULL;

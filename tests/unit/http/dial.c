@@ -27,7 +27,7 @@ static void peer_data(struct stream *stream, const uint8_t *bytes, size_t n)
     buf_add(&dial.asked, bytes, n);
 }
 
-static void peer_closed(struct stream *stream, enum err why)
+static void peer_closed(struct stream *stream, enum err reason)
 {
     dial.peer = NULL;
 }

@@ -52,7 +52,7 @@ static void on_piece(struct exchange *ex, struct str piece, bool last)
     exchange_consumed(ex, piece.n);
     if (last) {
         struct str text = arena_format(&ex->arena, "%zu", f->uploaded);
-        exchange_answer(ex, 200, NULL, 0, text);
+        exchange_respond(ex, 200, NULL, 0, text);
     }
 }
 
@@ -63,7 +63,7 @@ static enum http_intake on_head(struct exchange *ex, void *user)
     ex->user = f;
     ex->on_gone = on_gone;
     if (str_eq(ex->path, STR("/early"))) {
-        exchange_answer(ex, 200, NULL, 0, STR("early"));
+        exchange_respond(ex, 200, NULL, 0, STR("early"));
         return HTTP_DONE;
     }
     if (str_eq(ex->path, STR("/upload")) || str_eq(ex->path, STR("/slow"))) {
@@ -85,7 +85,7 @@ static void answer_echo(struct exchange *ex)
                      http_method_name(ex->method), STR_ARG(ex->path), STR_ARG(ex->query), STR_ARG(ex->host),
                      STR_ARG(accept), STR_ARG(ex->body), ex->secure ? " secure" : "");
     const struct http_field type = {STR("content-type"), STR("text/plain")};
-    exchange_answer(ex, 200, &type, 1, text);
+    exchange_respond(ex, 200, &type, 1, text);
 }
 
 static void on_request(struct exchange *ex, void *user)
@@ -109,15 +109,15 @@ static void on_request(struct exchange *ex, void *user)
         exchange_start(ex, 200, NULL, 0);
         flood(ex);
     } else if (str_eq(ex->path, STR("/empty"))) {
-        exchange_answer(ex, 204, NULL, 0, STR(""));
+        exchange_respond(ex, 204, NULL, 0, STR(""));
     } else if (str_eq(ex->path, STR("/long"))) {
         exchange_start(ex, 200, NULL, 0);
         exchange_write(ex, str_from(big, sizeof big));
         exchange_finish(ex, NULL, 0);
     } else if (str_eq(ex->path, STR("/big"))) {
-        exchange_answer(ex, 200, NULL, 0, str_from(big, sizeof big));
+        exchange_respond(ex, 200, NULL, 0, str_from(big, sizeof big));
     } else {
-        exchange_answer(ex, 404, NULL, 0, STR(""));
+        exchange_respond(ex, 404, NULL, 0, STR(""));
     }
 }
 
@@ -128,7 +128,7 @@ static const struct http_handler handler = {
 
 /* --- the server --- */
 
-static void on_leave(void *user, const struct http_guest *guest)
+static void on_leave(void *user, const struct http_caller *guest)
 {
     ((struct fixture *)user)->left += guest->counted;
 }
@@ -207,12 +207,12 @@ static void client_end(struct stream *stream)
     stream_close(stream);
 }
 
-static void client_closed(struct stream *stream, enum err why)
+static void client_closed(struct stream *stream, enum err reason)
 {
     struct client *client = stream->user;
     client->stream = NULL;
     client->closed = true;
-    client->why = why;
+    client->reason = reason;
 }
 
 static const struct stream_handler client_handler = {

@@ -61,7 +61,7 @@ struct client {
     struct buf got;
     bool ended; /* the server has ended its side */
     bool closed;
-    enum err why;
+    enum err reason;
     size_t take; /* bytes that it takes in all before it pauses; 0: no end */
 };
 

@@ -48,7 +48,7 @@ static enum http_intake on_head(struct exchange *ex, void *user)
         return HTTP_STREAM;
     }
     if (str_eq(ex->path, STR("/done"))) {
-        exchange_answer(ex, 200, NULL, 0, STR("done"));
+        exchange_respond(ex, 200, NULL, 0, STR("done"));
         return HTTP_DONE;
     }
     return HTTP_BUFFER;
@@ -61,7 +61,7 @@ static void on_request(struct exchange *ex, void *user)
                STR_ARG(ex->path), STR_ARG(ex->query), STR_ARG(ex->host), ex->body.n,
                ex->stable ? " stable" : "");
     if (str_eq(ex->path, STR("/echo"))) {
-        exchange_answer(ex, 200, NULL, 0, ex->body);
+        exchange_respond(ex, 200, NULL, 0, ex->body);
     } else if (str_eq(ex->path, STR("/late"))) {
         exchange_keep(ex);
         peer->ex = ex;
@@ -69,10 +69,10 @@ static void on_request(struct exchange *ex, void *user)
         uint64_t n = 0;
         assert(str_to_u64(ex->query, &n));
         char *bytes = mem_zalloc((size_t)n);
-        exchange_answer(ex, 200, NULL, 0, str_from(bytes, (size_t)n));
+        exchange_respond(ex, 200, NULL, 0, str_from(bytes, (size_t)n));
         mem_free(bytes);
     } else {
-        exchange_answer(ex, 404, NULL, 0, (struct str){NULL, 0});
+        exchange_respond(ex, 404, NULL, 0, (struct str){NULL, 0});
     }
 }
 
@@ -207,10 +207,10 @@ static void client_end(struct stream *stream)
     stream_close(stream);
 }
 
-static void client_closed(struct stream *stream, enum err why)
+static void client_closed(struct stream *stream, enum err reason)
 {
     struct peer *peer = stream->user;
-    if (why != EA_OK) {
+    if (reason != EA_OK) {
         buf_format(&peer->log, "ABORTED\n");
     }
     peer->stream = NULL;
@@ -240,7 +240,7 @@ void peer_init(struct peer *peer, const struct peer_options *options)
         .user = peer,
     };
     peer->server = http_server_new(&server_options);
-    peer_wait_us(peer, 50000); /* so that nothing seems to have waited for the loop: see loop_was_away() */
+    peer_wait_us(peer, 50000); /* so that nothing seems to have waited for the loop: see loop_was_stalled() */
     assert(nghttp2_hd_deflate_new(&peer->deflater, 4096) == 0);
     assert(nghttp2_hd_inflate_new(&peer->inflater) == 0);
     struct stream *server_end = NULL;

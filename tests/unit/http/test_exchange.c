@@ -118,8 +118,8 @@ static void on_gone_releases(struct exchange *ex)
 static void after_an_answer_nothing_reaches_the_version(void **state)
 {
     struct one *one = *state;
-    exchange_answer(&one->ex, 200, NULL, 0, STR("x"));
-    exchange_answer(&one->ex, 200, NULL, 0, STR("x"));
+    exchange_respond(&one->ex, 200, NULL, 0, STR("x"));
+    exchange_respond(&one->ex, 200, NULL, 0, STR("x"));
     exchange_start(&one->ex, 200, NULL, 0);
     assert_int_equal(exchange_write(&one->ex, STR("x")), 0);
     exchange_finish(&one->ex, NULL, 0);
@@ -155,7 +155,7 @@ static void a_gone_client_is_told_once_and_answered_never(void **state)
     http_exchange_gone(&one->ex);
     assert_int_equal(did.gone, 1);
     assert_int_equal(did.released, 0);
-    exchange_answer(&one->ex, 200, NULL, 0, STR("x"));
+    exchange_respond(&one->ex, 200, NULL, 0, STR("x"));
     exchange_consumed(&one->ex, 5);
     assert_int_equal(did.answers + did.consumed, 0);
     exchange_release(&one->ex);
@@ -188,7 +188,7 @@ static void a_release_before_the_answer_releases_nothing(void **state)
     exchange_release(&one->ex);
     assert_int_equal(did.released, 0);
     exchange_hold(&one->ex);
-    exchange_answer(&one->ex, 200, NULL, 0, STR(""));
+    exchange_respond(&one->ex, 200, NULL, 0, STR(""));
     assert_int_equal(did.released, 0);
     exchange_release(&one->ex);
     assert_int_equal(did.released, 1);

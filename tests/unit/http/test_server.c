@@ -202,7 +202,7 @@ static void an_old_connection_says_so_in_an_answer(void **state)
     int s = ages_after_s(one, 400);
     assert_in_range(s, 270, 331);
     assert_true(one->client.closed);
-    assert_int_equal(one->client.why, EA_OK);
+    assert_int_equal(one->client.reason, EA_OK);
 }
 
 static void connections_that_came_together_do_not_age_together(void **state)
@@ -308,7 +308,7 @@ static void a_drain_closes_idle_connections(void **state)
     assert_false(one->client.closed); /* a request may be on its way */
     fixture_advance_ms(&one->f, 1001);
     assert_true(one->client.closed);
-    assert_int_equal(one->client.why, EA_OK);
+    assert_int_equal(one->client.reason, EA_OK);
     assert_int_equal(one->f.drained, 1);
 }
 
@@ -342,7 +342,7 @@ static void a_drain_lets_requests_finish_and_takes_no_more(void **state)
     fixture_advance_ms(&one->f, 5000);
     assert_false(one->client.closed);
     assert_int_equal(one->f.drained, 0);
-    exchange_answer(one->f.held, 200, NULL, 0, STR("bye"));
+    exchange_respond(one->f.held, 200, NULL, 0, STR("bye"));
     fixture_settle(&one->f);
     assert_string_equal(client_take(&one->client),
                         "HTTP/1.1 200 OK\r\ndate: Thu, 01 Jan 2026 00:00:05 GMT\r\n"
@@ -393,7 +393,7 @@ static void client_open_over(struct fixture *f, struct client *client)
     memstream_pair(f->loop, NULL, &client->stream, &server_side);
     client_start(client);
     http_server_accept_guest(f->server, server_side,
-                             &(struct http_guest){.who = 1, .over = "limits.some", .counted = 3});
+                             &(struct http_caller){.who = 1, .over = "limits.some", .counted = 3});
 }
 
 static void who_comes_over_a_limit_has_one_answer(void **state)

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
-struct metrics *make_metrics(unsigned lanes)
+struct metrics *make_metrics(unsigned workers)
 {
     static const double buckets[] = {0.001, 0.0025, 1.0};
     return metrics_new(&(const struct metrics_options){
-        .lanes = lanes,
+        .workers = workers,
         .agent = STR("a"),
         .buckets = buckets,
         .n_buckets = 3,

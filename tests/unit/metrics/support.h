@@ -14,7 +14,7 @@
 #include "metrics/metrics.h"
 
 /* Agent "a", buckets 1 ms, 2.5 ms, 1 s, started at 1000.5 s, version "1.2", commit "abc". */
-struct metrics *make_metrics(unsigned lanes);
+struct metrics *make_metrics(unsigned workers);
 
 /* The page, terminated; to be given to buf_fini(). */
 struct buf render(struct metrics *metrics, const struct metrics_gauges *gauges, bool openmetrics);

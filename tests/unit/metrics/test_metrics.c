@@ -14,11 +14,11 @@
 static void a_duration_counts_up_to_and_with_its_bound(void **state)
 {
     struct metrics *m = make_metrics(1);
-    struct metrics_lane *lane = metrics_lane(m, 0);
+    struct metrics_worker *worker = metrics_worker(m, 0);
     const int64_t durations[] = {-5, 0, 1000, 1001, 2500, 2501, 1000000, 1000001, 3600000000};
     for (size_t i = 0; i < sizeof durations / sizeof durations[0]; i++) {
-        metrics_request_begin(lane, METRICS_RESIGN);
-        metrics_request_end(lane, METRICS_RESIGN, true, durations[i]);
+        metrics_request_begin(worker, METRICS_RESIGN);
+        metrics_request_end(worker, METRICS_RESIGN, true, durations[i]);
     }
     struct buf page = render(m, NULL, false);
     assert_sample(&page, DURATION "_bucket" RESIGNED ",le=\"0.001\"}", "3");
@@ -36,10 +36,10 @@ static void a_duration_counts_up_to_and_with_its_bound(void **state)
 static void open_streams_are_counted(void **state)
 {
     struct metrics *m = make_metrics(2);
-    metrics_stream(metrics_lane(m, 0), METRICS_OBSERVE, 1);
-    metrics_stream(metrics_lane(m, 0), METRICS_OBSERVE, 1);
-    metrics_stream(metrics_lane(m, 1), METRICS_OBSERVE, 1);
-    metrics_stream(metrics_lane(m, 0), METRICS_OBSERVE, -1);
+    metrics_stream(metrics_worker(m, 0), METRICS_OBSERVE, 1);
+    metrics_stream(metrics_worker(m, 0), METRICS_OBSERVE, 1);
+    metrics_stream(metrics_worker(m, 1), METRICS_OBSERVE, 1);
+    metrics_stream(metrics_worker(m, 0), METRICS_OBSERVE, -1);
     struct buf page = render(m, NULL, false);
     assert_sample(&page, "election_agent_streams{agent=\"a\",type=\"observe\"}", "2");
     buf_fini(&page);
@@ -49,11 +49,11 @@ static void open_streams_are_counted(void **state)
 static void outcomes_and_actions_are_told_apart(void **state)
 {
     struct metrics *m = make_metrics(1);
-    struct metrics_lane *lane = metrics_lane(m, 0);
+    struct metrics_worker *worker = metrics_worker(m, 0);
     for (int a = 0; a < METRICS_ACTION_COUNT; a++) {
         for (int i = 0; i <= a; i++) {
-            metrics_request_begin(lane, (enum metrics_action)a);
-            metrics_request_end(lane, (enum metrics_action)a, false, 1);
+            metrics_request_begin(worker, (enum metrics_action)a);
+            metrics_request_end(worker, (enum metrics_action)a, false, 1);
         }
     }
     struct buf page = render(m, NULL, false);
@@ -78,8 +78,8 @@ static void what_is_not_measured_changes_nothing(void **state)
 {
     struct metrics *m = make_metrics(1);
     struct buf before = BUF_EMPTY;
-    metrics_request_begin(metrics_lane(m, 0), METRICS_NO_ACTION);
-    metrics_request_end(metrics_lane(m, 0), METRICS_NO_ACTION, true, 5);
+    metrics_request_begin(metrics_worker(m, 0), METRICS_NO_ACTION);
+    metrics_request_end(metrics_worker(m, 0), METRICS_NO_ACTION, true, 5);
     before = render(m, NULL, false);
     struct str rest = str_of(before.p);
     for (struct str line; str_split(&rest, '\n', &line);) {
@@ -95,11 +95,11 @@ static void requests_in_flight_are_those_begun_and_not_ended(void **state)
 {
     struct metrics *m = make_metrics(2);
     for (int i = 0; i < 5; i++) {
-        metrics_request_begin(metrics_lane(m, 0), METRICS_CAMPAIGN);
-        metrics_request_begin(metrics_lane(m, 1), METRICS_CAMPAIGN);
+        metrics_request_begin(metrics_worker(m, 0), METRICS_CAMPAIGN);
+        metrics_request_begin(metrics_worker(m, 1), METRICS_CAMPAIGN);
     }
-    metrics_request_end(metrics_lane(m, 0), METRICS_CAMPAIGN, true, 1);
-    metrics_request_end(metrics_lane(m, 1), METRICS_CAMPAIGN, false, 1);
+    metrics_request_end(metrics_worker(m, 0), METRICS_CAMPAIGN, true, 1);
+    metrics_request_end(metrics_worker(m, 1), METRICS_CAMPAIGN, false, 1);
     struct buf page = render(m, NULL, false);
     assert_sample(&page, "election_agent_requests_in_flight{agent=\"a\",action=\"campaign\"}", "8");
     assert_sample(&page, "election_agent_requests_in_flight{agent=\"a\",action=\"resign\"}", "0");
@@ -107,14 +107,14 @@ static void requests_in_flight_are_those_begun_and_not_ended(void **state)
     metrics_free(m);
 }
 
-static void lanes_are_added_up(void **state)
+static void workers_are_added_up(void **state)
 {
     struct metrics *m = make_metrics(3);
     for (unsigned i = 0; i < 3; i++) {
-        metrics_unavailable(metrics_lane(m, i));
-        metrics_request_end(metrics_lane(m, i), METRICS_RESIGN, true, 500);
-        metrics_leader_change(metrics_lane(m, i), STR("k"), ACTION_RESIGNED);
-        metrics_store_operation(metrics_lane(m, i), "n", "put", true, 1500);
+        metrics_unavailable(metrics_worker(m, i));
+        metrics_request_end(metrics_worker(m, i), METRICS_RESIGN, true, 500);
+        metrics_leader_change(metrics_worker(m, i), STR("k"), ACTION_RESIGNED);
+        metrics_store_operation(metrics_worker(m, i), "n", "put", true, 1500);
     }
     struct buf page = render(m, NULL, false);
     assert_sample(&page, "election_agent_unavailable_total{agent=\"a\"}", "3");
@@ -138,7 +138,7 @@ static void every_reason_has_its_counter(void **state)
     struct metrics *m = make_metrics(1);
     for (int r = 0; r < ACTION_COUNT; r++) {
         for (int i = 0; i <= r; i++) {
-            metrics_leader_change(metrics_lane(m, 0), STR("k"), (enum election_action)r);
+            metrics_leader_change(metrics_worker(m, 0), STR("k"), (enum election_action)r);
         }
     }
     struct buf page = render(m, NULL, false);
@@ -160,9 +160,9 @@ static void kinds_of_a_flood_count_as_other(void **state)
     for (int i = 0; i < 1000; i++) {
         char kind[16];
         snprintf(kind, sizeof kind, "k%d", i);
-        metrics_leader_change(metrics_lane(m, 0), str_of(kind), ACTION_ELECTED);
+        metrics_leader_change(metrics_worker(m, 0), str_of(kind), ACTION_ELECTED);
     }
-    metrics_leader_change(metrics_lane(m, 0), STR("k99"), ACTION_ELECTED);
+    metrics_leader_change(metrics_worker(m, 0), STR("k99"), ACTION_ELECTED);
     struct buf page = render(m, NULL, false);
     assert_sample(&page, "election_agent_leader_changes_total{agent=\"a\",kind=\"k99\",reason=\"elected\"}",
                   "2");
@@ -177,11 +177,11 @@ static void kinds_of_a_flood_count_as_other(void **state)
 static void a_kind_named_other_is_counted_with_the_others(void **state)
 {
     struct metrics *m = make_metrics(1);
-    metrics_leader_change(metrics_lane(m, 0), STR("other"), ACTION_ELECTED);
+    metrics_leader_change(metrics_worker(m, 0), STR("other"), ACTION_ELECTED);
     for (int i = 0; i < METRICS_KINDS_MAX; i++) {
         char kind[16];
         snprintf(kind, sizeof kind, "k%d", i);
-        metrics_leader_change(metrics_lane(m, 0), str_of(kind), ACTION_ELECTED);
+        metrics_leader_change(metrics_worker(m, 0), str_of(kind), ACTION_ELECTED);
     }
     struct buf page = render(m, NULL, false);
     const char *sample = "election_agent_leader_changes_total{agent=\"a\",kind=\"other\",reason=\"elected\"}";
@@ -197,8 +197,8 @@ static void store_series_beyond_the_bound_are_other(void **state)
     struct metrics *m = make_metrics(1);
     for (int i = 0; i < METRICS_STORE_SERIES_MAX + 10; i++) {
         snprintf(names[i], sizeof names[i], "op%d", i);
-        metrics_store_operation(metrics_lane(m, 0), "n", names[i], i % 2 == 0, 1);
-        metrics_store_operation(metrics_lane(m, 0), "n", names[i], i % 2 == 0, 1);
+        metrics_store_operation(metrics_worker(m, 0), "n", names[i], i % 2 == 0, 1);
+        metrics_store_operation(metrics_worker(m, 0), "n", names[i], i % 2 == 0, 1);
     }
     struct buf page = render(m, NULL, false);
     const char *name = "election_agent_store_operation_duration_seconds_count";
@@ -219,8 +219,8 @@ static void equal_names_at_other_addresses_are_one_series(void **state)
 {
     char node[] = "n";
     struct metrics *m = make_metrics(1);
-    metrics_store_operation(metrics_lane(m, 0), "n", "put", true, 1);
-    metrics_store_operation(metrics_lane(m, 0), node, "put", true, 1);
+    metrics_store_operation(metrics_worker(m, 0), "n", "put", true, 1);
+    metrics_store_operation(metrics_worker(m, 0), node, "put", true, 1);
     struct buf page = render(m, NULL, false);
     const char *sample =
         "election_agent_store_operation_duration_seconds_count{agent=\"a\",node=\"n\",operation="
@@ -231,28 +231,28 @@ static void equal_names_at_other_addresses_are_one_series(void **state)
     metrics_free(m);
 }
 
-#define LANES       3
-#define PER_LANE    20000
+#define WORKERS     3
+#define PER_WORKER  20000
 #define SAMPLE_STEP 64
 
 struct counter {
     pthread_t thread;
-    struct metrics_lane *lane;
+    struct metrics_worker *worker;
     _Atomic(bool) *done;
 };
 
 static void *count_much(void *arg)
 {
     struct counter *counter = arg;
-    for (unsigned i = 0; i < PER_LANE; i++) {
-        metrics_request_begin(counter->lane, METRICS_CAMPAIGN);
-        metrics_request_end(counter->lane, METRICS_CAMPAIGN, true, (int64_t)i);
+    for (unsigned i = 0; i < PER_WORKER; i++) {
+        metrics_request_begin(counter->worker, METRICS_CAMPAIGN);
+        metrics_request_end(counter->worker, METRICS_CAMPAIGN, true, (int64_t)i);
         if (i % SAMPLE_STEP == 0) {
             char kind[16];
             snprintf(kind, sizeof kind, "k%u", i / SAMPLE_STEP);
-            metrics_leader_change(counter->lane, str_of(kind), ACTION_ELECTED);
-            metrics_store_operation(counter->lane, "n", i % 2 == 0 ? "get" : "put", true, 1);
-            metrics_unavailable(counter->lane);
+            metrics_leader_change(counter->worker, str_of(kind), ACTION_ELECTED);
+            metrics_store_operation(counter->worker, "n", i % 2 == 0 ? "get" : "put", true, 1);
+            metrics_unavailable(counter->worker);
         }
     }
     atomic_store(counter->done, true);
@@ -260,13 +260,13 @@ static void *count_much(void *arg)
 }
 
 /* Run under ThreadSanitizer, too. */
-static void lanes_count_while_a_scrape_reads(void **state)
+static void workers_count_while_a_scrape_reads(void **state)
 {
-    struct metrics *m = make_metrics(LANES);
-    struct counter counters[LANES];
-    _Atomic(bool) done[LANES] = {false};
-    for (unsigned i = 0; i < LANES; i++) {
-        counters[i].lane = metrics_lane(m, i);
+    struct metrics *m = make_metrics(WORKERS);
+    struct counter counters[WORKERS];
+    _Atomic(bool) done[WORKERS] = {false};
+    for (unsigned i = 0; i < WORKERS; i++) {
+        counters[i].worker = metrics_worker(m, i);
         counters[i].done = &done[i];
         assert_int_equal(pthread_create(&counters[i].thread, NULL, count_much, &counters[i]), 0);
     }
@@ -277,11 +277,11 @@ static void lanes_count_while_a_scrape_reads(void **state)
         const char *value = value_of(&page, sample);
         assert_non_null(value);
         unsigned long long now = strtoull(value, NULL, 10);
-        assert_true(now >= before && now <= (unsigned long long)LANES * PER_LANE);
+        assert_true(now >= before && now <= (unsigned long long)WORKERS * PER_WORKER);
         before = now;
         buf_fini(&page);
     }
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         pthread_join(counters[i].thread, NULL);
     }
     struct buf page = render(m, NULL, false);
@@ -301,13 +301,13 @@ int main(void)
         cmocka_unit_test(open_streams_are_counted),
         cmocka_unit_test(what_is_not_measured_changes_nothing),
         cmocka_unit_test(requests_in_flight_are_those_begun_and_not_ended),
-        cmocka_unit_test(lanes_are_added_up),
+        cmocka_unit_test(workers_are_added_up),
         cmocka_unit_test(every_reason_has_its_counter),
         cmocka_unit_test(kinds_of_a_flood_count_as_other),
         cmocka_unit_test(a_kind_named_other_is_counted_with_the_others),
         cmocka_unit_test(store_series_beyond_the_bound_are_other),
         cmocka_unit_test(equal_names_at_other_addresses_are_one_series),
-        cmocka_unit_test(lanes_count_while_a_scrape_reads),
+        cmocka_unit_test(workers_count_while_a_scrape_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,16 +47,16 @@ static struct metrics *make_full(void)
 {
     struct metrics *m = make_metrics(2);
     for (unsigned i = 0; i < 2; i++) {
-        struct metrics_lane *lane = metrics_lane(m, i);
+        struct metrics_worker *worker = metrics_worker(m, i);
         for (int a = 0; a < METRICS_ACTION_COUNT; a++) {
-            metrics_request_begin(lane, (enum metrics_action)a);
-            metrics_request_end(lane, (enum metrics_action)a, a % 2 == 0, 2000);
+            metrics_request_begin(worker, (enum metrics_action)a);
+            metrics_request_end(worker, (enum metrics_action)a, a % 2 == 0, 2000);
         }
-        metrics_unavailable(lane);
-        metrics_leader_change(lane, STR("default"), ACTION_ELECTED);
-        metrics_shard_reassignments(lane, STR("default"), 1);
-        metrics_store_operation(lane, "embedded", "commit", true, 10);
-        metrics_store_operation(lane, "embedded", "commit", false, 10);
+        metrics_unavailable(worker);
+        metrics_leader_change(worker, STR("default"), ACTION_ELECTED);
+        metrics_shard_reassignments(worker, STR("default"), 1);
+        metrics_store_operation(worker, "embedded", "commit", true, 10);
+        metrics_store_operation(worker, "embedded", "commit", false, 10);
     }
     for (int i = 0; i < METRICS_RECENT_MIN; i++) {
         metrics_elections_new_leader(metrics_elections(m), STR("default"), STR("flapping"), (struct mono){1});
@@ -205,7 +205,7 @@ static void elections_of_a_flood_of_kinds_count_as_other(void **state)
 static void labels_from_outside_are_escaped(void **state)
 {
     static const double bucket = 1;
-    const struct metrics_options options = {.lanes = 1,
+    const struct metrics_options options = {.workers = 1,
                                             .agent = STR("a\"\\\n\xff\xc3\xa4"),
                                             .buckets = &bucket,
                                             .n_buckets = 1,
@@ -300,7 +300,7 @@ static void openmetrics_spells_bounds_with_a_fraction(void **state)
 static void the_zone_is_a_label_where_there_is_one(void **state)
 {
     static const double buckets[] = {1.0};
-    struct metrics *metrics = metrics_new(&(const struct metrics_options){.lanes = 1,
+    struct metrics *metrics = metrics_new(&(const struct metrics_options){.workers = 1,
                                                                           .agent = STR("a"),
                                                                           .zone = STR("east\"1"),
                                                                           .buckets = buckets,

@@ -25,7 +25,7 @@ struct side {
     struct loop_task gone;    /* in LOOP_STAGE_FREE */
     struct loop_timer timer;
     struct sm sm;
-    enum err why;
+    enum err reason;
     bool paused;
     bool end_arrived; /* the other's FIN is behind the inbox's bytes */
     bool reset_arrived;
@@ -65,14 +65,14 @@ static void run_gone(struct loop *loop, struct loop_task *task)
         s->other->other = NULL;
     }
     if (s->stream.handler != NULL) {
-        s->stream.handler->on_closed(&s->stream, s->why);
+        s->stream.handler->on_closed(&s->stream, s->reason);
     }
     if (--pair->living == 0) {
         mem_free(pair);
     }
 }
 
-static void die(struct side *s, enum err why, bool reset)
+static void die(struct side *s, enum err reason, bool reset)
 {
     struct loop *loop = s->stream.loop;
 
@@ -80,7 +80,7 @@ static void die(struct side *s, enum err why, bool reset)
         return;
     }
     sm_move(&s->sm, STREAM_DEAD);
-    s->why = why;
+    s->reason = reason;
     output_clear(&s->out, loop);
     output_clear(&s->inbox, loop);
     loop_timer_stop(loop, &s->timer);
@@ -91,12 +91,12 @@ static void die(struct side *s, enum err why, bool reset)
     loop_at_end(loop, LOOP_STAGE_FREE, &s->gone);
 }
 
-static void begin_close(struct side *s, enum err why)
+static void begin_close(struct side *s, enum err reason)
 {
     struct loop *loop = s->stream.loop;
 
     sm_move(&s->sm, STREAM_FLUSHING);
-    s->why = why;
+    s->reason = reason;
     loop_timer_start(loop, &s->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
     loop_at_end(loop, LOOP_STAGE_STREAM, &s->flush);
     loop_at_start(loop, &s->deliver); /* what waits, is thrown away from now on */
@@ -107,7 +107,7 @@ static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
     struct side *s = CONTAINER_OF(timer, struct side, timer);
 
     if (state(s) == STREAM_LINGERING) {
-        die(s, s->why, false);
+        die(s, s->reason, false);
     } else {
         die(s, EA_TIMEOUT, true);
     }
@@ -155,7 +155,7 @@ static void flushed(struct side *s)
         loop_at_start(loop, &s->other->deliver);
     }
     if (s->ended || s->other == NULL) {
-        die(s, s->why, false);
+        die(s, s->reason, false);
         return;
     }
     sm_move(&s->sm, STREAM_LINGERING);
@@ -238,7 +238,7 @@ static void peer_ended(struct side *s)
 {
     s->ended = true;
     if (state(s) == STREAM_LINGERING) {
-        die(s, s->why, false);
+        die(s, s->reason, false);
     } else if (state(s) == STREAM_OPEN && s->stream.handler->on_end != NULL) {
         s->stream.handler->on_end(&s->stream);
     } else if (state(s) == STREAM_OPEN) {
@@ -269,7 +269,7 @@ static void run_deliver(struct loop *loop, struct loop_task *task)
     struct side *s = CONTAINER_OF(task, struct side, deliver);
 
     if (s->reset_arrived) {
-        die(s, state(s) == STREAM_LINGERING ? s->why : EA_CLOSED, false);
+        die(s, state(s) == STREAM_LINGERING ? s->reason : EA_CLOSED, false);
     }
     while (state(s) == STREAM_OPEN && !s->paused && s->inbox.bytes > 0) {
         deliver_piece(s);

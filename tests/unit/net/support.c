@@ -230,14 +230,14 @@ static void on_drain(struct stream *stream)
     }
 }
 
-static void on_closed(struct stream *stream, enum err why)
+static void on_closed(struct stream *stream, enum err reason)
 {
     struct end *end = stream->user;
 
     assert_int_equal(end->inside, 0);
     assert_int_equal(end->closes, 0);
     end->closes++;
-    end->why = why;
+    end->reason = reason;
     if (end->do_closed != NULL) {
         end->do_closed(end);
     }

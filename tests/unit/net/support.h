@@ -63,7 +63,7 @@ struct end {
     struct stream *stream; /* NULL after on_closed */
     struct buf got;
     unsigned datas, ends, flushes, drains, closes;
-    enum err why;
+    enum err reason;
     unsigned inside; /* the test is in a call of this stream's */
     bool asked;      /* close or abort was called: nothing but on_closed may come */
     /* What the test does in the callbacks, after they were counted. */

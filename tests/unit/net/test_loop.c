@@ -176,7 +176,7 @@ static void timers_that_leave_their_work_to_the_stages_fire_few_at_a_time(void *
     for (unsigned before = 0; before < CROWD; before = worked) {
         (void)loop_step(f->loop);
         assert_in_range(worked - before, 1, 4);
-        assert_int_equal(loop_timers_wait(f->loop), worked < CROWD);
+        assert_int_equal(loop_has_due_timers(f->loop), worked < CROWD);
     }
 }
 
@@ -504,17 +504,17 @@ static void who_reads_knows_that_it_may_have_waited(void **state)
     loop_step(f->loop);
     clock_fake_advance_us(&f->clock, 1000000);
     loop_step(f->loop);
-    assert_true(loop_was_away(f->loop));
+    assert_true(loop_was_stalled(f->loop));
     for (int i = 0; i < 10; i++) {
         clock_fake_advance_us(&f->clock, 99000);
         loop_step(f->loop);
-        assert_false(loop_was_away(f->loop));
+        assert_false(loop_was_stalled(f->loop));
     }
     clock_fake_advance_us(&f->clock, 100000);
     loop_step(f->loop);
     clock_fake_advance_us(&f->clock, 10000); /* what was accepted then, is read now */
     loop_step(f->loop);
-    assert_true(loop_was_away(f->loop));
+    assert_true(loop_was_stalled(f->loop));
 }
 
 int main(void)

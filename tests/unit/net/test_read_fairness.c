@@ -106,7 +106,7 @@ static void a_crowd_that_leaves_is_let_go_little_by_little(void **state)
     }
     few_at_a_time(f, closed);
     for (size_t i = 0; i < CROWD / 2; i++) {
-        assert_int_equal(f->ends[i].why, EA_CLOSED);
+        assert_int_equal(f->ends[i].reason, EA_CLOSED);
         (void)close(peers[CROWD / 2 + i]);
     }
 }
@@ -205,7 +205,7 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
     size_t before = received(f);
     clock_fake_advance_us(&f->fake, 200000);
     (void)loop_step(f->loop);
-    assert_true(loop_was_away(f->loop));
+    assert_true(loop_was_stalled(f->loop));
     assert_in_range(received(f) - before, 1, READ_FAIRNESS_SHARE_BYTES);
     STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
     for (size_t i = 0; i < FEW; i++) {

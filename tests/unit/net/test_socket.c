@@ -69,7 +69,7 @@ static void a_peer_that_has_ended_its_side_still_gets_the_answer(void **state)
     assert_int_equal(shutdown(f->peer, SHUT_WR), 0);
     STEP_UNTIL(f->loop, f->end.closes == 1);
     assert_int_equal(f->end.got.n, 8);
-    assert_int_equal(f->end.why, EA_OK);
+    assert_int_equal(f->end.reason, EA_OK);
     assert_int_equal(recv(f->peer, bytes, sizeof bytes, 0), 6);
     assert_memory_equal(bytes, "answer", 6);
     assert_int_equal(recv(f->peer, bytes, sizeof bytes, 0), 0); /* an end, not a reset */
@@ -84,7 +84,7 @@ static void what_came_before_a_reset_is_read(void **state)
     STEP_UNTIL(f->loop, f->end.closes == 1);
     assert_int_equal(f->end.got.n, 10);
     assert_int_equal(f->end.ends, 0);
-    assert_int_equal(f->end.why, EA_CLOSED);
+    assert_int_equal(f->end.reason, EA_CLOSED);
 }
 
 static void writing_to_a_peer_that_is_gone_ends_the_stream_and_not_the_process(void **state)
@@ -100,7 +100,7 @@ static void writing_to_a_peer_that_is_gone_ends_the_stream_and_not_the_process(v
         (void)loop_step(f->loop);
         assert_true(i < 100000);
     }
-    assert_int_equal(f->end.why, EA_CLOSED);
+    assert_int_equal(f->end.reason, EA_CLOSED);
 }
 
 static void a_write_that_would_raise_a_signal_raises_none(void **state)
@@ -116,7 +116,7 @@ static void a_write_that_would_raise_a_signal_raises_none(void **state)
     (void)close(fds[1]);
     end_write(&end, "x", 1); /* written before the poll that would tell of the end: EPIPE */
     STEP_UNTIL(f->loop, end.closes == 1);
-    assert_int_equal(end.why, EA_CLOSED);
+    assert_int_equal(end.reason, EA_CLOSED);
     assert_int_equal(end.ends, 0);
     buf_fini(&end.got);
 }
@@ -128,7 +128,7 @@ static void a_reset_while_paused_is_noticed(void **state)
     stream_pause(f->end.stream);
     reset(f);
     STEP_UNTIL(f->loop, f->end.closes == 1);
-    assert_int_equal(f->end.why, EA_CLOSED);
+    assert_int_equal(f->end.reason, EA_CLOSED);
     assert_int_equal(f->end.datas, 0);
 }
 

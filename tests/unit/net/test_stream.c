@@ -334,8 +334,8 @@ static void close_delivers_everything_first(void **state)
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
     assert_pattern(&f->b.got, 1000000);
     assert_int_equal(f->b.ends, 1);
-    assert_int_equal(f->a.why, EA_OK);
-    assert_int_equal(f->b.why, EA_OK);
+    assert_int_equal(f->a.reason, EA_OK);
+    assert_int_equal(f->b.reason, EA_OK);
 }
 
 static void without_on_end_a_stream_closes_when_the_peer_has_ended(void **state)
@@ -348,8 +348,8 @@ static void without_on_end_a_stream_closes_when_the_peer_has_ended(void **state)
     STEP_UNTIL(f->loop, f->b.got.n == 10);
     end_close(&f->a);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
-    assert_int_equal(f->a.why, EA_OK);
-    assert_int_equal(f->b.why, EA_CLOSED);
+    assert_int_equal(f->a.reason, EA_OK);
+    assert_int_equal(f->b.reason, EA_CLOSED);
 }
 
 static void a_peer_that_does_not_end_is_left_after_the_linger_time(void **state)
@@ -365,7 +365,7 @@ static void a_peer_that_does_not_end_is_left_after_the_linger_time(void **state)
     assert_int_equal(f->a.closes, 0);
     advance_ms(f, 1);
     assert_int_equal(f->a.closes, 1);
-    assert_int_equal(f->a.why, EA_OK);
+    assert_int_equal(f->a.reason, EA_OK);
 }
 
 static void a_peer_that_takes_nothing_is_cut_off_after_close(void **state)
@@ -384,7 +384,7 @@ static void a_peer_that_takes_nothing_is_cut_off_after_close(void **state)
         advance_ms(f, 1000);
     }
     assert_int_equal(f->a.closes, 1);
-    assert_int_equal(f->a.why, EA_TIMEOUT);
+    assert_int_equal(f->a.reason, EA_TIMEOUT);
 }
 
 static void both_close_at_once(void **state)
@@ -398,8 +398,8 @@ static void both_close_at_once(void **state)
     end_close(&f->b);
     end_close(&f->b); /* harmless */
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
-    assert_int_equal(f->a.why, EA_OK);
-    assert_int_equal(f->b.why, EA_OK);
+    assert_int_equal(f->a.reason, EA_OK);
+    assert_int_equal(f->b.reason, EA_OK);
 }
 
 static void input_after_close_is_read_and_thrown_away(void **state)
@@ -416,7 +416,7 @@ static void input_after_close_is_read_and_thrown_away(void **state)
     end_close(&f->a);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
     assert_int_equal(f->b.got.n, 1);
-    assert_int_equal(f->b.why, EA_OK);
+    assert_int_equal(f->b.reason, EA_OK);
 }
 
 static void abort_ends_both_sides_at_once(void **state)
@@ -432,8 +432,8 @@ static void abort_ends_both_sides_at_once(void **state)
     end_write(&f->a, "thrown away", 11);
     assert_int_equal(f->a.closes, 0);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
-    assert_int_equal(f->a.why, EA_OK);
-    assert_int_equal(f->b.why, f->kind == KIND_UNIX ? EA_OK : EA_CLOSED);
+    assert_int_equal(f->a.reason, EA_OK);
+    assert_int_equal(f->b.reason, f->kind == KIND_UNIX ? EA_OK : EA_CLOSED);
 }
 
 static void abort_hurries_a_close(void **state)
@@ -498,7 +498,7 @@ static void aborted_in_on_data(void **state)
     write_pattern(&f->a, 100000);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
     assert_int_equal(f->b.datas, 1);
-    assert_int_equal(f->a.why, EA_CLOSED);
+    assert_int_equal(f->a.reason, EA_CLOSED);
 }
 
 static void aborted_in_on_flush(void **state)
@@ -533,7 +533,7 @@ static void aborted_in_on_end(void **state)
     STEP_UNTIL(f->loop, f->b.got.n == 1);
     end_close(&f->a);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
-    assert_int_equal(f->b.why, EA_OK);
+    assert_int_equal(f->b.reason, EA_OK);
 }
 
 static void aborted_or_closed_in_on_drain(void **state)
@@ -565,7 +565,7 @@ static void written_and_aborted_in_on_drain(void **state)
     write_pattern(&f->a, f->kind == KIND_TCP || f->kind == KIND_UNIX ? 16000000 : 3 * STREAM_HIGH_BYTES);
     STEP_UNTIL(f->loop, f->a.closes == 1 && f->b.closes == 1);
     assert_int_equal(f->a.drains, 1);
-    assert_int_equal(f->a.why, EA_OK);
+    assert_int_equal(f->a.reason, EA_OK);
 }
 
 static void streams_that_were_never_started_can_be_closed_or_aborted(void **state)

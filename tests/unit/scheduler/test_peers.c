@@ -40,7 +40,8 @@ static struct world {
     unsigned messages;
 } world;
 
-static void publish(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+static void publish(struct store *store, unsigned worker, struct str kind, struct str election,
+                    struct str text)
 {
     world.messages++;
     for (size_t i = 0; i < AGENTS; i++) {
@@ -53,7 +54,7 @@ static void status(struct store *store, struct store_status *out)
     *out = (struct store_status){.state = world.status};
 }
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     for (size_t i = 0; i < AGENTS; i++) {
         scheduler_event(world.agents[i].scheduler, event);
@@ -99,7 +100,7 @@ static int setup(void **state)
     clock_fake_init(&world.clock);
     arena_init(&world.arena, NULL, 0);
     struct store_options options = {.driver = "memory",
-                                    .n_lanes = 1,
+                                    .n_workers = 1,
                                     .clock = &world.clock.clock,
                                     .max_term_ms = 60000,
                                     .on_event = on_event};
@@ -115,7 +116,7 @@ static int setup(void **state)
             EA_OK);
         agent->scheduler = scheduler_new(&(struct scheduler_options){.store = world.store,
                                                                      .loops = &agent->loop,
-                                                                     .n_lanes = 1,
+                                                                     .n_workers = 1,
                                                                      .operation_timeout_ms = 1000,
                                                                      .is_active = is_active,
                                                                      .user = agent});
@@ -168,10 +169,10 @@ static struct election_request leader_sends(enum election_op op, int32_t lock_de
     return request;
 }
 
-static bool successor_is(const char *name, struct strategy options)
+static bool successor_is(const char *name, struct election_options options)
 {
-    struct election_request renewal = leader_sends(OP_EXTEND, 0);
-    return str_eq(succession_successor(scheduler_lane(world.agents[0].scheduler, 0), &renewal, &options),
+    struct election_request renewal = leader_sends(OP_RENEW, 0);
+    return str_eq(succession_successor(scheduler_worker(world.agents[0].scheduler, 0), &renewal, &options),
                   str_of(name));
 }
 
@@ -195,7 +196,7 @@ static struct candidate *begin(unsigned agent, const char *name, int32_t priorit
     struct waiter *waiter = &candidate->waiter;
     candidate->request = request_of(name, priority);
     struct waiter_bid bid = waiter_bid_of(&candidate->request);
-    waiter_init(waiter, scheduler_lane(world.agents[agent].scheduler, 0), &callbacks, &bid);
+    waiter_init(waiter, scheduler_worker(world.agents[agent].scheduler, 0), &callbacks, &bid);
     waiter->request = &candidate->request;
     waiter->work = &candidate->work;
     waiter->exclusive = waiter->hands_over = drain_ms > 0;
@@ -247,10 +248,10 @@ static void a_waiter_that_has_left_neither_delays_nor_preempts(void **state)
     leader_sends(OP_CAMPAIGN, 0);
     struct candidate *best = wait_at(1, "best", 0);
     const struct candidate *worse = wait_at(0, "worse", 9);
-    assert_true(successor_is("best", (struct strategy){0}));
+    assert_true(successor_is("best", (struct election_options){0}));
     waiter_leave(&best->waiter);
     run_ms(10);
-    assert_true(successor_is("", (struct strategy){0}));
+    assert_true(successor_is("", (struct election_options){0}));
     leader_sends(OP_RESIGN, 0);
     run_ms(10);
     assert_true(worse->elected);
@@ -262,9 +263,10 @@ static void the_options_delay_the_successor(void **state)
     run_ms(1000);
     wait_at(1, "best", 0);
     run_ms(900);
-    assert_true(successor_is("", (struct strategy){.fail_back_delay_ms = 1100}));
-    assert_true(successor_is("", (struct strategy){.min_tenure_ms = 2100}));
-    assert_true(successor_is("best", (struct strategy){.fail_back_delay_ms = 900, .min_tenure_ms = 1900}));
+    assert_true(successor_is("", (struct election_options){.fail_back_delay_ms = 1100}));
+    assert_true(successor_is("", (struct election_options){.min_tenure_ms = 2100}));
+    assert_true(
+        successor_is("best", (struct election_options){.fail_back_delay_ms = 900, .min_tenure_ms = 1900}));
 }
 
 static void a_challenge_applies_only_to_the_lease_that_it_specifies(void **state)
@@ -272,11 +274,11 @@ static void a_challenge_applies_only_to_the_lease_that_it_specifies(void **state
     leader_sends(OP_CAMPAIGN, 0);
     run_ms(1000);
     wait_at(1, "best", 0);
-    assert_true(successor_is("best", (struct strategy){0}));
+    assert_true(successor_is("best", (struct election_options){0}));
     world.agents[1].paused = true;
     leader_sends(OP_HANDOVER, 0);
     run_ms(10);
-    assert_true(successor_is("", (struct strategy){0}));
+    assert_true(successor_is("", (struct election_options){0}));
 }
 
 static void a_waiter_at_a_dead_or_standby_agent_is_no_successor(void **state)
@@ -284,15 +286,15 @@ static void a_waiter_at_a_dead_or_standby_agent_is_no_successor(void **state)
     leader_sends(OP_CAMPAIGN, 0);
     world.agents[1].standby = true;
     wait_at(1, "best", 0);
-    assert_true(successor_is("", (struct strategy){0}));
+    assert_true(successor_is("", (struct election_options){0}));
     world.agents[1].standby = false;
     run_ms(1000);
-    assert_true(successor_is("best", (struct strategy){0}));
+    assert_true(successor_is("best", (struct election_options){0}));
     world.agents[1].paused = true;
     world.messages = 0;
     for (int i = 0; i < 20; i++) {
         run_ms(TERM_MS / 2);
-        assert_true(successor_is("", (struct strategy){0}) || i == 0);
+        assert_true(successor_is("", (struct election_options){0}) || i == 0);
     }
     assert_in_range(world.messages, 1, 6); /* polling stops */
 }
@@ -329,7 +331,7 @@ static void waiters_fail_after_three_seconds_without_the_store(void **state)
     world.status = STORE_DOWN;
     run_ms(2900);
     world.status = STORE_UP;
-    leader_sends(OP_EXTEND, 0);
+    leader_sends(OP_RENEW, 0);
     run_ms(600);
     world.status = STORE_DOWN;
     run_ms(2900);

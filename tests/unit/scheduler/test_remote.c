@@ -10,26 +10,26 @@
 
 #include "scheduler/remote.h"
 
-static void put(struct remotes *table, enum plea_what what, const char *election, const char *candidate,
-                int32_t priority, uint64_t token)
+static void put(struct remotes *table, enum peer_message_type what, const char *election,
+                const char *candidate, int32_t priority, uint64_t token)
 {
-    struct plea plea = {.what = what,
-                        .kind = STR("k"),
-                        .election = str_of(election),
-                        .candidate = str_of(candidate),
-                        .priority = priority,
-                        .token = token};
-    remote_put(table, &plea, (struct mono){1000});
+    struct peer_message message = {.what = what,
+                                   .kind = STR("k"),
+                                   .election = str_of(election),
+                                   .candidate = str_of(candidate),
+                                   .priority = priority,
+                                   .token = token};
+    remote_put(table, &message, (struct mono){1000});
 }
 
 static void entries_are_ordered_updated_and_superseded(void **state)
 {
     struct remotes table;
     remote_init(&table, 1);
-    put(&table, PLEA_WAIT, "e", "b", 9, 5);
-    put(&table, PLEA_MOVE, "e", "a", 1, 5);
-    put(&table, PLEA_WAIT, "e", "a", 1, 5); /* does not cancel the MOVE */
-    put(&table, PLEA_WAIT, "e", "b", 9, 6);
+    put(&table, PEER_WAITING, "e", "b", 9, 5);
+    put(&table, PEER_STEP_DOWN, "e", "a", 1, 5);
+    put(&table, PEER_WAITING, "e", "a", 1, 5); /* does not cancel the MOVE */
+    put(&table, PEER_WAITING, "e", "b", 9, 6);
     const struct remote *first = remote_first(&table, STR("k"), STR("e"));
     assert_true(str_eq(first->candidate, STR("a")) && first->claimed.us != 0);
     assert_true(remote_next(first)->token == 6 && remote_next(first)->claimed.us == 0);
@@ -47,7 +47,7 @@ static void a_full_table_drops_the_oldest_entry(void **state)
     remote_init(&table, 1);
     for (int i = 0; i <= 16384; i++) {
         snprintf(name, sizeof name, "%d", i);
-        put(&table, PLEA_MOVE, name, "a", 1, 5);
+        put(&table, PEER_STEP_DOWN, name, "a", 1, 5);
     }
     assert_int_equal(table.n, 16384);
     assert_null(remote_first(&table, STR("k"), STR("0")));

@@ -82,7 +82,7 @@ static void a_leader_makes_place_for_a_preferred_candidate(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 0);
     assert_string_equal(actions(b), "elected; drain: a preferred candidate is waiting");
     assert_string_equal(actions(a), "standing");
-    beat(b, 1, true);
+    heartbeat(b, 1, true);
     fixture_advance_ms(fx, 0);
     assert_string_equal(actions(b),
                         "elected; drain: a preferred candidate is waiting; lost: resigned; standing");
@@ -118,9 +118,9 @@ static void equal_ones_move_nothing(void **state)
     struct fake_exchange *c = hold_with(fx, "c", 2);
     for (uint64_t i = 1; i < 10; i++) {
         pass_ms(fx, store, 1000);
-        beat(a, i, false);
-        beat(b, i, false);
-        beat(c, i, false);
+        heartbeat(a, i, false);
+        heartbeat(b, i, false);
+        heartbeat(c, i, false);
     }
     assert_null(strstr(actions(a), "drain"));
     assert_null(strstr(actions(a), "lost"));
@@ -134,16 +134,16 @@ static void who_does_not_answer_is_replaced_when_its_validity_is_over(void **sta
     struct store *store = use_memory(fx);
     struct fake_exchange *b = hold_with(fx, "b", 5);
     pass_ms(fx, store, 1500);
-    beat(b, 1, false);
+    heartbeat(b, 1, false);
     struct fake_exchange *a = hold_with(fx, "a", 0);
     pass_ms(fx, store, 1000);
-    beat(a, 1, false);
-    beat(b, 2, false); /* it lives, and hears that it has less and less */
+    heartbeat(a, 1, false);
+    heartbeat(b, 2, false); /* it lives, and hears that it has less and less */
     const PB(HoldResponse) *renewed = grpc_message_at(b, grpc_message_count(b) - 1, EA_PB(hold_response));
     assert_string_equal(renewed->action, "renewed");
     assert_in_range(renewed->expires_in, 1900, 2000);
     pass_ms(fx, store, 1900);
-    beat(a, 2, false);
+    heartbeat(a, 2, false);
     assert_string_equal(actions(a), "standing");
     pass_ms(fx, store, 200);
     assert_string_equal(actions(a), "standing; elected");
@@ -163,13 +163,13 @@ static void who_goes_on_with_another_stream_is_not_replaced_by_the_old_one(void 
     first.token = last_token(b);
     struct fake_exchange *a = hold_with(fx, "a", 0);
     pass_ms(fx, store, 2900);
-    beat(a, 1, false);
+    heartbeat(a, 1, false);
     struct fake_exchange *again = hold_grpc(fx, &first);
     pass_ms(fx, store, 1000);
     assert_non_null(strstr(actions(b), "lost: the drain timed out"));
     assert_string_equal(actions(again), "renewed; drain: a preferred candidate is waiting");
     assert_string_equal(actions(a), "standing");
-    beat(again, 1, true);
+    heartbeat(again, 1, true);
     fixture_advance_ms(fx, 0);
     assert_string_equal(actions(a), "standing; elected");
     END(fx, store, again, b, a);
@@ -187,7 +187,7 @@ static void a_handover_lets_the_leader_finish(void **state)
     struct fake_exchange *answer = hand_over(fx, "c", ",\"from\":\"a\",\"drain\":2000");
     assert_string_equal(actions(a), "elected; drain: a handover was requested");
     assert_false(answer->finished);
-    beat(a, 1, true);
+    heartbeat(a, 1, true);
     fixture_advance_ms(fx, 0);
     assert_string_equal(actions(c), "standing; elected");
     assert_int_equal(answer->status, 200);
@@ -209,10 +209,10 @@ static void who_has_made_place_does_not_ask_for_it_back(void **state)
     struct store *store = use_memory(fx);
     struct fake_exchange *a = hold_with(fx, "a", 1);
     struct fake_exchange *b = hold_with(fx, "b", 2);
-    beat(a, 1, true); /* it wants to */
+    heartbeat(a, 1, true); /* it wants to */
     pass_ms(fx, store, 2000);
-    beat(b, 1, false);
-    beat(a, 2, false);
+    heartbeat(b, 1, false);
+    heartbeat(a, 2, false);
     pass_ms(fx, store, 2000);
     assert_string_equal(actions(a), "elected; lost: resigned; standing");
     assert_null(strstr(actions(b), "drain"));
@@ -228,7 +228,7 @@ static void a_candidate_that_does_not_stand_is_named_all_the_same(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 1);
     struct fake_exchange *b = hold_with(fx, "b", 1);
     struct fake_exchange *answer = hand_over(fx, "x", ",\"drain\":500");
-    beat(a, 1, true);
+    heartbeat(a, 1, true);
     fixture_advance_ms(fx, 0);
     assert_int_equal(answer->status, 200);
     assert_leader(fx, "x");
@@ -283,19 +283,19 @@ static void a_preferred_candidate_waits_as_the_election_says(void **state)
     first.fail_back_delay = 2000;
     first.min_tenure = 5000;
     struct fake_exchange *b = hold_grpc(fx, &first); /* priority 1 */
-    uint64_t beats = 0;
+    uint64_t heartbeats = 0;
     for (int i = 0; i < 3; i++) { /* one that comes and goes moves nothing */
         struct fake_exchange *flaps = hold_with(fx, "a", 0);
         pass_ms(fx, store, 1500);
-        beat(b, ++beats, false);
+        heartbeat(b, ++heartbeats, false);
         leave(flaps);
         pass_ms(fx, store, 100);
     }
     assert_null(strstr(actions(b), "drain")); /* 4800 ms */
     struct fake_exchange *a = hold_with(fx, "a", 0);
     pass_ms(fx, store, 1900);
-    beat(a, 1, false);
-    beat(b, ++beats, false);
+    heartbeat(a, 1, false);
+    heartbeat(b, ++heartbeats, false);
     assert_null(strstr(actions(b), "drain"));
     pass_ms(fx, store, 200);
     assert_non_null(strstr(actions(b), "drain: a preferred candidate is waiting"));
@@ -373,7 +373,7 @@ static void who_cannot_answer_leads_until_the_deadline(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 0);
     assert_string_equal(last_event(shell), "drain");
     pass_ms(fx, store, TERM / 2);
-    beat(a, 1, false);
+    heartbeat(a, 1, false);
     pass_ms(fx, store, TERM / 2 - 10);
     assert_leader(fx, "shell");
     assert_string_equal(last_event(shell), "renewed"); /* for less and less */
@@ -383,7 +383,7 @@ static void who_cannot_answer_leads_until_the_deadline(void **state)
     assert_string_equal(actions(a), "standing; elected");
     for (uint64_t i = 2; i < 5; i++) { /* it does not ask for it back */
         pass_ms(fx, store, 1000);
-        beat(a, i, false);
+        heartbeat(a, i, false);
     }
     assert_string_equal(last_event(shell), "standing");
     shell->ex.left = true;
@@ -395,7 +395,7 @@ static void who_cannot_answer_leads_until_the_deadline(void **state)
 
 static struct buf said;
 
-static void keep_words(struct store *store, unsigned lane, struct str kind, struct str election,
+static void keep_words(struct store *store, unsigned worker, struct str kind, struct str election,
                        struct str text)
 {
     buf_add_str(&said, text);
@@ -459,12 +459,12 @@ static void a_handover_at_another_agent_is_heeded_here(void **state)
     assert_int_equal(extend(fx), 200);
     hear(fx, "move", token, "c\t1\t1\t0\t500");
     pass_ms(fx, store, 2600); /* its agent has died */
-    beat(b, 1, false);
+    heartbeat(b, 1, false);
     assert_int_equal(extend(fx), 200);
     for (uint64_t i = 2; i < 6; i++) {
         hear(fx, "move", token, "c\t1\t1\t0\t500");
         assert_true(extend(fx) >= 404);
-        beat(b, i, false);
+        heartbeat(b, i, false);
         pass_ms(fx, store, 1000);
     }
     assert_int_equal(rest_call(fx, HTTP_GET, "/election/e", NULL)->status, 404);
@@ -510,7 +510,7 @@ static void note_answer(struct election_request *request)
 static void extend_at_another_agent(struct fixture *fx, struct store *store, const char *leader)
 {
     struct election_request extension = {
-        .op = OP_EXTEND,
+        .op = OP_RENEW,
         .kind = STR("default"),
         .election = STR("e"),
         .candidate = str_of(leader),
@@ -535,12 +535,12 @@ static void what_a_leader_extends_at_another_agent_is_waited_for(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 0);
     assert_string_equal(last_event(shell), "drain");
     pass_ms(fx, store, TERM - 100);
-    beat(a, 1, false);
+    heartbeat(a, 1, false);
     extend_at_another_agent(fx, store, "shell");
     pass_ms(fx, store, 200);
     assert_string_equal(last_event(shell), "lost");
     pass_ms(fx, store, TERM - 250);
-    beat(a, 2, false);
+    heartbeat(a, 2, false);
     assert_leader(fx, "shell"); /* it may believe in itself until then */
     assert_string_equal(actions(a), "standing");
     pass_ms(fx, store, 100);
@@ -560,7 +560,7 @@ static void who_extends_nowhere_is_replaced_in_one_step(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 0);
     unsigned long long token = present_token(fx);
     pass_ms(fx, store, TERM - 10);
-    beat(a, 1, false);
+    heartbeat(a, 1, false);
     assert_true(present_token(fx) == token);
     pass_ms(fx, store, 20);
     assert_string_equal(actions(a), "standing; elected");
@@ -644,7 +644,7 @@ static void a_heartbeat_is_answered_with_nearly_a_full_term(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 1);
     for (uint64_t i = 1; i <= 20; i++) {
         pass_ms(fx, store, 880);
-        beat(a, i, false);
+        heartbeat(a, i, false);
         pass_ms(fx, store, 70);
         assert_int_equal(grpc_message_count(a), i + 1);
         const PB(HoldResponse) *reply = grpc_message_at(a, i, EA_PB(hold_response));
@@ -676,7 +676,7 @@ static void a_handover_outlasts_a_pause_in_which_the_leader_renewed(void **state
     (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     const struct fake_exchange *handover = hand_over(fx, "b", ",\"from\":\"x\",\"drain\":500");
     for (int i = 0; i < 4; i++) { /* the loop does not run */
-        struct election_request renewal = {.op = OP_EXTEND,
+        struct election_request renewal = {.op = OP_RENEW,
                                            .kind = STR("default"),
                                            .election = STR("e"),
                                            .candidate = STR("x"),

@@ -100,7 +100,7 @@ static void the_elections_that_became_vacant_last_are_remembered(void **state)
     const char *names[] = {"a", "b", "c"};
     uint64_t last = 0;
     for (size_t i = 0; i < 3; i++) {
-        last = ask(&desk, OP_CAMPAIGN, names[i], "A", 1000).tenure.token;
+        last = ask(&desk, OP_CAMPAIGN, names[i], "A", 1000).lease.token;
     }
     (void)ask(&desk, OP_RESIGN, "b", "A", 0);
     (void)ask(&desk, OP_RESIGN, "a", "A", 0);
@@ -108,7 +108,7 @@ static void the_elections_that_became_vacant_last_are_remembered(void **state)
     assert_int_equal(ask(&desk, OP_INFO, "b", "", 0).err, EA_NOT_FOUND);
     assert_int_equal(ask(&desk, OP_INFO, "a", "", 0).info.n_events, 2);
     assert_int_equal(ask(&desk, OP_INFO, "c", "", 0).info.n_events, 2);
-    assert_true(ask(&desk, OP_CAMPAIGN, "b", "B", 1000).tenure.token > last); /* T1 without the history */
+    assert_true(ask(&desk, OP_CAMPAIGN, "b", "B", 1000).lease.token > last); /* T1 without the history */
     assert_int_equal(desk.events[desk.n_events - 1].previous.n, 0);
     desk_fini(&desk);
 }
@@ -117,11 +117,11 @@ static void nothing_vacant_is_remembered_if_nothing_is_to_be_kept(void **state)
 {
     struct desk desk;
     desk_init(&desk, 0, 0);
-    uint64_t first = ask(&desk, OP_CAMPAIGN, "a", "A", 1000).tenure.token;
+    uint64_t first = ask(&desk, OP_CAMPAIGN, "a", "A", 1000).lease.token;
     advance_ms(&desk, 1000);
     struct election_request second = ask(&desk, OP_CAMPAIGN, "a", "B", 1000); /* notices the expiry itself */
     assert_true(second.elected);
-    assert_true(second.tenure.token > first);
+    assert_true(second.lease.token > first);
     assert_int_equal(desk.n_events, 3);
     desk_fini(&desk);
 }
@@ -145,8 +145,8 @@ static void the_longest_term_of_a_tenure_is_recorded(void **state)
     desk_init(&desk, 0, 10);
     (void)ask(&desk, OP_CAMPAIGN, "e", "A", 2000);
     assert_int_equal(only_record(&desk).term_ms, 2000);
-    (void)ask(&desk, OP_EXTEND, "e", "A", 5000);
-    (void)ask(&desk, OP_EXTEND, "e", "A", 1000);
+    (void)ask(&desk, OP_RENEW, "e", "A", 5000);
+    (void)ask(&desk, OP_RENEW, "e", "A", 1000);
     assert_int_equal(only_record(&desk).term_ms, 5000);
     desk.now.us += 1; /* 4999.999 ms are left: rounded up */
     (void)ask(&desk, OP_HANDOVER, "e", "B", 1000);
@@ -170,11 +170,11 @@ static void a_tenure_is_restored_once_for_its_full_term(void **state)
     assert_true(ledger_restore(desk.ledger, desk.now, &record));
     assert_false(ledger_restore(desk.ledger, desk.now, &record));
     struct election_request get = ask(&desk, OP_GET, "e", "", 0);
-    assert_true(str_eq(get.tenure.leader, STR("A")));
-    assert_int_equal(get.tenure.token, 400);
-    assert_int_equal(get.tenure.expires.us, mono_add_ms(desk.now, 3000).us);
-    assert_int_equal(get.tenure.elected_at.us, 12345);
-    assert_int_equal(get.tenure.renewed_at.us, 12345);
+    assert_true(str_eq(get.lease.leader, STR("A")));
+    assert_int_equal(get.lease.token, 400);
+    assert_int_equal(get.lease.expires.us, mono_add_ms(desk.now, 3000).us);
+    assert_int_equal(get.lease.elected_at.us, 12345);
+    assert_int_equal(get.lease.renewed_at.us, 12345);
     assert_int_equal(desk.n_events, 0);
     desk_fini(&desk);
 }
@@ -186,10 +186,10 @@ static void without_tokens_nothing_is_granted_and_nothing_changes(void **state)
     desk_init(&desk, HLC_LIMIT - 2, 10);
     struct election_request won = ask(&desk, OP_CAMPAIGN, "e", "A", 5000);
     assert_true(won.elected);
-    assert_int_equal(won.tenure.token, HLC_LIMIT - 1);
+    assert_int_equal(won.lease.token, HLC_LIMIT - 1);
     struct election_request other = ask(&desk, OP_CAMPAIGN, "f", "A", 5000);
     assert_int_equal(other.err, EA_UNAVAILABLE);
-    assert_true(other.why.n > 0);
+    assert_true(other.reason.n > 0);
     assert_int_equal(ask(&desk, OP_INFO, "f", "", 0).err, EA_NOT_FOUND);
     assert_int_equal(ask(&desk, OP_HANDOVER, "e", "B", 5000).err, EA_UNAVAILABLE);
     assert_int_equal(ask(&desk, OP_HANDOVER, "f", "B", 5000).err, EA_UNAVAILABLE);
@@ -202,8 +202,8 @@ static void without_tokens_nothing_is_granted_and_nothing_changes(void **state)
     ledger_decide(desk.ledger, desk.now, desk.wall, &past);
     assert_int_equal(past.err, EA_UNAVAILABLE);
     struct election_request get = ask(&desk, OP_GET, "e", "", 0);
-    assert_true(str_eq(get.tenure.leader, STR("A")));
-    assert_int_equal(get.tenure.token, HLC_LIMIT - 1);
+    assert_true(str_eq(get.lease.leader, STR("A")));
+    assert_int_equal(get.lease.token, HLC_LIMIT - 1);
     assert_int_equal(desk.n_events, 1);
     desk_fini(&desk);
 }

@@ -13,17 +13,17 @@
 
 #include "store/memory/memory.h"
 
-#define LANES   3
+#define WORKERS 3
 #define ROUNDS  300
 #define LONG_MS 3600000
 
 static struct store *
-open_memory(const struct clock *clock, unsigned lanes,
-            void (*on_event)(void *user, unsigned lane, const struct election_event *event), void *user)
+open_memory(const struct clock *clock, unsigned workers,
+            void (*on_event)(void *user, unsigned worker, const struct election_event *event), void *user)
 {
     struct store *store = NULL;
     struct store_options options = {.driver = "memory",
-                                    .n_lanes = lanes,
+                                    .n_workers = workers,
                                     .clock = clock,
                                     .max_term_ms = LONG_MS,
                                     .on_event = on_event,
@@ -55,7 +55,7 @@ static void it_is_up_from_the_first_moment(void **state)
     struct store *store = open_memory(&clock.clock, 1, NULL, NULL);
     store_status(store, &status);
     assert_int_equal(status.state, STORE_UP);
-    assert_string_equal(status.why, "");
+    assert_string_equal(status.reason, "");
     store_close(store);
 }
 
@@ -69,7 +69,7 @@ static void second_is_done(struct election_request *request)
 {
     struct nested *nested = request->user;
     nested->second_done = true;
-    assert_true(str_eq(request->tenure.leader, STR("B")));
+    assert_true(str_eq(request->lease.leader, STR("B")));
 }
 
 /* Asks again before it reads its own answer. */
@@ -78,7 +78,7 @@ static void first_is_done(struct election_request *request)
     struct nested *nested = request->user;
     store_submit(nested->store, 0, &nested->second);
     assert_true(nested->second_done);
-    assert_true(str_eq(request->tenure.leader, STR("A")));
+    assert_true(str_eq(request->lease.leader, STR("A")));
 }
 
 static void a_request_may_be_submitted_from_done_and_leaves_the_first_answer_alone(void **state)
@@ -98,30 +98,30 @@ static void a_request_may_be_submitted_from_done_and_leaves_the_first_answer_alo
 }
 
 struct told {
-    unsigned lane;
+    unsigned worker;
     enum election_action action;
     unsigned times;
 };
 
-static void keep_told(void *user, unsigned lane, const struct election_event *event)
+static void keep_told(void *user, unsigned worker, const struct election_event *event)
 {
     struct told *told = user;
-    *told = (struct told){lane, event->action, told->times + 1};
+    *told = (struct told){worker, event->action, told->times + 1};
 }
 
-static void an_event_is_told_on_the_lane_that_made_it_and_a_sweep_on_the_first(void **state)
+static void an_event_is_told_on_the_worker_that_made_it_and_a_sweep_on_the_first(void **state)
 {
     struct clock_fake clock;
     struct told told = {0};
     clock_fake_init(&clock);
-    struct store *store = open_memory(&clock.clock, LANES, keep_told, &told);
+    struct store *store = open_memory(&clock.clock, WORKERS, keep_told, &told);
     struct election_request request = question(OP_CAMPAIGN, "A");
     store_submit(store, 2, &request);
-    assert_int_equal(told.lane, 2);
+    assert_int_equal(told.worker, 2);
     assert_int_equal(told.action, ACTION_ELECTED);
     clock_fake_advance_us(&clock, 1000 * 1000);
     memory_sweep(store);
-    assert_int_equal(told.lane, 0);
+    assert_int_equal(told.worker, 0);
     assert_int_equal(told.action, ACTION_EXPIRED);
     assert_int_equal(told.times, 2);
     store_close(store);
@@ -138,7 +138,7 @@ struct crowd {
 
 struct worker {
     struct crowd *crowd;
-    unsigned lane;
+    unsigned worker;
 };
 
 static void *campaign_and_resign(void *arg)
@@ -147,23 +147,23 @@ static void *campaign_and_resign(void *arg)
     struct crowd *crowd = worker->crowd;
     char name[16];
     uint64_t last = 0;
-    (void)snprintf(name, sizeof name, "c%u", worker->lane);
+    (void)snprintf(name, sizeof name, "c%u", worker->worker);
     for (unsigned i = 0; i < ROUNDS; i++) {
         struct election_request request = question(OP_CAMPAIGN, name);
         request.term_ms = LONG_MS;
-        store_submit(crowd->store, worker->lane, &request);
+        store_submit(crowd->store, worker->worker, &request);
         if (!request.elected) {
             continue;
         }
-        if (atomic_fetch_add(&crowd->leaders, 1) != 0 || request.tenure.token <= last) {
+        if (atomic_fetch_add(&crowd->leaders, 1) != 0 || request.lease.token <= last) {
             (void)atomic_fetch_add(&crowd->broken, 1);
         }
-        last = request.tenure.token;
+        last = request.lease.token;
         (void)atomic_fetch_add(&crowd->elections, 1);
         (void)atomic_fetch_sub(&crowd->leaders, 1);
         struct election_request resignation = question(OP_RESIGN, name);
         resignation.token = last;
-        store_submit(crowd->store, worker->lane, &resignation);
+        store_submit(crowd->store, worker->worker, &resignation);
         if (resignation.err != EA_OK) {
             (void)atomic_fetch_add(&crowd->broken, 1);
         }
@@ -171,16 +171,16 @@ static void *campaign_and_resign(void *arg)
     return NULL;
 }
 
-static void lanes_may_be_threads(void **state)
+static void workers_may_be_threads(void **state)
 {
-    struct crowd crowd = {.store = open_memory(&clock_system, LANES, NULL, NULL)};
-    struct worker workers[LANES];
-    pthread_t threads[LANES];
-    for (unsigned i = 0; i < LANES; i++) {
+    struct crowd crowd = {.store = open_memory(&clock_system, WORKERS, NULL, NULL)};
+    struct worker workers[WORKERS];
+    pthread_t threads[WORKERS];
+    for (unsigned i = 0; i < WORKERS; i++) {
         workers[i] = (struct worker){&crowd, i};
         assert_int_equal(pthread_create(&threads[i], NULL, campaign_and_resign, &workers[i]), 0);
     }
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
     }
     assert_int_equal(atomic_load(&crowd.broken), 0);
@@ -193,8 +193,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_is_up_from_the_first_moment),
         cmocka_unit_test(a_request_may_be_submitted_from_done_and_leaves_the_first_answer_alone),
-        cmocka_unit_test(an_event_is_told_on_the_lane_that_made_it_and_a_sweep_on_the_first),
-        cmocka_unit_test(lanes_may_be_threads),
+        cmocka_unit_test(an_event_is_told_on_the_worker_that_made_it_and_a_sweep_on_the_first),
+        cmocka_unit_test(workers_may_be_threads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

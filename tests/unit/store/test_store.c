@@ -12,7 +12,7 @@ static void a_store_is_opened_by_its_name(void **state)
 {
     struct store *store = NULL;
     struct store_options options = {
-        .driver = "memory", .n_lanes = 1, .clock = &clock_system, .max_term_ms = 1000};
+        .driver = "memory", .n_workers = 1, .clock = &clock_system, .max_term_ms = 1000};
     assert_int_equal(store_open(&store, &options, NULL), EA_OK);
     assert_string_equal(store->ops->name, "memory");
     store_close(store);
@@ -22,7 +22,7 @@ static void a_name_that_is_none_is_refused_with_those_there_are(void **state)
 {
     struct store *store = NULL;
     struct store_options options = {
-        .driver = "redos\n", .n_lanes = 1, .clock = &clock_system, .max_term_ms = 1000};
+        .driver = "redos\n", .n_workers = 1, .clock = &clock_system, .max_term_ms = 1000};
     struct error error = ERROR_NONE;
     assert_int_equal(store_open(&store, &options, &error), EA_CONFIG);
     assert_int_equal(error.code, EA_CONFIG);
@@ -35,7 +35,7 @@ static void a_name_that_is_none_is_refused_with_those_there_are(void **state)
 static void a_part_of_a_name_is_none(void **state)
 {
     struct store *store = NULL;
-    struct store_options options = {.n_lanes = 1, .clock = &clock_system, .max_term_ms = 1000};
+    struct store_options options = {.n_workers = 1, .clock = &clock_system, .max_term_ms = 1000};
     static const char *const names[] = {"", "mem", "memoryx", "Memory"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         options.driver = names[i];

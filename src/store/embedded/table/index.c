@@ -246,7 +246,8 @@ void table_vacate(struct book *book, struct book_lease *lease)
     while (vacant_too_many(book)) { /* V3 */
         struct book_lease *oldest = book->vacant_oldest;
         table_occupy(book, oldest);
-        if (book->hooks.forget != NULL && oldest->trail != NULL && strategy_is_set(&oldest->trail->options)) {
+        if (book->hooks.forget != NULL && oldest->trail != NULL &&
+            election_options_are_set(&oldest->trail->options)) {
             book->hooks.forget(book->hooks.arg, lease_kind(oldest), lease_election(oldest));
         }
         table_remove(book, oldest);

@@ -63,7 +63,7 @@ struct book_trail {
     uint32_t candidates_cap;
     uint64_t order;
     struct book_candidate *candidates;
-    struct strategy options;
+    struct election_options options;
     struct buf metadata; /* the current leader's */
     struct mono locked;  /* until then only the last leader is elected */
 };

@@ -69,19 +69,19 @@ void book_free(struct book *book)
 
 /* --- what hooks and answers say of a lease --- */
 
-static struct strategy options_of(const struct book_lease *lease)
+static struct election_options options_of(const struct book_lease *lease)
 {
-    return lease->trail != NULL ? lease->trail->options : (struct strategy){0};
+    return lease->trail != NULL ? lease->trail->options : (struct election_options){0};
 }
 
-static struct tenure_version version_of(const struct book_lease *lease)
+static struct lease_version version_of(const struct book_lease *lease)
 {
-    return (struct tenure_version){.at = (uint64_t)lease->renewed.us, .by = 1 + (uint64_t)lease->renewals};
+    return (struct lease_version){.at = (uint64_t)lease->renewed.us, .by = 1 + (uint64_t)lease->renewals};
 }
 
-static struct election_tenure tenure_of(const struct book_lease *lease)
+static struct election_lease tenure_of(const struct book_lease *lease)
 {
-    return (struct election_tenure){
+    return (struct election_lease){
         .options = options_of(lease),
         .metadata = lease_metadata(lease),
         .leader = lease_leader(lease),
@@ -202,10 +202,10 @@ static struct book_lease *expire(struct book *book, struct book_lease *lease, st
     return tenure_vacate(book, lease, false);
 }
 
-static void refuse(struct election_request *request, const char *why)
+static void refuse(struct election_request *request, const char *reason)
 {
     request->err = EA_UNAVAILABLE;
-    request->why = str_of(why);
+    request->reason = str_of(reason);
 }
 
 /* Whether a change can be written. */
@@ -263,9 +263,10 @@ static struct book_lease *tenure_begin(struct decision *d, uint64_t token, struc
 }
 
 /* The first candidate that names any sets them. */
-static void set_options(struct book *book, struct book_lease *lease, const struct strategy *options)
+static void set_options(struct book *book, struct book_lease *lease, const struct election_options *options)
 {
-    if (strategy_is_set(options) && !(lease->trail != NULL && strategy_is_set(&lease->trail->options))) {
+    if (election_options_are_set(options) &&
+        !(lease->trail != NULL && election_options_are_set(&lease->trail->options))) {
         trail_get(lease)->options = *options;
         tell_remember(book, lease);
     }
@@ -299,7 +300,7 @@ static void grant(struct decision *d, uint64_t token, int32_t priority)
     set_options(d->book, lease, &request->options);
     table_tell_kind(d->book, lease->kind);
     tell_event(d->book, lease, ACTION_ELECTED, d->now.wall, previous);
-    d->request->tenure = tenure_of(lease);
+    d->request->lease = tenure_of(lease);
 }
 
 /* The rest of a grant to somebody when the election is vacant or unknown. */
@@ -326,7 +327,7 @@ static bool renew(struct decision *d)
     if (term_ms > lease->recorded_ms && !may_change(d)) {
         return false;
     }
-    struct tenure_version replaced = version_of(lease);
+    struct lease_version replaced = version_of(lease);
     lease->term_ms = term_ms;
     lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires); /* L3 */
     lease->renewals = (lease->renewals + 1) & 0x3f;
@@ -342,8 +343,8 @@ static bool renew(struct decision *d)
     if (metadata.n > 0 && d->book->frozen == NULL && !str_eq(metadata, lease_metadata(lease))) {
         attachments_set_metadata(d->book, lease, metadata);
     }
-    d->request->tenure = tenure_of(lease);
-    d->request->tenure.replaced = replaced;
+    d->request->lease = tenure_of(lease);
+    d->request->lease.replaced = replaced;
     return true;
 }
 
@@ -363,8 +364,8 @@ static void decide_campaign(struct decision *d)
     struct book_lease *lease = d->lease;
     request->renewed = false;
     if (!lease_led(lease) && is_locked(d)) {
-        request->tenure =
-            (struct election_tenure){.expires = lease->trail->locked, .options = options_of(lease)};
+        request->lease =
+            (struct election_lease){.expires = lease->trail->locked, .options = options_of(lease)};
         election_request_block(request, BLOCK_LOCK_DELAY, lease->trail->locked);
         return;
     }
@@ -376,7 +377,7 @@ static void decide_campaign(struct decision *d)
     if (!lease_led_by(lease, request->candidate)) {
         candidates_see(d->book, lease, request->candidate, request->priority, d->now.mono, d->now.wall,
                        d->now.mono);
-        request->tenure = tenure_of(lease);
+        request->lease = tenure_of(lease);
         return;
     }
     if (lease->token > request->past) {
@@ -407,7 +408,7 @@ static bool require_leader(struct decision *d)
     } else if (!lease_led_by(d->lease, request->candidate) ||
                (request->token != 0 && request->token != d->lease->token)) {
         request->err = EA_HELD;
-        request->tenure = tenure_of(d->lease);
+        request->lease = tenure_of(d->lease);
     }
     return request->err == EA_OK;
 }
@@ -424,7 +425,7 @@ static void decide_resign(struct decision *d)
     struct election_request *request = d->request;
     if (!lease_led_by(d->lease, request->candidate) ||
         (request->token != 0 && request->token != d->lease->token) ||
-        (request->version.by != 0 && !tenure_version_is(request->version, version_of(d->lease)))) {
+        (request->version.by != 0 && !lease_version_is(request->version, version_of(d->lease)))) {
         request->err = EA_NOT_FOUND; /* E5 */
         return;
     }
@@ -463,7 +464,7 @@ static void move(struct decision *d, uint64_t token)
                                    .token = token};
     events_push(lease, &event);
     tell_event(book, lease, ACTION_HANDED_OVER, d->now.wall, previous);
-    request->tenure = tenure_of(lease);
+    request->lease = tenure_of(lease);
 }
 
 static void decide_handover(struct decision *d)
@@ -472,10 +473,10 @@ static void decide_handover(struct decision *d)
     bool led = lease_led(d->lease);
     if ((request->from.n > 0 && !lease_led_by(d->lease, request->from)) ||
         (request->token != 0 && !(led && d->lease->token == request->token)) ||
-        (request->version.by != 0 && !(led && tenure_version_is(request->version, version_of(d->lease))))) {
+        (request->version.by != 0 && !(led && lease_version_is(request->version, version_of(d->lease))))) {
         request->err = EA_HELD;
         if (led) {
-            request->tenure = tenure_of(d->lease);
+            request->lease = tenure_of(d->lease);
         }
         return;
     }
@@ -492,7 +493,7 @@ static void decide_handover(struct decision *d)
 static void decide_get(struct decision *d)
 {
     if (lease_led(d->lease)) {
-        d->request->tenure = tenure_of(d->lease);
+        d->request->lease = tenure_of(d->lease);
     } else {
         d->request->err = EA_NOT_FOUND;
     }
@@ -505,7 +506,7 @@ static void decide_info(struct decision *d)
         return;
     }
     if (d->lease->led) {
-        d->request->tenure = tenure_of(d->lease);
+        d->request->lease = tenure_of(d->lease);
     } else if (d->lease->trail != NULL && mono_before(d->now.mono, d->lease->trail->locked)) {
         election_request_block(d->request, BLOCK_LOCK_DELAY, d->lease->trail->locked);
     }
@@ -568,7 +569,7 @@ void book_decide(struct book *book, struct mono now, struct wall wall, struct el
 {
     static void (*const operations[OP_COUNT])(struct decision * d) = {
         [OP_CAMPAIGN] = decide_campaign,
-        [OP_EXTEND] = decide_extend,
+        [OP_RENEW] = decide_extend,
         [OP_RESIGN] = decide_resign,
         [OP_HANDOVER] = decide_handover,
         [OP_GET] = decide_get,
@@ -599,9 +600,9 @@ void book_decide(struct book *book, struct mono now, struct wall wall, struct el
 
 /* --- without a request --- */
 
-void book_freeze(struct book *book, const char *why)
+void book_freeze(struct book *book, const char *reason)
 {
-    book->frozen = why;
+    book->frozen = reason;
 }
 
 bool book_withdraw(struct book *book, struct mono now, struct wall wall, struct str kind, struct str election,
@@ -663,7 +664,7 @@ bool book_restore(struct book *book, struct mono now, const struct book_record *
 void book_recall(struct book *book, const struct book_memory *memory)
 {
     struct book_lease *lease = table_find(book, memory->kind, memory->election);
-    assert(strategy_is_set(&memory->options));
+    assert(election_options_are_set(&memory->options));
     if (lease_led(lease)) {
         trail_get(lease)->options = memory->options;
     } else if (lease == NULL) {

@@ -35,7 +35,7 @@ struct book_memory {
     struct str kind;
     struct str election;
     struct str leader; /* the last one, as long as it is locked */
-    struct strategy options;
+    struct election_options options;
     struct mono locked; /* until then only that leader is elected; 0: it is not */
 };
 
@@ -104,7 +104,7 @@ void book_decide(struct book *book, struct mono now, struct wall wall, struct el
  * that reason, and nothing changes. Renewals within the recorded term, reads, losses and expiries go on. For
  * a store that cannot write. NULL ends it; the text stays the caller's and must outlive its answers.
  */
-void book_freeze(struct book *book, const char *why);
+void book_freeze(struct book *book, const char *reason);
 
 /*
  * Takes back a tenure that nobody was told of, since it could not be made durable: event `stepped_down`,

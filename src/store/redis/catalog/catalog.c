@@ -37,7 +37,7 @@ struct scan {
 
 struct redis_catalog {
     struct redis_store *store;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct redis_names roster;
     struct loop_message message;
     atomic_bool posted;
@@ -88,7 +88,7 @@ static void reckon(struct redis_catalog *catalog)
     for (unsigned group = 0; group < store->groups && catalog->active; group++) {
         bool news = group == 0;
         for (unsigned node = 0; node < store->n_nodes; node++) {
-            const struct redis_server *owner = lane_server(catalog->lane, node, group);
+            const struct redis_server *owner = worker_server(catalog->worker, node, group);
             if (owner != owners[node]) {
                 owners[node] = owner;
                 known[node] = known_of(owner);
@@ -109,12 +109,12 @@ bool catalog_knows(struct redis_catalog *catalog, struct mono asked)
         return true;
     }
     if (!atomic_exchange_explicit(&catalog->posted, true, memory_order_acq_rel)) {
-        loop_post(catalog->store->lanes[0].loop, &catalog->message);
+        loop_post(catalog->store->workers[0].loop, &catalog->message);
     }
     return false;
 }
 
-const char *catalog_why(const struct redis_catalog *catalog)
+const char *catalog_reason(const struct redis_catalog *catalog)
 {
     return atomic_load_explicit(&catalog->full, memory_order_relaxed)
                ? "too many elections to list"
@@ -131,7 +131,7 @@ struct redis_names *catalog_roster(struct redis_catalog *catalog)
 /* Not later than that. */
 static void plan(struct redis_catalog *catalog, int64_t ms)
 {
-    struct loop *loop = catalog->lane->loop;
+    struct loop *loop = catalog->worker->loop;
     struct mono at = mono_add_ms(loop_now(loop), ms);
     if (!wheel_started(&catalog->timer.entry) || mono_before(at, catalog->timer.entry.at)) {
         loop_timer_start(loop, &catalog->timer, at);
@@ -146,7 +146,7 @@ static bool is_waited_for(const struct redis_catalog *catalog)
 
 static void add(struct redis_catalog *catalog, struct str kind, struct str election)
 {
-    if (!redis_names_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->lane->loop))) &&
+    if (!redis_names_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->worker->loop))) &&
         !atomic_exchange_explicit(&catalog->full, true, memory_order_relaxed)) {
         log_warning("redis", "too many elections to list");
     }
@@ -162,7 +162,7 @@ static void scan_over(struct scan *scan, bool whole)
         return;
     }
     reckon(catalog);
-    catalog->ended = loop_now(catalog->lane->loop);
+    catalog->ended = loop_now(catalog->worker->loop);
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /* What this round did not find has ended. */
@@ -241,10 +241,10 @@ static void begin(struct redis_catalog *catalog)
     size_t n = 0;
     size_t i = 0;
     struct redis_server *server = NULL;
-    while ((server = lane_next_server(catalog->lane, server)) != NULL) {
+    while ((server = worker_next_server(catalog->worker, server)) != NULL) {
         n += is_asked(server);
     }
-    catalog->began = clock_mono(loop_clock(catalog->lane->loop));
+    catalog->began = clock_mono(loop_clock(catalog->worker->loop));
     catalog->ended = catalog->began;
     catalog->due = false;
     if (n == 0) {
@@ -253,7 +253,7 @@ static void begin(struct redis_catalog *catalog)
     }
     catalog->scans = mem_zalloc(n * sizeof *catalog->scans);
     catalog->open = (unsigned)n;
-    while ((server = lane_next_server(catalog->lane, server)) != NULL && i < n) {
+    while ((server = worker_next_server(catalog->worker, server)) != NULL && i < n) {
         if (is_asked(server)) {
             catalog->scans[i] = (struct scan){.call = {.reply = on_reply, .lost = on_lost},
                                               .catalog = catalog,
@@ -269,7 +269,7 @@ static void begin(struct redis_catalog *catalog)
 static void rest(struct redis_catalog *catalog)
 {
     struct redis_server *server = NULL;
-    while ((server = lane_next_server(catalog->lane, server)) != NULL) {
+    while ((server = worker_next_server(catalog->worker, server)) != NULL) {
         server->scanned.us = 0;
     }
     catalog->active = false;
@@ -282,7 +282,7 @@ static void rest(struct redis_catalog *catalog)
 static bool all_hear(const struct redis_catalog *catalog)
 {
     const struct redis_server *server = NULL;
-    while ((server = lane_next_server(catalog->lane, server)) != NULL) {
+    while ((server = worker_next_server(catalog->worker, server)) != NULL) {
         if (is_asked(server) && !feed_hears(server)) {
             return false;
         }
@@ -322,7 +322,7 @@ static void wanted(struct loop *loop, struct loop_message *message)
 {
     struct redis_catalog *catalog = CONTAINER_OF(message, struct redis_catalog, message);
     atomic_store_explicit(&catalog->posted, false, memory_order_release);
-    if (catalog->store->closing || !catalog->lane->open) {
+    if (catalog->store->closing || !catalog->worker->open) {
         return;
     }
     if (!catalog->active) {
@@ -331,7 +331,7 @@ static void wanted(struct loop *loop, struct loop_message *message)
         catalog->first_wanted = loop_now(loop);
     }
     struct redis_server *server = NULL;
-    while ((server = lane_next_server(catalog->lane, server)) != NULL) {
+    while ((server = worker_next_server(catalog->worker, server)) != NULL) {
         if (is_asked(server)) {
             feed_ask(server);
         }
@@ -363,7 +363,7 @@ struct redis_catalog *catalog_new(struct redis_store *store)
 {
     struct redis_catalog *catalog = mem_zalloc(sizeof *catalog);
     catalog->store = store;
-    catalog->lane = &store->lanes[0];
+    catalog->worker = &store->workers[0];
     catalog->message.deliver = wanted;
     catalog->timer.fire = fire;
     if (!redis_names_init(&catalog->roster)) {
@@ -380,7 +380,7 @@ bool catalog_is_quiet(const struct redis_catalog *catalog)
 
 void catalog_free(struct redis_catalog *catalog)
 {
-    loop_timer_stop(catalog->lane->loop, &catalog->timer);
+    loop_timer_stop(catalog->worker->loop, &catalog->timer);
     mem_free(catalog->scans);
     redis_names_fini(&catalog->roster);
     mem_free(catalog);

@@ -23,7 +23,7 @@ struct redis_names *catalog_roster(struct redis_catalog *catalog);
 bool catalog_knows(struct redis_catalog *catalog, struct mono asked);
 
 /* Any thread, and only when it does not. Why that takes so long. */
-const char *catalog_why(const struct redis_catalog *catalog);
+const char *catalog_reason(const struct redis_catalog *catalog);
 
 /* --- from feed.c, on lane 0 --- */
 

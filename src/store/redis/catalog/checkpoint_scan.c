@@ -21,7 +21,7 @@ struct server_scan {
 };
 
 struct checkpoint_scan {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct buf names;      /* of the last complete scan: KIND/ELECTION and a NUL each, sorted and distinct */
     struct mono valid_for; /* `names` serves requests that were made until then */
     bool slow;
@@ -74,11 +74,11 @@ static bool was_scanned(const struct checkpoint_scan *scan, const struct redis_s
 /* A checkpoint is on a majority of its group's servers, so another majority includes one of them. */
 static bool covers_all_groups(const struct checkpoint_scan *scan)
 {
-    const struct redis_store *store = scan->lane->store;
+    const struct redis_store *store = scan->worker->store;
     for (unsigned group = 0; group < store->groups; group++) {
         size_t scanned = 0;
         for (unsigned node = 0; node < store->n_nodes; node++) {
-            scanned += was_scanned(scan, lane_server(scan->lane, node, group));
+            scanned += was_scanned(scan, worker_server(scan->worker, node, group));
         }
         if (scanned <= store->n_nodes / 2) {
             return false;
@@ -92,9 +92,9 @@ static void release(struct checkpoint_scan *scan)
     if (--scan->running > 0) {
         return;
     }
-    struct mono now = loop_now(scan->lane->loop);
+    struct mono now = loop_now(scan->worker->loop);
     int64_t took_ms = mono_sub(now, scan->began) / 1000;
-    if (!scan->lane->store->closing && covers_all_groups(scan)) {
+    if (!scan->worker->store->closing && covers_all_groups(scan)) {
         keep_distinct(&scan->found, &scan->names);
         scan->slow = took_ms > SLOW_MS;
         scan->valid_for = scan->slow ? mono_add_ms(now, REUSE_FACTOR * took_ms) : scan->began;
@@ -109,7 +109,7 @@ static void release(struct checkpoint_scan *scan)
 static void send_scan(struct server_scan *one, struct str cursor)
 {
     char pattern[REDIS_PATTERN_BYTES_MAX];
-    size_t n = redis_key_write_checkpoints_pattern(&one->scan->lane->store->keys, pattern);
+    size_t n = redis_key_write_checkpoints_pattern(&one->scan->worker->store->keys, pattern);
     one->call.replies = 1;
     struct buf *out = server_call(one->server, &one->call);
     resp_begin(out, 6);
@@ -135,13 +135,13 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
         struct str kind;
         struct str election;
         if (items[1].items[i].type == RESP_STRING &&
-            redis_key_checkpoint_names(&scan->lane->store->keys, items[1].items[i].str, &kind, &election)) {
+            redis_key_checkpoint_names(&scan->worker->store->keys, items[1].items[i].str, &kind, &election)) {
             buf_format(&scan->found, "%.*s/%.*s", STR_ARG(kind), STR_ARG(election));
             buf_add(&scan->found, "", 1);
         }
     }
     one->complete = str_eq(items[0].str, STR("0"));
-    if (one->complete || scan->lane->store->closing || !conn_is_ready(conn)) {
+    if (one->complete || scan->worker->store->closing || !conn_is_ready(conn)) {
         release(scan);
     } else {
         send_scan(one, items[0].str);
@@ -158,14 +158,14 @@ static void start(struct checkpoint_scan *scan)
 {
     size_t n = 0;
     struct redis_server *server = NULL;
-    while ((server = lane_next_server(scan->lane, server)) != NULL) {
+    while ((server = worker_next_server(scan->worker, server)) != NULL) {
         n++;
     }
     scan->servers = mem_zalloc((n + 1) * sizeof *scan->servers);
     scan->n_servers = 0;
-    scan->began = clock_mono(loop_clock(scan->lane->loop));
+    scan->began = clock_mono(loop_clock(scan->worker->loop));
     scan->running = 1; /* until all are sent */
-    while ((server = lane_next_server(scan->lane, server)) != NULL) {
+    while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
             struct server_scan *one = &scan->servers[scan->n_servers++];
             *one = (struct server_scan){
@@ -177,21 +177,21 @@ static void start(struct checkpoint_scan *scan)
     release(scan);
 }
 
-bool checkpoint_scan_page(struct redis_lane *lane, struct mono asked, struct election_request *request)
+bool checkpoint_scan_page(struct redis_worker *worker, struct mono asked, struct election_request *request)
 {
-    if (lane->checkpoints == NULL) {
-        lane->checkpoints = mem_zalloc(sizeof *lane->checkpoints);
-        lane->checkpoints->lane = lane;
-        lane->checkpoints->valid_for.us = INT64_MIN;
+    if (worker->checkpoints == NULL) {
+        worker->checkpoints = mem_zalloc(sizeof *worker->checkpoints);
+        worker->checkpoints->worker = worker;
+        worker->checkpoints->valid_for.us = INT64_MIN;
     }
-    struct checkpoint_scan *scan = lane->checkpoints;
+    struct checkpoint_scan *scan = worker->checkpoints;
     if (mono_before(scan->valid_for, request->after.n > 0 ? mono_add_ms(asked, -PAGING_MS) : asked)) {
-        if (scan->running == 0 && !mono_before(loop_now(lane->loop), scan->retry_at)) {
+        if (scan->running == 0 && !mono_before(loop_now(worker->loop), scan->retry_at)) {
             start(scan);
         }
         /* A scan that outlasts the request's deadline must not fail every list. */
         if (!scan->slow ||
-            mono_sub(request->deadline, loop_now(lane->loop)) > mono_sub(request->deadline, asked) / 2) {
+            mono_sub(request->deadline, loop_now(worker->loop)) > mono_sub(request->deadline, asked) / 2) {
             return false;
         }
     }

@@ -6,14 +6,14 @@
 
 #include "core/request.h"
 
-struct redis_lane;
+struct redis_worker;
 struct checkpoint_scan;
 
 /*
  * Sets request->list to the next page of names, without checkpoints or leaders. Returns false while a scan is needed first: it is
  * started, and the caller retries. `asked` is the time of the caller's first attempt.
  */
-bool checkpoint_scan_page(struct redis_lane *lane, struct mono asked, struct election_request *request);
+bool checkpoint_scan_page(struct redis_worker *worker, struct mono asked, struct election_request *request);
 
 /* After the lane's connections have closed. `scan` may be NULL. */
 void checkpoint_scan_free(struct checkpoint_scan *scan);

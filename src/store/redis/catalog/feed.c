@@ -19,12 +19,12 @@ struct redis_feed {
 
 static struct mono now_of(const struct redis_feed *feed)
 {
-    return clock_mono(loop_clock(feed->server->lane->loop));
+    return clock_mono(loop_clock(feed->server->worker->loop));
 }
 
 static struct redis_catalog *catalog_of(const struct redis_feed *feed)
 {
-    return feed->server->lane->store->catalog;
+    return feed->server->worker->store->catalog;
 }
 
 static void on_message(struct redis_conn *conn, struct str text)
@@ -44,7 +44,7 @@ static void up(struct redis_conn *conn)
     catalog_changed(catalog_of(feed), true);
 }
 
-static void down(struct redis_conn *conn, const char *why) /* the server's other connection tells it */
+static void down(struct redis_conn *conn, const char *reason) /* the server's other connection tells it */
 {
     struct redis_feed *feed = conn->options.user;
     if (feed->hears.us != 0) {
@@ -91,10 +91,10 @@ void feed_ask(struct redis_server *server)
 {
     if (server->feed == NULL) {
         struct redis_feed *feed = mem_zalloc(sizeof *feed);
-        struct redis_conn_options options = redis_conn_options(server->lane, server->node, server->address);
+        struct redis_conn_options options = redis_conn_options(server->worker, server->node, server->address);
         feed->server = server;
         server->feed = feed;
-        options.channel = str_of(server->lane->store->channel);
+        options.channel = str_of(server->worker->store->channel);
         options.message = on_message;
         options.up = up;
         options.down = down;

@@ -19,14 +19,14 @@ struct read {
 
 struct redis_list {
     struct election_request *request;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct redis_list *next; /* of those that wait */
     struct loop_timer timer;
     struct mono asked;
     struct str after; /* the last name that was asked for */
     unsigned reads_open;
     enum err err; /* of a read that the quorum could not decide */
-    struct str why;
+    struct str reason;
     struct election_leader *leaders; /* in order; at most page_size + 1 */
     size_t n_leaders;
     struct read *reads;
@@ -34,11 +34,11 @@ struct redis_list {
     struct election_request names; /* OP_LIST_CHECKPOINTS: the page of names that is being read */
 };
 
-static void fail(struct redis_list *list, enum err err, struct str why)
+static void fail(struct redis_list *list, enum err err, struct str reason)
 {
     struct election_request *request = list->request;
     mem_free(list);
-    redis_refuse(request, err, why);
+    redis_refuse(request, err, reason);
 }
 
 static void succeed(struct redis_list *list)
@@ -59,20 +59,20 @@ static void read_more(struct redis_list *list);
 
 static void take_reads(struct redis_list *list)
 {
-    struct redis_store *store = list->lane->store;
+    struct redis_store *store = list->worker->store;
     for (size_t i = 0; i < list->n_reads; i++) {
         const struct election_request *read = &list->reads[i].request;
         if (read->err == EA_OK && list->n_leaders <= list->request->page_size) {
             list->leaders[list->n_leaders++] = (struct election_leader){.election = read->election,
-                                                                        .leader = read->tenure.leader,
-                                                                        .token = read->tenure.token,
-                                                                        .metadata = read->tenure.metadata};
+                                                                        .leader = read->lease.leader,
+                                                                        .token = read->lease.token,
+                                                                        .metadata = read->lease.metadata};
             pubsub_learnt(store, read);
         } else if (read->err == EA_NOT_FOUND) {
             redis_names_drop(catalog_roster(store->catalog), read->kind, read->election, read->start);
         } else if (read->err != EA_OK && list->err == EA_OK) {
             list->err = read->err;
-            list->why = read->why;
+            list->reason = read->reason;
         }
     }
     mem_free(list->reads);
@@ -83,9 +83,9 @@ static void take_reads(struct redis_list *list)
 static void read_done(struct election_request *request)
 {
     struct redis_list *list = ((struct read *)request->user)->list;
-    request->tenure.leader = arena_str(list->request->arena, request->tenure.leader);
-    request->tenure.metadata = arena_str(list->request->arena, request->tenure.metadata);
-    request->why = arena_str(list->request->arena, request->why);
+    request->lease.leader = arena_str(list->request->arena, request->lease.leader);
+    request->lease.metadata = arena_str(list->request->arena, request->lease.metadata);
+    request->reason = arena_str(list->request->arena, request->reason);
     if (--list->reads_open == 0) {
         take_reads(list);
     }
@@ -97,11 +97,11 @@ static void read_more(struct redis_list *list)
     struct str names[READS_MAX];
     size_t wanted = (size_t)request->page_size + 1 - list->n_leaders;
     if (list->err != EA_OK) {
-        fail(list, list->err, list->why);
+        fail(list, list->err, list->reason);
         return;
     }
-    size_t n = redis_names_page(catalog_roster(list->lane->store->catalog), request->kind, list->after, names,
-                                wanted < READS_MAX ? wanted : READS_MAX, request->arena);
+    size_t n = redis_names_page(catalog_roster(list->worker->store->catalog), request->kind, list->after,
+                                names, wanted < READS_MAX ? wanted : READS_MAX, request->arena);
     if (n == 0) {
         succeed(list);
         return;
@@ -117,14 +117,14 @@ static void read_more(struct redis_list *list)
             .op = OP_GET,
             .kind = request->kind,
             .election = names[i],
-            .start = loop_now(list->lane->loop),
+            .start = loop_now(list->worker->loop),
             .deadline = request->deadline,
             .arena = request->arena,
             .done = read_done,
             .user = read,
-            .lane = request->lane,
+            .worker = request->worker,
         };
-        redis_options_submit(group_of(list->lane, read->request.kind, read->request.election),
+        redis_options_submit(group_of(list->worker, read->request.kind, read->request.election),
                              &read->request);
     }
     if (--list->reads_open == 0) {
@@ -144,16 +144,16 @@ static void take_checkpoints(struct redis_list *list)
         if (read->err == EA_OK) {
             list->leaders[list->n_leaders++] = (struct election_leader){.kind = read->kind,
                                                                         .election = read->election,
-                                                                        .leader = read->tenure.leader,
+                                                                        .leader = read->lease.leader,
                                                                         .checkpoint = read->info.checkpoint};
         } else if (read->err != EA_NOT_FOUND && list->err == EA_OK) {
             list->err = read->err;
-            list->why = read->why;
+            list->reason = read->reason;
         }
     }
     mem_free(list->reads);
     if (list->err != EA_OK) {
-        fail(list, list->err, list->why);
+        fail(list, list->err, list->reason);
     } else if (names->more && list->n_leaders <= list->request->page_size) {
         list->after = checkpoint_page_cursor(&names->leaders[names->n - 1], list->request->arena);
         look(list);
@@ -165,7 +165,7 @@ static void take_checkpoints(struct redis_list *list)
 static void checkpoint_done(struct election_request *request)
 {
     struct redis_list *list = request->user;
-    request->why = arena_str(request->arena, request->why);
+    request->reason = arena_str(request->arena, request->reason);
     if (--list->reads_open == 0) {
         take_checkpoints(list);
     }
@@ -180,7 +180,7 @@ static bool read_checkpoints(struct redis_list *list)
                                             .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
                                             .deadline = request->deadline,
                                             .arena = request->arena};
-    if (!checkpoint_scan_page(list->lane, list->asked, &list->names)) {
+    if (!checkpoint_scan_page(list->worker, list->asked, &list->names)) {
         return false;
     }
     list->n_reads = list->names.list.n;
@@ -191,14 +191,14 @@ static bool read_checkpoints(struct redis_list *list)
             .op = OP_GET_CHECKPOINT,
             .kind = list->names.list.leaders[i].kind,
             .election = list->names.list.leaders[i].election,
-            .start = loop_now(list->lane->loop),
+            .start = loop_now(list->worker->loop),
             .deadline = request->deadline,
             .arena = request->arena,
             .done = checkpoint_done,
             .user = list,
-            .lane = request->lane,
+            .worker = request->worker,
         };
-        redis_submit(list->lane, &list->reads[i].request);
+        redis_submit(list->worker, &list->reads[i].request);
     }
     if (--list->reads_open == 0) {
         take_checkpoints(list);
@@ -213,7 +213,7 @@ static void take_kinds(struct redis_list *list)
     struct election_request *request = list->request;
     size_t most = (size_t)request->page_size + 1;
     struct str *names = arena_alloc(request->arena, most * sizeof *names);
-    size_t n = redis_names_kinds(catalog_roster(list->lane->store->catalog), request->after, names, most,
+    size_t n = redis_names_kinds(catalog_roster(list->worker->store->catalog), request->after, names, most,
                                  request->arena);
     for (size_t i = 0; i < n; i++) {
         list->leaders[list->n_leaders++] = (struct election_leader){.election = names[i]};
@@ -222,12 +222,12 @@ static void take_kinds(struct redis_list *list)
 }
 
 /* Without a majority of the first group nothing is known soon. */
-static bool may_know(const struct redis_lane *lane)
+static bool may_know(const struct redis_worker *worker)
 {
     size_t ready = 0;
-    size_t n = lane->store->n_nodes;
+    size_t n = worker->store->n_nodes;
     for (unsigned node = 0; node < n; node++) {
-        const struct redis_server *server = lane_server(lane, node, 0);
+        const struct redis_server *server = worker_server(worker, node, 0);
         ready += server != NULL && conn_is_ready(&server->conn);
     }
     return ready > n / 2;
@@ -235,8 +235,8 @@ static bool may_know(const struct redis_lane *lane)
 
 static void look(struct redis_list *list)
 {
-    struct redis_lane *lane = list->lane;
-    struct redis_catalog *catalog = lane->store->catalog;
+    struct redis_worker *worker = list->worker;
+    struct redis_catalog *catalog = worker->store->catalog;
     struct mono end = mono_add_ms(list->request->deadline, -MARGIN_MS);
     bool checkpoints = list->request->op == OP_LIST_CHECKPOINTS;
     if (checkpoints && read_checkpoints(list)) {
@@ -248,23 +248,24 @@ static void look(struct redis_list *list)
         } else {
             read_more(list);
         }
-    } else if (!may_know(lane)) {
+    } else if (!may_know(worker)) {
         fail(list, EA_UNAVAILABLE, STR("cannot list elections: too few Redis nodes are reachable"));
-    } else if (!mono_before(loop_now(lane->loop), end)) {
+    } else if (!mono_before(loop_now(worker->loop), end)) {
         fail(list, EA_UNAVAILABLE,
              checkpoints ? STR("still scanning Redis for checkpoints; retry in a few seconds, and check that "
                                "the user may run SCAN")
-                         : str_of(catalog_why(catalog)));
+                         : str_of(catalog_reason(catalog)));
     } else {
-        list->next = lane->lists;
-        lane->lists = list;
-        loop_timer_start(lane->loop, &list->timer, mono_min(mono_add_ms(loop_now(lane->loop), LOOK_MS), end));
+        list->next = worker->lists;
+        worker->lists = list;
+        loop_timer_start(worker->loop, &list->timer,
+                         mono_min(mono_add_ms(loop_now(worker->loop), LOOK_MS), end));
     }
 }
 
 static void leave_line(struct redis_list *list)
 {
-    struct redis_list **at = &list->lane->lists;
+    struct redis_list **at = &list->worker->lists;
     while (*at != list) {
         at = &(*at)->next;
     }
@@ -278,22 +279,22 @@ static void fire(struct loop *loop, struct loop_timer *timer)
     look(list);
 }
 
-void redis_lists_close(struct redis_lane *lane)
+void redis_lists_close(struct redis_worker *worker)
 {
-    while (lane->lists != NULL) {
-        struct redis_list *list = lane->lists;
-        lane->lists = list->next;
-        loop_timer_stop(lane->loop, &list->timer);
+    while (worker->lists != NULL) {
+        struct redis_list *list = worker->lists;
+        worker->lists = list->next;
+        loop_timer_stop(worker->loop, &list->timer);
         fail(list, EA_UNAVAILABLE, STR("the store is shutting down"));
     }
 }
 
-void redis_list_submit(struct redis_lane *lane, struct election_request *request)
+void redis_list_submit(struct redis_worker *worker, struct election_request *request)
 {
     struct redis_list *list = mem_zalloc(sizeof *list);
     list->request = request;
-    list->lane = lane;
-    list->asked = clock_mono(loop_clock(lane->loop));
+    list->worker = worker;
+    list->asked = clock_mono(loop_clock(worker->loop));
     list->after = request->after;
     list->timer.fire = fire;
     list->leaders = arena_alloc(request->arena, ((size_t)request->page_size + 1) * sizeof list->leaders[0]);

@@ -90,11 +90,11 @@ void conn_name_peer(const struct redis_conn *conn, struct error *error)
     }
 }
 
-static void report_down(struct redis_conn *conn, const char *why)
+static void report_down(struct redis_conn *conn, const char *reason)
 {
     struct error error;
     struct error sentinels = ERROR_NONE;
-    (void)error_set(&error, EA_UNAVAILABLE, "%s", why);
+    (void)error_set(&error, EA_UNAVAILABLE, "%s", reason);
     conn_name_peer(conn, &error);
     if (conn->primary != NULL) { /* without a majority, the address may be out of date */
         unsigned version;
@@ -108,18 +108,18 @@ static void report_down(struct redis_conn *conn, const char *why)
     conn->options.down(conn, error.text);
 }
 
-static void attempt_ended(struct redis_conn *conn, const char *why)
+static void attempt_ended(struct redis_conn *conn, const char *reason)
 {
-    report_down(conn, why);
+    report_down(conn, reason);
     wait_for_next(conn);
 }
 
-static void drop(struct redis_conn *conn, const char *why)
+static void drop(struct redis_conn *conn, const char *reason)
 {
     if (!is_open(conn)) {
         return;
     }
-    (void)snprintf(conn->why, sizeof conn->why, "%s", why);
+    (void)snprintf(conn->reason, sizeof conn->reason, "%s", reason);
     sm_move(&conn->sm, CLOSING);
     stream_abort(conn->stream);
 }
@@ -133,9 +133,9 @@ static void cancel_attempt(struct redis_conn *conn)
     }
 }
 
-void conn_misfit(struct redis_conn *conn, const char *why)
+void conn_misfit(struct redis_conn *conn, const char *reason)
 {
-    drop(conn, why);
+    drop(conn, reason);
 }
 
 void conn_do_without_expiry(struct redis_conn *conn)
@@ -170,26 +170,26 @@ static const char *handshake_timeout_text(const struct redis_conn *conn)
 }
 
 /* Why the server, or TLS, ended it, with what may cure that. */
-static void note_end(struct redis_conn *conn, const struct stream *stream, enum err why)
+static void note_end(struct redis_conn *conn, const struct stream *stream, enum err reason)
 {
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
-    const char *how = why == EA_CLOSED ? "server closed the connection" : err_text(why);
+    const char *how = reason == EA_CLOSED ? "server closed the connection" : err_text(reason);
     if (tls[0] != '\0') {
-        conn->permanent = why == EA_UNAUTHENTICATED;
-        (void)snprintf(conn->why, sizeof conn->why,
+        conn->permanent = reason == EA_UNAUTHENTICATED;
+        (void)snprintf(conn->reason, sizeof conn->reason,
                        "TLS: %s (check redis.tls.ca, redis.tls.server_name and redis.tls.cert)", tls);
     } else if (sm_now(&conn->sm) == GREETING && is_sentinel(conn)) {
-        (void)snprintf(conn->why, sizeof conn->why, "%s during the handshake; %s", how,
+        (void)snprintf(conn->reason, sizeof conn->reason, "%s during the handshake; %s", how,
                        conn->options.tls != NULL ? SENTINEL_PLAIN_HINT : SENTINEL_TLS_HINT);
     } else if (sm_now(&conn->sm) == GREETING && conn->options.tls == NULL && conn->hello.run_id[0] == '\0') {
-        (void)snprintf(conn->why, sizeof conn->why,
+        (void)snprintf(conn->reason, sizeof conn->reason,
                        "%s during the handshake; if it requires TLS, use rediss://", how);
     } else {
-        (void)snprintf(conn->why, sizeof conn->why, "%s", how);
+        (void)snprintf(conn->reason, sizeof conn->reason, "%s", how);
     }
 }
 
-static void on_closed(struct stream *stream, enum err why)
+static void on_closed(struct stream *stream, enum err reason)
 {
     struct redis_conn *conn = stream->user;
     if (conn_is_ready(conn) && conn->options.lineage != NULL) {
@@ -198,14 +198,14 @@ static void on_closed(struct stream *stream, enum err why)
         uv_mutex_unlock(conn->options.lineage_lock);
     }
     if (is_open(conn)) {
-        note_end(conn, stream, why);
+        note_end(conn, stream, reason);
         sm_move(&conn->sm, CLOSING);
     }
     conn->stream = NULL;
     buf_clear(&conn->output);
     resp_reader_reset(&conn->reader);
     hand_back(conn);
-    attempt_ended(conn, conn->why);
+    attempt_ended(conn, conn->reason);
 }
 
 /*

@@ -69,8 +69,8 @@ struct redis_conn_options {
     void (*up)(struct redis_conn *conn);
     /* conn->hello has another replication_id, and nothing else is new. NULL: not wanted. */
     void (*renewed)(struct redis_conn *conn);
-    /* It ended, or could not be had; `why` is printable. All calls were handed back. */
-    void (*down)(struct redis_conn *conn, const char *why);
+    /* It ended, or could not be had; `reason` is printable. All calls were handed back. */
+    void (*down)(struct redis_conn *conn, const char *reason);
     void *user;
 };
 
@@ -98,7 +98,7 @@ struct redis_conn {
     bool recheck_sent;
     bool over;
     bool permanent; /* retrying cannot fix the failure that `down` reports */
-    char why[sizeof((struct error *)0)->text];
+    char reason[sizeof((struct error *)0)->text];
 
     /* With a resolver. */
     struct redis_address *primary; /* of the current or last attempt; NULL if none was known */
@@ -162,4 +162,4 @@ void conn_recheck_first(struct redis_conn *conn);
 void conn_do_without_expiry(struct redis_conn *conn);
 
 /* The connection must end: for a reply that does not fit. Counted. */
-void conn_misfit(struct redis_conn *conn, const char *why);
+void conn_misfit(struct redis_conn *conn, const char *reason);

@@ -63,14 +63,14 @@ static void on_primary(struct redis_conn *conn, struct redis_address *primary)
     publish(resolver);
 }
 
-static void on_down(struct redis_conn *conn, const char *why)
+static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_resolver *resolver = conn->options.user;
     struct sentinel_vote *vote = &resolver->votes[conn - resolver->conns];
     if (!conn->over) {
         redis_address_free(vote->primary);
         vote->primary = NULL;
-        (void)error_set(&vote->error, conn->permanent ? EA_CONFIG : EA_UNAVAILABLE, "%s", why);
+        (void)error_set(&vote->error, conn->permanent ? EA_CONFIG : EA_UNAVAILABLE, "%s", reason);
         publish(resolver);
     }
 }

@@ -256,13 +256,13 @@ static void on_up(struct redis_conn *conn)
     ask(visit);
 }
 
-static void on_down(struct redis_conn *conn, const char *why)
+static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct visit *visit = conn->options.user;
     if (!visit->examination->closing) {
         visit->tried = true;
         visit->seen->answers = false;
-        (void)snprintf(visit->seen->why, sizeof visit->seen->why, "%s", why);
+        (void)snprintf(visit->seen->reason, sizeof visit->seen->reason, "%s", reason);
     }
 }
 
@@ -280,13 +280,13 @@ static void greeter_up(struct redis_conn *conn)
     conn_close(conn);
 }
 
-static void greeter_down(struct redis_conn *conn, const char *why)
+static void greeter_down(struct redis_conn *conn, const char *reason)
 {
     struct greeter *greeter = conn->options.user;
     struct examined *seen = greeter->visit->seen;
     if (!greeter->over) {
         greeter->over = true;
-        (void)snprintf(greeter->feed ? seen->deaf : seen->misplaced, sizeof seen->deaf, "%s", why);
+        (void)snprintf(greeter->feed ? seen->deaf : seen->misplaced, sizeof seen->deaf, "%s", reason);
         conn_close(conn);
     }
 }

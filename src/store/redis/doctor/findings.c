@@ -192,7 +192,8 @@ static bool judge_server(struct judge *judge, const struct examined *all)
     const struct redis_examine_options *options = judge->options;
     judge->wrong = false;
     if (!seen->answers) {
-        tell(judge, REDIS_WRONG, "%s", seen->why[0] != '\0' ? seen->why : "no response from the server");
+        tell(judge, REDIS_WRONG, "%s",
+             seen->reason[0] != '\0' ? seen->reason : "no response from the server");
         return false;
     }
     /* Any server of a cluster will do to ask for the others. */

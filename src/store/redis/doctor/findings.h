@@ -22,7 +22,7 @@ struct examined {
     const char *name;
     bool answers;
     struct quorum_hello hello;
-    char why[sizeof((struct error *)0)->text]; /* it does not answer */
+    char reason[sizeof((struct error *)0)->text]; /* it does not answer */
     char refusal[sizeof((struct error *)0)->text];
     char misplaced[sizeof((struct error *)0)
                        ->text];                 /* a second connection is refused as an agent's would be */

@@ -78,7 +78,7 @@ bool merge_notice_read(struct str text, struct merge_notice *out)
     }
     static const enum election_action actions[] = {ACTION_ELECTED, ACTION_HANDED_OVER, ACTION_RESIGNED};
     unsigned i = 0;
-    while (i < 3 && !str_eq(part[0], str_of(election_action_word(actions[i])))) {
+    while (i < 3 && !str_eq(part[0], str_of(election_action_name(actions[i])))) {
         i++;
     }
     if (i == 3 || name_check_kind(part[3], &ignored) != EA_OK ||

@@ -31,7 +31,7 @@ struct question {
 
 struct redis_pubsub {
     struct redis_store *store;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct merge news;
     struct loop_timer timer;
     struct loop_task settle;
@@ -44,12 +44,12 @@ struct redis_pubsub {
 
 static struct merge_now merge_now_of(const struct redis_pubsub *listen)
 {
-    return (struct merge_now){loop_now(listen->lane->loop), loop_wall(listen->lane->loop)};
+    return (struct merge_now){loop_now(listen->worker->loop), loop_wall(listen->worker->loop)};
 }
 
 static void touch(struct redis_pubsub *listen)
 {
-    loop_at_end(listen->lane->loop, LOOP_STAGE_STORE, &listen->settle);
+    loop_at_end(listen->worker->loop, LOOP_STAGE_STORE, &listen->settle);
 }
 
 static void settle(struct loop *loop, struct loop_task *task)
@@ -79,9 +79,9 @@ static void on_event(void *arg, const struct election_event *event)
     if (!listen->store->closing) {
         struct election_event full = *event;
         if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
-            full.metadata = leader_metadata_cached(listen->lane, event);
+            full.metadata = leader_metadata_cached(listen->worker, event);
         }
-        options->on_event(options->user, listen->lane->index, &full);
+        options->on_event(options->user, listen->worker->index, &full);
     }
 }
 
@@ -102,9 +102,9 @@ static void answered(struct election_request *request)
         .answer = request->err == EA_OK          ? MERGE_LED
                   : request->err == EA_NOT_FOUND ? MERGE_NOBODY
                                                  : MERGE_UNDECIDED,
-        .leader = request->tenure.leader,
-        .token = request->tenure.token,
-        .expires = request->tenure.expires,
+        .leader = request->lease.leader,
+        .token = request->lease.token,
+        .expires = request->lease.expires,
     };
     merge_answered(&listen->news, merge_now_of(listen), question->item, &present);
     listen->n_questions--;
@@ -116,14 +116,14 @@ static void answered(struct election_request *request)
 static void on_read(struct election_request *request)
 {
     const struct question *question = request->user;
-    leader_metadata_fill(question->listen->lane, request, INT64_MAX, answered);
+    leader_metadata_fill(question->listen->worker, request, INT64_MAX, answered);
 }
 
 static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct str election)
 {
     struct redis_pubsub *listen = arg;
-    struct redis_lane *lane = listen->lane;
-    struct redis_group *group = group_of(lane, kind, election);
+    struct redis_worker *worker = listen->worker;
+    struct redis_group *group = group_of(worker, kind, election);
     if (listen->n_questions == QUESTIONS_MAX || listen->store->closing || !group->is_up) {
         return false;
     }
@@ -133,11 +133,11 @@ static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct s
         .op = OP_GET, /* of which many travel together */
         .kind = kind,
         .election = election,
-        .start = loop_now(lane->loop),
-        .deadline = mono_add_ms(loop_now(lane->loop), listen->store->redis.operation_timeout_ms),
+        .start = loop_now(worker->loop),
+        .deadline = mono_add_ms(loop_now(worker->loop), listen->store->redis.operation_timeout_ms),
         .done = on_read,
         .user = question,
-        .lane = lane->index,
+        .worker = worker->index,
     };
     listen->n_questions++;
     group_submit(group, &question->request);
@@ -147,7 +147,7 @@ static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct s
 static struct mono on_runs(void *arg, struct str kind, struct str election, uint64_t token)
 {
     const struct redis_pubsub *listen = arg;
-    return quorum_runs(group_of(listen->lane, kind, election)->quorum, kind, election, token);
+    return quorum_runs(group_of(listen->worker, kind, election)->quorum, kind, election, token);
 }
 
 /* --- the connections --- */
@@ -162,9 +162,9 @@ static void on_message(struct redis_conn *conn, struct str text)
             merge_heard(&listen->news, merge_now_of(listen), listener->node, &notice);
             touch(listen);
         }
-    } else if (!leader_metadata_receive(listen->lane, text) && listen->store->options.on_say != NULL &&
+    } else if (!leader_metadata_receive(listen->worker, text) && listen->store->options.on_message != NULL &&
                !listen->store->closing) {
-        listen->store->options.on_say(listen->store->options.user, text);
+        listen->store->options.on_message(listen->store->options.user, text);
     }
 }
 
@@ -210,7 +210,7 @@ static void up(struct redis_conn *conn)
     touch(listener->listen);
 }
 
-static void down(struct redis_conn *conn, const char *why)
+static void down(struct redis_conn *conn, const char *reason)
 {
     struct listener *listener = conn->options.user;
     struct redis_store *store = listener->listen->store;
@@ -218,7 +218,7 @@ static void down(struct redis_conn *conn, const char *why)
         listener->deaf = true;
         log_info("redis", "Redis subscription lost; leader changes will be detected with a delay",
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)),
-                 LOG_TEXT("why", why));
+                 LOG_TEXT("why", reason));
     }
     note_progress(listener->listen);
     if (store->redis.mode == REDIS_CLUSTER) { /* any server of it will do */
@@ -234,7 +234,7 @@ static void open_listener(struct redis_pubsub *listen, size_t index, unsigned no
     struct listener *listener = &listen->listeners[index];
     *listener = (struct listener){.listen = listen, .node = node};
     struct redis_conn_options options =
-        redis_conn_options(listen->lane, node, &store->urls[node].servers[position]);
+        redis_conn_options(listen->worker, node, &store->urls[node].servers[position]);
     options.channel = str_of(store->channel);
     options.message = on_message;
     options.up = up;
@@ -245,48 +245,48 @@ static void open_listener(struct redis_pubsub *listen, size_t index, unsigned no
 
 /* --- requests that wait for the subscription --- */
 
-void pubsub_release(struct redis_lane *lane)
+void pubsub_release(struct redis_worker *worker)
 {
-    struct election_request *request = lane->deferred;
-    lane->deferred = NULL;
-    loop_timer_stop(lane->loop, &lane->deferred_timer);
+    struct election_request *request = worker->deferred;
+    worker->deferred = NULL;
+    loop_timer_stop(worker->loop, &worker->deferred_timer);
     while (request != NULL) {
         struct election_request *next = request->next;
         request->next = NULL;
-        redis_submit(lane, request);
+        redis_submit(worker, request);
         request = next;
     }
 }
 
 static void poll_deferred(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_lane *lane = CONTAINER_OF(timer, struct redis_lane, deferred_timer);
-    if (!mono_before(loop_now(loop), lane->deferred_until)) {
-        atomic_store_explicit(&lane->store->subscribed, true, memory_order_release);
+    struct redis_worker *worker = CONTAINER_OF(timer, struct redis_worker, deferred_timer);
+    if (!mono_before(loop_now(loop), worker->deferred_until)) {
+        atomic_store_explicit(&worker->store->subscribed, true, memory_order_release);
     }
-    pubsub_release(lane);
+    pubsub_release(worker);
 }
 
-bool pubsub_defer(struct redis_lane *lane, struct election_request *request)
+bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
 {
-    struct mono now = loop_now(lane->loop);
-    bool subscribing = atomic_load_explicit(&lane->store->watched, memory_order_relaxed) &&
-                       !atomic_load_explicit(&lane->store->subscribed, memory_order_acquire);
-    if ((!subscribing && lane->deferred == NULL) || request->op == OP_EXTEND ||
+    struct mono now = loop_now(worker->loop);
+    bool subscribing = atomic_load_explicit(&worker->store->watched, memory_order_relaxed) &&
+                       !atomic_load_explicit(&worker->store->subscribed, memory_order_acquire);
+    if ((!subscribing && worker->deferred == NULL) || request->op == OP_RENEW ||
         !mono_before(now, request->deadline)) {
         return false;
     }
-    if (lane->deferred_until.us == 0) {
-        lane->deferred_until = mono_add_ms(now, DEFER_MAX_MS);
+    if (worker->deferred_until.us == 0) {
+        worker->deferred_until = mono_add_ms(now, DEFER_MAX_MS);
     }
-    if (lane->deferred == NULL) {
-        lane->deferred_end = &lane->deferred;
-        lane->deferred_timer.fire = poll_deferred;
-        loop_timer_start(lane->loop, &lane->deferred_timer, mono_add_ms(now, 1));
+    if (worker->deferred == NULL) {
+        worker->deferred_end = &worker->deferred;
+        worker->deferred_timer.fire = poll_deferred;
+        loop_timer_start(worker->loop, &worker->deferred_timer, mono_add_ms(now, 1));
     }
     request->next = NULL;
-    *lane->deferred_end = request;
-    lane->deferred_end = &request->next;
+    *worker->deferred_end = request;
+    worker->deferred_end = &request->next;
     return true;
 }
 
@@ -296,17 +296,17 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
 {
     size_t n = store->n_nodes * store->shards;
     struct redis_pubsub *listen = mem_zalloc(sizeof *listen + n * sizeof listen->listeners[0]);
-    struct redis_lane *lane = &store->lanes[0];
+    struct redis_worker *worker = &store->workers[0];
     listen->store = store;
-    listen->lane = lane;
+    listen->worker = worker;
     listen->n_listeners = n;
     listen->timer.fire = fire;
     listen->settle.run = settle;
     slab_init(&listen->questions, sizeof(struct question), QUESTIONS_MAX);
     const struct merge_hooks hooks = {
         .event = on_event, .ask = on_ask, .runs = on_runs, .lagged = on_lagged, .arg = listen};
-    merge_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(lane->loop)), &hooks,
-               loop_now(lane->loop));
+    merge_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
+               loop_now(worker->loop));
     for (unsigned i = 0; i < n; i++) {
         open_listener(listen, i, i / store->shards, i % store->shards);
     }
@@ -346,7 +346,7 @@ static struct str put(char **at, struct str s)
 
 void pubsub_learnt(struct redis_store *store, const struct election_request *request)
 {
-    const struct election_tenure *tenure = &request->tenure;
+    const struct election_lease *tenure = &request->lease;
     if (!atomic_load_explicit(&store->watched, memory_order_relaxed) || tenure->leader.n == 0) {
         return;
     }
@@ -359,7 +359,7 @@ void pubsub_learnt(struct redis_store *store, const struct election_request *req
     lesson->present =
         (struct merge_present){MERGE_LED, put(&at, tenure->leader), tenure->token, tenure->expires};
     atomic_fetch_add_explicit(&store->lessons, 1, memory_order_relaxed);
-    loop_post(store->lanes[0].loop, &lesson->message);
+    loop_post(store->workers[0].loop, &lesson->message);
 }
 
 void pubsub_close(struct redis_pubsub *listen)
@@ -381,7 +381,7 @@ bool pubsub_is_closed(const struct redis_pubsub *listen)
 
 void pubsub_free(struct redis_pubsub *listen)
 {
-    loop_timer_stop(listen->lane->loop, &listen->timer);
+    loop_timer_stop(listen->worker->loop, &listen->timer);
     for (size_t i = 0; i < listen->n_listeners; i++) {
         conn_fini(&listen->listeners[i].conn);
     }
@@ -394,14 +394,14 @@ void pubsub_free(struct redis_pubsub *listen)
 
 void pubsub_publish(struct redis_group *group, struct str text)
 {
-    for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
+    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
         struct buf *out = server_send(group->seats[i].server);
         if (out == NULL) {
             continue;
         }
         resp_begin(out, 3);
         resp_add(out, STR("PUBLISH"));
-        resp_add(out, str_of(group->lane->store->channel));
+        resp_add(out, str_of(group->worker->store->channel));
         resp_add(out, text);
     }
 }

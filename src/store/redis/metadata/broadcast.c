@@ -85,15 +85,15 @@ static void write_command(struct buf *out, const struct str *arguments, size_t n
 
 void broadcast_send(const struct broadcast *broadcast, const struct str *arguments, size_t n)
 {
-    const struct redis_lane *lane = broadcast->group->lane;
-    struct round *round = mem_zalloc(sizeof *round + lane->store->n_nodes * sizeof round->calls[0]);
+    const struct redis_worker *worker = broadcast->group->worker;
+    struct round *round = mem_zalloc(sizeof *round + worker->store->n_nodes * sizeof round->calls[0]);
     round->broadcast = *broadcast;
-    round->loop = lane->loop;
-    round->nodes = lane->store->n_nodes;
+    round->loop = worker->loop;
+    round->nodes = worker->store->n_nodes;
     round->pending = 1;
     round->timer.fire = on_timer;
-    loop_timer_start(lane->loop, &round->timer, broadcast->deadline);
-    for (size_t node = 0; node < round->nodes && !lane->store->closing; node++) {
+    loop_timer_start(worker->loop, &round->timer, broadcast->deadline);
+    for (size_t node = 0; node < round->nodes && !worker->store->closing; node++) {
         struct redis_server *server = broadcast->group->seats[node].server;
         if (server == NULL || !conn_is_ready(&server->conn) || !server->conn.hello.master) {
             continue;

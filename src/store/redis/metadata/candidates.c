@@ -26,13 +26,14 @@ static struct buf *begin(struct redis_server *server)
 
 void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority)
 {
-    struct redis_lane *lane = group->lane;
-    uint64_t hash = str_hash(names->candidate, names->hash ^ lane->agent) + (uint32_t)priority;
-    if (!throttle_pass(lane->losers, hash, loop_now(lane->loop))) {
+    struct redis_worker *worker = group->worker;
+    uint64_t hash = str_hash(names->candidate, names->hash ^ worker->agent) + (uint32_t)priority;
+    if (!throttle_pass(worker->losers, hash, loop_now(worker->loop))) {
         return;
     }
     char text[NAME_BYTES_MAX + REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&lane->store->keys, REDIS_KEY_CANDIDATES, names->kind, names->election, text);
+    size_t n =
+        redis_key_write(&worker->store->keys, REDIS_KEY_CANDIDATES, names->kind, names->election, text);
     resp_add(&group->lost_keys, (struct str){text, n});
     memcpy(text, names->candidate.p, names->candidate.n);
     n = names->candidate.n;
@@ -43,7 +44,7 @@ void redis_candidates_add(struct redis_group *group, const struct quorum_names *
 
 void redis_candidates_flush(struct redis_group *group)
 {
-    for (unsigned i = 0; group->n_lost > 0 && i < group->lane->store->n_nodes; i++) {
+    for (unsigned i = 0; group->n_lost > 0 && i < group->worker->store->n_nodes; i++) {
         struct redis_server *server = group->seats[i].server;
         struct buf *out = begin(server);
         if (out != NULL) {
@@ -66,12 +67,12 @@ void redis_candidates_flush(struct redis_group *group)
  * more each time; so it is done by chance, four times a day on average for who extends once a term. */
 void redis_meta_renew(struct redis_server *server, const struct quorum_command *command)
 {
-    struct redis_lane *lane = server->lane;
+    struct redis_worker *worker = server->worker;
     uint64_t terms = command->term_ms < QUARTER_MS ? (uint64_t)(QUARTER_MS / command->term_ms) : 1;
-    struct buf *out = rng_below(loop_rng(lane->loop), terms) == 0 ? begin(server) : NULL;
+    struct buf *out = rng_below(loop_rng(worker->loop), terms) == 0 ? begin(server) : NULL;
     if (out != NULL) {
         char key[REDIS_KEY_BYTES_MAX];
-        size_t n = redis_key_write(&lane->store->keys, REDIS_KEY_META, command->names->kind,
+        size_t n = redis_key_write(&worker->store->keys, REDIS_KEY_META, command->names->kind,
                                    command->names->election, key);
         resp_begin(out, 3);
         resp_add(out, STR("PEXPIRE"));
@@ -145,8 +146,8 @@ static enum err take(const struct ask *ask, const struct resp_value *value)
     return EA_OK;
 }
 
-static enum err on_beat_reply(struct redis_conn *conn, struct redis_call *call,
-                              const struct resp_value *value)
+static enum err on_heartbeat_reply(struct redis_conn *conn, struct redis_call *call,
+                                   const struct resp_value *value)
 {
     struct ask *ask = CONTAINER_OF(call, struct ask, call);
     enum err err = take(ask, value);
@@ -155,43 +156,44 @@ static enum err on_beat_reply(struct redis_conn *conn, struct redis_call *call,
     return err;
 }
 
-static void on_beat_lost(struct redis_conn *conn, struct redis_call *call)
+static void on_heartbeat_lost(struct redis_conn *conn, struct redis_call *call)
 {
     struct ask *ask = CONTAINER_OF(call, struct ask, call);
     answered(ask->sign);
     mem_free(ask);
 }
 
-static void tell(struct redis_server *server, const struct election_beat *beat, struct sign *sign)
+static void tell(struct redis_server *server, const struct election_heartbeat *heartbeat, struct sign *sign)
 {
     char key[REDIS_KEY_BYTES_MAX];
     struct ask *ask = mem_zalloc(sizeof *ask);
-    ask->call = (struct redis_call){.replies = 1, .reply = on_beat_reply, .lost = on_beat_lost};
+    ask->call = (struct redis_call){.replies = 1, .reply = on_heartbeat_reply, .lost = on_heartbeat_lost};
     ask->server = server;
     ask->sign = sign;
     sign->open++;
     struct buf *out = server_call(server, &ask->call);
-    size_t n =
-        redis_key_write(&server->lane->store->keys, REDIS_KEY_CANDIDATES, beat->kind, beat->election, key);
+    size_t n = redis_key_write(&server->worker->store->keys, REDIS_KEY_CANDIDATES, heartbeat->kind,
+                               heartbeat->election, key);
     resp_begin(out, 8);
     resp_add(out, STR("EVALSHA"));
     resp_add(out, redis_scripts[REDIS_SCRIPT_BEAT].edition[server->conn.edition].sha);
     resp_add(out, STR("1"));
     resp_add(out, (struct str){key, n});
-    resp_add(out, beat->candidate);
-    resp_add_i64(out, beat->priority);
-    resp_add(out, beat->stands ? STR("1") : STR("0"));
-    resp_add_i64(out, beat->live_us);
+    resp_add(out, heartbeat->candidate);
+    resp_add_i64(out, heartbeat->priority);
+    resp_add(out, heartbeat->stands ? STR("1") : STR("0"));
+    resp_add_i64(out, heartbeat->live_us);
 }
 
-void redis_candidates_beat(struct redis_group *group, const struct election_beat *beat)
+void redis_candidates_heartbeat(struct redis_group *group, const struct election_heartbeat *heartbeat)
 {
     struct sign *sign = mem_alloc(sizeof *sign);
-    *sign = (struct sign){.seen = beat->seen, .done = beat->done, .user = beat->user, .open = 1};
-    for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
+    *sign =
+        (struct sign){.seen = heartbeat->seen, .done = heartbeat->done, .user = heartbeat->user, .open = 1};
+    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
         struct redis_server *server = group->seats[i].server;
         if (server != NULL && conn_is_ready(&server->conn)) {
-            tell(server, beat, sign);
+            tell(server, heartbeat, sign);
         }
     }
     answered(sign);

@@ -40,7 +40,7 @@ static bool take_i32(struct str text, int32_t *out)
 static bool take_action(struct str word, enum election_action *out)
 {
     for (unsigned i = 0; i < ACTION_COUNT; i++) {
-        if (str_eq(word, str_of(election_action_word((enum election_action)i)))) {
+        if (str_eq(word, str_of(election_action_name((enum election_action)i)))) {
             *out = (enum election_action)i;
             return true;
         }
@@ -255,7 +255,7 @@ static bool was_handed_over(const struct redis_history *recall, size_t i)
 }
 
 /* Leaves what a quorum can have held; `running` is the current lease. */
-static void sort_out(struct redis_history *recall, const struct election_tenure *running)
+static void sort_out(struct redis_history *recall, const struct election_lease *running)
 {
     struct redis_history_event *kept = arena_alloc(recall->arena, (recall->n_events + 1) * sizeof *kept);
     size_t n = 0;
@@ -317,8 +317,8 @@ static void answer_events(struct redis_history *recall, struct wall now, struct 
 {
     struct election_info *info = &request->info;
     struct election_event end;
-    sort_out(recall, &request->tenure);
-    bool expired = request->tenure.leader.n == 0 && end_last(recall, now, &end);
+    sort_out(recall, &request->lease);
+    bool expired = request->lease.leader.n == 0 && end_last(recall, now, &end);
     size_t most = ELECTION_EVENTS_KEPT - expired;
     size_t first = recall->n_events > most ? recall->n_events - most : 0;
     info->events = arena_alloc(recall->arena, (recall->n_events + 1) * sizeof info->events[0]);
@@ -339,7 +339,7 @@ static void answer_events(struct redis_history *recall, struct wall now, struct 
 static void answer_tenure(const struct redis_history *recall, struct quorum_now now,
                           struct election_request *request)
 {
-    struct election_tenure *tenure = &request->tenure;
+    struct election_lease *tenure = &request->lease;
     for (size_t i = 0; i < recall->n_events; i++) {
         const struct election_event *event = &recall->events[i].event;
         if (event->token == tenure->token && begins(event->action)) {
@@ -367,7 +367,7 @@ static int most_recently_seen_first(const void *a, const void *b)
 
 /* The leader is shown as its tenure says. What it said when it stood is older than its election, unless it says it with
  * every sign of life. */
-static void mark_leader(struct redis_history *recall, const struct election_tenure *tenure, struct wall now)
+static void mark_leader(struct redis_history *recall, const struct election_lease *tenure, struct wall now)
 {
     struct wall seen = tenure->renewed_at.us != 0 ? tenure->renewed_at : now;
     bool known = tenure->elected_at.us != 0 && tenure->elected_at.us == recall->elected_at.us;
@@ -387,8 +387,8 @@ static void answer_candidates(struct redis_history *recall, struct wall now, str
 {
     struct election_info *info = &request->info;
     size_t others = 0;
-    if (request->tenure.leader.n > 0) {
-        mark_leader(recall, &request->tenure, now);
+    if (request->lease.leader.n > 0) {
+        mark_leader(recall, &request->lease, now);
     }
     qsort(recall->candidates, recall->n_candidates, sizeof recall->candidates[0], most_recently_seen_first);
     info->candidates = recall->candidates;
@@ -407,8 +407,8 @@ void redis_history_answer(struct redis_history *recall, struct quorum_now now,
 {
     request->info = (struct election_info){.options = recall->kept.options};
     answer_events(recall, now.wall, request);
-    if (request->tenure.leader.n > 0) {
-        request->tenure.options = recall->kept.options;
+    if (request->lease.leader.n > 0) {
+        request->lease.options = recall->kept.options;
         answer_tenure(recall, now, request);
     }
     answer_candidates(recall, now.wall, request);

@@ -44,8 +44,8 @@ static bool is_holding_off(const struct redis_group *group)
 
 static void explain_vacancy(const struct info *info, struct election_request *request)
 {
-    struct mono locked =
-        redis_lock_delay_end(info->group->lane, &request->info, request->info.options.lock_delay_ms, STR(""));
+    struct mono locked = redis_lock_delay_end(info->group->worker, &request->info,
+                                              request->info.options.lock_delay_ms, STR(""));
     if (info->inner.blocked != BLOCK_NONE) {
         election_request_block(request, info->inner.blocked, info->inner.blocked_until);
     } else if (locked.us != 0) {
@@ -58,21 +58,21 @@ static void finish(struct info *info)
     struct election_request *outer = info->outer;
     if (!info->answered) {
         info->answered = true;
-        loop_timer_stop(info->group->lane->loop, &info->timer);
+        loop_timer_stop(info->group->worker->loop, &info->timer);
         if (info->inner.err == EA_OK || (info->inner.err == EA_NOT_FOUND && info->recall.any)) {
             outer->err = EA_OK;
-            outer->tenure = info->inner.tenure;
-            redis_options_hear(info->group->lane, redis_hash(outer->kind, outer->election),
+            outer->lease = info->inner.lease;
+            redis_options_hear(info->group->worker, redis_hash(outer->kind, outer->election),
                                &info->recall.kept);
-            redis_history_answer(&info->recall, redis_now(info->group->lane), outer);
-            pubsub_learnt(info->group->lane->store, outer);
+            redis_history_answer(&info->recall, redis_now(info->group->worker), outer);
+            pubsub_learnt(info->group->worker->store, outer);
         } else {
-            election_request_clear(outer, info->inner.err, info->inner.why);
+            election_request_clear(outer, info->inner.err, info->inner.reason);
             /* Candidates may wait for the end of a hold-off. The history is omitted, because its last lease may still be running. */
-            redis_history_answer(&info->recall, redis_now(info->group->lane), outer);
+            redis_history_answer(&info->recall, redis_now(info->group->worker), outer);
             outer->info.n_events = 0;
         }
-        if (outer->tenure.leader.n == 0) {
+        if (outer->lease.leader.n == 0) {
             explain_vacancy(info, outer);
         }
         outer->done(outer);
@@ -107,7 +107,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     } else if (wanted && call->replies == 1) {
         err = redis_history_take_candidates(&info->recall, value);
     } else if (wanted) {
-        err = redis_history_take_fence(&info->recall, value, loop_wall(info->group->lane->loop));
+        err = redis_history_take_fence(&info->recall, value, loop_wall(info->group->worker->loop));
     }
     if (call->replies == 0) {
         question_over(question);
@@ -125,7 +125,7 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
 static void add_key(const struct info *info, enum redis_key which, struct buf *out)
 {
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&info->group->lane->store->keys, which, info->outer->kind,
+    size_t n = redis_key_write(&info->group->worker->store->keys, which, info->outer->kind,
                                info->outer->election, key);
     resp_add(out, (struct str){key, n});
 }
@@ -155,12 +155,12 @@ static void decided(struct election_request *inner)
 {
     struct info *info = inner->user;
     struct redis_group *group = info->group;
-    struct loop *loop = group->lane->loop;
-    inner->why = keep(info, inner->why);
-    inner->tenure.leader = keep(info, inner->tenure.leader);
-    inner->tenure.metadata = keep(info, inner->tenure.metadata);
+    struct loop *loop = group->worker->loop;
+    inner->reason = keep(info, inner->reason);
+    inner->lease.leader = keep(info, inner->lease.leader);
+    inner->lease.metadata = keep(info, inner->lease.metadata);
     if (inner->err == EA_OK || inner->err == EA_NOT_FOUND || is_holding_off(group)) {
-        for (unsigned i = 0; i < group->lane->store->n_nodes; i++) {
+        for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
             struct redis_server *server = group->seats[i].server;
             if (server != NULL && conn_is_ready(&server->conn)) {
                 ask(info, i, server);
@@ -178,7 +178,7 @@ static void decided(struct election_request *inner)
 
 void redis_info_submit(struct redis_group *group, struct election_request *request)
 {
-    size_t nodes = group->lane->store->n_nodes;
+    size_t nodes = group->worker->store->n_nodes;
     struct info *info = mem_zalloc(sizeof *info + nodes * sizeof info->questions[0]);
     info->inner = *request;
     info->inner.done = decided;
@@ -186,7 +186,7 @@ void redis_info_submit(struct redis_group *group, struct election_request *reque
     if (is_holding_off(
             group)) { /* the read succeeds only if there is a lease, and otherwise waits until its deadline */
         info->inner.deadline =
-            mono_min(request->deadline, mono_add_ms(loop_now(group->lane->loop), HOLDOFF_READ_MS));
+            mono_min(request->deadline, mono_add_ms(loop_now(group->worker->loop), HOLDOFF_READ_MS));
     }
     info->outer = request;
     info->group = group;

@@ -29,18 +29,18 @@ static uint64_t lease_id(struct str leader, uint64_t token)
     return str_hash(leader, token);
 }
 
-static size_t slot_count(const struct redis_lane *lane)
+static size_t slot_count(const struct redis_worker *worker)
 {
-    return lane->store->redis.beats ? SLOTS_LIBRARY : SLOTS_AGENT;
+    return worker->store->redis.heartbeats ? SLOTS_LIBRARY : SLOTS_AGENT;
 }
 
 /* Returns the lease's entry, or else the oldest one, which it would replace. */
-static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint64_t lease)
+static struct leader_entry *slot_of(struct redis_worker *worker, uint64_t hash, uint64_t lease)
 {
-    if (lane->leaders == NULL) {
-        lane->leaders = mem_zalloc(slot_count(lane) * sizeof *lane->leaders);
+    if (worker->leaders == NULL) {
+        worker->leaders = mem_zalloc(slot_count(worker) * sizeof *worker->leaders);
     }
-    struct leader_entry *set = &lane->leaders[hash % (slot_count(lane) / WAYS) * WAYS];
+    struct leader_entry *set = &worker->leaders[hash % (slot_count(worker) / WAYS) * WAYS];
     struct leader_entry *oldest = set;
     for (struct leader_entry *entry = set; entry < set + WAYS; entry++) {
         if (entry->hash == hash && entry->lease == lease) {
@@ -51,16 +51,16 @@ static struct leader_entry *slot_of(struct redis_lane *lane, uint64_t hash, uint
     return oldest;
 }
 
-static const struct leader_entry *find(struct redis_lane *lane, uint64_t hash, uint64_t lease)
+static const struct leader_entry *find(struct redis_worker *worker, uint64_t hash, uint64_t lease)
 {
-    const struct leader_entry *entry = slot_of(lane, hash, lease);
+    const struct leader_entry *entry = slot_of(worker, hash, lease);
     return entry->hash == hash && entry->lease == lease ? entry : NULL;
 }
 
 /* Takes ownership of entry->text. */
-static void put(struct redis_lane *lane, const struct leader_entry *entry)
+static void put(struct redis_worker *worker, const struct leader_entry *entry)
 {
-    struct leader_entry *slot = slot_of(lane, entry->hash, entry->lease);
+    struct leader_entry *slot = slot_of(worker, entry->hash, entry->lease);
     mem_free(slot->text);
     *slot = *entry;
 }
@@ -85,18 +85,18 @@ static bool take_number(struct str *rest, uint64_t *out)
     return str_split(rest, ' ', &digits) && str_to_u64(digits, out);
 }
 
-struct str leader_metadata_cached(struct redis_lane *lane, const struct election_event *event)
+struct str leader_metadata_cached(struct redis_worker *worker, const struct election_event *event)
 {
     return text_of(
-        find(lane, redis_hash(event->kind, event->election), lease_id(event->leader, event->token)));
+        find(worker, redis_hash(event->kind, event->election), lease_id(event->leader, event->token)));
 }
 
-void leader_metadata_fini(struct redis_lane *lane)
+void leader_metadata_fini(struct redis_worker *worker)
 {
-    for (size_t i = 0; lane->leaders != NULL && i < slot_count(lane); i++) {
-        mem_free(lane->leaders[i].text);
+    for (size_t i = 0; worker->leaders != NULL && i < slot_count(worker); i++) {
+        mem_free(worker->leaders[i].text);
     }
-    mem_free(lane->leaders);
+    mem_free(worker->leaders);
 }
 
 /* --- writing --- */
@@ -115,21 +115,22 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
         (void)snprintf(message, sizeof message, ANNOUNCEMENT "%" PRIu64 " %" PRIu64 " %.*s",
                        redis_hash(names->kind, names->election), lease_id(names->candidate, command->token),
                        STR_ARG(names->metadata));
-        const struct str publish[] = {STR("PUBLISH"), str_of(server->lane->store->channel), str_of(message)};
+        const struct str publish[] = {STR("PUBLISH"), str_of(server->worker->store->channel),
+                                      str_of(message)};
         broadcast_post(server, publish, ARRAY_LENGTH(publish));
     }
 }
 
-bool leader_metadata_receive(struct redis_lane *lane, struct str message)
+bool leader_metadata_receive(struct redis_worker *worker, struct str message)
 {
     if (!str_starts(message, STR(ANNOUNCEMENT))) {
         return false;
     }
     struct str rest = str_from(message.p + strlen(ANNOUNCEMENT), message.n - strlen(ANNOUNCEMENT));
-    struct leader_entry entry = {.at = loop_now(lane->loop)};
+    struct leader_entry entry = {.at = loop_now(worker->loop)};
     if (take_number(&rest, &entry.hash) && take_number(&rest, &entry.lease)) {
         entry.text = copy_text(rest);
-        put(lane, &entry);
+        put(worker, &entry);
     }
     return true;
 }
@@ -137,7 +138,7 @@ bool leader_metadata_receive(struct redis_lane *lane, struct str message)
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command)
 {
     const struct quorum_names *names = command->names;
-    const struct redis_keys *keys = &server->lane->store->keys;
+    const struct redis_keys *keys = &server->worker->store->keys;
     char tenure[REDIS_KEY_BYTES_MAX];
     char meta[REDIS_KEY_BYTES_MAX];
     char token[24];
@@ -159,18 +160,19 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
 /* --- reading --- */
 
 struct fetch {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct election_request *request;
     void (*done)(struct election_request *request);
     struct leader_entry entry;
     char leader[]; /* the quorum's copy is valid only during its callback */
 };
 
-static void apply(struct redis_lane *lane, struct election_request *request, const struct leader_entry *entry)
+static void apply(struct redis_worker *worker, struct election_request *request,
+                  const struct leader_entry *entry)
 {
-    redis_options_hear(lane, entry->hash, &entry->options);
-    request->tenure.options = redis_options_of(lane, request->kind, request->election);
-    request->tenure.metadata = text_of(entry);
+    redis_options_hear(worker, entry->hash, &entry->options);
+    request->lease.options = redis_options_of(worker, request->kind, request->election);
+    request->lease.metadata = text_of(entry);
 }
 
 static void on_reply(void *user, const struct resp_value *value)
@@ -195,41 +197,41 @@ static void on_reply(void *user, const struct resp_value *value)
 static void on_fetched(void *user, const char *failure)
 {
     struct fetch *fetch = user;
-    apply(fetch->lane, fetch->request, &fetch->entry);
+    apply(fetch->worker, fetch->request, &fetch->entry);
     fetch->entry.fetched = failure == NULL;
-    put(fetch->lane, &fetch->entry);
+    put(fetch->worker, &fetch->entry);
     fetch->done(fetch->request);
     mem_free(fetch);
 }
 
-void leader_metadata_fill(struct redis_lane *lane, struct election_request *request, int64_t max_age_ms,
+void leader_metadata_fill(struct redis_worker *worker, struct election_request *request, int64_t max_age_ms,
                           void (*done)(struct election_request *request))
 {
-    struct election_tenure *tenure = &request->tenure;
+    struct election_lease *tenure = &request->lease;
     if (request->err != EA_OK || tenure->leader.n == 0 || tenure->token == 0) {
         done(request);
         return;
     }
-    struct mono now = loop_now(lane->loop);
+    struct mono now = loop_now(worker->loop);
     uint64_t hash = redis_hash(request->kind, request->election);
     uint64_t lease = lease_id(tenure->leader, tenure->token);
-    const struct leader_entry *entry = find(lane, hash, lease);
+    const struct leader_entry *entry = find(worker, hash, lease);
     if (entry != NULL && entry->fetched && mono_sub(now, entry->at) / 1000 < max_age_ms) {
-        apply(lane, request, entry);
+        apply(worker, request, entry);
         done(request);
         return;
     }
     struct fetch *fetch = mem_zalloc(sizeof *fetch + tenure->leader.n);
-    fetch->lane = lane;
+    fetch->worker = worker;
     fetch->request = request;
     fetch->done = done;
     fetch->entry = (struct leader_entry){.hash = hash, .lease = lease, .at = now, .fetched = true};
     tenure->leader.p = memcpy(fetch->leader, tenure->leader.p, tenure->leader.n);
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&lane->store->keys, REDIS_KEY_META, request->kind, request->election, key);
+    size_t n = redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
     const struct str command[] = {STR("HMGET"), {key, n}, STR("options"), STR("metadata")};
     const struct broadcast broadcast = {
-        .group = group_of(lane, request->kind, request->election),
+        .group = group_of(worker, request->kind, request->election),
         .deadline = mono_min(request->deadline, mono_add_ms(now, FETCH_MS)),
         .reply = on_reply,
         .done = on_fetched,

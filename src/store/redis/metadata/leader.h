@@ -14,14 +14,14 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command);
 
 /* Caches an announcement received over pub/sub. Returns false if `message` is something else. */
-bool leader_metadata_receive(struct redis_lane *lane, struct str message);
+bool leader_metadata_receive(struct redis_worker *worker, struct str message);
 
 /* Returns the cached metadata of a lease, or an empty string. Valid until the lane handles its next reply. */
-struct str leader_metadata_cached(struct redis_lane *lane, const struct election_event *event);
+struct str leader_metadata_cached(struct redis_worker *worker, const struct election_event *event);
 
 /* Adds metadata and options to a completed request that names a leader, then calls `done`. The request does not fail if they
  * cannot be read. */
-void leader_metadata_fill(struct redis_lane *lane, struct election_request *request, int64_t max_age_ms,
+void leader_metadata_fill(struct redis_worker *worker, struct election_request *request, int64_t max_age_ms,
                           void (*done)(struct election_request *request));
 
-void leader_metadata_fini(struct redis_lane *lane);
+void leader_metadata_fini(struct redis_worker *worker);

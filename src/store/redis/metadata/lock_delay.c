@@ -12,20 +12,20 @@
 #include "store/redis/internal.h"
 
 struct lock {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct election_request *request; /* the caller's campaign */
     void (*done)(struct election_request *request);
     void *user;
-    struct strategy options; /* the election's; where none are known, the candidate's */
+    struct election_options options; /* the election's; where none are known, the candidate's */
     struct mono until;
     struct election_request ask; /* what is asked besides */
 };
 
-struct mono redis_lock_delay_end(const struct redis_lane *lane, const struct election_info *info,
+struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct election_info *info,
                                  int32_t lock_delay_ms, struct str candidate)
 {
     int64_t delay_us = lock_delay_ms * INT64_C(1000);
-    int64_t now_us = clock_wall(lane->store->options.clock).us;
+    int64_t now_us = clock_wall(worker->store->options.clock).us;
     int64_t left_us = 0;
     for (size_t i = 0; i < info->n_events; i++) {
         const struct election_event *event = &info->events[i];
@@ -35,19 +35,19 @@ struct mono redis_lock_delay_end(const struct redis_lane *lane, const struct ele
         /* A clock that is ahead of ours does not extend the delay. */
         left_us = counts ? delay_us - (age_us > 0 ? age_us : 0) : left_us;
     }
-    return left_us > 0 ? mono_add_us(clock_mono(lane->store->options.clock), left_us) : (struct mono){0};
+    return left_us > 0 ? mono_add_us(clock_mono(worker->store->options.clock), left_us) : (struct mono){0};
 }
 
 static bool is_locked(struct lock *lock)
 {
-    lock->until = redis_lock_delay_end(lock->lane, &lock->ask.info, lock->options.lock_delay_ms,
+    lock->until = redis_lock_delay_end(lock->worker, &lock->ask.info, lock->options.lock_delay_ms,
                                        lock->request->candidate);
     return lock->until.us != 0;
 }
 
-static void learn(struct lock *lock, const struct strategy *options)
+static void learn(struct lock *lock, const struct election_options *options)
 {
-    if (strategy_is_set(options)) {
+    if (election_options_are_set(options)) {
         lock->options = *options;
     }
 }
@@ -65,7 +65,7 @@ static void refuse(struct lock *lock)
 {
     struct election_request *request = lock->request;
     election_request_clear(request, EA_OK, STR(""));
-    request->tenure = (struct election_tenure){.expires = lock->until, .options = lock->options};
+    request->lease = (struct election_lease){.expires = lock->until, .options = lock->options};
     election_request_block(request, BLOCK_LOCK_DELAY, lock->until);
     finish(lock);
 }
@@ -78,16 +78,16 @@ static void ask(struct lock *lock, enum election_op op, void (*done)(struct elec
         .kind = request->kind,
         .election = request->election,
         .candidate = request->candidate,
-        .token = op == OP_RESIGN ? request->tenure.token : 0,
-        .version = op == OP_RESIGN ? request->tenure.version : (struct tenure_version){0},
+        .token = op == OP_RESIGN ? request->lease.token : 0,
+        .version = op == OP_RESIGN ? request->lease.version : (struct lease_version){0},
         .start = request->start,
         .deadline = request->deadline,
         .arena = request->arena,
         .done = done,
         .user = lock,
-        .lane = request->lane,
+        .worker = request->worker,
     };
-    redis_submit(lock->lane, &lock->ask);
+    redis_submit(lock->worker, &lock->ask);
 }
 
 static void on_resigned(struct election_request *resigned)
@@ -112,9 +112,9 @@ static void on_campaigned(struct election_request *request)
 {
     struct lock *lock = request->user;
     bool begins = request->err == EA_OK && request->elected && !request->renewed;
-    learn(lock, &request->tenure.options);
+    learn(lock, &request->lease.options);
     if (begins && lock->options.lock_delay_ms > 0) {
-        request->tenure.leader = request->candidate; /* the store's own text ends with this callback */
+        request->lease.leader = request->candidate; /* the store's own text ends with this callback */
         ask(lock, OP_INFO, on_looked_again);
     } else {
         finish(lock);
@@ -126,7 +126,7 @@ static void campaign(struct lock *lock)
     struct election_request *request = lock->request;
     request->done = on_campaigned;
     request->user = lock;
-    redis_submit(lock->lane, request);
+    redis_submit(lock->worker, request);
 }
 
 static void on_looked(struct election_request *info)
@@ -136,23 +136,23 @@ static void on_looked(struct election_request *info)
         lock->options = lock->request->options; /* the cached ones may have been cleared */
         learn(lock, &info->info.options);
     }
-    if (info->err == EA_OK && info->tenure.leader.n == 0 && is_locked(lock)) {
+    if (info->err == EA_OK && info->lease.leader.n == 0 && is_locked(lock)) {
         refuse(lock);
     } else {
         campaign(lock);
     }
 }
 
-void redis_lock_delay_campaign(struct redis_lane *lane, struct election_request *request)
+void redis_lock_delay_campaign(struct redis_worker *worker, struct election_request *request)
 {
     struct lock *lock = mem_alloc(sizeof *lock); /* not zeroed: most ask nothing besides */
-    lock->lane = lane;
+    lock->worker = worker;
     lock->request = request;
     lock->done = request->done;
     lock->user = request->user;
     lock->options = request->options;
     lock->until = (struct mono){0};
-    struct strategy known = redis_options_of(lane, request->kind, request->election);
+    struct election_options known = redis_options_of(worker, request->kind, request->election);
     learn(lock, &known);
     if (lock->options.lock_delay_ms > 0) {
         ask(lock, OP_INFO, on_looked);

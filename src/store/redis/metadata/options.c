@@ -13,41 +13,42 @@
 
 struct tell {
     struct redis_call call;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     uint64_t hash;
 };
 
 /* Made when the first election has options. */
-static struct options_cache *known_of(struct redis_lane *lane)
+static struct options_cache *known_of(struct redis_worker *worker)
 {
-    if (lane->strategies == NULL) {
-        lane->strategies = mem_zalloc(sizeof *lane->strategies);
+    if (worker->strategies == NULL) {
+        worker->strategies = mem_zalloc(sizeof *worker->strategies);
     }
-    return lane->strategies;
+    return worker->strategies;
 }
 
-void redis_options_hear(struct redis_lane *lane, uint64_t hash, const struct kept_strategy *kept)
+void redis_options_hear(struct redis_worker *worker, uint64_t hash, const struct kept_strategy *kept)
 {
     if (kept->since != 0) {
-        options_cache_hear(known_of(lane), hash, kept, loop_now(lane->loop));
+        options_cache_hear(known_of(worker), hash, kept, loop_now(worker->loop));
     }
 }
 
-void redis_options_take(struct redis_lane *lane, const struct quorum_names *names,
+void redis_options_take(struct redis_worker *worker, const struct quorum_names *names,
                         const struct resp_value *text)
 {
     struct kept_strategy kept;
     if (text->type == RESP_STRING && kept_strategy_read(text->str, &kept)) {
-        redis_options_hear(lane, redis_hash(names->kind, names->election), &kept);
+        redis_options_hear(worker, redis_hash(names->kind, names->election), &kept);
     }
 }
 
-struct strategy redis_options_of(const struct redis_lane *lane, struct str kind, struct str election)
+struct election_options redis_options_of(const struct redis_worker *worker, struct str kind,
+                                         struct str election)
 {
-    if (lane->strategies == NULL) {
-        return (struct strategy){0};
+    if (worker->strategies == NULL) {
+        return (struct election_options){0};
     }
-    return options_cache_find(lane->strategies, redis_hash(kind, election), loop_now(lane->loop)).options;
+    return options_cache_find(worker->strategies, redis_hash(kind, election), loop_now(worker->loop)).options;
 }
 
 /* --- telling the nodes --- */
@@ -57,7 +58,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     struct tell *tell = CONTAINER_OF(call, struct tell, call);
     struct kept_strategy kept;
     if (value->type == RESP_STRING && kept_strategy_read(value->str, &kept)) {
-        redis_options_hear(tell->lane, tell->hash, &kept);
+        redis_options_hear(tell->worker, tell->hash, &kept);
     } else if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
         conn_load_scripts(conn);
     }
@@ -74,7 +75,7 @@ static void tell(struct redis_server *server, struct str key, struct str text, b
 {
     struct tell *tell = mem_zalloc(sizeof *tell);
     tell->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    tell->lane = server->lane;
+    tell->worker = server->worker;
     tell->hash = hash;
     struct buf *out = server_call(server, &tell->call);
     resp_begin(out, 6);
@@ -88,24 +89,24 @@ static void tell(struct redis_server *server, struct str key, struct str text, b
 
 static void tell_nodes(struct redis_group *group, const struct election_request *request)
 {
-    struct redis_lane *lane = group->lane;
-    struct mono now = loop_now(lane->loop);
+    struct redis_worker *worker = group->worker;
+    struct mono now = loop_now(worker->loop);
     uint64_t hash = redis_hash(request->kind, request->election);
     char key[REDIS_KEY_BYTES_MAX];
     char text[OPTIONS_CACHE_TEXT_BYTES];
-    if (!options_cache_tell(known_of(lane), hash, now)) {
+    if (!options_cache_tell(known_of(worker), hash, now)) {
         return;
     }
-    struct kept_strategy kept = options_cache_find(lane->strategies, hash, now);
-    bool known = strategy_is_set(&kept.options);
+    struct kept_strategy kept = options_cache_find(worker->strategies, hash, now);
+    bool known = election_options_are_set(&kept.options);
     if (!known) {
-        int64_t wall_us = loop_wall(lane->loop).us;
+        int64_t wall_us = loop_wall(worker->loop).us;
         kept = (struct kept_strategy){wall_us > 0 ? (uint64_t)wall_us : 1, request->options};
     }
     size_t key_bytes =
-        redis_key_write(&lane->store->keys, REDIS_KEY_META, request->kind, request->election, key);
+        redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
     size_t text_bytes = kept_strategy_write(&kept, text);
-    for (unsigned i = 0; i < lane->store->n_nodes; i++) {
+    for (unsigned i = 0; i < worker->store->n_nodes; i++) {
         struct redis_server *server = group->seats[i].server;
         if (server != NULL && conn_is_ready(&server->conn)) {
             tell(server, (struct str){key, key_bytes}, (struct str){text, text_bytes}, known, hash);
@@ -120,23 +121,24 @@ enum { SCRATCH_DONE, SCRATCH_USER };
 
 static void decided(struct election_request *request)
 {
-    struct redis_lane *lane = request->user;
+    struct redis_worker *worker = request->user;
     memcpy(&request->done, &request->scratch[SCRATCH_DONE], sizeof request->done);
     memcpy(&request->user, &request->scratch[SCRATCH_USER], sizeof request->user);
     bool reads = request->op == OP_GET || request->op == OP_INFO;
     if (request->err == EA_OK && !reads) {
-        redis_counts_led(&lane->tally, redis_hash(request->kind, request->election), request->kind,
-                         mono_add_ms(loop_now(lane->loop), request->term_ms));
+        redis_counts_led(&worker->tally, redis_hash(request->kind, request->election), request->kind,
+                         mono_add_ms(loop_now(worker->loop), request->term_ms));
     }
-    if (request->err == EA_OK && request->tenure.leader.n > 0) {
-        request->tenure.options = redis_options_of(lane, request->kind, request->election);
+    if (request->err == EA_OK && request->lease.leader.n > 0) {
+        request->lease.options = redis_options_of(worker, request->kind, request->election);
     }
     /* A new lease comes with its options, and a plain renewal stays one round trip. */
     bool lost = request->op == OP_CAMPAIGN && !request->elected;
-    bool has_options = request->op == OP_CAMPAIGN && request->renewed &&
-                       (strategy_is_set(&request->options) || strategy_is_set(&request->tenure.options));
+    bool has_options =
+        request->op == OP_CAMPAIGN && request->renewed &&
+        (election_options_are_set(&request->options) || election_options_are_set(&request->lease.options));
     if (reads || lost || has_options) {
-        leader_metadata_fill(lane, request, LEADER_FRESH_MS, request->done);
+        leader_metadata_fill(worker, request, LEADER_FRESH_MS, request->done);
     } else {
         request->done(request);
     }
@@ -144,8 +146,8 @@ static void decided(struct election_request *request)
 
 void redis_options_submit(struct redis_group *group, struct election_request *request)
 {
-    bool leads = request->op == OP_CAMPAIGN || request->op == OP_EXTEND;
-    if (leads && strategy_is_set(&request->options)) {
+    bool leads = request->op == OP_CAMPAIGN || request->op == OP_RENEW;
+    if (leads && election_options_are_set(&request->options)) {
         tell_nodes(group, request);
     }
     if (request->op != OP_RESIGN) {
@@ -155,7 +157,7 @@ void redis_options_submit(struct redis_group *group, struct election_request *re
         memcpy(&request->scratch[SCRATCH_DONE], &request->done, sizeof request->done);
         memcpy(&request->scratch[SCRATCH_USER], &request->user, sizeof request->user);
         request->done = decided;
-        request->user = group->lane;
+        request->user = group->worker;
     }
     group_submit(group, request);
 }

@@ -13,7 +13,7 @@ size_t kept_strategy_write(const struct kept_strategy *kept, char out[OPTIONS_CA
 {
     size_t n = str_from_u64(kept->since, out);
     out[n++] = ' ';
-    return n + strategy_write(&kept->options, out + n);
+    return n + election_options_format(&kept->options, out + n);
 }
 
 bool kept_strategy_read(struct str text, struct kept_strategy *out)
@@ -21,7 +21,7 @@ bool kept_strategy_read(struct str text, struct kept_strategy *out)
     struct str digits;
     struct kept_strategy kept = {.since = 0};
     if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &kept.since) || kept.since == 0 ||
-        !(str_eq(text, STR("0 0 0")) || strategy_read(text, &kept.options))) {
+        !(str_eq(text, STR("0 0 0")) || election_options_parse(text, &kept.options))) {
         return false;
     }
     *out = kept;
@@ -69,7 +69,7 @@ struct kept_strategy options_cache_find(const struct options_cache *known, uint6
 bool options_cache_tell(struct options_cache *known, uint64_t hash, struct mono now)
 {
     struct options_cache_mark *mark = mark_of(known, hash, now);
-    bool cleared = mark->kept.since != 0 && !strategy_is_set(&mark->kept.options);
+    bool cleared = mark->kept.since != 0 && !election_options_are_set(&mark->kept.options);
     if (!cleared && mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, OPTIONS_CACHE_AGAIN_MS))) {
         return false;
     }

@@ -13,12 +13,12 @@
 #define OPTIONS_CACHE_MARKS      2048  /* elections; a power of two */
 #define OPTIONS_CACHE_KNOWN_MS   60000 /* without a word of it */
 #define OPTIONS_CACHE_AGAIN_MS   60000 /* nodes are told again: one of them may have lost its memory */
-#define OPTIONS_CACHE_TEXT_BYTES (21 + STRATEGY_TEXT_BYTES)
+#define OPTIONS_CACHE_TEXT_BYTES (21 + ELECTION_OPTIONS_TEXT_BYTES)
 
 /* What a node keeps. */
 struct kept_strategy {
     uint64_t since; /* when they were named, in microseconds since 1970; 0: none are known */
-    struct strategy options;
+    struct election_options options;
 };
 
 /* Zeroed is none. Takes what is earlier. */

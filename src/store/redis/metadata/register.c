@@ -62,12 +62,12 @@ static void finish(void *user, const char *failure)
         redis_refuse(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(failure)));
         return;
     }
-    redis_options_hear(op->group->lane, redis_hash(request->kind, request->election), &op->options);
+    redis_options_hear(op->group->worker, redis_hash(request->kind, request->election), &op->options);
     bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.token == 0;
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.text;
     if (request->op == OP_GET_CHECKPOINT) {
-        request->tenure.leader = op->leader; /* for catalog/list.c */
+        request->lease.leader = op->leader; /* for catalog/list.c */
     }
     request->done(request);
 }
@@ -80,7 +80,7 @@ static void write_register(struct operation *op, const struct str *command, size
 
 static uint64_t random_step(const struct operation *op)
 {
-    return 1 + rng_below(loop_rng(op->group->lane->loop), STEP_MAX);
+    return 1 + rng_below(loop_rng(op->group->worker->loop), STEP_MAX);
 }
 
 static void write_checkpoint(struct operation *op)
@@ -93,16 +93,16 @@ static void write_checkpoint(struct operation *op)
     if (request->op == OP_SET_CHECKPOINT) {
         /* The stored token is higher than the lease's if a host with a wrong clock wrote it and the fence has expired since. */
         uint64_t token =
-            op->lease.tenure.token > checkpoint->token ? op->lease.tenure.token : checkpoint->token;
+            op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
         *checkpoint = (struct checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
         command[2] = STR("2");
-        command[n++] = str_from(tenure, redis_key_write(&op->group->lane->store->keys, REDIS_KEY_TENURE,
+        command[n++] = str_from(tenure, redis_key_write(&op->group->worker->store->keys, REDIS_KEY_TENURE,
                                                         request->kind, request->election, tenure));
     }
     command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
                                 checkpoint->sequence, STR_ARG(checkpoint->text));
     if (request->op == OP_SET_CHECKPOINT) {
-        command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.tenure.token);
+        command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.lease.token);
     }
     write_register(op, command, n);
 }
@@ -110,7 +110,7 @@ static void write_checkpoint(struct operation *op)
 static void write_options(struct operation *op)
 {
     char text[OPTIONS_CACHE_TEXT_BYTES];
-    struct loop *loop = op->group->lane->loop;
+    struct loop *loop = op->group->worker->loop;
     uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
     if (since <= 1) {
         finish(op, "cannot change the options: their stored version was set to 1 by hand; delete the field "
@@ -144,14 +144,14 @@ static void on_lease_read(struct election_request *lease)
     struct election_request *request = op->request;
     bool must_lead = request->op == OP_SET_CHECKPOINT;
     if (lease->err != EA_OK && (must_lead || lease->err != EA_NOT_FOUND)) {
-        redis_refuse(request, lease->err, lease->why);
-    } else if (must_lead && (!str_eq(lease->tenure.leader, request->candidate) ||
-                             (request->token != 0 && request->token != lease->tenure.token))) {
+        redis_refuse(request, lease->err, lease->reason);
+    } else if (must_lead && (!str_eq(lease->lease.leader, request->candidate) ||
+                             (request->token != 0 && request->token != lease->lease.token))) {
         election_request_clear(request, EA_HELD, STR(""));
-        request->tenure = lease->tenure;
+        request->lease = lease->lease;
         request->done(request);
     } else {
-        op->leader = arena_str(request->arena, lease->err == EA_OK ? lease->tenure.leader : STR(""));
+        op->leader = arena_str(request->arena, lease->err == EA_OK ? lease->lease.leader : STR(""));
         bool in_hash = request->op == OP_SET_OPTIONS;
         const struct str command[] = {in_hash ? STR("HGET") : STR("GET"), op->key, STR("options")};
         const struct broadcast broadcast = {op->group, request->deadline, READ_LINGER_MS,
@@ -166,7 +166,7 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
     char *key = arena_alloc(request->arena, REDIS_KEY_BYTES_MAX);
     enum redis_key which = request->op == OP_SET_OPTIONS ? REDIS_KEY_META : REDIS_KEY_CHECKPOINT;
     op->key = str_from(
-        key, redis_key_write(&group->lane->store->keys, which, request->kind, request->election, key));
+        key, redis_key_write(&group->worker->store->keys, which, request->kind, request->election, key));
     op->request = request;
     op->group = group;
     op->lease = (struct election_request){
@@ -177,7 +177,7 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
         .deadline = request->deadline,
         .done = on_lease_read,
         .user = op,
-        .lane = request->lane,
+        .worker = request->worker,
     };
     group_submit(group, &op->lease);
 }

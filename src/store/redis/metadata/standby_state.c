@@ -13,7 +13,7 @@
 #define AGAIN_MS 1000
 
 /* "<version> <text>" */
-static void learn(struct redis_memo *self, struct str kept)
+static void learn(struct redis_standby_state *self, struct str kept)
 {
     struct str version;
     uint64_t number;
@@ -24,29 +24,30 @@ static void learn(struct redis_memo *self, struct str kept)
     }
 }
 
-static void settle(struct redis_memo *self)
+static void settle(struct redis_standby_state *self)
 {
     struct redis_store *store = self->store;
-    struct store_memo *memo = self->memo;
-    if (memo == NULL || (self->good <= store->n_nodes / 2 && self->pending > 0)) {
+    struct standby_state_request *standby_state = self->standby_state;
+    if (standby_state == NULL || (self->good <= store->n_nodes / 2 && self->pending > 0)) {
         return;
     }
-    self->memo = NULL;
-    memo->again_ms = AGAIN_MS;
+    self->standby_state = NULL;
+    standby_state->again_ms = AGAIN_MS;
     if (self->good <= store->n_nodes / 2) {
-        memo->err = EA_UNAVAILABLE;
-        (void)snprintf(memo->why, sizeof memo->why, "no response from a majority of Redis nodes");
+        standby_state->err = EA_UNAVAILABLE;
+        (void)snprintf(standby_state->reason, sizeof standby_state->reason,
+                       "no response from a majority of Redis nodes");
     } else {
-        memo->err = EA_OK;
-        memcpy(memo->text, self->text, sizeof memo->text);
+        standby_state->err = EA_OK;
+        memcpy(standby_state->text, self->text, sizeof standby_state->text);
     }
-    memo->done(memo);
+    standby_state->done(standby_state);
 }
 
 static void answered(struct redis_call *call, bool good)
 {
-    struct redis_memo_call *one = CONTAINER_OF(call, struct redis_memo_call, call);
-    struct redis_memo *self = one->memo;
+    struct redis_standby_state_call *one = CONTAINER_OF(call, struct redis_standby_state_call, call);
+    struct redis_standby_state *self = one->standby_state;
     one->out = false;
     if (one->round == self->round) { /* else it is of a question that is over */
         self->pending--;
@@ -57,12 +58,12 @@ static void answered(struct redis_call *call, bool good)
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct redis_memo_call *one = CONTAINER_OF(call, struct redis_memo_call, call);
+    struct redis_standby_state_call *one = CONTAINER_OF(call, struct redis_standby_state_call, call);
     if (value->type != RESP_ERROR && value->type != RESP_STRING) {
         return EA_PROTOCOL;
     }
     if (value->type == RESP_STRING) {
-        learn(one->memo, value->str);
+        learn(one->standby_state, value->str);
     }
     answered(call, value->type == RESP_STRING);
     return EA_OK;
@@ -73,15 +74,16 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
     answered(call, false);
 }
 
-static void ask(struct redis_memo *self, struct redis_memo_call *one, struct redis_server *server)
+static void ask(struct redis_standby_state *self, struct redis_standby_state_call *one,
+                struct redis_server *server)
 {
     const struct redis_store *store = self->store;
     char key[REDIS_KEY_BYTES_MAX];
     char field[sizeof FIELD + NAME_BYTES_MAX];
     size_t n = redis_key_write_node(&store->keys, store->slot_tags != NULL ? store->slot_tags[0] : 0, key);
-    (void)snprintf(field, sizeof field, FIELD "%s", self->memo->name);
+    (void)snprintf(field, sizeof field, FIELD "%s", self->standby_state->name);
     one->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    one->memo = self;
+    one->standby_state = self;
     one->round = self->round;
     one->out = true;
     struct buf *out = server_call(server, &one->call);
@@ -95,15 +97,16 @@ static void ask(struct redis_memo *self, struct redis_memo_call *one, struct red
     resp_add(out, str_of(self->text));
 }
 
-void redis_memo_exchange(struct redis_memo *self, struct store_memo *memo)
+void redis_standby_state_exchange(struct redis_standby_state *self,
+                                  struct standby_state_request *standby_state)
 {
-    const struct redis_lane *lane = &self->store->lanes[0];
-    self->memo = memo;
+    const struct redis_worker *worker = &self->store->workers[0];
+    self->standby_state = standby_state;
     self->round++;
     self->good = 0;
     self->pending = 1; /* until all are asked */
-    for (unsigned i = 0; lane->open && !self->store->closing && i < self->store->n_nodes; i++) {
-        struct redis_server *server = lane_server(lane, i, 0);
+    for (unsigned i = 0; worker->open && !self->store->closing && i < self->store->n_nodes; i++) {
+        struct redis_server *server = worker_server(worker, i, 0);
         if (server != NULL && conn_is_ready(&server->conn) && server->conn.hello.master &&
             !self->calls[i].out) {
             self->pending++;
@@ -114,14 +117,14 @@ void redis_memo_exchange(struct redis_memo *self, struct store_memo *memo)
     settle(self);
 }
 
-void redis_memo(struct store *store, struct store_memo *memo)
+void redis_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
-    struct redis_memo *self = &CONTAINER_OF(store, struct redis_store, store)->memo;
-    if (memo->write) {
-        int64_t now_us = loop_wall(self->store->lanes[0].loop).us;
+    struct redis_standby_state *self = &CONTAINER_OF(store, struct redis_store, store)->standby_state;
+    if (standby_state->write) {
+        int64_t now_us = loop_wall(self->store->workers[0].loop).us;
         uint64_t now = now_us > 0 ? (uint64_t)now_us : 0;
         self->version = now > self->version ? now : self->version + 1;
-        memcpy(self->text, memo->text, sizeof self->text);
+        memcpy(self->text, standby_state->text, sizeof self->text);
     }
-    redis_memo_exchange(self, memo);
+    redis_standby_state_exchange(self, standby_state);
 }

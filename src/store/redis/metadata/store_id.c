@@ -15,12 +15,12 @@
 
 static void exchange(struct redis_store *store)
 {
-    redis_memo_exchange(&store->id.replicas, &store->id.exchange);
+    redis_standby_state_exchange(&store->id.replicas, &store->id.exchange);
 }
 
 static void schedule(struct redis_store *store, int64_t ms)
 {
-    struct loop *loop = store->lanes[0].loop;
+    struct loop *loop = store->workers[0].loop;
     loop_timer_start(loop, &store->id.timer, mono_add_ms(loop_now(loop), ms));
 }
 
@@ -42,7 +42,7 @@ static void ignore_outcome(void *user, const char *failure) {}
 /* libelection's default prefix differs from that of the agent and electctl, and each prefix is a separate store. */
 static void check_other_prefix(struct redis_store *store)
 {
-    struct redis_lane *lane = &store->lanes[0];
+    struct redis_worker *worker = &store->workers[0];
     struct str kind = str_of(store->redis.kind);
     struct str election = str_of(store->redis.election);
     struct redis_keys keys = store->keys;
@@ -53,8 +53,8 @@ static void check_other_prefix(struct redis_store *store)
     }
     const struct str command[] = {STR("GET"),
                                   {key, redis_key_write(&keys, REDIS_KEY_TENURE, kind, election, key)}};
-    broadcast_send(&(struct broadcast){.group = group_of(lane, kind, election),
-                                       .deadline = mono_add_ms(loop_now(lane->loop), SOON_MS),
+    broadcast_send(&(struct broadcast){.group = group_of(worker, kind, election),
+                                       .deadline = mono_add_ms(loop_now(worker->loop), SOON_MS),
                                        .reply = on_other_lease,
                                        .done = ignore_outcome,
                                        .user = store},
@@ -82,21 +82,21 @@ static void publish(struct redis_store *store, struct str text)
     }
 }
 
-static void on_exchanged(struct store_memo *memo)
+static void on_exchanged(struct standby_state_request *standby_state)
 {
-    struct redis_store *store = memo->user;
+    struct redis_store *store = standby_state->user;
     struct redis_store_id *id = &store->id;
     if (store->closing) {
         return;
     }
-    if (memo->err != EA_OK) {
-        schedule(store, store->lanes[0].was_up ? SOON_MS : CONNECT_MS);
+    if (standby_state->err != EA_OK) {
+        schedule(store, store->workers[0].was_up ? SOON_MS : CONNECT_MS);
     } else if (id->replicas.version == 0 && !store->options.read_only) {
-        id->replicas.version = (uint64_t)(VERSION_MAX - loop_wall(store->lanes[0].loop).us);
+        id->replicas.version = (uint64_t)(VERSION_MAX - loop_wall(store->workers[0].loop).us);
         store_id_generate(id->replicas.text);
         schedule(store, 0);
     } else {
-        publish(store, str_of(memo->text));
+        publish(store, str_of(standby_state->text));
         check_other_prefix(store);
         schedule(store, id->confirmations == 0 ? SOON_MS : REFRESH_MS);
     }
@@ -104,15 +104,15 @@ static void on_exchanged(struct store_memo *memo)
 
 void redis_store_id_start(struct redis_store *store)
 {
-    store->id.replicas = (struct redis_memo){.store = store, .field = "id"};
-    store->id.exchange = (struct store_memo){.name = "", .done = on_exchanged, .user = store};
+    store->id.replicas = (struct redis_standby_state){.store = store, .field = "id"};
+    store->id.exchange = (struct standby_state_request){.name = "", .done = on_exchanged, .user = store};
     store->id.timer.fire = on_timer;
     schedule(store, 0);
 }
 
 void redis_store_id_stop(struct redis_store *store)
 {
-    loop_timer_stop(store->lanes[0].loop, &store->id.timer);
+    loop_timer_stop(store->workers[0].loop, &store->id.timer);
 }
 
 void redis_store_id_get(struct redis_store *store, char out[STORE_ID_BYTES])

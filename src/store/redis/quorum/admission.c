@@ -80,7 +80,7 @@ static void mark(struct quorum *q, struct node *node, struct quorum_marker next,
 }
 
 /* Tells all agents, by a random nonce. Until it stands the node is of no use. */
-static void mark_recovering(struct quorum *q, struct node *node, const char *why)
+static void mark_recovering(struct quorum *q, struct node *node, const char *reason)
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.there || node->marker.blank);
@@ -88,7 +88,7 @@ static void mark_recovering(struct quorum *q, struct node *node, const char *why
     uint64_t nonce = rng_next(&q->rng);
     if (!node->evicted || node->marker.nonce == 0 ||
         node_state(node) != QUORUM_NODE_RECOVERING) { /* renewals continue while it keeps evicting */
-        node_move(q, node, QUORUM_NODE_CHECKING, why);
+        node_move(q, node, QUORUM_NODE_CHECKING, reason);
     }
     node_unsure(node);
     node->nonce = nonce != 0 ? nonce : 1;
@@ -121,11 +121,11 @@ static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
 
 /* --- What a read says --- */
 
-const char quorum_why_recovering[] =
+const char quorum_reason_recovering[] =
     "may have lost data; excluded from the quorum until active leases are restored";
 
-static const char why_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
-static const char why_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
+static const char reason_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
+static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
 /* As long as it takes when all goes well; then the longest term, unless what runs can be put back after all. */
 int64_t admission_wait_ms(const struct quorum *q, const struct node *node)
@@ -142,18 +142,18 @@ int64_t admission_wait_ms(const struct quorum *q, const struct node *node)
 /* It takes longer: said once, with the time. */
 static void tell_wait(struct quorum *q, struct node *node)
 {
-    char why[200];
+    char reason[200];
     int64_t wait_ms = admission_wait_ms(q, node);
     bool late = mono_sub(q->now.mono, node->since) / 1000 >= 2 * q->options.operation_timeout_ms;
     if (q->n == 1 || node->told || !late || node->whole || wait_ms == 0 || q->hooks.node == NULL) {
         return;
     }
     node->told = true;
-    (void)snprintf(why, sizeof(why),
+    (void)snprintf(reason, sizeof(reason),
                    "may have lost data, and too few nodes are reachable to restore active leases; rejoins "
                    "the quorum in %" PRId64 " s at the latest",
                    wait_ms / 1000 + 1);
-    q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, why);
+    q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, reason);
 }
 
 static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
@@ -177,9 +177,9 @@ static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
         node_move(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
     }
     node_move(q, node, QUORUM_NODE_RECOVERING,
-              node->evicted ? why_evicted
-              : q->n == 1   ? why_holdoff
-                            : quorum_why_recovering);
+              node->evicted ? reason_evicted
+              : q->n == 1   ? reason_holdoff
+                            : quorum_reason_recovering);
 }
 
 /* The marker names the replication's id, which is another one by now. Who reads it may know the id of a moment ago, and
@@ -220,7 +220,7 @@ void admission_read(struct quorum *q, struct node *node, const struct quorum_rep
     } else if (stepped && (final || same)) {
         mark_recovering(q, node, "server clock jumped; leases may have expired early");
     } else if (reply->evicted) {
-        mark_recovering(q, node, why_evicted);
+        mark_recovering(q, node, reason_evicted);
     } else if (final) {
         q->recent_term_ms = reply->recent_term_ms;
         node_move(

@@ -427,26 +427,26 @@ static void share_answer(struct election_request *first)
 {
     for (struct election_request *r = first->next; r != NULL; r = r->next) {
         r->elected = first->elected;
-        r->tenure = first->tenure;
-        if (str_eq(r->tenure.leader, r->candidate)) {
-            r->tenure.leader = r->candidate;
+        r->lease = first->lease;
+        if (str_eq(r->lease.leader, r->candidate)) {
+            r->lease.leader = r->candidate;
         }
     }
 }
 
 /* Without a quorum, a timeout or a split vote is only the symptom. */
-static const char *root_cause(const struct quorum *q, const char *why)
+static const char *root_cause(const struct quorum *q, const char *reason)
 {
     bool no_quorum = q->rejecting || node_count(q, QUORUM_NODE_READY) < q->majority;
     const char *cause = no_quorum && q->hooks.explain != NULL ? q->hooks.explain(q->hooks.arg) : NULL;
-    return cause != NULL ? cause : why;
+    return cause != NULL ? cause : reason;
 }
 
-void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const char *why)
+void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const char *reason)
 {
     struct election_request *request = a->request;
     HOLDS(q, I25, request != NULL);
-    why = err == EA_UNAVAILABLE && why != NULL ? root_cause(q, why) : why;
+    reason = err == EA_UNAVAILABLE && reason != NULL ? root_cause(q, reason) : reason;
     join_close(q, a);
     share_answer(request);
     a->request = NULL;
@@ -457,7 +457,7 @@ void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const cha
     while (request != NULL) { /* and those that joined */
         struct election_request *next = request->next;
         request->err = err;
-        request->why = str_of(why);
+        request->reason = str_of(reason);
         /* A client reads before its first campaign, and must be able to tell a hold-off from an outage. */
         if (err == EA_UNAVAILABLE && (request->op == OP_GET || request->op == OP_INFO) &&
             holdoff_is_active(q)) {
@@ -477,17 +477,17 @@ void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const cha
     }
 }
 
-void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *why)
+void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *reason)
 {
     a->request->elected = false;
-    a->request->tenure = (struct election_tenure){0};
-    attempt_answer(q, a, err, why);
+    a->request->lease = (struct election_lease){0};
+    attempt_answer(q, a, err, reason);
 }
 
 void attempt_held(struct quorum *q, struct attempt *a, struct str leader, uint64_t token)
 {
     a->request->elected = false;
-    a->request->tenure = (struct election_tenure){.leader = leader, .token = token};
+    a->request->lease = (struct election_lease){.leader = leader, .token = token};
     attempt_answer(q, a, EA_HELD, NULL);
 }
 
@@ -518,7 +518,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
         a->slots[i].held = HELD_NONE; /* I10: what a quorum holds is never taken back */
     }
     request->elected = request->op == OP_CAMPAIGN;
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = request->candidate,
         .token = token,
         .version = {.at = a->claim.owner.clock, .by = a->claim.owner.agent},

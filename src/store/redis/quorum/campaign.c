@@ -7,31 +7,32 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
-static const char *const why_split =
+static const char *const reason_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const reason_split =
     "timed out while competing with other campaigns for a majority of Redis nodes";
-static const char *const why_unproven = "an earlier lease of this candidate is on a minority of Redis nodes "
-                                        "and may be valid; retry after it expires";
-static const char *const why_taken =
+static const char *const reason_unproven =
+    "an earlier lease of this candidate is on a minority of Redis nodes "
+    "and may be valid; retry after it expires";
+static const char *const reason_taken =
     "a concurrent request for this candidate is in progress on another agent";
-static const char *const why_clock = "fencing token range exhausted";
-static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
+static const char *const reason_clock = "fencing token range exhausted";
+static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
 
-static void answer(struct quorum *q, struct attempt *a, enum err err, const char *why)
+static void answer(struct quorum *q, struct attempt *a, enum err err, const char *reason)
 {
-    attempt_fail(q, a, err, why);
+    attempt_fail(q, a, err, reason);
     campaign_leave(q, a);
 }
 
 /* --- Losing --- */
 
-static void lose_one(struct quorum *q, struct attempt *a, const struct election_tenure *leads)
+static void lose_one(struct quorum *q, struct attempt *a, const struct election_lease *leads)
 {
     if (q->hooks.lost != NULL) {
         q->hooks.lost(q->hooks.arg, &a->names, a->priority);
     }
     a->request->elected = false;
-    a->request->tenure = *leads;
+    a->request->lease = *leads;
     attempt_answer(q, a, EA_OK, NULL);
 }
 
@@ -46,18 +47,18 @@ static bool lost(struct quorum *q, struct attempt *a, const struct slot *s, cons
         if (mono_before(q->now.mono, a->valid_until)) {
             attempt_ask_later(q, a);
         } else {
-            answer(q, a, EA_UNAVAILABLE, why_split);
+            answer(q, a, EA_UNAVAILABLE, reason_split);
         }
         return true;
     }
     if (verdict == VERDICT_UNKNOWN) {
-        answer(q, a, EA_UNAVAILABLE, leader_why_unknown);
+        answer(q, a, EA_UNAVAILABLE, leader_reason_unknown);
         return true;
     }
     if (verdict != VERDICT_LEADS) {
         return false;
     }
-    const struct election_tenure leads = {
+    const struct election_lease leads = {
         .leader = reply->name,
         .token = token,
         .expires = leader_expires(q, a, s),
@@ -297,7 +298,7 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claimed)
 {
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        answer(q, a, EA_UNAVAILABLE, why_late); /* I6; scenario 16 */
+        answer(q, a, EA_UNAVAILABLE, reason_late); /* I6; scenario 16 */
         return;
     }
     if (!holdoff_confirms(q, a)) {
@@ -322,7 +323,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
     /* What others were told of, too, is given back by nobody: who waited for the same, or who led by a tenure that a foreign agent has
      * taken from its lease. */
     if (share_win(q, a, token) || (claimed && led)) {
-        request->tenure.version = (struct tenure_version){.at = 1};
+        request->lease.version = (struct lease_version){.at = 1};
     }
     campaign_leave(q, a);
 }
@@ -330,7 +331,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
 static void wait_and_retry(struct quorum *q, struct attempt *a)
 {
     if (!mono_before(q->now.mono, a->valid_until) || q->rejecting) {
-        answer(q, a, EA_UNAVAILABLE, why_split);
+        answer(q, a, EA_UNAVAILABLE, reason_split);
         return;
     }
     q->retries++;
@@ -371,7 +372,7 @@ static void start_claim(struct quorum *q, struct attempt *a)
     }
     uint64_t token = quorum_clock(q); /* I1: above every fence that was read */
     if (token == 0) {
-        answer(q, a, EA_UNAVAILABLE, why_clock);
+        answer(q, a, EA_UNAVAILABLE, reason_clock);
         return;
     }
     if (!node_raised_ceiling(q, token)) { /* I20 */
@@ -503,7 +504,7 @@ static void judge_claimable(struct quorum *q, struct attempt *a)
     enum proof proof = prove_all(q, a);
     unsigned n = claimable(q, a);
     if (proof == UNPROVEN) {
-        answer(q, a, EA_UNAVAILABLE, why_unproven);
+        answer(q, a, EA_UNAVAILABLE, reason_unproven);
     } else if (proof == PROVEN && n >= q->majority) {
         start_claim(q, a);
     } else if (n + attempt_pending(q, a) >= q->majority) {
@@ -531,7 +532,7 @@ static void judge_look(struct quorum *q, struct attempt *a, struct slot *just,
     }
     if (look_met_greater(q, a)) {
         if (!look_again(q, a)) {
-            answer(q, a, EA_UNAVAILABLE, why_taken);
+            answer(q, a, EA_UNAVAILABLE, reason_taken);
         }
         return;
     }
@@ -630,7 +631,7 @@ static void begin(struct quorum *q, struct attempt *a)
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
     }
     if (a->claim.owner.clock == 0) {
-        answer(q, a, EA_UNAVAILABLE, why_clock);
+        answer(q, a, EA_UNAVAILABLE, reason_clock);
     } else if (!node_raised_term(q, a->term_ms)) {
         attempt_block(q, a, PHASE_QUEUED);
     } else if (running_token(q, &a->names) > a->past) {
@@ -706,7 +707,7 @@ static void campaign_after(struct quorum *q, struct attempt *a, struct slot *s)
 
 static void campaign_expired(struct quorum *q, struct attempt *a)
 {
-    answer(q, a, EA_UNAVAILABLE, attempt_phase(a) == PHASE_WAIT ? why_split : why_no_time);
+    answer(q, a, EA_UNAVAILABLE, attempt_phase(a) == PHASE_WAIT ? reason_split : reason_no_time);
 }
 
 const struct attempt_ops campaign_ops = {

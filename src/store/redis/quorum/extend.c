@@ -6,11 +6,11 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-static const char *const why_no_quorum = "cannot confirm the lease on a majority of Redis nodes";
-static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
-static const char *const why_clock = "fencing token range exhausted";
-static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
-static const char *const why_taken = "a concurrent request modified the lease";
+static const char *const reason_no_quorum = "cannot confirm the lease on a majority of Redis nodes";
+static const char *const reason_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const reason_clock = "fencing token range exhausted";
+static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
+static const char *const reason_taken = "a concurrent request modified the lease";
 
 static void claim_bare(struct quorum *q, struct attempt *a);
 
@@ -28,7 +28,7 @@ static void extend_start(struct quorum *q, struct attempt *a)
         a->known = a->request->token != 0 ? a->request->token : running_token(q, &a->names);
     }
     if (a->claim.owner.clock == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
     } else if (!node_raised_term(q, a->term_ms) && !node_remembered_term(q, a->term_ms)) {
         attempt_block(q, a, PHASE_QUEUED);
     } else {
@@ -106,11 +106,11 @@ static void refill(struct quorum *q, struct attempt *a)
 static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
     if (token < a->request->token && holdoff_covers(q, a->term_ms)) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum); /* the later lease may yet be restored */
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum); /* the later lease may yet be restored */
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_held(q, a, a->request->candidate, token);
     } else if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_late);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_late);
     } else {
         attempt_win(q, a, token);
     }
@@ -136,7 +136,7 @@ static void claim_bare(struct quorum *q, struct attempt *a)
 {
     uint64_t token = quorum_clock(q); /* I1 */
     if (token == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
     } else if (!node_raised_ceiling(q, token)) { /* I20 */
         attempt_block(q, a, PHASE_CLAIM);
     } else {
@@ -239,7 +239,7 @@ static bool held_without_tenure(struct quorum *q, struct attempt *a, const struc
         if (verdict == VERDICT_STANDING) {
             attempt_ask_later(q, a);
         } else if (verdict == VERDICT_UNKNOWN) {
-            attempt_fail(q, a, EA_UNAVAILABLE, leader_why_unknown);
+            attempt_fail(q, a, EA_UNAVAILABLE, leader_reason_unknown);
         } else {
             bool last = just != NULL && just->name == s->name && reply->answer == QUORUM_OTHER;
             running_drop(q, &a->names, a->names.candidate);
@@ -273,7 +273,7 @@ static void judge_thin(struct quorum *q, struct attempt *a, const struct slot *j
         running_drop(q, &a->names, a->names.candidate);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (t.pending + t.refilling == 0 && !held_without_tenure(q, a, just, reply)) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     }
 }
 
@@ -286,7 +286,7 @@ static void judge_claims(struct quorum *q, struct attempt *a)
     if (ok >= q->majority) { /* I2 */
         succeed(q, a, a->claim.token);
     } else if (ok + attempt_pending(q, a) < q->majority && !look_again(q, a)) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_taken);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_taken);
     }
 }
 
@@ -320,7 +320,7 @@ static void extend_judge(struct quorum *q, struct attempt *a, struct slot *just,
     }
     if (look_met_greater(q, a) && best + attempt_pending(q, a) < q->majority) {
         if (!look_again(q, a)) { /* scenario 4 */
-            attempt_fail(q, a, EA_UNAVAILABLE, why_taken);
+            attempt_fail(q, a, EA_UNAVAILABLE, reason_taken);
         }
         return;
     }
@@ -340,7 +340,7 @@ static void extend_expired(struct quorum *q, struct attempt *a)
 {
     struct tally t = tally_slots(q, a);
     bool gone = attempt_phase(a) == PHASE_LOOK && t.missing >= q->majority;
-    attempt_fail(q, a, gone ? EA_NOT_FOUND : EA_UNAVAILABLE, gone ? NULL : why_no_time);
+    attempt_fail(q, a, gone ? EA_NOT_FOUND : EA_UNAVAILABLE, gone ? NULL : reason_no_time);
 }
 
 const struct attempt_ops extend_ops = {

@@ -5,11 +5,11 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-static const char *const why_no_quorum = "handover rolled back: not accepted by a majority of Redis nodes";
-static const char *const why_no_time =
+static const char *const reason_no_quorum = "handover rolled back: not accepted by a majority of Redis nodes";
+static const char *const reason_no_time =
     "handover rolled back: timed out waiting for a majority of Redis nodes";
-static const char *const why_clock = "fencing token range exhausted";
-static const char *const why_late = "the lease expired before Redis confirmed it; use a longer term";
+static const char *const reason_clock = "fencing token range exhausted";
+static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
 
 static void handover_start(struct quorum *q, struct attempt *a)
 {
@@ -22,7 +22,7 @@ static void handover_start(struct quorum *q, struct attempt *a)
     }
     a->claim.token = quorum_clock(q);
     if (a->claim.owner.clock == 0 || a->claim.token == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
         return;
     }
     bool ceiling = node_raised_ceiling(q, a->claim.token);
@@ -62,7 +62,7 @@ static void handover_ask(struct quorum *q, struct attempt *a, struct slot *s)
     s->held = HELD_UNKNOWN;
     s->placed = a->claim;
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_HANDOVER, a->deadline);
-    struct tenure_version version = a->request->version;
+    struct lease_version version = a->request->version;
     cmd->expect.token = a->request->token;
     if (version.by != 0) {
         cmd->expect.owner = (struct quorum_owner){.clock = version.at, .agent = version.by};
@@ -110,7 +110,7 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
 {
     bool led = was_led(q, a);
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_late);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_late);
         return;
     }
     if (!holdoff_confirms(q, a)) {
@@ -173,7 +173,7 @@ static void handover_judge(struct quorum *q, struct attempt *a, struct slot *jus
         q->claims_low++;
         handover_start(q, a);
     } else if (attempt_pending(q, a) == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     }
 }
 
@@ -189,7 +189,7 @@ static void handover_after(struct quorum *q, struct attempt *a, struct slot *s)
 
 static void handover_expired(struct quorum *q, struct attempt *a)
 {
-    attempt_fail(q, a, EA_UNAVAILABLE, why_no_time);
+    attempt_fail(q, a, EA_UNAVAILABLE, reason_no_time);
 }
 
 const struct attempt_ops handover_ops = {

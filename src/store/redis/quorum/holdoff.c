@@ -123,7 +123,7 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
     q->holdoff_until = mono_max(q->holdoff_until, mono_add_ms(q->now.mono, wait_ms));
     attempt_fail(q, a, EA_UNAVAILABLE, NULL);
     election_request_block(request, BLOCK_HOLD_OFF, mono_add_ms(q->now.mono, wait_ms));
-    request->why =
+    request->reason =
         request->arena == NULL
             ? str_of(cause)
             : arena_format(request->arena,

@@ -390,12 +390,12 @@ void attempt_owed(struct quorum *q, unsigned node);
 void attempt_name_candidate(const struct quorum *q, struct attempt *a, struct str name);
 
 /* Answers the request without a tenure; answer_held: by whom. */
-void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *why);
+void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *reason);
 void attempt_held(struct quorum *q, struct attempt *a, struct str leader, uint64_t token);
 
 /* Answers the request and moves the attempt to PHASE_OVER; tenure and the like were set before. Each slot with
  * nothing under way gets ops->after. */
-void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const char *why);
+void attempt_answer(struct quorum *q, struct attempt *a, enum err err, const char *reason);
 
 /* The same with a tenure: of the candidate, a->claim.token = `token`. */
 void attempt_win(struct quorum *q, struct attempt *a, uint64_t token);
@@ -461,7 +461,7 @@ enum verdict {
     VERDICT_UNKNOWN, /* too few hold its tenure, others keep its place for it: nobody can tell until that has ended */
     VERDICT_LEADS, /* with *token; 0: by a foreign agent */
 };
-extern const char leader_why_unknown[];
+extern const char leader_reason_unknown[];
 enum verdict leader_judge(const struct quorum *q, struct attempt *a, const struct slot *s, uint64_t *token);
 
 /* When fewer than q of them will hold it: the q-th longest of what is left. 0 if that is not known. */
@@ -527,7 +527,7 @@ void restock_fini(struct quorum *q);
 extern const struct sm_state node_states[QUORUM_NODE_STATE_COUNT];
 
 void node_init(struct quorum *q, unsigned index);
-void node_move(struct quorum *q, struct node *node, enum quorum_node_state state, const char *why);
+void node_move(struct quorum *q, struct node *node, enum quorum_node_state state, const char *reason);
 static inline enum quorum_node_state node_state(const struct node *node)
 {
     return (enum quorum_node_state)sm_now(&node->state);

@@ -23,7 +23,7 @@ static bool is_equal(const struct election_request *a, const struct election_req
     bool same = a->op == b->op && str_eq(a->election, b->election) && str_eq(a->kind, b->kind);
     bool same_extend = str_eq(a->candidate, b->candidate) && a->term_ms == b->term_ms &&
                        a->token == b->token && str_eq(a->metadata, b->metadata);
-    return same && (a->op != OP_EXTEND || same_extend);
+    return same && (a->op != OP_RENEW || same_extend);
 }
 
 void join_open(struct quorum *q, struct attempt *a)

@@ -73,7 +73,7 @@ static bool is_stale(const struct quorum *q, const struct attempt *a, const stru
     return stale;
 }
 
-const char leader_why_unknown[] = "a lease is on too few Redis nodes to verify it; retry after it expires";
+const char leader_reason_unknown[] = "a lease is on too few Redis nodes to verify it; retry after it expires";
 
 enum verdict leader_judge(const struct quorum *q, struct attempt *a, const struct slot *s, uint64_t *token)
 {

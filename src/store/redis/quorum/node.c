@@ -77,7 +77,7 @@ static void schedule_poll(struct quorum *q)
     wheel_start(&q->wheel, &q->poll, any ? at : MONO_NEVER);
 }
 
-void node_move(struct quorum *q, struct node *node, enum quorum_node_state state, const char *why)
+void node_move(struct quorum *q, struct node *node, enum quorum_node_state state, const char *reason)
 {
     if (node_state(node) == state) {
         return;
@@ -89,7 +89,7 @@ void node_move(struct quorum *q, struct node *node, enum quorum_node_state state
         restock_disturbed(q, node);
     }
     if (q->hooks.node != NULL) {
-        q->hooks.node(q->hooks.arg, node->index, state, why);
+        q->hooks.node(q->hooks.arg, node->index, state, reason);
     }
     if (node_usable(node)) {
         attempt_owed(q, node->index);

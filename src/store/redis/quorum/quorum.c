@@ -157,13 +157,13 @@ static void enter(struct quorum *q, struct quorum_now now)
 
 /* --- Requests --- */
 
-static void refuse(struct quorum *q, struct election_request *request, const char *why)
+static void refuse(struct quorum *q, struct election_request *request, const char *reason)
 {
     HOLDS(q, I25, request->next == NULL);
     request->err = EA_UNAVAILABLE;
-    request->why = str_of(why);
+    request->reason = str_of(reason);
     request->elected = false;
-    request->tenure = (struct election_tenure){0};
+    request->lease = (struct election_lease){0};
     request->decided = q->now.mono;
     request->next = NULL;
     *q->answered_end = request;
@@ -175,7 +175,7 @@ static const struct attempt_ops *ops_of(enum election_op op)
     switch (op) {
     case OP_CAMPAIGN:
         return &campaign_ops;
-    case OP_EXTEND:
+    case OP_RENEW:
         return &extend_ops;
     case OP_RESIGN:
         return &resign_ops;

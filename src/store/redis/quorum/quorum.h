@@ -58,7 +58,7 @@ enum quorum_node_state {
 };
 
 const char *quorum_node_state_word(enum quorum_node_state state);
-extern const char quorum_why_recovering[]; /* what the hook `node` is told of one that is */
+extern const char quorum_reason_recovering[]; /* what the hook `node` is told of one that is */
 
 /* What a server says of itself at connect (HELLO, INFO), by whoever sends. */
 struct quorum_hello {
@@ -88,8 +88,8 @@ struct quorum_hooks {
     /* A campaign lost: whose, and the priority it gave; for display. `names` are valid during the call. NULL: not
      * wanted. */
     void (*lost)(void *arg, const struct quorum_names *names, int32_t priority);
-    /* A node's state changed. `why` is printable and valid during the call. NULL: not wanted. */
-    void (*node)(void *arg, unsigned node, enum quorum_node_state state, const char *why);
+    /* A node's state changed. `reason` is printable and valid during the call. NULL: not wanted. */
+    void (*node)(void *arg, unsigned node, enum quorum_node_state state, const char *reason);
     /* Why there is no quorum, for requests that fail meanwhile. The hook and its result may be NULL. */
     const char *(*explain)(void *arg);
     void *arg;
@@ -121,8 +121,8 @@ void quorum_stop(struct quorum *quorum, struct quorum_now now);
 bool quorum_idle(const struct quorum *quorum);
 
 /*
- * Decides a request of OP_CAMPAIGN, OP_EXTEND, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO (which fills
- * `tenure` as OP_GET does, and the expiry exactly); the others are not the quorum's. Names and numbers were
+ * Decides a request of OP_CAMPAIGN, OP_RENEW, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO (which fills
+ * `lease` as OP_GET does, and the expiry exactly); the others are not the quorum's. Names and numbers were
  * checked. request->next, decided and scratch[] are the quorum's until `done`, which comes by
  * request->deadline and by operation_timeout from now.
  */

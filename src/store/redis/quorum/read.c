@@ -6,8 +6,8 @@
  */
 #include "store/redis/quorum/internal.h"
 
-static const char *const why_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
-static const char *const why_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const reason_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
+static const char *const reason_no_time = "timed out waiting for a majority of Redis nodes";
 
 static void read_start(struct quorum *q, struct attempt *a)
 {
@@ -40,13 +40,13 @@ static void read_note(struct quorum *q, struct attempt *a, struct slot *s, const
     leader_note(q, a, s);
 }
 
-static void finish(struct quorum *q, struct attempt *a, enum err err, const char *why,
-                   const struct election_tenure *tenure)
+static void finish(struct quorum *q, struct attempt *a, enum err err, const char *reason,
+                   const struct election_lease *tenure)
 {
     a->request->elected = false;
     /* Nobody leads, and whatever else is remembered of the election is not ours to know. */
-    a->request->tenure = *tenure;
-    attempt_answer(q, a, err, why);
+    a->request->lease = *tenure;
+    attempt_answer(q, a, err, reason);
 }
 
 static unsigned same(const struct quorum *q, const struct attempt *a, uint64_t name)
@@ -94,7 +94,7 @@ static void read_judge(struct quorum *q, struct attempt *a, struct slot *just,
     if (attempt_phase(a) != PHASE_ASK) {
         return;
     }
-    static const struct election_tenure none;
+    static const struct election_lease none;
     uint64_t token = 0;
     bool named = just != NULL && slot_fresh(a, just) && just->answer == QUORUM_NAME;
     enum verdict verdict = named ? leader_judge(q, a, just, &token) : VERDICT_NONE;
@@ -103,9 +103,9 @@ static void read_judge(struct quorum *q, struct attempt *a, struct slot *just,
     } else if (verdict == VERDICT_OPEN) {
         return;
     } else if (verdict == VERDICT_UNKNOWN) {
-        finish(q, a, EA_UNAVAILABLE, leader_why_unknown, &none);
+        finish(q, a, EA_UNAVAILABLE, leader_reason_unknown, &none);
     } else if (verdict == VERDICT_LEADS) {
-        struct election_tenure tenure = {
+        struct election_lease tenure = {
             .leader = reply->name,
             .token = token,
             .expires = leader_expires(q, a, just),
@@ -114,7 +114,7 @@ static void read_judge(struct quorum *q, struct attempt *a, struct slot *just,
     } else if (nobody(q, a) && !read_again(q, a)) {
         finish(q, a, EA_NOT_FOUND, NULL, &none);
     } else if (a->request != NULL && attempt_pending(q, a) == 0) {
-        finish(q, a, EA_UNAVAILABLE, why_no_quorum, &none);
+        finish(q, a, EA_UNAVAILABLE, reason_no_quorum, &none);
     }
 }
 
@@ -122,8 +122,8 @@ static void read_after(struct quorum *q, struct attempt *a, struct slot *s) {}
 
 static void read_expired(struct quorum *q, struct attempt *a)
 {
-    static const struct election_tenure none;
-    finish(q, a, EA_UNAVAILABLE, why_no_time, &none);
+    static const struct election_lease none;
+    finish(q, a, EA_UNAVAILABLE, reason_no_time, &none);
 }
 
 const struct attempt_ops read_ops = {

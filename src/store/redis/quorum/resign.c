@@ -11,11 +11,11 @@
  */
 #include "store/redis/quorum/internal.h"
 
-static const char *const why_no_quorum = "cannot confirm the resignation on a majority of Redis nodes";
+static const char *const reason_no_quorum = "cannot confirm the resignation on a majority of Redis nodes";
 
 static struct quorum_owner owner_of(const struct attempt *a)
 {
-    struct tenure_version version = a->request->version;
+    struct lease_version version = a->request->version;
     return (struct quorum_owner){.clock = version.at, .agent = version.by};
 }
 
@@ -159,7 +159,7 @@ static void resigned(struct quorum *q, struct attempt *a)
         .token = a->known,
     };
     running_drop(q, &a->names, a->names.candidate);
-    a->request->tenure = (struct election_tenure){0};
+    a->request->lease = (struct election_lease){0};
     attempt_answer(q, a, EA_OK, NULL);
     if (q->hooks.event != NULL) {
         q->hooks.event(q->hooks.arg, &event);
@@ -184,7 +184,7 @@ static void resign_judge(struct quorum *q, struct attempt *a, struct slot *just,
         running_drop(q, &a->names, a->names.candidate);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (attempt_pending(q, a) == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     }
 }
 
@@ -200,7 +200,7 @@ static void resign_after(struct quorum *q, struct attempt *a, struct slot *s)
 
 static void resign_expired(struct quorum *q, struct attempt *a)
 {
-    attempt_fail(q, a, EA_UNAVAILABLE, why_no_quorum);
+    attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
 }
 
 const struct attempt_ops resign_ops = {

@@ -15,7 +15,7 @@
 #define STRANGER_MS    INT64_C(15000)
 
 struct redis_cluster {
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     unsigned node;
     struct redis_server *servers; /* seeds first; later ones are added in front */
     struct redis_server **owners; /* by slot; NULL: nobody known */
@@ -42,7 +42,8 @@ static struct redis_server *find_server(struct redis_cluster *cluster, struct st
 
 static struct redis_server *add_server(struct redis_cluster *cluster, struct str host, uint16_t port)
 {
-    struct redis_server *server = server_new(cluster->lane, cluster->node, 0, redis_address_new(host, port));
+    struct redis_server *server =
+        server_new(cluster->worker, cluster->node, 0, redis_address_new(host, port));
     server->own_address = true;
     server->next = cluster->servers;
     cluster->servers = server;
@@ -81,10 +82,10 @@ static bool take_range(struct redis_cluster *cluster, const struct resp_value *r
 
 static void move_seats(struct redis_cluster *cluster)
 {
-    struct redis_lane *lane = cluster->lane;
+    struct redis_worker *worker = cluster->worker;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
-        if (lane->groups[slot] != NULL) {
-            seat_move(&lane->groups[slot]->seats[cluster->node], cluster->owners[slot]);
+        if (worker->groups[slot] != NULL) {
+            seat_move(&worker->groups[slot]->seats[cluster->node], cluster->owners[slot]);
         }
     }
 }
@@ -106,7 +107,7 @@ static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_
 static void drop_strangers(struct redis_cluster *cluster)
 {
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
-        int64_t unwanted_us = mono_sub(loop_now(cluster->lane->loop), server->wanted);
+        int64_t unwanted_us = mono_sub(loop_now(cluster->worker->loop), server->wanted);
         if (server->own_address && !server->leaving && server->seats == NULL &&
             unwanted_us >= STRANGER_MS * 1000 && !owns_a_slot(cluster, server)) {
             server->leaving = true;
@@ -207,7 +208,7 @@ static struct redis_server *whom_to_ask(const struct redis_cluster *cluster)
 static void ask(struct redis_cluster *cluster)
 {
     struct redis_server *server = whom_to_ask(cluster);
-    if (server == NULL || cluster->asking || cluster->lane->store->closing) {
+    if (server == NULL || cluster->asking || cluster->worker->store->closing) {
         return;
     }
     cluster->doubted = false;
@@ -222,7 +223,7 @@ static void ask(struct redis_cluster *cluster)
 
 static void plan_refresh(struct redis_cluster *cluster, int64_t ms)
 {
-    struct loop *loop = cluster->lane->loop;
+    struct loop *loop = cluster->worker->loop;
     loop_timer_start(loop, &cluster->refresh, mono_add_ms(loop_now(loop), ms));
 }
 
@@ -236,21 +237,21 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
     }
     cluster->doubted = cluster->doubted || !whole;
     ask(cluster);
-    health_lane(cluster->lane); /* it may have waited for a server that can't be reached */
+    health_worker(cluster->worker); /* it may have waited for a server that can't be reached */
     plan_refresh(cluster, whole ? REFRESH_MS : 5 * REFRESH_MIN_MS);
 }
 
 static void on_error(struct redis_server *server, const struct redis_error *error)
 {
-    struct redis_lane *lane = server->lane;
-    struct redis_cluster *cluster = &lane->clusters[server->node];
+    struct redis_worker *worker = server->worker;
+    struct redis_cluster *cluster = &worker->clusters[server->node];
     bool down = redis_error_is(error, "CLUSTERDOWN"); /* it may be partitioned from its cluster */
-    if ((!down && !redis_error_is(error, "MOVED")) || lane->store->closing) {
+    if ((!down && !redis_error_is(error, "MOVED")) || worker->store->closing) {
         return;
     }
     cluster->doubted = cluster->doubted || (down && cluster->asked == server);
     conn_recheck(&server->conn); /* it may have become a replica */
-    struct mono soon = mono_add_ms(loop_now(lane->loop), REFRESH_MIN_MS);
+    struct mono soon = mono_add_ms(loop_now(worker->loop), REFRESH_MIN_MS);
     if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
         plan_refresh(cluster, REFRESH_MIN_MS);
     }
@@ -258,7 +259,7 @@ static void on_error(struct redis_server *server, const struct redis_error *erro
 
 struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port)
 {
-    struct redis_cluster *cluster = &server->lane->clusters[server->node];
+    struct redis_cluster *cluster = &server->worker->clusters[server->node];
     if (host.n == 0) {
         host = str_of(server->address->host);
     }
@@ -269,13 +270,13 @@ struct redis_server *cluster_server(struct redis_server *server, struct str host
     if (found == NULL) {
         found = add_server(cluster, host, (uint16_t)port);
     }
-    found->wanted = loop_now(cluster->lane->loop);
+    found->wanted = loop_now(cluster->worker->loop);
     return found;
 }
 
 void cluster_set_owner(struct redis_server *owner, unsigned slot)
 {
-    struct redis_cluster *cluster = &owner->lane->clusters[owner->node];
+    struct redis_cluster *cluster = &owner->worker->clusters[owner->node];
     if (cluster->owners != NULL) {
         cluster->owners[slot] = owner;
     }
@@ -283,38 +284,38 @@ void cluster_set_owner(struct redis_server *owner, unsigned slot)
 
 static void on_up(struct redis_server *server)
 {
-    struct redis_cluster *cluster = &server->lane->clusters[server->node];
-    const struct redis_group *first = server->lane->groups[0];
+    struct redis_cluster *cluster = &server->worker->clusters[server->node];
+    const struct redis_group *first = server->worker->groups[0];
     if (!cluster->known) {
         ask(cluster);
     }
     if (server->seats == NULL && first != NULL && first->seats[server->node].state == QUORUM_NODE_READY) {
         health_node(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
     }
-    health_lane(server->lane);
+    health_worker(server->worker);
 }
 
 static bool is_needed(const struct redis_server *server)
 {
-    const struct redis_cluster *cluster = &server->lane->clusters[server->node];
+    const struct redis_cluster *cluster = &server->worker->clusters[server->node];
     return !cluster->known || server->seats != NULL || owns_a_slot(cluster, server);
 }
 
-static struct redis_server *server_for(const struct redis_lane *lane, unsigned node, unsigned group)
+static struct redis_server *server_for(const struct redis_worker *worker, unsigned node, unsigned group)
 {
-    const struct redis_cluster *cluster = &lane->clusters[node];
+    const struct redis_cluster *cluster = &worker->clusters[node];
     return cluster->owners != NULL ? cluster->owners[group] : NULL;
 }
 
 /* Some slot will have a quorum once the first connections are established. */
-static bool is_coming(const struct redis_lane *lane)
+static bool is_coming(const struct redis_worker *worker)
 {
-    unsigned n = (unsigned)lane->store->n_nodes;
+    unsigned n = (unsigned)worker->store->n_nodes;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
         unsigned ready = 0;
         unsigned coming = 0;
         for (unsigned node = 0; node < n; node++) {
-            const struct redis_server *owner = lane_server(lane, node, slot);
+            const struct redis_server *owner = worker_server(worker, node, slot);
             ready += owner != NULL && conn_is_ready(&owner->conn);
             coming += owner != NULL && conn_is_coming(&owner->conn);
         }
@@ -326,54 +327,54 @@ static bool is_coming(const struct redis_lane *lane)
 }
 
 /* Slot 0 involves only one server per cluster, but the first request may be for any slot. */
-static bool is_up(const struct redis_lane *lane)
+static bool is_up(const struct redis_worker *worker)
 {
-    return lane->groups[0] != NULL && lane->groups[0]->is_up && (lane->was_up || !is_coming(lane));
+    return worker->groups[0] != NULL && worker->groups[0]->is_up && (worker->was_up || !is_coming(worker));
 }
 
 /* --- life --- */
 
-static void open_lane(struct redis_lane *lane)
+static void open_worker(struct redis_worker *worker)
 {
-    struct redis_store *store = lane->store;
-    lane->clusters = mem_zalloc(store->n_nodes * sizeof *lane->clusters);
+    struct redis_store *store = worker->store;
+    worker->clusters = mem_zalloc(store->n_nodes * sizeof *worker->clusters);
     for (unsigned i = 0; i < store->n_nodes; i++) {
-        struct redis_cluster *cluster = &lane->clusters[i];
+        struct redis_cluster *cluster = &worker->clusters[i];
         struct redis_server **end = &cluster->servers;
-        cluster->lane = lane;
+        cluster->worker = worker;
         cluster->node = i;
         cluster->refresh.fire = refresh;
         for (size_t j = 0; j < store->urls[i].n_servers; j++) {
-            *end = server_new(lane, i, 0, &store->urls[i].servers[j]);
+            *end = server_new(worker, i, 0, &store->urls[i].servers[j]);
             end = &(*end)->next;
         }
         plan_refresh(cluster, 5 * REFRESH_MIN_MS);
     }
-    lane->groups[0] = group_new(lane, 0); /* shows whether there is a quorum at all */
+    worker->groups[0] = group_new(worker, 0); /* shows whether there is a quorum at all */
 }
 
-static void close_lane(struct redis_lane *lane)
+static void close_worker(struct redis_worker *worker)
 {
-    for (unsigned i = 0; lane->clusters != NULL && i < lane->store->n_nodes; i++) {
-        loop_timer_stop(lane->loop, &lane->clusters[i].refresh);
-        mem_free(lane->clusters[i].owners);
+    for (unsigned i = 0; worker->clusters != NULL && i < worker->store->n_nodes; i++) {
+        loop_timer_stop(worker->loop, &worker->clusters[i].refresh);
+        mem_free(worker->clusters[i].owners);
     }
-    mem_free(lane->clusters);
+    mem_free(worker->clusters);
 }
 
-static struct redis_server *next_server(const struct redis_lane *lane, const struct redis_server *server)
+static struct redis_server *next_server(const struct redis_worker *worker, const struct redis_server *server)
 {
-    const struct redis_store *store = lane->store;
+    const struct redis_store *store = worker->store;
     if (server != NULL && server->next != NULL) {
         return server->next;
     }
     unsigned next = server == NULL ? 0 : server->node + 1;
-    return next < store->n_nodes ? lane->clusters[next].servers : NULL;
+    return next < store->n_nodes ? worker->clusters[next].servers : NULL;
 }
 
 const struct redis_topology_ops redis_topology_cluster = {
-    .open = open_lane,
-    .close = close_lane,
+    .open = open_worker,
+    .close = close_worker,
     .server_for = server_for,
     .next_server = next_server,
     .is_up = is_up,

@@ -22,8 +22,8 @@ enum err redis_identity_refuse_same(const char *other, struct error *error)
 enum err redis_identity_admit(struct redis_conn *conn, struct error *error)
 {
     const struct redis_server *server = conn->options.user;
-    for (const struct redis_server *other = lane_next_server(server->lane, NULL); other != NULL;
-         other = lane_next_server(server->lane, other)) {
+    for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
+         other = worker_next_server(server->worker, other)) {
         /* Of the names of one cluster's servers several may be of one, which is not two nodes. */
         if (other->node != server->node && conn_is_ready(&other->conn) &&
             strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
@@ -53,21 +53,22 @@ static enum err scout_saw(struct redis_conn *conn, struct error *error)
     return EA_OK;
 }
 
-static void scout_down(struct redis_conn *conn, const char *why) {} /* the server's own connection tells it */
+static void scout_down(struct redis_conn *conn, const char *reason) {
+} /* the server's own connection tells it */
 
-void redis_identity_scouts_open(struct redis_lane *lane)
+void redis_identity_scouts_open(struct redis_worker *worker)
 {
-    struct redis_store *store = lane->store;
+    struct redis_store *store = worker->store;
     size_t n = store->n_nodes * store->shards;
-    lane->scouts = mem_zalloc(n * sizeof *lane->scouts);
+    worker->scouts = mem_zalloc(n * sizeof *worker->scouts);
     for (size_t i = 0; i < n; i++) {
         struct redis_conn_options options =
-            redis_conn_options(lane, lane->servers[i]->node, lane->servers[i]->address);
+            redis_conn_options(worker, worker->servers[i]->node, worker->servers[i]->address);
         if (options.resolver != NULL) {
             continue;
         }
-        struct redis_scout *scout = &lane->scouts[lane->n_scouts++];
-        scout->server = lane->servers[i];
+        struct redis_scout *scout = &worker->scouts[worker->n_scouts++];
+        scout->server = worker->servers[i];
         scout->eager = EAGER;
         options.scout_ms = EAGER_MS;
         options.admit = scout_saw;
@@ -77,27 +78,27 @@ void redis_identity_scouts_open(struct redis_lane *lane)
     }
 }
 
-void redis_identity_scouts_close(struct redis_lane *lane)
+void redis_identity_scouts_close(struct redis_worker *worker)
 {
-    for (size_t i = 0; i < lane->n_scouts; i++) {
-        conn_close(&lane->scouts[i].conn);
+    for (size_t i = 0; i < worker->n_scouts; i++) {
+        conn_close(&worker->scouts[i].conn);
     }
 }
 
-bool redis_identity_scouts_are_closed(const struct redis_lane *lane)
+bool redis_identity_scouts_are_closed(const struct redis_worker *worker)
 {
-    for (size_t i = 0; i < lane->n_scouts; i++) {
-        if (!conn_is_closed(&lane->scouts[i].conn)) {
+    for (size_t i = 0; i < worker->n_scouts; i++) {
+        if (!conn_is_closed(&worker->scouts[i].conn)) {
             return false;
         }
     }
     return true;
 }
 
-void redis_identity_scouts_free(struct redis_lane *lane)
+void redis_identity_scouts_free(struct redis_worker *worker)
 {
-    for (size_t i = 0; i < lane->n_scouts; i++) {
-        conn_fini(&lane->scouts[i].conn);
+    for (size_t i = 0; i < worker->n_scouts; i++) {
+        conn_fini(&worker->scouts[i].conn);
     }
-    mem_free(lane->scouts);
+    mem_free(worker->scouts);
 }

@@ -12,7 +12,7 @@
 
 void layout_guard_write(struct redis_server *server, const struct quorum_command *command)
 {
-    struct redis_keys keys = server->lane->store->keys;
+    struct redis_keys keys = server->worker->store->keys;
     if (!keys.tags || keys.layout != REDIS_SHARED) {
         return;
     }
@@ -20,7 +20,7 @@ void layout_guard_write(struct redis_server *server, const struct quorum_command
     char text[REDIS_KEY_BYTES_MAX];
     struct str key = {
         text, redis_key_write(&keys, REDIS_KEY_FENCE, command->names->kind, command->names->election, text)};
-    struct buf *out = server_send(lane_server(server->lane, server->node, redis_slot(key)));
+    struct buf *out = server_send(worker_server(server->worker, server->node, redis_slot(key)));
     if (out != NULL) {
         resp_begin(out, 5);
         resp_add(out, STR("SET"));

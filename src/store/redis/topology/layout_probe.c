@@ -33,7 +33,7 @@ struct visit {
 
 struct redis_layout_probe {
     struct redis_store *store;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct visit *visits;
     enum layout_word words[REDIS_NODES_MAX];
     bool exploring;
@@ -48,14 +48,14 @@ struct redis_layout_probe {
 
 static void touch(struct redis_layout_probe *survey)
 {
-    loop_at_end(survey->lane->loop, LOOP_STAGE_STORE, &survey->judge);
+    loop_at_end(survey->worker->loop, LOOP_STAGE_STORE, &survey->judge);
 }
 
 /* --- visits --- */
 
-static void tell(const struct visit *visit, enum quorum_node_state state, const char *why)
+static void tell(const struct visit *visit, enum quorum_node_state state, const char *reason)
 {
-    health_address(visit->survey->store, visit->node, visit->position, &visit->conn, state, why);
+    health_address(visit->survey->store, visit->node, visit->position, &visit->conn, state, reason);
 }
 
 static void tell_refusal(const struct visit *visit, const struct redis_error *failure, const char *words)
@@ -92,11 +92,11 @@ static void try_another(struct visit *visit)
     }
 }
 
-static void down(struct redis_conn *conn, const char *why)
+static void down(struct redis_conn *conn, const char *reason)
 {
     struct visit *visit = conn->options.user;
     if (!visit->survey->over) {
-        tell(visit, QUORUM_NODE_DOWN, why);
+        tell(visit, QUORUM_NODE_DOWN, reason);
         if (is_cluster(visit->survey) && visit->keeps_word) {
             try_another(visit);
         }
@@ -114,7 +114,7 @@ static struct visit *add_visit(struct redis_layout_probe *survey, unsigned node,
     visit->address = address;
     visit->next = survey->visits;
     survey->visits = visit;
-    struct redis_conn_options options = redis_conn_options(survey->lane, node, address);
+    struct redis_conn_options options = redis_conn_options(survey->worker, node, address);
     options.up = up;
     options.down = down;
     options.user = visit;
@@ -372,7 +372,7 @@ static void finish(struct redis_layout_probe *survey, bool kind)
 {
     enum redis_layout wanted = survey->store->redis.layout;
     survey->over = true;
-    loop_timer_stop(survey->lane->loop, &survey->timer);
+    loop_timer_stop(survey->worker->loop, &survey->timer);
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         conn_close(&visit->conn);
     }
@@ -391,7 +391,7 @@ static void finish(struct redis_layout_probe *survey, bool kind)
         log_warning("redis", "this deployment uses an older key layout that other election agents do not "
                              "share in this redis.mode; running both can result in two leaders");
     }
-    redis_open_lanes(survey->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
+    redis_open_workers(survey->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
 }
 
 static void judge(struct loop *loop, struct loop_task *task)
@@ -428,9 +428,9 @@ static void fire(struct loop *loop, struct loop_timer *timer)
 struct redis_layout_probe *layout_probe_new(struct redis_store *store)
 {
     struct redis_layout_probe *survey = mem_zalloc(sizeof *survey);
-    struct loop *loop = store->lanes[0].loop;
+    struct loop *loop = store->workers[0].loop;
     survey->store = store;
-    survey->lane = &store->lanes[0];
+    survey->worker = &store->workers[0];
     survey->judge.run = judge;
     survey->timer.fire = fire;
     loop_timer_start(loop, &survey->timer, mono_add_ms(loop_now(loop), PATIENCE_MS));
@@ -452,7 +452,7 @@ bool layout_probe_is_coming(const struct redis_layout_probe *survey)
 void layout_probe_close(struct redis_layout_probe *survey)
 {
     survey->over = true;
-    loop_timer_stop(survey->lane->loop, &survey->timer);
+    loop_timer_stop(survey->worker->loop, &survey->timer);
     for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
         conn_close(&visit->conn);
     }

@@ -44,7 +44,7 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
     struct str host;
     uint64_t port;
     bool names = redis_error_is(failure, "MOVED") || redis_error_is(failure, "ASK");
-    return names && server->lane->clusters != NULL && redirect_read(error, &host, &port)
+    return names && server->worker->clusters != NULL && redirect_read(error, &host, &port)
                ? cluster_server(server, host, port)
                : NULL;
 }
@@ -53,12 +53,12 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
 
 static bool is_late(const struct redis_seat *seat, const struct quorum_command *command)
 {
-    return !mono_before(loop_now(seat->group->lane->loop), command->deadline);
+    return !mono_before(loop_now(seat->group->worker->loop), command->deadline);
 }
 
 static void wake(struct redis_seat *seat, int64_t ms)
 {
-    struct loop *loop = seat->group->lane->loop;
+    struct loop *loop = seat->group->worker->loop;
     struct mono at = mono_add_ms(loop_now(loop), ms);
     if (!wheel_started(&seat->retry.entry) || mono_before(at, seat->retry.entry.at)) {
         loop_timer_start(loop, &seat->retry, at);
@@ -119,7 +119,7 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
     struct redis_seat *seat = command->user;
     bool moved = redis_error_is(failure, "MOVED");
     bool asks = redis_error_is(failure, "ASK");
-    if (server->lane->clusters == NULL || server->lane->store->closing ||
+    if (server->worker->clusters == NULL || server->worker->store->closing ||
         !(moved || asks || redis_error_is(failure, "TRYAGAIN"))) {
         return false;
     }
@@ -156,18 +156,18 @@ static bool drop_held(struct redis_seat *seat)
 /* An answer may make the quorum send more, until it knows. */
 void redirect_recall(struct redis_seat *seat)
 {
-    struct redis_lane *lane = seat->group->lane;
+    struct redis_worker *worker = seat->group->worker;
     bool any = true;
     while (any) {
         any = drop_held(seat);
         any = group_forget(seat, &seat->group->homeless) || any;
-        for (struct redis_server *server = lane_next_server(lane, NULL); server != NULL;
-             server = lane_next_server(lane, server)) {
-            bool possible = lane->clusters != NULL ? server->node == seat->node : server == seat->server;
+        for (struct redis_server *server = worker_next_server(worker, NULL); server != NULL;
+             server = worker_next_server(worker, server)) {
+            bool possible = worker->clusters != NULL ? server->node == seat->node : server == seat->server;
             any = (possible && server_forget(server, seat)) || any;
         }
     }
-    loop_timer_stop(lane->loop, &seat->retry);
+    loop_timer_stop(worker->loop, &seat->retry);
 }
 
 void redirect_init(struct redis_seat *seat)

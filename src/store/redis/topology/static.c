@@ -2,46 +2,46 @@
 #include "base/mem.h"
 #include "store/redis/internal.h"
 
-static void open_lane(struct redis_lane *lane)
+static void open_worker(struct redis_worker *worker)
 {
-    struct redis_store *store = lane->store;
-    lane->servers = mem_zalloc(store->n_nodes * store->shards * sizeof(struct redis_server *));
+    struct redis_store *store = worker->store;
+    worker->servers = mem_zalloc(store->n_nodes * store->shards * sizeof(struct redis_server *));
     for (unsigned shard = 0; shard < store->shards; shard++) {
-        lane->groups[shard] = group_new(lane, shard);
+        worker->groups[shard] = group_new(worker, shard);
     }
     for (unsigned i = 0; i < store->n_nodes * store->shards; i++) {
         unsigned node = i / store->shards;
         unsigned shard = i % store->shards;
-        lane->servers[i] = server_new(lane, node, shard, &store->urls[node].servers[shard]);
-        seat_move(&lane->groups[shard]->seats[node], lane->servers[i]);
+        worker->servers[i] = server_new(worker, node, shard, &store->urls[node].servers[shard]);
+        seat_move(&worker->groups[shard]->seats[node], worker->servers[i]);
     }
-    if (lane->index == 0) {
-        redis_identity_scouts_open(lane);
+    if (worker->index == 0) {
+        redis_identity_scouts_open(worker);
     }
 }
 
-static void close_lane(struct redis_lane *lane)
+static void close_worker(struct redis_worker *worker)
 {
-    redis_identity_scouts_free(lane);
-    mem_free(lane->servers);
+    redis_identity_scouts_free(worker);
+    mem_free(worker->servers);
 }
 
-static struct redis_server *server_for(const struct redis_lane *lane, unsigned node, unsigned group)
+static struct redis_server *server_for(const struct redis_worker *worker, unsigned node, unsigned group)
 {
-    return lane->servers[node * lane->store->shards + group];
+    return worker->servers[node * worker->store->shards + group];
 }
 
-static struct redis_server *next_server(const struct redis_lane *lane, const struct redis_server *server)
+static struct redis_server *next_server(const struct redis_worker *worker, const struct redis_server *server)
 {
-    const struct redis_store *store = lane->store;
+    const struct redis_store *store = worker->store;
     unsigned next = server == NULL ? 0 : server->node * store->shards + server->position + 1;
-    return next < store->n_nodes * store->shards ? lane->servers[next] : NULL;
+    return next < store->n_nodes * store->shards ? worker->servers[next] : NULL;
 }
 
-static bool is_up(const struct redis_lane *lane)
+static bool is_up(const struct redis_worker *worker)
 {
-    for (unsigned i = 0; i < lane->store->groups; i++) {
-        if (lane->groups[i] == NULL || !lane->groups[i]->is_up) {
+    for (unsigned i = 0; i < worker->store->groups; i++) {
+        if (worker->groups[i] == NULL || !worker->groups[i]->is_up) {
             return false;
         }
     }
@@ -58,8 +58,8 @@ static void on_up(struct redis_server *server) {}
 static void on_error(struct redis_server *server, const struct redis_error *error) {}
 
 const struct redis_topology_ops redis_topology_static = {
-    .open = open_lane,
-    .close = close_lane,
+    .open = open_worker,
+    .close = close_worker,
     .server_for = server_for,
     .next_server = next_server,
     .is_up = is_up,

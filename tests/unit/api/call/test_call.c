@@ -156,7 +156,7 @@ static void who_floods_is_refused_late_and_not_all_at_once(void **state)
 
 /* --- connections --- */
 
-static struct fake_exchange *ask_as(struct fixture *fx, struct http_guest *guest, enum http_method method,
+static struct fake_exchange *ask_as(struct fixture *fx, struct http_caller *guest, enum http_method method,
                                     const char *target, const char *body)
 {
     fx->guest = guest;
@@ -168,14 +168,14 @@ static struct fake_exchange *ask_as(struct fixture *fx, struct http_guest *guest
 static void over_the_limit_of_connections_probes_and_leaders_are_served_and_others_told(void **state)
 {
     struct fixture *fx = *state;
-    struct http_guest guests[5];
+    struct http_caller guests[5];
     api_set_limits(fx->api, &(struct api_limits){.connections = 1});
     for (int i = 0; i < 3; i++) {
-        assert_true(api_enter(fx->lane, 7, &guests[i]));
+        assert_true(api_enter(fx->worker, 7, &guests[i]));
         assert_int_equal(guests[i].over != NULL, i > 0);
     }
-    assert_false(api_enter(fx->lane, 7, &guests[3])); /* two of one address are enough */
-    assert_true(api_enter(fx->lane, 8, &guests[3]));
+    assert_false(api_enter(fx->worker, 7, &guests[3])); /* two of one address are enough */
+    assert_true(api_enter(fx->worker, 8, &guests[3]));
     assert_int_equal(ask_as(fx, &guests[1], HTTP_GET, "/livez", NULL)->status, 200);
     ask_as(fx, &guests[1], HTTP_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":1000}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
@@ -186,21 +186,21 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
         refused, 503,
         "{\"code\":\"LEAVING\",\"message\":\"too many connections: limits.connections is reached\"}");
     for (int i = 0; i < 4; i++) {
-        api_leave(fx->lane, &guests[i]);
+        api_leave(fx->worker, &guests[i]);
     }
-    assert_true(api_enter(fx->lane, 7, &guests[0]));
+    assert_true(api_enter(fx->worker, 7, &guests[0]));
     assert_null(guests[0].over);
-    api_leave(fx->lane, &guests[0]);
+    api_leave(fx->worker, &guests[0]);
 }
 
 static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
 {
     struct fixture *fx = *state;
-    struct http_guest guests[3];
+    struct http_caller guests[3];
     api_set_limits(fx->api, &(struct api_limits){.caller_connections = 1});
-    assert_true(api_enter(fx->lane, 7, &guests[0]));
-    assert_true(api_enter(fx->lane, 7, &guests[1]));
-    assert_true(api_enter(fx->lane, 8, &guests[2]));
+    assert_true(api_enter(fx->worker, 7, &guests[0]));
+    assert_true(api_enter(fx->worker, 7, &guests[1]));
+    assert_true(api_enter(fx->worker, 8, &guests[2]));
     assert_null(guests[2].over);
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 150);
@@ -208,7 +208,7 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
                   "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections from one caller: "
                   "limits.caller_connections is reached\"}");
     for (int i = 0; i < 3; i++) {
-        api_leave(fx->lane, &guests[i]);
+        api_leave(fx->worker, &guests[i]);
     }
 }
 
@@ -237,7 +237,7 @@ static void at_the_limit_of_elections_those_that_exist_go_on(void **state)
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_int_equal(known->status, 412);
     rest_call(fx, HTTP_PATCH, "/election/one/first", "{\"leader\":\"a\",\"term\":1000}");
-    assert_int_equal(fx->store.pending[0]->op, OP_EXTEND); /* at once */
+    assert_int_equal(fx->store.pending[0]->op, OP_RENEW); /* at once */
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_int_equal(rest_call(fx, HTTP_POST, "/election/a%01", CAMPAIGN)->status, 400);
 }

@@ -24,7 +24,7 @@ static void decide(struct fixture *fx, enum election_op op, enum err err, const 
     assert_int_equal(request->op, op);
     request->elected = op == OP_CAMPAIGN && str_eq(request->candidate, str_of(leader));
     request->renewed = false;
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = str_of(leader), .token = token, .expires = mono_add_ms(loop_now(fx->loop), TERM)};
     fixture_decide(request, err);
     fixture_advance_ms(fx, 0);
@@ -65,7 +65,7 @@ static void a_namesake_is_waited_for(void **state)
     struct election_request *request = fixture_take(fx);
     request->elected = true;
     request->renewed = true; /* another session was first */
-    request->tenure = (struct election_tenure){.leader = STR("a"), .token = 2};
+    request->lease = (struct election_lease){.leader = STR("a"), .token = 2};
     fixture_decide(request, EA_OK);
     fixture_advance_ms(fx, 0);
     assert_string_equal(told(a), "standing a 1; standing a 2");
@@ -75,7 +75,7 @@ static void a_namesake_is_waited_for(void **state)
 
 static bool looks_at_the_time(const struct fixture *fx)
 {
-    const struct hold_session *session = CONTAINER_OF(fx->lane->holds.next, struct hold_session, of_lane);
+    const struct hold_session *session = CONTAINER_OF(fx->worker->holds.next, struct hold_session, of_worker);
     assert_true(sm_table_is_sound(session->state.table, SESSION_STATES, SESSION_SILENT));
     assert_null(hold_session_check(session));
     return wheel_started(&session->timer.entry);
@@ -89,13 +89,13 @@ static void what_is_overdue_waits_for_the_store_in_peace(void **state)
     decide(fx, OP_GET, EA_NOT_FOUND, "", 0);
     decide(fx, OP_CAMPAIGN, EA_OK, "a", 2);
     fixture_advance_ms(fx, TERM / 3);
-    beat(leads, 1, false);
+    heartbeat(leads, 1, false);
     assert_true(looks_at_the_time(fx));
     fixture_advance_ms(fx, 100);
     fixture_advance_ms(fx, 2 * TERM / 3); /* its validity is over, and its renewal not answered */
     fixture_advance_ms(fx, 1);
     assert_false(looks_at_the_time(fx));
-    decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
+    decide(fx, OP_RENEW, EA_UNAVAILABLE, "", 0);
     fixture_advance_ms(fx, 1);
     assert_string_equal(told(leads),
                         "elected a 2; renewed a 2; lost a 2: the lease could not be renewed in time");
@@ -103,7 +103,7 @@ static void what_is_overdue_waits_for_the_store_in_peace(void **state)
     fixture_advance_ms(fx, 1);
     assert_false(looks_at_the_time(fx));
     decide(fx, OP_GET, EA_UNAVAILABLE, "", 0);
-    beat(leads, 2, false);
+    heartbeat(leads, 2, false);
     decide(fx, OP_GET, EA_NOT_FOUND, "", 0);
     decide(fx, OP_CAMPAIGN, EA_OK, "a", 3);
     leave(leads);
@@ -130,7 +130,7 @@ static void what_is_left_to_a_better_one_is_left_to_nobody_else(void **state)
     decide(fx, OP_GET, EA_OK, "a", 2); /* the leader reads the options */
     fx->store.pending[fx->store.n++] = slow;
     assert_string_equal(told(a), "elected a 2; drain a 2: a preferred candidate is waiting");
-    beat(a, 1, true);
+    heartbeat(a, 1, true);
     fixture_advance_ms(fx, 0); /* it is c's, which the store has not answered yet */
     struct fake_exchange *b = stand_with(fx, "b", 0);
     decide(fx, OP_GET, EA_OK, "a", 2);
@@ -139,7 +139,7 @@ static void what_is_left_to_a_better_one_is_left_to_nobody_else(void **state)
     assert_int_equal(takes->op, OP_HANDOVER);
     assert_true(str_eq(takes->candidate, STR("b")));
     assert_int_equal(fx->store.n, 0);
-    takes->tenure = (struct election_tenure){.leader = STR("b"), .token = 3};
+    takes->lease = (struct election_lease){.leader = STR("b"), .token = 3};
     fixture_decide(takes, EA_OK);
     fixture_advance_ms(fx, 0);
     assert_string_equal(told(b), "standing a 2; elected b 3");
@@ -164,7 +164,7 @@ static void a_leader_that_says_that_it_leaves_has_resigned(void **state)
     struct fixture *fx = *state;
     struct fake_exchange *a = lead_grpc(fx, 2);
     fixture_advance_ms(fx, 500);
-    beat(a, 7, false);
+    heartbeat(a, 7, false);
     const PB(HoldResponse) *answer = grpc_message_at(a, 1, EA_PB(hold_response));
     assert_int_equal(answer->heartbeat, 7);
     assert_int_equal(answer->expires_in, 2500 - 27);
@@ -193,7 +193,7 @@ static void a_tenure_that_others_end_is_lost_at_once(void **state)
               &(struct election_event){
                   .action = ACTION_HANDED_OVER, .kind = STR("default"), .election = STR("e"), .token = 3});
     fixture_advance_ms(fx, 0);
-    decide(fx, OP_EXTEND, EA_HELD, "b", 3);
+    decide(fx, OP_RENEW, EA_HELD, "b", 3);
     assert_string_equal(told(a), "elected a 2; lost a 2: another candidate leads");
     assert_int_equal(fx->store.pending[0]->past, 2); /* it stands again, and never leads that one */
     decide(fx, OP_GET, EA_OK, "b", 3);
@@ -207,12 +207,12 @@ static void a_tenure_moves_here_with_its_token(void **state)
     first.token = 9;
     struct fake_exchange *a = hold_grpc(fx, &first);
     assert_int_equal(fx->store.pending[0]->token, 9);
-    decide(fx, OP_EXTEND, EA_OK, "a", 9);
+    decide(fx, OP_RENEW, EA_OK, "a", 9);
     assert_string_equal(told(a), "renewed a 9");
     exchange_leave(a); /* broken: it may go on elsewhere */
     assert_int_equal(fx->store.n, 0);
     struct fake_exchange *late = hold_grpc(fx, &first);
-    decide(fx, OP_EXTEND, EA_NOT_FOUND, "", 0);
+    decide(fx, OP_RENEW, EA_NOT_FOUND, "", 0);
     assert_string_equal(told(late), "lost a 9: the lease has ended");
     decide(fx, OP_GET, EA_OK, "b", 10);
     exchange_leave(late);
@@ -253,7 +253,7 @@ static void a_late_drained_ends_no_newer_tenure(void **state)
     first.token = 9;
     struct fake_exchange *moves = hold_grpc(fx, &first);
     says_drained(moves, 9);
-    decide(fx, OP_EXTEND, EA_OK, "a", 9);
+    decide(fx, OP_RENEW, EA_OK, "a", 9);
     decide(fx, OP_RESIGN, EA_OK, "", 0);
     assert_string_equal(told(moves), "renewed a 9; lost a 9: resigned");
     exchange_leave(moves);
@@ -288,7 +288,7 @@ static void a_tenure_moves_over_http_too(void **state)
     fixture_advance_ms(fx, 0);
     assert_string_equal(events(old), "elected,lost"); /* to close it now resigns nothing */
     assert_true(old->finished);
-    decide(fx, OP_EXTEND, EA_OK, "a", 9);
+    decide(fx, OP_RENEW, EA_OK, "a", 9);
     assert_string_equal(events(a), "renewed");
     assert_int_equal(fx->store.n, 0);
     a->ex.left = true;
@@ -296,7 +296,7 @@ static void a_tenure_moves_over_http_too(void **state)
     assert_int_equal(fx->store.n, 0); /* it may have a deadline from the first stream */
     /* Who has resigned it stands like everybody, and never leads it again. */
     struct fake_exchange *late = go_on_rest(fx, "9");
-    decide(fx, OP_EXTEND, EA_NOT_FOUND, "", 0);
+    decide(fx, OP_RENEW, EA_NOT_FOUND, "", 0);
     assert_int_equal(fx->store.pending[0]->past, 9);
     decide(fx, OP_GET, EA_OK, "b", 10);
     assert_string_equal(events(late), "standing");
@@ -325,7 +325,7 @@ static void an_agent_that_shuts_down_lets_its_leaders_finish(void **state)
     fixture_advance_ms(fx, 0);
     assert_true(b->finished);
     assert_false(a->finished);
-    beat(a, 1, true);
+    heartbeat(a, 1, true);
     decide(fx, OP_RESIGN, EA_OK, "", 0);
     assert_string_equal(told(a), "elected a 2; drain a 2: the agent shuts down; lost a 2: resigned");
     assert_grpc(a, GRPC_UNAVAILABLE, "the agent is shutting down");
@@ -341,7 +341,7 @@ static void an_agent_that_shuts_down_resigns_for_nobody(void **state)
     for (int ms = 0; ms < 2000 && !a->finished; ms += 100) {
         fixture_advance_ms(fx, 100);
         if (fx->store.n > 0) {
-            decide(fx, OP_EXTEND, EA_OK, "a", 9);
+            decide(fx, OP_RENEW, EA_OK, "a", 9);
         }
     }
     assert_true(a->finished);
@@ -351,7 +351,8 @@ static void an_agent_that_shuts_down_resigns_for_nobody(void **state)
     a->body.n--;
 }
 
-static void discard(struct store *store, unsigned lane, struct str kind, struct str election, struct str text)
+static void discard(struct store *store, unsigned worker, struct str kind, struct str election,
+                    struct str text)
 {
 }
 
@@ -366,12 +367,12 @@ static void a_leader_is_sent_to_another_agent_when_the_store_is_down(void **stat
     struct fake_exchange *a = lead_grpc(fx, 2);
     fixture_advance_ms(fx, TERM / 2);
     for (int i = 0; i < 2; i++) { /* failures alone do not end the stream */
-        decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
+        decide(fx, OP_RENEW, EA_UNAVAILABLE, "", 0);
         fixture_advance_ms(fx, TERM / 10 + 1);
     }
     assert_false(a->finished);
     fx->store.status.state = STORE_DOWN;
-    decide(fx, OP_EXTEND, EA_UNAVAILABLE, "", 0);
+    decide(fx, OP_RENEW, EA_UNAVAILABLE, "", 0);
     assert_grpc(a, GRPC_FAILED_PRECONDITION, err_text(EA_UNAVAILABLE));
     assert_string_equal(told(a), "elected a 2");
     assert_int_equal(fx->store.n, 0); /* the lease is not resigned */
@@ -384,7 +385,7 @@ static void a_leader_is_sent_to_another_agent_when_the_store_is_down(void **stat
 /* A client as it sees itself. */
 struct client {
     struct fake_exchange *fake; /* NULL: it has no stream */
-    bool beats;
+    bool heartbeats;
     bool fast;
     bool hangs; /* its connection stays open, and it says nothing */
     size_t read;
@@ -414,7 +415,8 @@ static bool believes(const struct weather *w, const struct client *client)
 static void hear(struct weather *w, struct client *client, const char *action, uint64_t token,
                  int64_t expires_in, uint64_t heartbeat)
 {
-    struct mono from = client->beats ? client->sent_at[heartbeat] : w->read_at; /* events are read at once */
+    struct mono from =
+        client->heartbeats ? client->sent_at[heartbeat] : w->read_at; /* events are read at once */
     if (strcmp(action, "elected") == 0) {
         assert_false(client->leads); /* `elected` and `lost` alternate */
         assert_true(token > w->last_token);
@@ -463,7 +465,7 @@ static void read_all(struct weather *w)
         if (client->fake == NULL || client->hangs) {
             continue;
         }
-        if (!client->beats) {
+        if (!client->heartbeats) {
             read_rest(w, client);
             continue;
         }
@@ -478,7 +480,7 @@ static void read_all(struct weather *w)
 
 static void open_stream(struct weather *w, struct client *client, const char *name)
 {
-    bool goes_on = believes(w, client) && client->beats && !client->fast;
+    bool goes_on = believes(w, client) && client->heartbeats && !client->fast;
     if (client->leads && !goes_on) {
         return; /* a process that believes in itself starts no other */
     }
@@ -486,10 +488,10 @@ static void open_stream(struct weather *w, struct client *client, const char *na
     client->hangs = false;
     if (!goes_on) {
         client->leads = false;
-        client->beats = rng_range(&w->rng, 0, 2) > 0;
+        client->heartbeats = rng_range(&w->rng, 0, 2) > 0;
         client->fast = rng_range(&w->rng, 0, 1) == 0;
     }
-    if (client->beats) {
+    if (client->heartbeats) {
         PB(HoldRequest) first = opening(name);
         first.fast_release = client->fast;
         first.token = goes_on ? client->token : 0;
@@ -505,7 +507,7 @@ static void open_stream(struct weather *w, struct client *client, const char *na
 
 static void lose_stream(struct weather *w, struct client *client)
 {
-    if (client->beats && !client->hangs && rng_range(&w->rng, 0, 1) == 0) { /* a clean close */
+    if (client->heartbeats && !client->hangs && rng_range(&w->rng, 0, 1) == 0) { /* a clean close */
         client->leads = false;
         leave(client->fake);
         fixture_advance_ms(w->fx, 0);
@@ -513,7 +515,7 @@ static void lose_stream(struct weather *w, struct client *client)
         client->fake = NULL;
         return;
     }
-    bool closed = !client->beats && rng_range(&w->rng, 0, 1) == 0;
+    bool closed = !client->heartbeats && rng_range(&w->rng, 0, 1) == 0;
     client->fake->ex.left = closed;
     client->leads = client->leads && !closed && !client->fast;
     struct fake_exchange *fake = client->fake;
@@ -533,13 +535,13 @@ static void act(struct weather *w, struct client *client, const char *name)
         }
     } else if (dice < 4) {
         lose_stream(w, client);
-    } else if (dice < 6 && client->beats) {
+    } else if (dice < 6 && client->heartbeats) {
         client->hangs = true;
-    } else if (dice < 70 && client->beats && !client->hangs) {
+    } else if (dice < 70 && client->heartbeats && !client->hangs) {
         client->sent_at[++client->sent] = w->fx->clock.mono;
         bool stops = (dice < 8 || client->drains) && client->leads;
         client->until = stops ? (struct mono){0} : client->until;
-        beat(client->fake, client->sent, stops);
+        heartbeat(client->fake, client->sent, stops);
     }
 }
 

@@ -66,7 +66,7 @@ static void answer(struct fixture *fx, const char *leader, uint64_t token)
 {
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->op, OP_INFO);
-    request->tenure = (struct election_tenure){.leader = str_of(leader), .token = token};
+    request->lease = (struct election_lease){.leader = str_of(leader), .token = token};
     fixture_decide(request, token != 0 ? EA_OK : EA_NOT_FOUND);
     fixture_advance_ms(fx, 1);
 }
@@ -236,7 +236,7 @@ static void a_store_that_cannot_tell_is_no_empty_present(void **state)
     struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
     struct fake_exchange *two = rest_call(fx, HTTP_GET, "/election/default/e/events", NULL);
     struct election_request *request = fixture_take(fx);
-    request->why = STR("no quorum");
+    request->reason = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
     fixture_advance_ms(fx, 1);
     assert_grpc(one, GRPC_FAILED_PRECONDITION, "store unavailable: no quorum");

@@ -40,8 +40,7 @@ static void list(struct election_request *request, struct election_leader *row)
 static void grant(struct election_request *request, uint64_t token)
 {
     request->elected = true;
-    request->tenure =
-        (struct election_tenure){.leader = request->candidate, .token = token, .version = {5, 6}};
+    request->lease = (struct election_lease){.leader = request->candidate, .token = token, .version = {5, 6}};
     fixture_decide(request, EA_OK);
 }
 
@@ -55,7 +54,7 @@ static void notify(struct fixture *fx, const char *kind, const char *election)
 static struct fake_exchange *start_waiting(struct fixture *fx)
 {
     struct fake_exchange *first = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(next_round(fx), &slot_of_a);
     /* The version is fixed, because agents of different releases must compute the same one. */
     assert_answer(
@@ -63,7 +62,7 @@ static struct fake_exchange *start_waiting(struct fixture *fx)
         "{\"slot\":\"g.member-0\",\"token\":\"7\",\"assigned\":[0,1],\"version\":\"4702956045682126\"}");
     struct fake_exchange *waiting =
         rest_call(fx, HTTP_POST, PATH, RENEW_A ",\"version\":\"4702956045682126\"}");
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(next_round(fx), &slot_of_a);
     assert_false(waiting->finished);
     return waiting;
@@ -73,10 +72,10 @@ static void a_round_serves_only_calls_that_arrived_before_it(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *early = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     struct election_request *round = next_round(fx);
     struct fake_exchange *late = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(round, &slot_of_a);
     assert_true(early->finished && !late->finished);
     fixture_advance_ms(fx, 48);
@@ -137,7 +136,7 @@ static void a_new_slot_is_resigned_if_the_client_has_disconnected(void **state)
             exchange_leave(call);
         }
         struct election_request *resign = take(fx, OP_RESIGN, "g.member-0");
-        assert_true(resign->token == 7 && tenure_version_is(resign->version, (struct tenure_version){5, 6}));
+        assert_true(resign->token == 7 && lease_version_is(resign->version, (struct lease_version){5, 6}));
         fixture_decide(resign, EA_OK);
     }
 }
@@ -148,7 +147,7 @@ static void a_known_slot_outlives_a_disconnect(void **state)
     exchange_leave(start_waiting(fx));
     struct fake_exchange *call = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
     exchange_leave(call);
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     assert_int_equal(fx->store.n, 0);
 }
 
@@ -193,7 +192,7 @@ static void a_shutdown_ends_calls_in_every_state(void **state)
     api_set_draining(fx->api);
     fixture_advance_ms(fx, 0);
     assert_true(waiting->status == 503 && joining->status == 503);
-    grant(take(fx, OP_EXTEND, "g.member-0"), 7);
+    grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(round, &slot_of_a);
     fixture_advance_ms(fx, ROUND_MS);
     assert_int_equal(renewing->status, 503);

@@ -194,7 +194,7 @@ static void serve_slot(int agent, struct election_request *request)
     }
     slot->seen[agent] = slot->lease; /* an agent lists its own writes immediately */
     slot->listed[agent] = slot->lease;
-    request->tenure.token = slot->lease.token;
+    request->lease.token = slot->lease.token;
     fixture_decide(request, request->elected || request->op == OP_CAMPAIGN ? EA_OK : EA_NOT_FOUND);
 }
 

@@ -30,7 +30,7 @@ static bool is(struct str s, const char *expected)
 /* The store says: `leader` holds it for ms more. */
 static void lead(struct fixture *fx, struct election_request *request, const char *leader, int64_t ms)
 {
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = str_of(leader),
         .token = TOKEN,
         .expires = mono_add_ms(loop_now(fx->loop), ms),
@@ -189,7 +189,7 @@ static void an_extension_answers_with_token_and_validity(void **state)
     in.token = 3;
     struct fake_exchange *answer = grpc_unary(fx, EXTEND, &in.base, NULL);
     struct election_request *request = fixture_take(fx);
-    assert_int_equal(request->op, OP_EXTEND);
+    assert_int_equal(request->op, OP_RENEW);
     assert_true(is(request->candidate, "a"));
     assert_true(request->token == 3);
     lead(fx, request, "a", 5000);
@@ -225,7 +225,7 @@ static void an_extension_that_cannot_be_decided_is_retried_as_often_as_asked(voi
     struct election_request *request = fixture_take(fx);
     assert_true(request->start.us == fx->clock.mono.us);
     assert_true(mono_sub(request->deadline, request->start) == 3000 * 1000);
-    request->why = STR("no quorum");
+    request->reason = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
     assert_answer(answer, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable: no quorum\"}");
 }
@@ -516,7 +516,7 @@ static void an_election_without_a_leader_is_told_by_its_past(void **state)
 
 static const struct {
     enum err err;
-    const char *why;
+    const char *reason;
     enum grpc_status grpc;
     int http;
     const char *message;
@@ -542,8 +542,8 @@ static void every_failure_has_the_contracts_status_in_both_protocols(void **stat
             rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"e\",\"term\":5000}");
         for (int n = 0; n < 2; n++) {
             struct election_request *request = fixture_take(fx);
-            request->why = str_of(failures[i].why);
-            request->tenure.leader = STR("z");
+            request->reason = str_of(failures[i].reason);
+            request->lease.leader = STR("z");
             fixture_decide(request, failures[i].err);
         }
         assert_int_equal(rest->status, failures[i].http);

@@ -10,7 +10,7 @@
 
 #define PATH "/elections/k/e/candidates"
 
-static struct fake_exchange *beat(struct fixture *fx, const char *body)
+static struct fake_exchange *heartbeat(struct fixture *fx, const char *body)
 {
     return rest_call(fx, HTTP_POST, PATH, body);
 }
@@ -18,13 +18,14 @@ static struct fake_exchange *beat(struct fixture *fx, const char *body)
 static void candidates_of_one_agent_hear_of_each_other(void **state)
 {
     struct fixture *fx = *state;
-    assert_answer(beat(fx, "{\"candidate\":\"a\",\"live\":1000}"), 200,
+    assert_answer(heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}"), 200,
                   "{\"candidates\":[{\"name\":\"a\",\"priority\":1,\"age\":0}]}");
     fixture_advance_ms(fx, 400);
-    assert_answer(beat(fx, "{\"candidate\":\"b\",\"priority\":0,\"live\":1000}"), 200,
+    assert_answer(heartbeat(fx, "{\"candidate\":\"b\",\"priority\":0,\"live\":1000}"), 200,
                   "{\"candidates\":[{\"name\":\"a\",\"priority\":1,\"age\":400},"
                   "{\"name\":\"b\",\"priority\":0,\"age\":0}]}");
-    assert_answer(beat(fx, "{\"candidate\":\"b\",\"absent\":true,\"live\":399}"), 200, "{\"candidates\":[]}");
+    assert_answer(heartbeat(fx, "{\"candidate\":\"b\",\"absent\":true,\"live\":399}"), 200,
+                  "{\"candidates\":[]}");
     assert_answer(rest_call(fx, HTTP_POST, "/elections/k/other/candidates",
                             "{\"candidate\":\"b\",\"absent\":true,\"live\":60000}"),
                   200, "{\"candidates\":[]}");
@@ -45,17 +46,17 @@ static void what_is_wrong_is_refused_by_its_name(void **state)
          "{\"code\":\"INVALID\",\"message\":\"priority: must be between 0 and 1000000, got -1\"}"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        assert_answer(beat(fx, rows[i].body), 400, rows[i].words);
+        assert_answer(heartbeat(fx, rows[i].body), 400, rows[i].words);
     }
-    assert_int_equal(beat(fx, "{\"live\":1}")->status, 400);
+    assert_int_equal(heartbeat(fx, "{\"live\":1}")->status, 400);
 }
 
 /* --- a store that keeps them --- */
 
-static struct election_beat sign;
+static struct election_heartbeat sign;
 static struct store_ops keeping;
 
-static void take_beat(struct store *store, unsigned lane, const struct election_beat *taken)
+static void take_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *taken)
 {
     assert_true(str_eq(taken->candidate, STR("a")) && taken->stands && taken->live_us == 1000000);
     sign = *taken;
@@ -64,7 +65,7 @@ static void take_beat(struct store *store, unsigned lane, const struct election_
 static void keep(struct fixture *fx)
 {
     keeping = *fx->store.base.ops;
-    keeping.peers.beat = take_beat;
+    keeping.peers.heartbeat = take_heartbeat;
     fx->store.base.ops = &keeping;
 }
 
@@ -72,7 +73,7 @@ static void of_several_servers_the_one_that_heard_last_is_right(void **state)
 {
     struct fixture *fx = *state;
     keep(fx);
-    struct fake_exchange *answer = beat(fx, "{\"candidate\":\"a\",\"live\":1000}");
+    struct fake_exchange *answer = heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}");
     sign.seen(sign.user, STR("b"), 5, 300000);
     sign.seen(sign.user, STR("b"), 6, 100000);
     sign.seen(sign.user, STR("b"), 5, 200000);
@@ -85,7 +86,7 @@ static void a_server_that_hangs_keeps_nobody_waiting(void **state)
 {
     struct fixture *fx = *state;
     keep(fx);
-    struct fake_exchange *answer = beat(fx, "{\"candidate\":\"a\",\"live\":1000}");
+    struct fake_exchange *answer = heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}");
     sign.seen(sign.user, STR("b"), 5, 300000);
     fixture_advance_ms(fx, 249);
     assert_int_equal(answer->status, 0);

@@ -17,7 +17,7 @@ static void grant(struct fixture *fx, struct election_request *request, bool ren
 {
     request->elected = true;
     request->renewed = renewed;
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = STR("a"),
         .token = 7,
         .version = {3, 4},
@@ -52,13 +52,13 @@ static void a_new_leader_gives_back_what_another_leads_under_the_other_name(void
         struct fake_exchange *answer = rest_call(fx, HTTP_POST, rows[i].path, BODY);
         grant(fx, fixture_take(fx), false);
         struct election_request *look = looked_at(fx, rows[i].kind, rows[i].election);
-        look->tenure.leader = STR("b");
+        look->lease.leader = STR("b");
         fixture_decide(look, EA_OK);
         struct election_request *undo = fixture_take(fx);
         assert_int_equal(undo->op, OP_RESIGN);
         assert_true(str_eq(undo->candidate, STR("a")));
         assert_int_equal(undo->token, 7);
-        assert_true(tenure_version_is(undo->version, (struct tenure_version){3, 4}));
+        assert_true(lease_version_is(undo->version, (struct lease_version){3, 4}));
         assert_false(answer->finished); /* nobody has heard of the tenure before it is over */
         fixture_decide(undo, EA_OK);
         assert_int_equal(answer->status, 409);
@@ -77,7 +77,7 @@ static void a_leader_under_one_name_is_answered(void **state)
     answer = rest_call(fx, HTTP_POST, "/election/team/job", BODY);
     grant(fx, fixture_take(fx), false);
     struct election_request *look = looked_at(fx, "default", "team/job");
-    look->tenure.leader = STR("a"); /* itself, as it asked before */
+    look->lease.leader = STR("a"); /* itself, as it asked before */
     fixture_decide(look, EA_OK);
     assert_int_equal(answer->status, 200);
 }

@@ -33,7 +33,7 @@ static void decide(struct fixture *fx, struct election_request *request, const c
 {
     request->elected = request->op == OP_CAMPAIGN && str_eq(request->candidate, str_of(leader));
     request->renewed = false;
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = str_of(leader), .token = token, .expires = mono_add_ms(loop_now(fx->loop), ms)};
     fixture_decide(request, token != 0 ? EA_OK : EA_NOT_FOUND);
     fixture_advance_ms(fx, 0);
@@ -173,14 +173,14 @@ static void what_nobody_is_there_to_hear_of_is_given_back(void **state)
     request = asked(fx, OP_CAMPAIGN, "a");
     request->elected = true;
     request->renewed = false;
-    request->tenure = (struct election_tenure){.leader = STR("a"), .token = 8, .version = {3, 4}};
+    request->lease = (struct election_lease){.leader = STR("a"), .token = 8, .version = {3, 4}};
     fixture_decide(request, EA_OK);
     exchange_leave(a);
     fixture_advance_ms(fx, 0);
     request = asked(fx, OP_RESIGN, "a");
     assert_int_equal(request->token, 8);
-    assert_true(tenure_version_is(request->version,
-                                  (struct tenure_version){3, 4})); /* not if another agent tells it */
+    assert_true(
+        lease_version_is(request->version, (struct lease_version){3, 4})); /* not if another agent tells it */
     fixture_decide(request, EA_OK);
 }
 
@@ -192,7 +192,7 @@ static void what_the_candidate_had_before_is_not_given_back(void **state)
     exchange_leave(a);
     request->elected = true;
     request->renewed = true;
-    request->tenure = (struct election_tenure){.leader = STR("a"), .token = 7};
+    request->lease = (struct election_lease){.leader = STR("a"), .token = 7};
     fixture_decide(request, EA_OK);
     fixture_advance_ms(fx, 0);
     assert_int_equal(fx->store.n, 0);
@@ -203,7 +203,7 @@ static void adopt(struct fixture *fx, struct election_request *request, uint64_t
 {
     request->elected = request->op == OP_CAMPAIGN;
     request->renewed = request->elected;
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = STR("a"), .token = token, .expires = mono_add_ms(loop_now(fx->loop), 10000)};
     fixture_decide(request, EA_OK);
     fixture_advance_ms(fx, 0);
@@ -295,7 +295,7 @@ static void a_store_that_cannot_decide_is_asked_again(void **state)
     assert_elected(a, "a", 1);
     a = wait_for(fx, "a", 1, 60000);
     struct election_request *request = asked(fx, OP_CAMPAIGN, "a");
-    request->why = STR("no more elections");
+    request->reason = STR("no more elections");
     fixture_decide(request, EA_FULL);
     assert_answer(a, 429, "{\"code\":\"EXHAUSTED\",\"message\":\"no more elections\"}");
 }
@@ -338,7 +338,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     struct election_request *request = asked(fx, OP_CAMPAIGN, "b");
     assert_false(request->named);
     election_request_clear(request, EA_OK, STR(""));
-    request->tenure.expires = mono_add_ms(loop_now(fx->loop), 50000); /* locked */
+    request->lease.expires = mono_add_ms(loop_now(fx->loop), 50000); /* locked */
     fixture_decide(request, EA_OK);
     struct fake_exchange *moves =
         rest_call(fx, HTTP_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":5000}");
@@ -363,7 +363,7 @@ static struct fake_exchange *offer_lease_to_b(struct fixture *fx)
     struct fake_exchange *handover =
         rest_call(fx, HTTP_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":10000}");
     struct election_request *read = asked(fx, OP_GET, "b");
-    read->tenure = (struct election_tenure){
+    read->lease = (struct election_lease){
         .leader = STR("x"), .token = 1, .expires = mono_add_ms(loop_now(fx->loop), 9000)};
     fixture_decide(read, EA_OK);
     return handover;

@@ -84,8 +84,8 @@ static void a_leaders_name_at_its_longest_is_answered_whole(void **state)
     struct fake_exchange *answer =
         grpc_unary(fx, "/grpc.election_agent.v1.Election/Campaign", &in.base, NULL);
     struct election_request *request = fixture_take(fx);
-    request->tenure =
-        (struct election_tenure){.leader = request->candidate, .token = UINT64_MAX, .expires = MONO_NEVER};
+    request->lease =
+        (struct election_lease){.leader = request->candidate, .token = UINT64_MAX, .expires = MONO_NEVER};
     fixture_decide(request, EA_OK);
     const PB(CampaignResult) *result = grpc_message_at(answer, 0, EA_PB(campaign_result));
     assert_string_equal(result->leader, name);

@@ -174,7 +174,7 @@ static void an_answer_too_long_for_the_stack_is_whole(void **state)
     name[253] = '\0';
     struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/e", NULL);
     struct election_request *request = fixture_take(fx);
-    request->tenure = (struct election_tenure){
+    request->lease = (struct election_lease){
         .leader = str_of(name), .token = 1, .expires = mono_add_ms(loop_now(fx->loop), 1)};
     fixture_decide(request, EA_OK);
     assert_int_equal(answer->status, 200);

@@ -67,7 +67,7 @@ static void change(void *arg, const char *leader, const char *previous, uint64_t
     (void)snprintf(s->leader, sizeof s->leader, "%s", leader);
 }
 
-static void note(void *arg, enum election_act act, const char *node, uint64_t token, const char *why)
+static void note(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason)
 {
     struct scene *s = arg;
     s->acts[s->n_acts++ % 100] = act;
@@ -509,10 +509,10 @@ static void who_stops_leading_says_at_once_that_it_does_not_stand(void **state)
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
     elect(&s, 11);
-    (void)failover_beat(&s.f);
-    assert_false(failover_beat(&s.f));
+    (void)failover_heartbeat(&s.f);
+    assert_false(failover_heartbeat(&s.f));
     failover_step_down(&s.f, s.now);
-    assert_true(failover_beat(&s.f));
+    assert_true(failover_heartbeat(&s.f));
     assert_false(failover_stands(&s.f, s.now));
 }
 
@@ -650,7 +650,8 @@ static void offered_lease_is_used_only_after_a_successful_claim(void **state)
     for (unsigned wins = 0; wins < 2; wins++) {
         struct scene s;
         init(&s, ELECTION_RACE, 1);
-        failover_hear(&s.f, &(struct plea){.what = PLEA_TAKE, .token = 5, .candidate = STR("me")}, s.now);
+        failover_hear(
+            &s.f, &(struct peer_message){.what = PEER_TAKE_OVER, .token = 5, .candidate = STR("me")}, s.now);
         assert_int_equal(until_question(&s), FAILOVER_CLAIM);
         assert_int_equal(s.question.token, 5);
         answer(&s, wins ? FAILOVER_OK : FAILOVER_LOST, "me", 6);

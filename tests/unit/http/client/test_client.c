@@ -169,7 +169,7 @@ static void events_are_told_until_they_end(void **state)
     close_client();
 }
 
-static void a_stream_that_is_refused_says_why(void **state)
+static void a_stream_that_is_refused_says_reason(void **state)
 {
     open_client("a");
     send_it(true);
@@ -351,7 +351,7 @@ int main(void)
         cmocka_unit_test(a_server_that_takes_no_connection_is_passed_over),
         cmocka_unit_test(what_was_sent_is_not_sent_again),
         cmocka_unit_test(events_are_told_until_they_end),
-        cmocka_unit_test(a_stream_that_is_refused_says_why),
+        cmocka_unit_test(a_stream_that_is_refused_says_reason),
         cmocka_unit_test(it_may_be_cancelled_at_any_moment),
         cmocka_unit_test(an_answer_has_a_limit),
         cmocka_unit_test(a_connection_is_used_again_by_what_may_be_asked_twice),

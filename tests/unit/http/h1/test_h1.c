@@ -91,7 +91,7 @@ static void an_answer_may_take_its_time(void **state)
     say(one, "GET /hold HTTP/1.1\r\nHost: a\r\n\r\n");
     fixture_advance_ms(&one->f, 100000);
     assert_false(one->client.closed);
-    exchange_answer(one->f.held, 200, NULL, 0, one->f.held->path);
+    exchange_respond(one->f.held, 200, NULL, 0, one->f.held->path);
     exchange_release(one->f.held);
     fixture_settle(&one->f);
     assert_string_equal(body_of(client_take(&one->client)), "/hold");
@@ -111,7 +111,7 @@ static void a_handler_is_told_once_when_its_client_is_gone(void **state)
     struct exchange *held = one->f.held;
     assert_true(held->gone);
     assert_true(str_eq(held->body, STR("hi")));
-    exchange_answer(held, 200, NULL, 0, STR("late"));
+    exchange_respond(held, 200, NULL, 0, STR("late"));
     exchange_write(held, STR("late"));
     exchange_finish(held, NULL, 0);
     assert_int_equal(exchanges(one), 1);
@@ -149,7 +149,7 @@ static void what_a_client_asked_that_still_reads_is_done(void **state)
     fixture_advance_ms(&one->f, 200);
     assert_int_equal(one->f.requests, 1);
     assert_true(str_eq(one->f.held->body, STR("hi")));
-    exchange_answer(one->f.held, 200, NULL, 0, STR("still"));
+    exchange_respond(one->f.held, 200, NULL, 0, STR("still"));
     exchange_release(one->f.held);
     fixture_settle(&one->f);
     assert_int_equal(exchanges(one), 0);
@@ -169,7 +169,7 @@ static void a_client_that_only_stopped_sending_is_answered(void **state)
     stream_close(one->client.stream);
     fixture_advance_ms(&one->f, 500);
     assert_int_equal(one->f.gone, 0);
-    exchange_answer(one->f.held, 200, NULL, 0, STR("still"));
+    exchange_respond(one->f.held, 200, NULL, 0, STR("still"));
     exchange_release(one->f.held);
     fixture_settle(&one->f);
     assert_int_equal(exchanges(one), 0);

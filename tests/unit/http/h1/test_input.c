@@ -409,14 +409,14 @@ static void what_follows_an_unanswered_request_waits(void **state)
     assert_string_equal(client_take(&one->client), "");
 
     struct exchange *held = one->f.held;
-    exchange_answer(held, 200, NULL, 0, STR("first"));
+    exchange_respond(held, 200, NULL, 0, STR("first"));
     exchange_release(held);
     fixture_settle(&one->f);
     assert_int_equal(one->f.requests, 3);
     const char *answers = client_take(&one->client);
     assert_string_equal(body_of(body_of(answers)), SAID("GET", ""));
 
-    exchange_answer(one->f.held, 200, NULL, 0, STR("third"));
+    exchange_respond(one->f.held, 200, NULL, 0, STR("third"));
     exchange_release(one->f.held);
     fixture_settle(&one->f);
     answers = client_take(&one->client);

@@ -163,7 +163,7 @@ static void streamed_input_is_read_only_as_it_is_consumed(void **state)
         fixture_settle(&one->f);
     }
     assert_int_equal(one->f.uploaded, 1000000);
-    exchange_answer(one->f.held, 200, NULL, 0, STR("all"));
+    exchange_respond(one->f.held, 200, NULL, 0, STR("all"));
     exchange_release(one->f.held);
     fixture_settle(&one->f);
     assert_string_equal(body_of(client_take(&one->client)), "all");

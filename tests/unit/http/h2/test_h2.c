@@ -157,7 +157,7 @@ static void what_comes_when_the_client_goes_away_is_answered_first(void **state)
     peer_frame(peer, NGHTTP2_GOAWAY, 0, 0, goaway, sizeof goaway);
     peer_run(peer);
     assert_string_equal(peer_log(peer), "");
-    exchange_answer(peer->ex, 200, NULL, 0, STR("at last"));
+    exchange_respond(peer->ex, 200, NULL, 0, STR("at last"));
     peer_run(peer);
     assert_string_equal(peer_log(peer),
                         "HEADERS 1 :status=200 content-length=7\nDATA 1 \"at last\" END\nCLOSED\n");
@@ -175,7 +175,7 @@ static void a_client_that_stops_sending_still_gets_what_it_asked_for(void **stat
     struct exchange *ex = peer->ex;
     assert_non_null(ex);
     assert_false(ex->gone);
-    exchange_answer(ex, 200, NULL, 0, STR("x"));
+    exchange_respond(ex, 200, NULL, 0, STR("x"));
     peer_run(peer);
     assert_int_equal(http_server_counts(peer->server)->connections[1][0], 0);
 }
@@ -207,7 +207,7 @@ static void exchanges_hear_that_the_connection_is_gone_and_may_be_held_longer(vo
     assert_true(ex->gone);
     /* Its memory is still there, and answering does nothing. */
     assert_true(str_eq(ex->path, STR("/late")));
-    exchange_answer(ex, 200, NULL, 0, STR("too late"));
+    exchange_respond(ex, 200, NULL, 0, STR("too late"));
     exchange_release(ex);
 }
 

@@ -419,7 +419,7 @@ static void requests_wait_while_the_client_takes_no_answers(void **state)
     peer_window(peer, 5, 3);
     peer_run(peer);
     assert_string_equal(peer_heard(peer), "piece 2 last;");
-    exchange_answer(peer->ex, 204, NULL, 0, STR(""));
+    exchange_respond(peer->ex, 204, NULL, 0, STR(""));
     peer_run(peer);
     assert_string_equal(peer_log(peer), "DATA 1 (100 bytes)\n"
                                         "HEADERS 3 :status=200 content-length=1\n"

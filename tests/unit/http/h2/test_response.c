@@ -49,7 +49,7 @@ static void fields_are_copied(void **state)
     struct exchange *ex = request(peer, 1);
     char value[] = "some value";
     const struct http_field field = {STR("etag"), str_of(value)};
-    exchange_answer(ex, 404, &field, 1, STR("x"));
+    exchange_respond(ex, 404, &field, 1, STR("x"));
     memset(value, '!', sizeof value);
     expect(peer, "HEADERS 1 :status=404 etag=some value content-length=1\nDATA 1 \"x\" END\n");
 }
@@ -59,7 +59,7 @@ static void answers_carry_a_date_unless_they_need_none(void **state)
     struct peer *peer = *state;
     struct exchange *ex = request(peer, 1);
     ex->no_date = false;
-    exchange_answer(ex, 204, NULL, 0, (struct str){NULL, 0});
+    exchange_respond(ex, 204, NULL, 0, (struct str){NULL, 0});
     expect(peer, "HEADERS 1 :status=204 date=Thu, 01 Jan 2026 00:00:00 GMT END\n");
 }
 
@@ -184,7 +184,7 @@ static void an_ordinary_call_allocates_nothing_of_ours(void **state)
     struct peer *peer = *state;
     struct exchange *ex = request(peer, 1);
     const struct http_field type = {STR("content-type"), STR("application/json; charset=utf-8")};
-    exchange_answer(ex, 200, &type, 1, STR("{\"elected\":true,\"leader\":\"a\",\"token\":\"1\"}"));
+    exchange_respond(ex, 200, &type, 1, STR("{\"elected\":true,\"leader\":\"a\",\"token\":\"1\"}"));
     assert_null(ex->arena.blocks);
     peer_run(peer);
 }
@@ -193,7 +193,7 @@ static void an_answer_outlives_the_memory_of_its_request(void **state)
 {
     struct peer *peer = *state;
     struct exchange *ex = request(peer, 1);
-    exchange_forget(ex);
+    exchange_discard_request(ex);
     assert_int_equal(ex->path.n, 0);
     assert_null(ex->header[HTTP_ACCEPT].p);
     char *kept = arena_alloc(&ex->arena, 8);

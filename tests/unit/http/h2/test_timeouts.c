@@ -193,7 +193,7 @@ static void a_drain_names_the_last_stream_only_when_the_first_goaway_has_arrived
     assert_string_equal(peer_log(peer), "HEADERS 5 :status=200 content-length=0 END\n");
     peer_wait_us(peer, 100000);
     assert_string_equal(peer_log(peer), "GOAWAY 5 0 \"\"\n");
-    exchange_answer(peer->ex, 200, NULL, 0, STR("x"));
+    exchange_respond(peer->ex, 200, NULL, 0, STR("x"));
     peer_run(peer);
     assert_string_equal(peer_log(peer), "HEADERS 1 :status=200 content-length=1\nDATA 1 \"x\" END\nCLOSED\n");
 }
@@ -244,7 +244,7 @@ static void the_age_ends_no_stream_that_lasts(void **state)
     peer_wait_us(&peer, 300 * SECOND_US);
     assert_non_null(strstr(peer_log(&peer), "GOAWAY 1 0"));
     assert_string_equal(peer_heard(&peer), "");
-    exchange_answer(peer.ex, 200, NULL, 0, STR("x"));
+    exchange_respond(peer.ex, 200, NULL, 0, STR("x"));
     peer_run(&peer);
     assert_null(peer.stream);
     peer_fini(&peer);

@@ -138,9 +138,9 @@ static void who_speaks_only_other_protocols_is_told_so(void **state)
     server.alpn[0] = "h2";
     meet(f, &client, &server, "localhost");
     settle(f->loop);
-    assert_int_equal(f->a.why, EA_PROTOCOL);
+    assert_int_equal(f->a.reason, EA_PROTOCOL);
     assert_non_null(strstr(f->a_failure, "no application protocol"));
-    assert_int_equal(f->b.why, EA_PROTOCOL);
+    assert_int_equal(f->b.reason, EA_PROTOCOL);
 }
 
 static void an_address_is_verified_as_an_address(void **state)
@@ -166,7 +166,7 @@ static void a_certificate_for_another_name_is_refused(void **state)
         meet(f, &client, &server, names[i]);
         settle(f->loop);
         assert_int_equal(f->a.closes, 1);
-        assert_int_equal(f->a.why, EA_UNAUTHENTICATED);
+        assert_int_equal(f->a.reason, EA_UNAUTHENTICATED);
         assert_non_null(strstr(f->a_failure, "mismatch"));
         assert_int_equal(f->b.closes, 1);
         assert_int_equal(f->b.got.n, 0);
@@ -184,9 +184,9 @@ static void an_unknown_authority_is_refused_by_the_client(void **state)
     meet(f, &client, &server, "localhost");
     end_write(&f->a, "secret", 6);
     settle(f->loop);
-    assert_int_equal(f->a.why, EA_UNAUTHENTICATED);
+    assert_int_equal(f->a.reason, EA_UNAUTHENTICATED);
     assert_string_equal(f->a_failure, "unable to get local issuer certificate");
-    assert_int_equal(f->b.why, EA_PROTOCOL);
+    assert_int_equal(f->b.reason, EA_PROTOCOL);
     assert_non_null(strstr(f->b_failure, "unknown ca"));
     assert_int_equal(f->b.got.n, 0);
 }
@@ -263,7 +263,7 @@ static void a_client_with_a_foreign_certificate_is_refused(void **state)
     meet(f, &client, &server, "localhost");
     end_write(&f->a, "let me in", 9);
     settle(f->loop);
-    assert_int_equal(f->b.why, EA_UNAUTHENTICATED);
+    assert_int_equal(f->b.reason, EA_UNAUTHENTICATED);
     assert_int_equal(f->b.got.n, 0);
     assert_int_equal(f->a.closes, 1);
 }
@@ -300,7 +300,7 @@ static void plain_text_on_a_tls_port_is_answered_and_ends_the_connection(void **
     meet_raw(f);
     end_write(&f->a, "GET / HTTP/1.1\r\nhost: x\r\n\r\n", 27);
     settle(f->loop);
-    assert_int_equal(f->b.why, EA_PROTOCOL);
+    assert_int_equal(f->b.reason, EA_PROTOCOL);
     assert_string_equal(f->b_failure, "client sent plaintext to a TLS port");
     assert_int_equal(f->a.closes, 1);
     assert_true(str_eq(buf_str(&f->a.got), STR("no GET here")));
@@ -314,7 +314,7 @@ static void a_peer_that_leaves_during_the_handshake_is_closed(void **state)
     end_write(&f->a, "\x16\x03\x01", 3);
     end_close(&f->a);
     settle(f->loop);
-    assert_int_equal(f->b.why, EA_CLOSED);
+    assert_int_equal(f->b.reason, EA_CLOSED);
     assert_string_equal(f->b_failure, "the peer closed the connection during the handshake");
 }
 
@@ -330,7 +330,7 @@ static void a_client_that_takes_too_long_for_the_handshake_is_cut_off(void **sta
     assert_int_equal(f->b.closes, 0);
     clock_fake_advance_us(&f->clock, 1000000);
     settle(f->loop);
-    assert_int_equal(f->b.why, EA_TIMEOUT);
+    assert_int_equal(f->b.reason, EA_TIMEOUT);
     assert_string_equal(f->b_failure, "handshake timed out");
 }
 
@@ -386,7 +386,7 @@ static void closed_during_the_handshake_the_peer_is_not_waited_for(void **state)
     end_close(&f->b);
     settle(f->loop);
     assert_int_equal(f->b.closes, 1);
-    assert_int_equal(f->b.why, EA_OK);
+    assert_int_equal(f->b.reason, EA_OK);
 }
 
 static void output_that_waits_for_a_handshake_that_never_comes_is_given_up_after_close(void **state)
@@ -400,7 +400,7 @@ static void output_that_waits_for_a_handshake_that_never_comes_is_given_up_after
     assert_int_equal(f->b.closes, 0);
     clock_fake_advance_us(&f->clock, 10000000);
     settle(f->loop);
-    assert_int_equal(f->b.why, EA_TIMEOUT);
+    assert_int_equal(f->b.reason, EA_TIMEOUT);
 }
 
 /* Passes bytes between two ends, so that a test can cut or change them. */
@@ -478,7 +478,7 @@ static void a_connection_cut_off_without_close_notify_is_no_clean_end(void **sta
     end_close(&wire.right);
     settle(f->loop);
     assert_int_equal(f->b.ends, 0);
-    assert_int_equal(f->b.why, EA_CLOSED);
+    assert_int_equal(f->b.reason, EA_CLOSED);
     assert_string_equal(f->b_failure, "the peer closed the connection without close_notify");
     wire_fini(f, &wire);
 }
@@ -493,7 +493,7 @@ static void a_changed_byte_ends_the_connection(void **state)
     end_write(&f->a, "a message of some length", 24);
     settle(f->loop);
     assert_int_equal(f->b.got.n, 5);
-    assert_int_equal(f->b.why, EA_PROTOCOL);
+    assert_int_equal(f->b.reason, EA_PROTOCOL);
     assert_string_equal(f->b_failure, "decryption failed or bad record mac");
     wire_fini(f, &wire);
 }

@@ -53,8 +53,8 @@ enum err rig_open(struct rig *rig, struct error *error)
 {
     struct store_options options = {
         .driver = "embedded",
-        .lanes = &rig->loop,
-        .n_lanes = 1,
+        .workers = &rig->loop,
+        .n_workers = 1,
         .clock = &rig->clock.clock,
         .seed = 5,
         .max_term_ms = 3600000,
@@ -78,8 +78,8 @@ static void on_done(struct election_request *request)
     assert(!rig->answered); /* S6 */
     rig->answered = true;
     /* Slices end with this call. */
-    snprintf(rig->leader, sizeof rig->leader, "%.*s", STR_ARG(request->tenure.leader));
-    snprintf(rig->why, sizeof rig->why, "%.*s", STR_ARG(request->why));
+    snprintf(rig->leader, sizeof rig->leader, "%.*s", STR_ARG(request->lease.leader));
+    snprintf(rig->reason, sizeof rig->reason, "%.*s", STR_ARG(request->reason));
 }
 
 void rig_submit(struct rig *rig, struct election_request request)

@@ -27,7 +27,7 @@ struct rig {
     struct election_request request;
     bool answered;
     char leader[NAME_BYTES_MAX + 1]; /* of the last answer */
-    char why[256];
+    char reason[256];
 };
 
 void rig_init(struct rig *rig);

@@ -66,7 +66,7 @@ static void tell(const struct player *player, const struct note *note)
 static void player_done(struct election_request *request)
 {
     struct player *player = request->user;
-    struct note note = {.election = player->election, .token = request->tenure.token};
+    struct note note = {.election = player->election, .token = request->lease.token};
     player->open = false;
     if (request->err != EA_OK) {
         return;
@@ -76,7 +76,7 @@ static void player_done(struct election_request *request)
         tell(player, &note);
     } else if (request->elected || request->op == OP_HANDOVER) {
         note.what = NOTE_LED;
-        snprintf(note.leader, sizeof note.leader, "%.*s", STR_ARG(request->tenure.leader));
+        snprintf(note.leader, sizeof note.leader, "%.*s", STR_ARG(request->lease.leader));
         tell(player, &note);
     }
 }
@@ -184,10 +184,10 @@ static void check(struct rig *rig, const struct known *known)
         snprintf(name, sizeof name, "e%d", i);
         struct election_request *r = rig_op(rig, OP_GET, name, "");
         if (k->unsure) { /* what was asked last may have happened or not, but nothing went backwards */
-            assert_true(r->err == EA_NOT_FOUND || r->tenure.token >= k->token);
+            assert_true(r->err == EA_NOT_FOUND || r->lease.token >= k->token);
         } else if (k->led) {
             assert_int_equal(r->err, EA_OK);
-            assert_true(r->tenure.token == k->token);
+            assert_true(r->lease.token == k->token);
             assert_string_equal(rig->leader, k->leader);
         } else {
             assert_int_equal(r->err, EA_NOT_FOUND);
@@ -197,7 +197,7 @@ static void check(struct rig *rig, const struct known *known)
     struct election_request *r = rig_op(rig, OP_HANDOVER, "e0", "next");
     assert_int_equal(r->err, EA_OK);
     for (int i = 0; i < ELECTIONS; i++) {
-        assert_true(r->tenure.token > known[i].token);
+        assert_true(r->lease.token > known[i].token);
     }
     assert_int_equal(rig_op(rig, OP_RESIGN, "e0", "next")->err, EA_OK);
     rig_close(rig);
@@ -263,7 +263,7 @@ static void tokens_follow_the_clock_over_any_number_of_kills(void **state)
             if (rig_open(&rig, NULL) != EA_OK) {
                 _exit(3);
             }
-            token = rig_op(&rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+            token = rig_op(&rig, OP_CAMPAIGN, "e", "a")->lease.token;
             (void)rig_op(&rig, OP_RESIGN, "e", "a"); /* no lease tells of it */
             _exit(write(ends[1], &token, sizeof token) == (ssize_t)sizeof token &&
                   kill(getpid(), SIGKILL) == 0);
@@ -341,15 +341,15 @@ static void a_start_and_an_end_can_be_killed_before_each_call_that_changes_files
     int n = 1;
     rig_init(&rig);
     assert_int_equal(rig_open(&rig, NULL), EA_OK);
-    kept = rig_op(&rig, OP_CAMPAIGN, "kept", "a")->tenure.token;
-    last = rig_op(&rig, OP_CAMPAIGN, "moves", "a")->tenure.token;
+    kept = rig_op(&rig, OP_CAMPAIGN, "kept", "a")->lease.token;
+    last = rig_op(&rig, OP_CAMPAIGN, "moves", "a")->lease.token;
     rig_close(&rig);
     for (; open_until_call(&rig, n); n++) {
         rig.clock.wall.us -= 1000000; /* a wall clock that goes back does not matter */
         assert_int_equal(rig_open(&rig, NULL), EA_OK);
-        assert_true(rig_op(&rig, OP_GET, "kept", "")->tenure.token == kept);
-        assert_true(rig_op(&rig, OP_GET, "moves", "")->tenure.token == last);
-        uint64_t token = rig_op(&rig, OP_HANDOVER, "moves", n % 2 == 0 ? "a" : "b")->tenure.token;
+        assert_true(rig_op(&rig, OP_GET, "kept", "")->lease.token == kept);
+        assert_true(rig_op(&rig, OP_GET, "moves", "")->lease.token == last);
+        uint64_t token = rig_op(&rig, OP_HANDOVER, "moves", n % 2 == 0 ? "a" : "b")->lease.token;
         assert_true(token > last);
         last = token;
         rig_close(&rig);

@@ -43,11 +43,11 @@ static void reopen(struct rig *rig)
     assert_int_equal(err, EA_OK);
 }
 
-static enum store_state state_of(struct rig *rig, char why[STORE_WHY_BYTES])
+static enum store_state state_of(struct rig *rig, char reason[STORE_REASON_BYTES])
 {
     struct store_status status;
     store_status(rig->store, &status);
-    memcpy(why, status.why, sizeof status.why);
+    memcpy(reason, status.reason, sizeof status.reason);
     return status.state;
 }
 
@@ -56,19 +56,19 @@ static enum store_state state_of(struct rig *rig, char why[STORE_WHY_BYTES])
 static void a_grant_is_there_after_a_restart_and_runs_its_full_term(void **state)
 {
     struct rig *rig = *state;
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     assert_true(rig->request.elected && token > 0);
     rig_advance_ms(rig, RIG_TERM_MS - 1000);
     reopen(rig);
     struct election_request *r = rig_op(rig, OP_GET, "e", "");
     assert_int_equal(r->err, EA_OK);
-    assert_true(r->tenure.token == token);
+    assert_true(r->lease.token == token);
     assert_string_equal(rig->leader, "a");
-    assert_int_equal(r->tenure.expires.us, rig->clock.mono.us + RIG_TERM_MS * 1000);
+    assert_int_equal(r->lease.expires.us, rig->clock.mono.us + RIG_TERM_MS * 1000);
     r = rig_op(rig, OP_CAMPAIGN, "e", "b");
     assert_false(r->elected);
     r = rig_op(rig, OP_CAMPAIGN, "e", "a");
-    assert_true(r->elected && r->tenure.token == token);
+    assert_true(r->elected && r->lease.token == token);
 }
 
 static void a_resignation_and_a_handover_are_there_after_a_restart(void **state)
@@ -77,12 +77,12 @@ static void a_resignation_and_a_handover_are_there_after_a_restart(void **state)
     rig_op(rig, OP_CAMPAIGN, "resigned", "a");
     assert_int_equal(rig_op(rig, OP_RESIGN, "resigned", "a")->err, EA_OK);
     rig_op(rig, OP_CAMPAIGN, "handed", "a");
-    uint64_t token = rig_op(rig, OP_HANDOVER, "handed", "b")->tenure.token;
+    uint64_t token = rig_op(rig, OP_HANDOVER, "handed", "b")->lease.token;
     reopen(rig);
     assert_int_equal(rig_op(rig, OP_GET, "resigned", "")->err, EA_NOT_FOUND);
     struct election_request *r = rig_op(rig, OP_GET, "handed", "");
     assert_string_equal(rig->leader, "b");
-    assert_true(r->tenure.token == token);
+    assert_true(r->lease.token == token);
 }
 
 static void a_longer_term_is_there_after_a_restart(void **state)
@@ -91,11 +91,11 @@ static void a_longer_term_is_there_after_a_restart(void **state)
     rig_op(rig, OP_CAMPAIGN, "e", "a");
     struct election_request *r =
         rig_ask(rig, (struct election_request){
-                         .op = OP_EXTEND, .election = STR("e"), .candidate = STR("a"), .term_ms = 90000});
+                         .op = OP_RENEW, .election = STR("e"), .candidate = STR("a"), .term_ms = 90000});
     assert_int_equal(r->err, EA_OK);
     reopen(rig);
     r = rig_op(rig, OP_GET, "e", "");
-    assert_int_equal(r->tenure.expires.us, rig->clock.mono.us + INT64_C(90000000));
+    assert_int_equal(r->lease.expires.us, rig->clock.mono.us + INT64_C(90000000));
 }
 
 static void what_has_expired_is_not_there_after_a_restart(void **state)
@@ -110,14 +110,14 @@ static void what_has_expired_is_not_there_after_a_restart(void **state)
 static void tokens_grow_over_a_restart_whatever_the_wall_clock_does(void **state)
 {
     struct rig *rig = *state;
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     for (int i = 0; i < 3; i++) {
         rig_op(rig, OP_RESIGN, "e", "a");
         rig->clock.wall.us -= INT64_C(86400) * 1000000;
         reopen(rig);
         struct election_request *r = rig_op(rig, OP_CAMPAIGN, "e", "a");
-        assert_true(r->elected && r->tenure.token > token);
-        token = r->tenure.token;
+        assert_true(r->elected && r->lease.token > token);
+        token = r->lease.token;
     }
 }
 
@@ -127,7 +127,7 @@ static void tokens_follow_the_clock_over_any_number_of_restarts(void **state)
     uint64_t last = 0;
     for (int i = 0; i < 20; i++) {
         rig_advance_ms(rig, 1000);
-        uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+        uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
         assert_true(token > last && token == (uint64_t)rig->clock.wall.us);
         last = token;
         rig_op(rig, OP_RESIGN, "e", "a");
@@ -141,13 +141,13 @@ static void a_wall_clock_at_the_end_of_the_range_does_not_end_the_supply(void **
     struct wall right = rig->clock.wall;
     rig->clock.wall.us = (int64_t)HLC_LIMIT - 1000000; /* in 2255, as it seems */
     reopen(rig);
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     assert_true(token != 0);
     reopen(rig);
     rig->clock.wall = right;
     reopen(rig);
     for (int i = 0; i < 3; i++) {
-        uint64_t next = rig_op(rig, OP_HANDOVER, "e", "b")->tenure.token;
+        uint64_t next = rig_op(rig, OP_HANDOVER, "e", "b")->lease.token;
         assert_true(next > token);
         token = next;
     }
@@ -174,17 +174,17 @@ static void in_power_mode_the_same_holds(void **state)
     struct rig *rig = *state;
     rig->power = true;
     reopen(rig);
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     reopen(rig);
-    assert_true(rig_op(rig, OP_GET, "e", "")->tenure.token == token);
+    assert_true(rig_op(rig, OP_GET, "e", "")->lease.token == token);
 }
 
 static void memory_keeps_nothing_and_makes_no_file(void **state)
 {
     struct rig *rig = *state;
     rig_close(rig);
-    struct store_options options = {.lanes = &rig->loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &rig->loop,
+                                    .n_workers = 1,
                                     .clock = &rig->clock.clock,
                                     .max_term_ms = 3600000,
                                     .own = &(struct embedded_options){.path = ":memory:"}};
@@ -205,7 +205,7 @@ static void what_needs_no_write_is_answered_at_once(void **state)
 {
     struct rig *rig = *state;
     rig_op(rig, OP_CAMPAIGN, "e", "a");
-    static const enum election_op ops[] = {OP_CAMPAIGN, OP_EXTEND, OP_GET, OP_INFO, OP_LIST};
+    static const enum election_op ops[] = {OP_CAMPAIGN, OP_RENEW, OP_GET, OP_INFO, OP_LIST};
     for (size_t i = 0; i < ARRAY_LENGTH(ops); i++) {
         rig_submit(rig, (struct election_request){
                             .op = ops[i], .election = STR("e"), .candidate = STR("a"), .page_size = 1});
@@ -236,7 +236,7 @@ static void a_renewal_waits_for_the_grant_it_confirms(void **state)
     assert_false(rig->answered);
     struct rig second = *rig;
     struct election_request extend = rig->request;
-    extend.op = OP_EXTEND;
+    extend.op = OP_RENEW;
     extend.user = &second;
     second.answered = false;
     store_submit(rig->store, 0, &extend);
@@ -256,7 +256,7 @@ static void a_request_after_its_deadline_changes_nothing(void **state)
                                                                         .candidate = STR("a"),
                                                                         .deadline = rig->clock.mono});
     assert_int_equal(r->err, EA_UNAVAILABLE);
-    assert_true(strlen(rig->why) > 0 && !r->elected && r->tenure.token == 0);
+    assert_true(strlen(rig->reason) > 0 && !r->elected && r->lease.token == 0);
     assert_int_equal(rig_op(rig, OP_GET, "e", "")->err, EA_NOT_FOUND);
 }
 
@@ -281,11 +281,11 @@ struct seen {
     int n;
 };
 
-static void see_event(void *user, unsigned lane, const struct election_event *event)
+static void see_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct seen *seen = user;
     seen->last = *event;
-    seen->n += lane == 0;
+    seen->n += worker == 0;
 }
 
 static void an_expiry_is_told_in_its_time_and_crowds_take_several_turns(void **state)
@@ -293,8 +293,8 @@ static void an_expiry_is_told_in_its_time_and_crowds_take_several_turns(void **s
     struct rig *rig = *state;
     struct seen seen = {.n = 0};
     rig_close(rig);
-    struct store_options options = {.lanes = &rig->loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &rig->loop,
+                                    .n_workers = 1,
                                     .clock = &rig->clock.clock,
                                     .max_term_ms = 3600000,
                                     .on_event = see_event,
@@ -362,12 +362,12 @@ static void copy_of_a_running_store_replaces_it(struct rig *rig)
 static void after_a_kill_nothing_has_to_be_waited_for(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    char reason[STORE_REASON_BYTES];
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     copy_of_a_running_store_replaces_it(rig);
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
-    assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token == token);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
+    assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token == token);
     assert_true(rig_op(rig, OP_CAMPAIGN, "f", "a")->elected);
 }
 
@@ -375,15 +375,15 @@ static void after_a_kill_nothing_has_to_be_waited_for(void **state)
 static void the_real_store_records_the_boot_id_of_the_kernel(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     char boot_id[64] = "";
     FILE *file = fopen("/proc/sys/kernel/random/boot_id", "r");
     assert_non_null(file);
     assert_non_null(fgets(boot_id, sizeof boot_id, file));
     (void)fclose(file);
     rig_close(rig);
-    struct store_options options = {.lanes = &rig->loop,
-                                    .n_lanes = 1,
+    struct store_options options = {.workers = &rig->loop,
+                                    .n_workers = 1,
                                     .clock = &rig->clock.clock,
                                     .max_term_ms = 3600000,
                                     .own = &(struct embedded_options){.path = rig->directory}};
@@ -392,13 +392,13 @@ static void the_real_store_records_the_boot_id_of_the_kernel(void **state)
     copy_of_a_running_store_replaces_it(rig);
     rig_boot(rig, boot_id);
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
 }
 
 static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     rig_op(rig, OP_CAMPAIGN, "e", "a");
     rig_ask(rig, (struct election_request){
                      .op = OP_CAMPAIGN, .election = STR("long"), .candidate = STR("a"), .term_ms = 60000});
@@ -406,11 +406,11 @@ static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(
     copy_of_a_running_store_replaces_it(rig);
     rig_boot(rig, "22222222-2222-2222-2222-222222222222");
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_STARTING);
-    assert_non_null(strstr(why, "host restarted"));
+    assert_int_equal(state_of(rig, reason), STORE_STARTING);
+    assert_non_null(strstr(reason, "host restarted"));
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "x")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "e", "a")->err, EA_UNAVAILABLE);
-    assert_int_equal(rig_op(rig, OP_EXTEND, "e", "a")->err, EA_UNAVAILABLE);
+    assert_int_equal(rig_op(rig, OP_RENEW, "e", "a")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_HANDOVER, "f", "x")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_GET, "e", "")->err, EA_OK);
     /* Another restart in between, of the process only, or in order: the wait begins anew. */
@@ -419,25 +419,25 @@ static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(
     rig_advance_ms(rig, 59000);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "x")->err, EA_UNAVAILABLE);
     rig_advance_ms(rig, 1000);
-    assert_int_equal(state_of(rig, why), STORE_UP);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
     assert_true(rig_op(rig, OP_CAMPAIGN, "f", "x")->elected);
     assert_true(rig_op(rig, OP_CAMPAIGN, "e", "b")->elected);
     /* Once over, it is over for the next start too. */
     copy_of_a_running_store_replaces_it(rig);
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
 }
 
 /* Opens after a power cut, restarts in order a moment later: whether nothing is granted still. */
 static void check_wait_survives_restart(struct rig *rig)
 {
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     copy_of_a_running_store_replaces_it(rig);
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_STARTING);
+    assert_int_equal(state_of(rig, reason), STORE_STARTING);
     rig_advance_ms(rig, RIG_TERM_MS / 2);
     reopen(rig);
-    assert_int_equal(state_of(rig, why), STORE_STARTING);
+    assert_int_equal(state_of(rig, reason), STORE_STARTING);
     rig_advance_ms(rig, RIG_TERM_MS - 1000);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "x")->err, EA_UNAVAILABLE);
     rig_advance_ms(rig, 1000);
@@ -448,7 +448,7 @@ static void check_wait_survives_restart(struct rig *rig)
 static void a_wait_begun_in_power_mode_is_not_forgotten_by_a_restart(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     rig_op(rig, OP_CAMPAIGN, "e", "a");
     rig->power = true;
     rig_boot(rig, "22222222-2222-2222-2222-222222222222");
@@ -457,7 +457,7 @@ static void a_wait_begun_in_power_mode_is_not_forgotten_by_a_restart(void **stat
     copy_of_a_running_store_replaces_it(rig);
     rig_boot(rig, "33333333-3333-3333-3333-333333333333");
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
 }
 
 static void a_wait_without_a_boot_id_is_not_forgotten_by_a_restart(void **state)
@@ -471,26 +471,26 @@ static void a_wait_without_a_boot_id_is_not_forgotten_by_a_restart(void **state)
 static void after_a_reboot_in_order_nothing_has_to_be_waited_for(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    char reason[STORE_REASON_BYTES];
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     rig_close(rig);
     rig_boot(rig, "22222222-2222-2222-2222-222222222222");
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
-    assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token == token);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
+    assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token == token);
 }
 
 static void after_a_power_cut_in_power_mode_nothing_has_to_be_waited_for(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     rig->power = true;
     reopen(rig);
     rig_op(rig, OP_CAMPAIGN, "e", "a");
     copy_of_a_running_store_replaces_it(rig);
     rig_boot(rig, "22222222-2222-2222-2222-222222222222");
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP);
+    assert_int_equal(state_of(rig, reason), STORE_UP);
     assert_true(rig_op(rig, OP_CAMPAIGN, "f", "a")->elected);
 }
 
@@ -569,10 +569,10 @@ static void limit_files(rlim_t bytes)
 static void on_a_full_disk_nothing_new_is_granted_and_nothing_old_is_lost(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     char name[64];
     int granted = 0;
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "old", "a")->tenure.token;
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "old", "a")->lease.token;
     struct stat stat_of;
     assert_int_equal(stat(rig->file, &stat_of), 0);
     (void)signal(SIGXFSZ, SIG_IGN);
@@ -585,25 +585,25 @@ static void on_a_full_disk_nothing_new_is_granted_and_nothing_old_is_lost(void *
     }
     assert_true(granted < 5000);
     assert_int_equal(rig->request.err, EA_UNAVAILABLE);
-    assert_non_null(strstr(rig->why, "cannot write"));
-    assert_int_equal(state_of(rig, why), STORE_DOWN);
-    assert_non_null(strstr(why, "leases.mdb"));
+    assert_non_null(strstr(rig->reason, "cannot write"));
+    assert_int_equal(state_of(rig, reason), STORE_DOWN);
+    assert_non_null(strstr(reason, "leases.mdb"));
     /* Nobody leads what was refused; what needs no write goes on; the rest is refused at once. */
     assert_int_equal(rig_op(rig, OP_GET, name, "")->err, EA_NOT_FOUND);
-    assert_true(rig_op(rig, OP_CAMPAIGN, "old", "a")->tenure.token == token);
+    assert_true(rig_op(rig, OP_CAMPAIGN, "old", "a")->lease.token == token);
     assert_int_equal(rig_op(rig, OP_RESIGN, "old", "a")->err, EA_UNAVAILABLE);
     assert_int_equal(rig_op(rig, OP_CAMPAIGN, "another", "a")->err, EA_UNAVAILABLE);
     /* A retry fails as well. */
     rig_advance_ms(rig, EMBEDDED_RETRY_MS);
-    assert_int_equal(state_of(rig, why), STORE_DOWN);
+    assert_int_equal(state_of(rig, reason), STORE_DOWN);
     limit_files(RLIM_INFINITY);
-    while (state_of(rig, why) != STORE_UP) {
-        rig_op(rig, OP_EXTEND, "old", "a");
+    while (state_of(rig, reason) != STORE_UP) {
+        rig_op(rig, OP_RENEW, "old", "a");
         rig_advance_ms(rig, EMBEDDED_RETRY_MS);
     }
     assert_true(rig_op(rig, OP_CAMPAIGN, name, "b")->elected);
     reopen(rig);
-    assert_true(rig_op(rig, OP_GET, "old", "")->tenure.token == token);
+    assert_true(rig_op(rig, OP_GET, "old", "")->lease.token == token);
     assert_int_equal(rig_op(rig, OP_GET, name, "")->err, EA_OK);
     assert_string_equal(rig->leader, "b");
 }
@@ -641,7 +641,7 @@ static void throng_done(struct election_request *request)
     struct throng *throng = request->user;
     throng->granted += request->elected;
     throng->refused += request->err == EA_UNAVAILABLE &&
-                       str_eq(request->why, STR("the disk cannot keep up with writes; retry later"));
+                       str_eq(request->reason, STR("the disk cannot keep up with writes; retry later"));
 }
 
 static void throng_ask(struct throng *throng, size_t i)
@@ -671,10 +671,10 @@ static void behind_a_disk_that_hangs_memory_does_not_grow_without_end(void **sta
     struct throng throng = {.rig = rig, .n = N};
     throng.requests = mem_zalloc(N * sizeof *throng.requests);
     throng.names = mem_alloc(N * sizeof *throng.names);
-    const struct lane *lane = &CONTAINER_OF(rig->store, struct embedded, store)->lanes[0];
+    const struct embedded_worker *worker = &CONTAINER_OF(rig->store, struct embedded, store)->workers[0];
     char name[16];
     /* Until a batch does not come back in the very turn it flies. */
-    for (int i = 0; lane->flying == NULL; i++) {
+    for (int i = 0; worker->flying == NULL; i++) {
         (void)snprintf(name, sizeof name, "e%d", i);
         rig_submit(rig, (struct election_request){
                             .op = OP_CAMPAIGN, .election = str_of(name), .candidate = STR("a")});
@@ -683,7 +683,7 @@ static void behind_a_disk_that_hangs_memory_does_not_grow_without_end(void **sta
     for (size_t i = 0; i < N; i++) {
         throng_ask(&throng, i);
     }
-    assert_true(lane->filling->changes.n < EMBEDDED_BEHIND_BYTES + 1024);
+    assert_true(worker->filling->changes.n < EMBEDDED_BEHIND_BYTES + 1024);
     assert_true(throng.refused > 0 && throng.granted == 0);
     while (throng.granted + throng.refused < N) {
         (void)loop_step(rig->loop);
@@ -699,7 +699,7 @@ static void behind_a_disk_that_hangs_memory_does_not_grow_without_end(void **sta
 static void a_promise_that_waits_behind_a_failed_write_is_not_given(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
+    char reason[STORE_REASON_BYTES];
     struct second second = {.task = {.run = submit_second}, .store = rig->store};
     (void)signal(SIGXFSZ, SIG_IGN);
     limit_files(4096);
@@ -715,7 +715,7 @@ static void a_promise_that_waits_behind_a_failed_write_is_not_given(void **state
     assert_int_equal(rig->request.err, EA_UNAVAILABLE);
     assert_true(second.answered);
     assert_int_equal(second.request.err, EA_UNAVAILABLE);
-    while (state_of(rig, why) != STORE_UP) {
+    while (state_of(rig, reason) != STORE_UP) {
         rig_op(rig, OP_GET, "e", "");
         rig_advance_ms(rig, EMBEDDED_RETRY_MS);
     }
@@ -742,31 +742,31 @@ static void an_open_request_is_answered_at_close(void **state)
 static void a_start_on_a_full_disk_keeps_its_leaders_and_goes_on_when_there_is_room(void **state)
 {
     struct rig *rig = *state;
-    char why[STORE_WHY_BYTES];
-    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->tenure.token;
+    char reason[STORE_REASON_BYTES];
+    uint64_t token = rig_op(rig, OP_CAMPAIGN, "e", "a")->lease.token;
     rig_close(rig);
     (void)signal(SIGXFSZ, SIG_IGN);
     limit_files(1000);
     assert_int_equal(rig_open(rig, NULL), EA_OK);
-    assert_int_equal(state_of(rig, why), STORE_UP); /* or balancers would keep leaders away */
+    assert_int_equal(state_of(rig, reason), STORE_UP); /* or balancers would keep leaders away */
     for (int i = 0; i < 3; i++) {
-        assert_int_equal(rig_op(rig, OP_EXTEND, "e", "a")->err, EA_OK);
-        assert_true(rig->request.tenure.token == token);
+        assert_int_equal(rig_op(rig, OP_RENEW, "e", "a")->err, EA_OK);
+        assert_true(rig->request.lease.token == token);
         assert_int_equal(rig_op(rig, OP_CAMPAIGN, "f", "b")->err, EA_UNAVAILABLE);
-        assert_int_equal(state_of(rig, why), STORE_DOWN);
-        assert_non_null(strstr(why, "leases.mdb.new"));
+        assert_int_equal(state_of(rig, reason), STORE_DOWN);
+        assert_non_null(strstr(reason, "leases.mdb.new"));
         rig_advance_ms(rig, EMBEDDED_RETRY_MS);
     }
     limit_files(RLIM_INFINITY);
-    while (state_of(rig, why) == STORE_DOWN) {
+    while (state_of(rig, reason) == STORE_DOWN) {
         rig_advance_ms(rig, 100);
-        assert_int_equal(rig_op(rig, OP_EXTEND, "e", "a")->err, EA_OK);
+        assert_int_equal(rig_op(rig, OP_RENEW, "e", "a")->err, EA_OK);
     }
-    uint64_t next = rig_op(rig, OP_CAMPAIGN, "f", "b")->tenure.token;
+    uint64_t next = rig_op(rig, OP_CAMPAIGN, "f", "b")->lease.token;
     assert_true(rig->request.elected && next > token);
     reopen(rig);
-    assert_true(rig_op(rig, OP_GET, "e", "")->tenure.token == token);
-    assert_true(rig_op(rig, OP_GET, "f", "")->tenure.token == next);
+    assert_true(rig_op(rig, OP_GET, "e", "")->lease.token == token);
+    assert_true(rig_op(rig, OP_GET, "f", "")->lease.token == next);
 }
 
 #define HOLDS(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -21,7 +21,7 @@
 #include "base/random.h"
 #include "rig.h"
 
-#define LANES     3
+#define WORKERS   3
 #define ELECTIONS 40
 #define REQUESTS  3000 /* per lane */
 #define OPEN      32   /* per lane at once */
@@ -30,13 +30,13 @@ struct crowd;
 
 struct asker {
     struct election_request request;
-    struct lane_thread *thread;
+    struct worker_thread *thread;
     struct arena arena;
     char election[32];
     char candidate[32];
 };
 
-struct lane_thread {
+struct worker_thread {
     struct crowd *crowd;
     struct loop *loop;
     uv_thread_t thread;
@@ -50,7 +50,7 @@ struct lane_thread {
 struct crowd {
     struct store *store;
     bool ends; /* in the middle of everything */
-    struct lane_thread threads[LANES];
+    struct worker_thread threads[WORKERS];
     atomic_int running;
     atomic_int events;
     atomic_int statuses;
@@ -62,12 +62,12 @@ static void ask(struct asker *asker);
 static void check_answer(struct asker *asker)
 {
     const struct election_request *r = &asker->request;
-    struct lane_thread *thread = asker->thread;
-    assert(r->lane == loop_index(thread->loop));
+    struct worker_thread *thread = asker->thread;
+    assert(r->worker == loop_index(thread->loop));
     if (r->err == EA_UNAVAILABLE) {
         /* Only at the end, or when the disk took longer than the term; and it says why. */
         bool late = !mono_before(loop_now(thread->loop), mono_add_ms(r->start, r->term_ms));
-        assert((thread->crowd->ends || late) && r->why.n > 0 && !r->elected && r->tenure.token == 0);
+        assert((thread->crowd->ends || late) && r->reason.n > 0 && !r->elected && r->lease.token == 0);
         return;
     }
     if (r->op == OP_LIST) {
@@ -78,11 +78,11 @@ static void check_answer(struct asker *asker)
         assert(r->list.n <= r->page_size);
         return;
     }
-    if (r->elected || (r->err == EA_OK && (r->op == OP_EXTEND || r->op == OP_HANDOVER))) {
-        assert(str_eq(r->tenure.leader, str_of(asker->candidate)));
+    if (r->elected || (r->err == EA_OK && (r->op == OP_RENEW || r->op == OP_HANDOVER))) {
+        assert(str_eq(r->lease.leader, str_of(asker->candidate)));
     }
-    if (r->tenure.token != 0) {
-        assert(r->tenure.leader.n >= 2 && r->tenure.leader.p[0] == 'c');
+    if (r->lease.token != 0) {
+        assert(r->lease.leader.n >= 2 && r->lease.leader.p[0] == 'c');
     }
     for (size_t i = 0; r->op == OP_INFO && i < r->info.n_events; i++) {
         assert(str_eq(r->info.events[i].election, str_of(asker->election)));
@@ -93,14 +93,14 @@ static void check_answer(struct asker *asker)
 static void on_done(struct election_request *request)
 {
     struct asker *asker = request->user;
-    struct lane_thread *thread = asker->thread;
+    struct worker_thread *thread = asker->thread;
     check_answer(asker);
     arena_reset(&asker->arena);
     thread->answered++;
     if (thread->asked < REQUESTS) {
         ask(asker);
     } else if (thread->answered == REQUESTS && atomic_fetch_sub(&thread->crowd->running, 1) == 1) {
-        for (int i = 0; i < LANES; i++) {
+        for (int i = 0; i < WORKERS; i++) {
             loop_stop(thread->crowd->threads[i].loop);
         }
     }
@@ -108,7 +108,7 @@ static void on_done(struct election_request *request)
 
 static void ask(struct asker *asker)
 {
-    struct lane_thread *thread = asker->thread;
+    struct worker_thread *thread = asker->thread;
     snprintf(asker->election, sizeof asker->election, "e%d", (int)rng_below(&thread->rng, ELECTIONS));
     snprintf(asker->candidate, sizeof asker->candidate, "c%d", (int)rng_below(&thread->rng, 5));
     thread->asked++;
@@ -131,7 +131,7 @@ static void ask(struct asker *asker)
 
 static void on_begin(struct loop *loop, struct loop_message *message)
 {
-    struct lane_thread *thread = CONTAINER_OF(message, struct lane_thread, begin);
+    struct worker_thread *thread = CONTAINER_OF(message, struct worker_thread, begin);
     for (int i = 0; i < OPEN; i++) {
         thread->askers[i].thread = thread;
         arena_init(&thread->askers[i].arena, NULL, 0);
@@ -142,14 +142,14 @@ static void on_begin(struct loop *loop, struct loop_message *message)
 
 static void run(void *arg)
 {
-    struct lane_thread *thread = arg;
+    struct worker_thread *thread = arg;
     loop_run(thread->loop);
 }
 
-static void on_event(void *user, unsigned lane, const struct election_event *event)
+static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
     struct crowd *crowd = user;
-    assert(lane < LANES && event->token > 0);
+    assert(worker < WORKERS && event->token > 0);
     atomic_fetch_add(&crowd->events, 1);
 }
 
@@ -161,9 +161,9 @@ static void on_status(void *user)
 
 static void crowd_init(struct crowd *crowd, const char *path)
 {
-    struct loop *loops[LANES];
+    struct loop *loops[WORKERS];
     *crowd = (struct crowd){.store = NULL};
-    for (unsigned i = 0; i < LANES; i++) {
+    for (unsigned i = 0; i < WORKERS; i++) {
         struct loop_options options = {.index = i, .seed = i + 1};
         assert_int_equal(loop_new(&loops[i], &options, NULL), EA_OK);
         crowd->threads[i].crowd = crowd;
@@ -171,8 +171,8 @@ static void crowd_init(struct crowd *crowd, const char *path)
         crowd->threads[i].begin.deliver = on_begin;
         rng_seed(&crowd->threads[i].rng, i + 1);
     }
-    struct store_options options = {.lanes = loops,
-                                    .n_lanes = LANES,
+    struct store_options options = {.workers = loops,
+                                    .n_workers = WORKERS,
                                     .clock = &clock_system,
                                     .seed = 9,
                                     .max_term_ms = 3600000,
@@ -188,12 +188,12 @@ static void crowd_init(struct crowd *crowd, const char *path)
 
 static void crowd_run(struct crowd *crowd)
 {
-    atomic_store(&crowd->running, LANES);
-    for (int i = 0; i < LANES; i++) {
+    atomic_store(&crowd->running, WORKERS);
+    for (int i = 0; i < WORKERS; i++) {
         loop_post(crowd->threads[i].loop, &crowd->threads[i].begin);
         assert_int_equal(uv_thread_create(&crowd->threads[i].thread, run, &crowd->threads[i]), 0);
     }
-    for (int i = 0; i < LANES; i++) {
+    for (int i = 0; i < WORKERS; i++) {
         assert_int_equal(uv_thread_join(&crowd->threads[i].thread), 0);
     }
 }
@@ -208,7 +208,7 @@ static void add_row(void *arg, struct str kind, uint64_t elections)
 static void crowd_fini(struct crowd *crowd)
 {
     store_close(crowd->store);
-    for (int i = 0; i < LANES; i++) {
+    for (int i = 0; i < WORKERS; i++) {
         loop_free(crowd->threads[i].loop);
     }
 }
@@ -216,7 +216,7 @@ static void crowd_fini(struct crowd *crowd)
 static void check_crowd(struct crowd *crowd)
 {
     uint64_t led = 0;
-    for (int i = 0; i < LANES; i++) {
+    for (int i = 0; i < WORKERS; i++) {
         assert_int_equal(crowd->threads[i].answered, REQUESTS);
     }
     assert_true(atomic_load(&crowd->events) > ELECTIONS);
@@ -224,7 +224,7 @@ static void check_crowd(struct crowd *crowd)
     assert_true(led <= ELECTIONS);
 }
 
-static void every_request_is_answered_once_on_its_own_lane_in_memory(void **state)
+static void every_request_is_answered_once_on_its_own_worker_in_memory(void **state)
 {
     struct crowd *crowd = mem_alloc(sizeof *crowd);
     crowd_init(crowd, ":memory:");
@@ -235,7 +235,7 @@ static void every_request_is_answered_once_on_its_own_lane_in_memory(void **stat
     (void)state;
 }
 
-static void every_request_is_answered_once_on_its_own_lane_with_a_file(void **state)
+static void every_request_is_answered_once_on_its_own_worker_with_a_file(void **state)
 {
     struct rig rig; /* its directory */
     rig_init(&rig);
@@ -257,23 +257,23 @@ static void requests_under_way_are_answered_at_close(void **state)
     for (int steps = 0; steps < 12; steps++) {
         struct crowd *crowd = mem_alloc(sizeof *crowd);
         crowd_init(crowd, rig.directory);
-        atomic_store(&crowd->running, LANES + 1); /* never all */
-        for (int i = 0; i < LANES; i++) {
+        atomic_store(&crowd->running, WORKERS + 1); /* never all */
+        for (int i = 0; i < WORKERS; i++) {
             on_begin(crowd->threads[i].loop, &crowd->threads[i].begin);
         }
         for (int step = 0; step < steps; step++) {
-            (void)loop_step(crowd->threads[step % LANES].loop);
+            (void)loop_step(crowd->threads[step % WORKERS].loop);
         }
-        for (int i = 0; i < LANES; i++) { /* no more are asked */
+        for (int i = 0; i < WORKERS; i++) { /* no more are asked */
             crowd->threads[i].asked += REQUESTS;
         }
         crowd->ends = true;
         store_close(crowd->store);
-        for (int i = 0; i < LANES; i++) {
-            struct lane_thread *thread = &crowd->threads[i];
+        for (int i = 0; i < WORKERS; i++) {
+            struct worker_thread *thread = &crowd->threads[i];
             assert_int_equal(thread->answered, thread->asked - REQUESTS);
         }
-        for (int i = 0; i < LANES; i++) {
+        for (int i = 0; i < WORKERS; i++) {
             loop_free(crowd->threads[i].loop);
         }
         mem_free(crowd);
@@ -292,8 +292,8 @@ struct hand {
 
 static void hand_step(struct hand *hand)
 {
-    for (int lane = 0; lane < LANES; lane++) {
-        (void)loop_step(hand->crowd->threads[lane].loop);
+    for (int worker = 0; worker < WORKERS; worker++) {
+        (void)loop_step(hand->crowd->threads[worker].loop);
     }
 }
 
@@ -339,7 +339,7 @@ static void hand_free(struct hand *hand)
     mem_free(hand);
 }
 
-static void lists_are_merged_over_lanes_and_pages(void **state)
+static void lists_are_merged_over_workers_and_pages(void **state)
 {
     struct hand *hand = hand_new(":memory:");
     for (int i = 0; i < 100; i++) {
@@ -373,7 +373,7 @@ static enum store_state state_of(const struct hand *hand)
     return status.state;
 }
 
-static void lanes_go_down_and_come_up_one_by_one(void **state)
+static void workers_go_down_and_come_up_one_by_one(void **state)
 {
     struct hand *hand = hand_new(NULL);
     struct rlimit limit;
@@ -388,7 +388,7 @@ static void lanes_go_down_and_come_up_one_by_one(void **state)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
     for (int n = 0; n < 20; n++, i++) {
         assert_int_equal(hand_campaign(hand, i)->err, EA_UNAVAILABLE);
-        assert_non_null(strstr(hand->rig.why, "cannot write")); /* also from another lane */
+        assert_non_null(strstr(hand->rig.reason, "cannot write")); /* also from another lane */
     }
     assert_int_equal(state_of(hand), STORE_DOWN);
     for (int n = 0; n < 20; n++) {
@@ -414,11 +414,11 @@ int main(void)
 {
     log_set_level(LOG_PANIC);
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_request_is_answered_once_on_its_own_lane_in_memory),
-        cmocka_unit_test(every_request_is_answered_once_on_its_own_lane_with_a_file),
+        cmocka_unit_test(every_request_is_answered_once_on_its_own_worker_in_memory),
+        cmocka_unit_test(every_request_is_answered_once_on_its_own_worker_with_a_file),
         cmocka_unit_test(requests_under_way_are_answered_at_close),
-        cmocka_unit_test(lists_are_merged_over_lanes_and_pages),
-        cmocka_unit_test(lanes_go_down_and_come_up_one_by_one),
+        cmocka_unit_test(lists_are_merged_over_workers_and_pages),
+        cmocka_unit_test(workers_go_down_and_come_up_one_by_one),
     };
     return cmocka_run_group_tests_name("embedded lanes", tests, NULL, NULL);
 }

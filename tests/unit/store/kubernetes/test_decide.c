@@ -102,7 +102,7 @@ static void when_the_tokens_are_used_up_nothing_is_granted(void **state)
     see(rig, "1", "", LEASE_TOKEN_MAX, 15);
     assert_true(ask(rig, OP_CAMPAIGN, "a", 1000));
     assert_int_equal(rig->request.err, EA_UNAVAILABLE); /* T5 */
-    assert_true(rig->request.why.n > 0);
+    assert_true(rig->request.reason.n > 0);
 }
 
 static void what_was_promised_is_not_shortened(void **state)
@@ -110,7 +110,7 @@ static void what_was_promised_is_not_shortened(void **state)
     struct rig *rig = *state;
     see(rig, "1", "a", 5, 60);
     rig->now = mono_add_us(rig->now, US_PER_S / 2);
-    assert_false(ask(rig, OP_EXTEND, "a", 1000));
+    assert_false(ask(rig, OP_RENEW, "a", 1000));
     assert_int_equal(rig->plan.kind, PLAN_RENEW);
     assert_int_equal(rig->plan.token, 5);
     assert_int_equal(rig->plan.duration_ms, 60000); /* 59.5, so that others wait no less (L3) */
@@ -125,11 +125,11 @@ static void a_renewal_always_changes_the_lease(void **state)
     struct rig *rig = *state;
     struct kube_lease lease;
     see(rig, "1", "a", 5, 60);
-    assert_false(ask(rig, OP_EXTEND, "a", 60000));
+    assert_false(ask(rig, OP_RENEW, "a", 60000));
     lease_plan_write(&rig->plan, &rig->view, &lease);
     (void)snprintf(lease.version, sizeof lease.version, "2");
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
-    assert_false(ask(rig, OP_EXTEND, "a", 60000)); /* while the wall clock stands still */
+    assert_false(ask(rig, OP_RENEW, "a", 60000)); /* while the wall clock stands still */
     assert_true(rig->plan.renewed.us != lease.renewed.us);
     kube_lease_fini(&lease);
 }
@@ -142,7 +142,7 @@ static void who_extends_after_a_deletion_makes_the_lease_anew(void **state)
     view_see_gone(&rig->view, "u", rig->now, rig->wall);
     assert_true(ask(rig, OP_CAMPAIGN, "b", 1000)); /* its leader may not know of it */
     assert_false(rig->request.elected);
-    assert_false(ask(rig, OP_EXTEND, "a", 1000));
+    assert_false(ask(rig, OP_RENEW, "a", 1000));
     lease_plan_write(&rig->plan, &rig->view, &lease);
     assert_string_equal(lease.version, "");
     assert_string_equal(lease.uid, "");
@@ -173,13 +173,13 @@ static void what_was_renewed_since_is_not_given_back(void **state)
     see(rig, "1", "a", 5, 60);
     assert_false(ask(rig, OP_CAMPAIGN, "a", 60000));
     plan_answer(&rig->plan, &rig->request);
-    struct tenure_version won = rig->request.tenure.version;
+    struct lease_version won = rig->request.lease.version;
     lease_plan_write(&rig->plan, &rig->view, &lease);
     (void)snprintf(lease.version, sizeof lease.version, "2");
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     rig->request.version = won;
     assert_false(ask(rig, OP_RESIGN, "a", 0));
-    assert_false(ask(rig, OP_EXTEND, "a", 60000)); /* another agent, say, and at the same moment */
+    assert_false(ask(rig, OP_RENEW, "a", 60000)); /* another agent, say, and at the same moment */
     lease.renewed = rig->plan.renewed;
     (void)snprintf(lease.version, sizeof lease.version, "3");
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
@@ -196,7 +196,7 @@ static void a_lease_without_a_duration_is_not_ours_to_change(void **state)
     assert_false(rig->request.elected);
     assert_true(ask(rig, OP_CAMPAIGN, "pod", 1000));
     assert_false(rig->request.elected);
-    assert_true(ask(rig, OP_EXTEND, "pod", 1000));
+    assert_true(ask(rig, OP_RENEW, "pod", 1000));
     assert_int_equal(rig->request.err, EA_HELD);
     assert_true(ask(rig, OP_RESIGN, "pod", 0));
     assert_int_equal(rig->request.err, EA_NOT_FOUND);
@@ -259,16 +259,16 @@ static void options_are_written_with_the_first_grant_that_names_any(void **state
     assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
     carry_out(rig, "1");
     expect_options_note(rig, "");
-    rig->request.options = (struct strategy){2000, 0, 3000};
-    assert_false(ask(rig, OP_EXTEND, "a", 5000));
+    rig->request.options = (struct election_options){2000, 0, 3000};
+    assert_false(ask(rig, OP_RENEW, "a", 5000));
     carry_out(rig, "2");
     expect_options_note(rig, "2000 0 3000");
-    rig->request.options = (struct strategy){1, 1, 1};
+    rig->request.options = (struct election_options){1, 1, 1};
     assert_false(ask(rig, OP_HANDOVER, "b", 5000));
     assert_int_equal(rig->plan.options.lock_delay_ms, 3000);
     carry_out(rig, "3");
     view_see_gone(&rig->view, NULL, rig->now, rig->wall);
-    assert_false(ask(rig, OP_EXTEND, "b", 5000)); /* the Lease is made anew */
+    assert_false(ask(rig, OP_RENEW, "b", 5000)); /* the Lease is made anew */
     carry_out(rig, "4");
     expect_options_note(rig, "2000 0 3000");
 }
@@ -276,20 +276,20 @@ static void options_are_written_with_the_first_grant_that_names_any(void **state
 static void after_an_expiry_only_the_lost_leader_is_elected_for_a_while(void **state)
 {
     struct rig *rig = *state;
-    rig->request.options = (struct strategy){.lock_delay_ms = 3000};
+    rig->request.options = (struct election_options){.lock_delay_ms = 3000};
     assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
     carry_out(rig, "1");
-    rig->request.options = (struct strategy){0};
+    rig->request.options = (struct election_options){0};
     rig->now = mono_add_ms(rig->now, 6000); /* over for a second, and nobody has noticed */
     assert_true(ask(rig, OP_CAMPAIGN, "b", 5000));
     assert_int_equal(rig->request.err, EA_OK);
     assert_false(rig->request.elected);
-    assert_int_equal(mono_sub(rig->request.tenure.expires, rig->now), 2 * US_PER_S);
+    assert_int_equal(mono_sub(rig->request.lease.expires, rig->now), 2 * US_PER_S);
     assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
     plan_end(&rig->view, ACTION_EXPIRED, (struct wall){rig->wall.us - US_PER_S}, &rig->plan);
     carry_out(rig, "2");
     assert_true(ask(rig, OP_CAMPAIGN, "b", 5000));
-    assert_int_equal(mono_sub(rig->request.tenure.expires, rig->now), 2 * US_PER_S);
+    assert_int_equal(mono_sub(rig->request.lease.expires, rig->now), 2 * US_PER_S);
     rig->now = mono_add_ms(rig->now, 2000);
     assert_false(ask(rig, OP_CAMPAIGN, "b", 5000));
 }
@@ -297,7 +297,7 @@ static void after_an_expiry_only_the_lost_leader_is_elected_for_a_while(void **s
 /* "a" wins here. Ten seconds later, the next news is that a lease expired a second ago. */
 static void miss_changes_until_an_expiry(struct rig *rig, int64_t missed_grants)
 {
-    rig->request.options = (struct strategy){.lock_delay_ms = 3000};
+    rig->request.options = (struct election_options){.lock_delay_ms = 3000};
     assert_false(ask(rig, OP_CAMPAIGN, "a", 5000));
     carry_out(rig, "1");
     rig->now = mono_add_ms(rig->now, 10000);

@@ -87,14 +87,14 @@ static void on_status(void *user)
 
 static enum err open_store(const char *lease_namespace, struct error *error)
 {
-    static struct loop *lanes[1];
+    static struct loop *workers[1];
     struct kubernetes_options kubernetes = {.lease_namespace = lease_namespace};
-    lanes[0] = played_loop();
+    workers[0] = played_loop();
     memset(&scene, 0, sizeof scene);
     const struct store_options options = {
         .driver = "kubernetes",
-        .lanes = lanes,
-        .n_lanes = 1,
+        .workers = workers,
+        .n_workers = 1,
         .clock = &clock_system,
         .seed = 1,
         .max_term_ms = 60000,
@@ -118,12 +118,12 @@ static void stop(void)
     played_turn();
 }
 
-static void expect(enum store_state state, const char *why)
+static void expect(enum store_state state, const char *reason)
 {
     struct store_status status;
     store_status(scene.store, &status);
-    if (status.state != state || strstr(status.why, why) == NULL) {
-        fail_msg("state %d, %s", (int)status.state, status.why);
+    if (status.state != state || strstr(status.reason, reason) == NULL) {
+        fail_msg("state %d, %s", (int)status.state, status.reason);
     }
 }
 
@@ -295,7 +295,7 @@ static void beyond_the_bound_no_new_election_is_taken_and_the_answer_says_what_h
     assert_true(q.done);
     assert_int_equal(q.request.err, EA_FULL);
     static const char words[] = "election limit reached: the namespace has 20000 Leases; delete ";
-    assert_true(str_starts(q.request.why, STR(words)));
+    assert_true(str_starts(q.request.reason, STR(words)));
     assert_int_equal(played_requests(), before); /* the API server was not troubled */
     arena_reset(&q.arena);
     campaign(&q, "e7"); /* those that are there go on */
@@ -370,7 +370,7 @@ static void conflicts_without_end_are_no_storm(void **state)
     }
     assert_true(q.done);
     assert_int_equal(q.request.err, EA_UNAVAILABLE);
-    assert_true(str_eq(q.request.why,
+    assert_true(str_eq(q.request.reason,
                        STR("Lease update failed: too many conflicts with other writers; retry later")));
     assert_true(played_requests() - before <= 40);
     arena_reset(&q.arena);
@@ -405,21 +405,22 @@ static void an_api_server_that_has_forgotten_is_believed_and_listed_anew(void **
     "{'metadata':{'name':'election-agent--status','namespace':'ns','uid':'s','resourceVersion':'" version \
     "','annotations':{'election-agent/status':'" lines "'}},'spec':{}}"
 
-static void on_memo(struct store_memo *memo)
+static void on_standby_state(struct standby_state_request *standby_state)
 {
-    *(bool *)memo->user = true;
+    *(bool *)standby_state->user = true;
 }
 
 /* What is kept for the agents of that name, or why that is not known; `write` NULL: only asks. Whoever writes is `done` later. */
 static const char *share(const char *name, const char *write, bool *done)
 {
-    static struct store_memo memo;
+    static struct standby_state_request standby_state;
     *done = false;
-    memo = (struct store_memo){.name = name, .write = write != NULL, .done = on_memo, .user = done};
-    (void)snprintf(memo.text, sizeof memo.text, "%s", write != NULL ? write : "");
-    scene.store->ops->memo(scene.store, &memo);
+    standby_state = (struct standby_state_request){
+        .name = name, .write = write != NULL, .done = on_standby_state, .user = done};
+    (void)snprintf(standby_state.text, sizeof standby_state.text, "%s", write != NULL ? write : "");
+    scene.store->ops->standby_state(scene.store, &standby_state);
     played_turn();
-    return !*done ? "asks" : memo.err == EA_OK ? memo.text : memo.why;
+    return !*done ? "asks" : standby_state.err == EA_OK ? standby_state.text : standby_state.reason;
 }
 
 static void tell_status(enum kube_event event, const char *text)

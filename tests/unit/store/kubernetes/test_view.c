@@ -28,7 +28,7 @@ static void on_event(void *arg, const struct election_event *event)
     struct rig *rig = arg;
     size_t n = strlen(rig->told);
     (void)snprintf(rig->told + n, sizeof rig->told - n, "%s%s %.*s %d", n > 0 ? ", " : "",
-                   election_action_word(event->action), STR_ARG(event->leader), (int)event->token);
+                   election_action_name(event->action), STR_ARG(event->leader), (int)event->token);
 }
 
 static int set_up(void **state)
@@ -75,7 +75,7 @@ static void see(struct rig *rig, const char *version, const char *holder, int64_
 
 static void expect_led(const struct rig *rig, const char *leader, uint64_t token, int64_t left_s)
 {
-    struct election_tenure tenure = view_tenure(&rig->view, rig->now);
+    struct election_lease tenure = view_tenure(&rig->view, rig->now);
     assert_true(str_eq(tenure.leader, str_of(leader)));
     assert_int_equal(tenure.token, token);
     assert_int_equal(mono_sub(tenure.expires, rig->now), left_s * US_PER_S);

@@ -16,7 +16,7 @@ struct town {
     struct clock_fake clock;
     struct loop *loop;
     struct store *store;
-    struct redis_lane *lane;
+    struct redis_worker *worker;
     struct redis_group *group; /* of slot 0 */
     struct redis_seat *seat;   /* its first */
 };
@@ -38,15 +38,15 @@ static int set_up(void **state)
                                   .prefix = "ela",
                                   .operation_timeout_ms = 1000};
     struct store_options options = {.driver = "redis",
-                                    .lanes = &t->loop,
-                                    .n_lanes = 1,
+                                    .workers = &t->loop,
+                                    .n_workers = 1,
                                     .clock = &t->clock.clock,
                                     .seed = 5,
                                     .max_term_ms = 60000,
                                     .own = &redis};
     assert_int_equal(store_redis_ops.open(&t->store, &options, &error), EA_OK);
-    t->lane = &CONTAINER_OF(t->store, struct redis_store, store)->lanes[0];
-    t->group = t->lane->groups[0];
+    t->worker = &CONTAINER_OF(t->store, struct redis_store, store)->workers[0];
+    t->group = t->worker->groups[0];
     t->seat = &t->group->seats[0];
     *state = t;
     return 0;
@@ -63,9 +63,9 @@ static int tear_down(void **state)
 /* One that says of itself what a server says at connect. */
 static struct redis_server *server_of(struct town *t, unsigned node, uint64_t port, bool master)
 {
-    struct redis_server *seed = lane_next_server(t->lane, NULL);
+    struct redis_server *seed = worker_next_server(t->worker, NULL);
     while (seed->node != node) {
-        seed = lane_next_server(t->lane, seed);
+        seed = worker_next_server(t->worker, seed);
     }
     struct redis_server *server = cluster_server(seed, STR("127.0.0.1"), port);
     assert_non_null(server);
@@ -116,8 +116,8 @@ static void test_a_seat_goes_down_while_it_moves_on_from_where_it_had_just_moved
     assert_int_equal(t->seat->state, QUORUM_NODE_UNFIT);
     seat_down(t->seat);
     assert_int_equal(t->seat->state, QUORUM_NODE_DOWN);
-    for (struct redis_server *server = lane_next_server(t->lane, NULL); server != NULL;
-         server = lane_next_server(t->lane, server)) {
+    for (struct redis_server *server = worker_next_server(t->worker, NULL); server != NULL;
+         server = worker_next_server(t->worker, server)) {
         assert_int_equal(waiting(&server->queue), 0);
     }
     assert_int_equal(waiting(&t->group->homeless), 0);

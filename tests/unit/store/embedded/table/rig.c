@@ -37,7 +37,7 @@ static void on_drop(void *arg, struct str kind, struct str election, bool answer
 static void on_event(void *arg, const struct election_event *event)
 {
     struct bench *b = arg;
-    tell(&b->told, "%s %.*s %.*s (%.*s)\n", election_action_word(event->action), STR_ARG(event->election),
+    tell(&b->told, "%s %.*s %.*s (%.*s)\n", election_action_name(event->action), STR_ARG(event->election),
          STR_ARG(event->leader), STR_ARG(event->previous));
 }
 

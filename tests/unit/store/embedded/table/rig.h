@@ -45,12 +45,12 @@ void advance_ms(struct bench *b, int64_t ms);
 
 struct book_record record_of(const char *election, const char *leader, uint64_t token);
 
-#define assert_leads(b, name, tok)                              \
-    do {                                                        \
-        struct election_request *got_ = op((b), OP_GET, "");    \
-        assert_int_equal(got_->err, EA_OK);                     \
-        assert_true(str_eq(got_->tenure.leader, str_of(name))); \
-        assert_true((tok) == 0 || got_->tenure.token == (tok)); \
+#define assert_leads(b, name, tok)                             \
+    do {                                                       \
+        struct election_request *got_ = op((b), OP_GET, "");   \
+        assert_int_equal(got_->err, EA_OK);                    \
+        assert_true(str_eq(got_->lease.leader, str_of(name))); \
+        assert_true((tok) == 0 || got_->lease.token == (tok)); \
     } while (0)
 
 #define assert_nobody_leads(b) assert_int_equal(op((b), OP_GET, "")->err, EA_NOT_FOUND)

@@ -22,7 +22,7 @@ static void candidates_are_those_seen_within_a_minute(void **state)
     assert_true(str_eq(r->info.candidates[0].name, STR("c")));
     assert_true(str_eq(r->info.candidates[1].name, STR("b")) && r->info.candidates[1].priority == 3);
     assert_true(str_eq(r->info.candidates[2].name, STR("a")) && r->info.candidates[2].leading);
-    decide(b, (struct election_request){.op = OP_EXTEND, .candidate = STR("a"), .term_ms = 600000});
+    decide(b, (struct election_request){.op = OP_RENEW, .candidate = STR("a"), .term_ms = 600000});
     advance_ms(b, 59900);
     r = op(b, OP_INFO, "");
     assert_int_equal(r->info.n_candidates, 2); /* b is gone, exactly a minute after it was seen */

@@ -41,7 +41,7 @@ static void the_last_hundred_events_are_kept(void **state)
         op(b, OP_RESIGN, i % 2 == 0 ? "a" : "b");
     }
     assert_int_equal(op(b, OP_INFO, "")->info.n_events, 100);
-    uint64_t token = campaign(b, "c")->tenure.token;
+    uint64_t token = campaign(b, "c")->lease.token;
     struct election_request *r = op(b, OP_INFO, "");
     assert_int_equal(r->info.n_events, 100);
     assert_true(r->info.events[99].token == token);

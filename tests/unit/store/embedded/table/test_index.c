@@ -62,12 +62,12 @@ static void with_no_memory_of_vacant_ones_nothing_is_left(void **state)
     (void)state;
     struct bench b;
     bench_init(&b, 0, 0);
-    uint64_t token = campaign(&b, "a")->tenure.token;
+    uint64_t token = campaign(&b, "a")->lease.token;
     op(&b, OP_RESIGN, "a");
     assert_int_equal(op(&b, OP_INFO, "")->err, EA_NOT_FOUND);
     advance_ms(&b, -5000); /* the wall clock too */
     b.clock.mono.us += INT64_C(10000000);
-    assert_true(campaign(&b, "b")->tenure.token > token);
+    assert_true(campaign(&b, "b")->lease.token > token);
     book_check(b.book);
     book_free(b.book);
     arena_reset(&b.arena);
@@ -143,9 +143,9 @@ static void a_seeded_walk_keeps_every_structure_whole(void **state)
             uint64_t last = book_last_token(b.book);
             struct election_request *r = decide(&b, request);
             if (r->elected) {
-                assert_true(r->tenure.expires.us > b.clock.mono.us);
-                assert_true(str_eq(r->tenure.leader, r->candidate));
-                assert_true(book_last_token(b.book) == last || r->tenure.token > last);
+                assert_true(r->lease.expires.us > b.clock.mono.us);
+                assert_true(str_eq(r->lease.leader, r->candidate));
+                assert_true(book_last_token(b.book) == last || r->lease.token > last);
             }
             advance_ms(&b, rng_range(&rng, 0, 50));
             if (rng_below(&rng, 10) == 0) {

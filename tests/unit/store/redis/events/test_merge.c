@@ -32,7 +32,7 @@ static void on_event(void *arg, const struct election_event *event)
     size_t n = strlen(t->told);
     assert_true(str_eq(event->kind, STR("default")) && str_eq(event->election, STR("e")));
     int added =
-        snprintf(t->told + n, sizeof t->told - n, "%s %.*s %llu%s%.*s; ", election_action_word(event->action),
+        snprintf(t->told + n, sizeof t->told - n, "%s %.*s %llu%s%.*s; ", election_action_name(event->action),
                  STR_ARG(event->leader), (unsigned long long)event->token,
                  event->previous.n > 0 ? " after " : "", STR_ARG(event->previous));
     assert_true(added > 0 && (size_t)added < sizeof t->told - n);

@@ -121,7 +121,7 @@ static void answer(struct desk *desk)
         const struct election_event *event = &desk->request.info.events[i];
         assert_true(str_eq(event->kind, STR("default")) && str_eq(event->election, STR("e")));
         n += (size_t)snprintf(desk->shown + n, sizeof desk->shown - n, "%s %.*s %u%s%.*s; ",
-                              election_action_word(event->action), STR_ARG(event->leader),
+                              election_action_name(event->action), STR_ARG(event->leader),
                               (unsigned)event->token, event->previous.n > 0 ? " after " : "",
                               STR_ARG(event->previous));
         assert_true(n < sizeof desk->shown);
@@ -130,7 +130,7 @@ static void answer(struct desk *desk)
 
 static void leads(struct desk *desk, const char *leader, unsigned token, int left)
 {
-    desk->request.tenure = (struct election_tenure){
+    desk->request.lease = (struct election_lease){
         .leader = str_of(leader), .token = token, .expires = {SECOND_US * (1000 + left)}};
 }
 
@@ -325,9 +325,9 @@ static void a_leader_is_shown_by_its_tenure(void **state)
     candidates_of_a_node(desk);
     leads(desk, "A", 10, 8);
     answer(desk);
-    assert_int_equal(desk->request.tenure.term_ms, 10000);
-    assert_int_equal(desk->request.tenure.elected_at.us, NOW_US - 500 * SECOND_US);
-    assert_int_equal(desk->request.tenure.renewed_at.us, NOW_US - 2 * SECOND_US);
+    assert_int_equal(desk->request.lease.term_ms, 10000);
+    assert_int_equal(desk->request.lease.elected_at.us, NOW_US - 500 * SECOND_US);
+    assert_int_equal(desk->request.lease.renewed_at.us, NOW_US - 2 * SECOND_US);
     assert_int_equal(desk->request.info.n_candidates, 3);
     expect_candidate(desk, 0, "C", 2, 1, false);
     expect_candidate(desk, 1, "A", 4, 2, true);
@@ -355,8 +355,8 @@ static void a_leader_without_a_tenure_of_ours_is_known_by_its_name_alone(void **
     meta_of(desk, 0);
     leads(desk, "foreign", 0, 10);
     answer(desk);
-    assert_int_equal(desk->request.tenure.term_ms, 0);
-    assert_int_equal(desk->request.tenure.elected_at.us, 0);
+    assert_int_equal(desk->request.lease.term_ms, 0);
+    assert_int_equal(desk->request.lease.elected_at.us, 0);
     assert_int_equal(desk->request.info.n_candidates, 1);
     expect_candidate(desk, 0, "foreign", 1, 0, true);
 }

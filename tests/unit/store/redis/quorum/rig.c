@@ -38,10 +38,10 @@ static void on_lost(void *arg, const struct quorum_names *names, int32_t priorit
                    (int)priority);
 }
 
-static void on_node(void *arg, unsigned node, enum quorum_node_state state, const char *why)
+static void on_node(void *arg, unsigned node, enum quorum_node_state state, const char *reason)
 {
     struct rig *rig = arg;
-    snprintf(rig->why[node], sizeof(rig->why[node]), "%s: %s", quorum_node_state_word(state), why);
+    snprintf(rig->reason[node], sizeof(rig->reason[node]), "%s: %s", quorum_node_state_word(state), reason);
 }
 
 struct rig *rig_bare(unsigned n)
@@ -153,7 +153,7 @@ static void on_done(struct election_request *request)
 {
     struct ask *ask = request->user;
     ask->done++;
-    struct str leader = request->tenure.leader;
+    struct str leader = request->lease.leader;
     snprintf(ask->leader, sizeof(ask->leader), "%.*s", STR_ARG(leader));
 }
 
@@ -180,7 +180,7 @@ void rig_campaign(struct rig *rig, struct ask *ask, const char *who)
 
 void rig_extend(struct rig *rig, struct ask *ask, const char *who, uint64_t token)
 {
-    ask->request.op = OP_EXTEND;
+    ask->request.op = OP_RENEW;
     ask->request.candidate = str_of(who);
     ask->request.token = token;
     rig_submit(rig, ask);

@@ -34,7 +34,7 @@ struct rig {
     uint64_t floor[QUORUM_NODES_MAX];              /* as rig_serve_nodes() answers */
     uint64_t ceiling[QUORUM_NODES_MAX];
     int64_t term_ms[QUORUM_NODES_MAX];
-    char why[QUORUM_NODES_MAX][200];
+    char reason[QUORUM_NODES_MAX][200];
     bool manual; /* rig_advance_ms() leaves NODE_* to the test */
     unsigned events;
     enum election_action last_event;

@@ -523,8 +523,8 @@ static void a_replica_and_a_server_that_evicts_are_unfit(void **state)
     rig_connect(rig, 1);
     assert_int_equal(state_of(rig, 0), QUORUM_NODE_UNFIT);
     assert_int_equal(state_of(rig, 1), QUORUM_NODE_UNFIT);
-    assert_non_null(strstr(rig->why[0], "replica"));
-    assert_non_null(strstr(rig->why[1], "noeviction"));
+    assert_non_null(strstr(rig->reason[0], "replica"));
+    assert_non_null(strstr(rig->reason[1], "noeviction"));
     assert_int_equal(rig->n_out[0] + rig->n_out[1], 0);
     rig_cut(rig, 1);
     assert_int_equal(state_of(rig, 1), QUORUM_NODE_DOWN);

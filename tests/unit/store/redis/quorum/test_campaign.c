@@ -43,7 +43,7 @@ static void a_candidate_is_elected_when_a_quorum_took_its_claim(void **state)
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
     assert_true(a.request.elected);
-    assert_int_equal(a.request.tenure.token, token);
+    assert_int_equal(a.request.lease.token, token);
     assert_int_equal(rig->last_event, ACTION_ELECTED);
     /* The third one's set is answered now: it is claimed too. */
     rig_exchange(rig, 2, 2, QUORUM_SET, R(NEW, ));
@@ -66,7 +66,7 @@ static void a_loser_learns_the_leader_from_a_quorum_in_one_round_trip(void **sta
     assert_int_equal(b.request.err, EA_OK);
     assert_false(b.request.elected);
     assert_string_equal(b.leader, "a");
-    assert_int_equal(b.request.tenure.token, 7);
+    assert_int_equal(b.request.lease.token, 7);
     rig_expect_nothing(rig, 0);
     /* A node that was slow and new gets its undo when it answers. */
     rig_exchange(rig, 2, 2, QUORUM_SET, R(NEW, ));
@@ -119,7 +119,7 @@ static void a_losers_token_is_0_where_the_nodes_do_not_agree_on_it(void **state)
     rig_exchange(rig, 2, 2, QUORUM_SET, R(NAME, .name = STR("a"), .left_ms = LONG_MS));
     assert_int_equal(b.done, 1);
     assert_string_equal(b.leader, "a");
-    assert_int_equal(b.request.tenure.token, 0);
+    assert_int_equal(b.request.lease.token, 0);
     rig_free(rig);
 }
 
@@ -141,7 +141,7 @@ static void who_loses_is_told_of_a_leader_not_of_another_candidate(void **state)
     assert_int_equal(b.done, 1);
     assert_false(b.request.elected);
     assert_string_equal(b.leader, "a");
-    assert_int_equal(b.request.tenure.token, 7);
+    assert_int_equal(b.request.lease.token, 7);
     rig_free(rig);
 }
 
@@ -266,7 +266,7 @@ static void a_claim_that_was_too_low_is_repeated_above_expecting_what_was_taken(
     assert_int_equal(rig_expect(rig, 1, QUORUM_CLAIM)->expect.token, 0);
     rig_exchange(rig, 0, 1, QUORUM_CLAIM, R(OK, ));
     assert_true(a.request.elected);
-    assert_true(a.request.tenure.token > first + 50);
+    assert_true(a.request.lease.token > first + 50);
     rig_free(rig);
 }
 
@@ -280,7 +280,7 @@ static void a_claim_that_met_another_tenure_of_its_name_looks(void **state)
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(CHANGED, ));
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
     assert_true(a.request.elected);
-    assert_int_equal(a.request.tenure.token, 900);
+    assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
 }
 
@@ -296,7 +296,7 @@ static void a_leader_that_campaigns_again_keeps_its_token(void **state)
     rig_exchange(rig, 1, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
     assert_int_equal(a.done, 1);
     assert_true(a.request.elected);
-    assert_int_equal(a.request.tenure.token, 900);
+    assert_int_equal(a.request.lease.token, 900);
     assert_int_equal(rig->events, 0); /* nothing changed */
     rig_free(rig);
 }
@@ -340,7 +340,7 @@ static void what_was_given_up_is_not_adopted_but_claimed_anew(void **state)
     assert_int_equal(claim->expect.token, 900);
     assert_true(quorum_owner_is(claim->expect.owner, owner));
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(OK, ));
-    assert_true(a.request.tenure.token > 900);
+    assert_true(a.request.lease.token > 900);
     rig_free(rig);
 }
 
@@ -374,7 +374,7 @@ static void a_tenure_without_a_quorum_is_replaced_only_with_proof(void **state)
     rig_expect_nothing(rig, 0); /* on node 2 */
     rig_exchange(rig, 2, 2, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.request.err, EA_OK);
-    assert_true(a.request.tenure.token > 900);
+    assert_true(a.request.lease.token > 900);
     rig_expect(rig, 0, QUORUM_REPAIR);
     rig_free(rig);
 }
@@ -412,7 +412,7 @@ static void a_tenure_that_was_completed_meanwhile_is_adopted(void **state)
     struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
     assert_int_equal(a.request.err, EA_OK);
-    assert_int_equal(a.request.tenure.token, 900);
+    assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
 }
 
@@ -512,7 +512,7 @@ static void a_leader_known_here_needs_one_round_trip(void **state)
     struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = token, .owner = owner));
     assert_true(a.request.elected);
-    assert_int_equal(a.request.tenure.token, token);
+    assert_int_equal(a.request.lease.token, token);
     rig_free(rig);
 }
 
@@ -606,7 +606,7 @@ static void equal_campaigns_of_a_leader_share_one_look(void **state)
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = token, .owner = owner));
     assert_true(a.request.elected);
     assert_true(equal.request.elected);
-    assert_int_equal(equal.request.tenure.token, token);
+    assert_int_equal(equal.request.lease.token, token);
     assert_int_equal(longer.done + past.done + other.done + late.done, 0);
     owner = owner_of(
         rig_expect(rig, 0, QUORUM_LOOK)); /* that of the longer term, which serves the late one too */
@@ -631,7 +631,7 @@ static void equal_campaigns_share_a_claim_but_not_beyond_their_validity(void **s
     rig_exchange(rig, 0, 1, QUORUM_CLAIM, R(OK, ));
     assert_true(a.request.elected);
     assert_true(equal.request.elected);
-    assert_int_equal(equal.request.tenure.token, a.request.tenure.token);
+    assert_int_equal(equal.request.lease.token, a.request.lease.token);
     assert_false(brief.request.elected);
     assert_int_equal(rig->events, 1);
     rig_free(rig);
@@ -781,7 +781,7 @@ static void where_a_majority_refuses_writes_nobody_waits_for_the_reason(void **s
     rig_exchange(rig, 0, 2, QUORUM_SET, R(FAILED, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
-    assert_true(str_eq(a.request.why, STR("its memory is full")));
+    assert_true(str_eq(a.request.reason, STR("its memory is full")));
     quorum_set_rejecting(rig->quorum, false);
     rig_free(rig);
 }

@@ -21,7 +21,7 @@ static void one_token_on_a_quorum_is_success(void **state)
     rig_exchange(rig, 1, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
-    assert_int_equal(a.request.tenure.token, 900);
+    assert_int_equal(a.request.lease.token, 900);
     assert_string_equal(a.leader, "a");
     rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
     assert_true(quorum_idle(rig->quorum));
@@ -82,8 +82,8 @@ static void equal_extensions_are_asked_once(void **state)
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.done + equal.done, 2);
     assert_int_equal(equal.request.err, EA_OK);
-    assert_int_equal(equal.request.tenure.token, 900);
-    assert_ptr_equal(equal.request.tenure.leader.p, name); /* nothing of another request */
+    assert_int_equal(equal.request.lease.token, 900);
+    assert_ptr_equal(equal.request.lease.leader.p, name); /* nothing of another request */
     assert_int_equal(longer.done + unnamed.done + late.done, 0);
     rig_free(rig);
 }
@@ -159,7 +159,7 @@ static void a_thinned_tenure_is_refilled_in_the_same_operation(void **state)
     rig_reply(rig, 1, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
-    assert_int_equal(a.request.tenure.token, 900);
+    assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
 }
 
@@ -256,7 +256,7 @@ static void anothers_committed_name_on_a_quorum_is_already_exists(void **state)
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_HELD);
     assert_string_equal(a.leader, "b");
-    assert_int_equal(a.request.tenure.token, 950);
+    assert_int_equal(a.request.lease.token, 950);
     rig_free(rig);
 }
 
@@ -320,7 +320,7 @@ static void another_tenure_of_the_same_name_is_already_exists(void **state)
     rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 950, .owner = owner, .expires_ms = 4711));
     assert_int_equal(a.request.err, EA_HELD);
     assert_string_equal(a.leader, "a");
-    assert_int_equal(a.request.tenure.token, 950);
+    assert_int_equal(a.request.lease.token, 950);
     /* A refused request changes nothing. */
     assert_int_equal(rig_expect(rig, 0, QUORUM_RESTORE_EXPIRY)->expires_ms, 4711);
     rig_free(rig);
@@ -346,7 +346,7 @@ static void a_lease_of_the_leaders_own_without_a_tenure_is_claimed(void **state)
     rig_exchange(rig, 1, 1, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
-    assert_int_equal(a.request.tenure.token, token);
+    assert_int_equal(a.request.lease.token, token);
     rig_exchange(rig, 2, 2, QUORUM_CLAIM, R(OK, ));
     rig_expect_nothing(rig, 0);
     assert_true(quorum_idle(rig->quorum));
@@ -362,7 +362,7 @@ static void a_tenure_that_was_named_goes_on_under_a_new_token_if_none_came_after
     rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, .fence = 900));
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.request.err, EA_OK);
-    assert_true(a.request.tenure.token > 900);
+    assert_true(a.request.lease.token > 900);
     rig_extend(rig, &older, "a", 899);
     rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, .fence = 900));
     assert_int_equal(older.done, 1);
@@ -384,7 +384,7 @@ static void a_known_tenure_is_no_other_attempts(void **state)
     rig_exchange(rig, 1, 2, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
-    assert_true(a.request.tenure.token > 900);
+    assert_true(a.request.lease.token > 900);
     rig_free(rig);
 }
 
@@ -481,7 +481,7 @@ static void without_a_majority_the_store_cannot_decide(void **state)
     rig_exchange(rig, 2, 2, QUORUM_LOOK, R(MISSING, .fence = 0));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
-    assert_true(a.request.why.n > 0);
+    assert_true(a.request.reason.n > 0);
     rig_free(rig);
 }
 

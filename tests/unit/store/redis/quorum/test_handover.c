@@ -14,7 +14,7 @@ static void a_handover_moves_the_election_in_one_round(void **state)
     assert_int_equal(h.done, 1);
     assert_int_equal(h.request.err, EA_OK);
     assert_string_equal(h.leader, "b");
-    assert_int_equal(h.request.tenure.token, token);
+    assert_int_equal(h.request.lease.token, token);
     assert_int_equal(rig->last_event, ACTION_HANDED_OVER);
     rig_exchange(rig, 2, 2, QUORUM_HANDOVER, R(OK, .name = STR("a"), .token = 900));
     rig_expect_nothing(rig, 2);
@@ -68,7 +68,7 @@ static void a_condition_that_does_not_hold_is_already_exists_with_the_holder(voi
     assert_int_equal(h.done, 1);
     assert_int_equal(h.request.err, EA_HELD);
     assert_string_equal(h.leader, "c");
-    assert_int_equal(h.request.tenure.token, 950);
+    assert_int_equal(h.request.lease.token, 950);
     rig_exchange(rig, 0, 0, QUORUM_RESTORE, R(OK, ));
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
@@ -113,7 +113,7 @@ static void a_token_too_low_is_put_back_and_handed_over_higher_once(void **state
     rig_exchange(rig, 0, 1, QUORUM_HANDOVER, R(OK, .name = STR("a"), .token = 900));
     assert_int_equal(h.request.err, EA_OK);
     assert_int_equal(h.done, 1);
-    assert_true(h.request.tenure.token > first + 50);
+    assert_true(h.request.lease.token > first + 50);
     rig_free(rig);
 }
 

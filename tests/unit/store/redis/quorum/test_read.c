@@ -10,8 +10,8 @@ static void a_quorum_of_equal_names_is_the_leader(void **state)
     assert_int_equal(g.done, 1);
     assert_int_equal(g.request.err, EA_OK);
     assert_string_equal(g.leader, "a");
-    assert_int_equal(g.request.tenure.token, 900);
-    assert_int_equal(g.request.tenure.expires.us, rig->now.mono.us + 500000);
+    assert_int_equal(g.request.lease.token, 900);
+    assert_int_equal(g.request.lease.expires.us, rig->now.mono.us + 500000);
     rig_free(rig);
 }
 
@@ -25,8 +25,8 @@ static void the_token_is_0_unless_a_quorum_agrees_on_it(void **state)
     assert_int_equal(g.done, 0); /* the third may agree with the first */
     rig_exchange(rig, 2, 2, QUORUM_READ, R(NAME, .name = STR("a"), .token = 0, .left_ms = -1));
     assert_string_equal(g.leader, "a");
-    assert_int_equal(g.request.tenure.token, 0);
-    assert_int_equal(g.request.tenure.expires.us, 0);
+    assert_int_equal(g.request.lease.token, 0);
+    assert_int_equal(g.request.lease.expires.us, 0);
     rig_free(rig);
 }
 
@@ -42,7 +42,7 @@ static void a_candidate_that_has_not_won_yet_is_not_named(void **state)
     rig_exchange(rig, 0, 1, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = RIG_TERM_MS));
     assert_int_equal(g.done, 1);
     assert_string_equal(g.leader, "a");
-    assert_int_equal(g.request.tenure.token, 900);
+    assert_int_equal(g.request.lease.token, 900);
     rig_free(rig);
 }
 
