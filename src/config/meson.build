@@ -8,6 +8,7 @@ config_lib = static_library(
     'flags.c',
     'load.c',
     'near.c',
+    'option.c',
     'parse.c',
     'row.c',
     'show.c',

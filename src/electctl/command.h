@@ -16,7 +16,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "electctl/option.h"
+#include "config/option.h"
 
 /* Exit codes; `run` ends with that of its command instead. */
 enum outcome { OUTCOME_YES = 0, OUTCOME_NO = 1, OUTCOME_WRONG_USE = 2, OUTCOME_UNREACHABLE = 3 };

@@ -22,7 +22,6 @@ electctl_lib = static_library(
     'elect_info.c',
     'help.c',
     'jobs.c',
-    'option.c',
     'output.c',
     'request.c',
     'run/attempt.c',

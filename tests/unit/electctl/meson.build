@@ -1,6 +1,5 @@
 foreach path : [
   'test_command',
-  'test_option',
   'bench/test_histogram',
   'bench/test_load',
   'bench/test_safety_check',

@@ -1,4 +1,4 @@
-#include "electctl/option.h"
+#include "config/option.h"
 
 #include <stdio.h>
 #include <string.h>

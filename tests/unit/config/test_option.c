@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "electctl/option.h"
+#include "config/option.h"
 
 #define W(word) ((char[]){word})
 
