@@ -65,7 +65,7 @@ static enum err check_terms(const struct config *config, struct error *error)
                      config_duration_text(config->lease_max_term_us, high));
 }
 
-/* Port 0 is another port each time. */
+/* Port 0 selects a free port, so two zeros do not conflict. */
 static bool same_port(int a, int b)
 {
     return a == b && a > 0;
@@ -89,7 +89,7 @@ static enum err check_listeners(const struct config *config, struct error *error
     return EA_OK;
 }
 
-/* Half of what protects would leave open what somebody wanted locked. */
+/* Rejects an incomplete TLS configuration, which would leave the listeners less protected than intended. */
 static enum err check_tls(const struct config *config, struct error *error)
 {
     if ((config->tls_cert == NULL) != (config->tls_key == NULL)) {
@@ -134,7 +134,7 @@ static bool has_tls_url(const struct config *config)
     return false;
 }
 
-/* The first of the Redis store's own settings that somebody chose; NULL: none. */
+/* Returns the origin of the first redis.* setting that the user set explicitly, or NULL if there is none. */
 static const char *chosen_for_redis(const struct config *config)
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
@@ -174,7 +174,7 @@ static enum err check_redis(const struct config *config, const struct config_io 
     return EA_OK;
 }
 
-/* Whoever names a file wants the cluster that it speaks of. */
+/* Setting kube.config turns off the default of kube.in_cluster. Setting both explicitly is an error. */
 static enum err check_kube(struct config *config, const struct config_io *io, bool in_cluster,
                            struct error *error)
 {
@@ -186,7 +186,9 @@ static enum err check_kube(struct config *config, const struct config_io *io, bo
         return error_set(error, EA_CONFIG, "%s conflicts with %s=true; set only one",
                          config->origin[CONFIG_SETTING_kube_config], in_cluster_origin);
     }
-    /* Who did not ask for it is told by the log, without a warning. */
+    /*
+     * Warn only if the user enabled pod lookups explicitly. Otherwise the agent logs this at a lower level.
+     */
     if (config->kube_enable && config->origin[CONFIG_SETTING_kube_enable] != NULL &&
         config->kube_in_cluster && !in_cluster) {
         warn(io, "kube.enable: no cluster configuration (KUBERNETES_SERVICE_HOST is not set); pod lookups "

@@ -1,9 +1,9 @@
 /*
- * The configuration: one row of config.def a setting, from which the parser, --help, --print-config,
- * docs/reference/configuration.md and the tests follow. Leaf room: base and libyaml only.
+ * The agent's configuration. Each setting is one row of config.def, from which the parser, --help,
+ * --print-config and docs/reference/configuration.md are derived.
  *
- * A `struct config` is read-only after config_load() and may be read on any thread. A reload makes a second
- * one; config_diff() says what of it can be taken over.
+ * The caller owns the struct that config_load() returns. Any thread may read it. A reload creates a second
+ * struct, and config_diff() reports which of its changes can be applied without a restart.
  */
 #pragma once
 
@@ -18,10 +18,10 @@
 #define CONFIG_MS_US     INT64_C(1000)
 #define CONFIG_SECOND_US (1000 * CONFIG_MS_US)
 #define CONFIG_HOUR_US   (3600 * CONFIG_SECOND_US)
-/* Terms travel as milliseconds in an int32: 24 days is the last whole number of days that fits. */
+/* The API transmits terms as milliseconds in an int32, which holds at most 24 whole days. */
 #define CONFIG_TERM_MAX_US (24 * 24 * CONFIG_HOUR_US)
 #define CONFIG_BUCKETS_MAX 32
-#define CONFIG_NO_PORT     (-1) /* what `none` means for a port */
+#define CONFIG_NO_PORT     (-1) /* the value of a port that is set to `none` */
 
 enum config_env { CONFIG_PRODUCTION, CONFIG_DEVELOPMENT, CONFIG_TEST, CONFIG_ENV_COUNT };
 enum config_sync { CONFIG_SYNC_PROCESS, CONFIG_SYNC_POWER };
@@ -29,30 +29,32 @@ enum config_redis_mode { CONFIG_REDIS_SINGLE, CONFIG_REDIS_SHARDING, CONFIG_REDI
 enum config_state { CONFIG_ACTIVE, CONFIG_STANDBY };
 enum config_redis_layout { CONFIG_REDIS_AUTO, CONFIG_REDIS_FLAT, CONFIG_REDIS_KIND };
 
-/* A list of strings; the config owns them. */
+/* A list of strings, owned by the struct config. */
 struct config_list {
     char **items;
     size_t n;
 };
 
-/* Bounds of a histogram, ascending, in seconds. */
+/* Upper bounds of a histogram's buckets, in seconds and in ascending order. */
 struct config_buckets {
     double *seconds;
     size_t n;
 };
 
-/* The types of config.def as C types. Strings are terminated, UTF-8, without control characters, and the
- * config's. A row without a value is NULL. */
+/*
+ * The C type for each type in config.def. Strings are owned by the struct config. They are NUL-terminated
+ * UTF-8 without control characters, or NULL if the setting has no value.
+ */
 #define CONFIG_C_TEXT      char *
 #define CONFIG_C_PATH      char *
-#define CONFIG_C_ADDRESS   char * /* "::", "127.0.0.1", "unix:/path" */
-#define CONFIG_C_DRIVER    char * /* one of config_io.drivers */
+#define CONFIG_C_ADDRESS   char * /* such as "::", "127.0.0.1" or "unix:/path" */
+#define CONFIG_C_DRIVER    char * /* one of the names in config_io.drivers */
 #define CONFIG_C_LIST      struct config_list
 #define CONFIG_C_BUCKETS   struct config_buckets
-#define CONFIG_C_COUNT     uint32_t /* `none`, where it is allowed, is 0 */
-#define CONFIG_C_PORT      int      /* `none`, where it is allowed, is CONFIG_NO_PORT */
+#define CONFIG_C_COUNT     uint32_t /* 0 if the setting is `none` */
+#define CONFIG_C_PORT      int      /* CONFIG_NO_PORT if the setting is `none` */
 #define CONFIG_C_BOOL      bool
-#define CONFIG_C_DURATION  int64_t /* microseconds, a whole number of milliseconds */
+#define CONFIG_C_DURATION  int64_t /* in microseconds; always a multiple of 1000 */
 #define CONFIG_C_ENUM(tag) enum tag
 
 enum config_setting {
@@ -61,23 +63,25 @@ enum config_setting {
     CONFIG_SETTING_COUNT
 };
 
-/* In the order of the rows, which is for readers. NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
+/* Members follow config.def, not their alignment. NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
 struct config {
 #define SETTING(type, member, ...) CONFIG_C_##type member;
 #include "config/config.def"
-    /* Where each value came from ("EA_GRPC_PORT", "agent.yaml:3", "--grpc.port"); NULL: the default. */
+    /*
+     * The source of each value, such as "EA_GRPC_PORT", "agent.yaml:3" or "--grpc.port". NULL for a default.
+     */
     char *origin[CONFIG_SETTING_COUNT];
 };
 
 struct config_io {
-    char **env; /* "NAME=value", NULL-terminated; NULL: empty */
-    int argc;   /* with argv[0] */
+    char **env; /* NULL-terminated array of "NAME=value"; NULL for an empty environment */
+    int argc;   /* includes argv[0] */
     char **argv;
-    const char *dotenv; /* path of the .env file; NULL: none is read. A missing one is no error. */
-    const char *const
-        *drivers;        /* names of the stores of this build, NULL-terminated; NULL: "embedded" alone */
-    unsigned processors; /* for the default of `threads`; 0: ask the system */
-    /* Called for each warning (unknown EA_ variable); text is printable. NULL: dropped. */
+    const char *dotenv; /* Path of the .env file, or NULL to read none. The file need not exist. */
+    /* NULL-terminated names of the stores in this build. If NULL, only "embedded" is accepted. */
+    const char *const *drivers;
+    unsigned processors; /* number of CPUs, for the default of `threads`; 0 to detect it */
+    /* Optional. Receives each warning, such as an unknown EA_ variable, as printable text. */
     void (*warn)(void *arg, const char *text);
     void *arg;
 };
@@ -85,26 +89,30 @@ struct config_io {
 enum config_action { CONFIG_RUN, CONFIG_HELP, CONFIG_VERSION, CONFIG_PRINT, CONFIG_CHECK, CONFIG_PROBE };
 
 /*
- * Reads .env, environment, file and flags (a later one wins), and checks everything. Only
- * the value that wins is checked: a flag can overrule a broken variable. Blocks on file I/O.
+ * Reads .env, the environment, the YAML file and the flags, each overriding the previous ones, and validates
+ * the result. Overridden values are not validated, so a flag can replace an invalid variable. Blocks on file
+ * I/O.
  *
- * EA_CONFIG (exit 78) with the source, the name, the value and what would be right; *out is NULL then, and
- * for CONFIG_HELP and CONFIG_VERSION, which look at flags alone. The error says --help only as "--help".
+ * On failure, returns EA_CONFIG with the source, name, value and expected form, and sets *out to NULL. *out
+ * is also NULL for CONFIG_HELP and CONFIG_VERSION, which read only the flags.
  */
 enum err config_load(struct config **out, const struct config_io *io, enum config_action *action,
                      struct error *error) EA_MUST_CHECK;
-/* NULL is allowed. */
+/* Does nothing if `config` is NULL. */
 void config_free(struct config *config);
 
-/* --print-config: YAML that config_load() would read to the same result; secrets are masked. */
+/*
+ * Appends the output of --print-config: YAML that loads to the same configuration, except that secrets are
+ * masked.
+ */
 void config_print(const struct config *config, struct buf *out);
 
-/* --help. */
+/* Appends the output of --help. */
 void config_help(const char *program, struct buf *out);
 
-/* Which settings differ, and whether they can change while running. Where a value comes from does not matter. */
+/* Calls `row` for each setting whose value differs, with whether it can change without a restart. */
 void config_diff(const struct config *running, const struct config *fresh,
                  void (*row)(void *arg, const char *key, bool reloadable), void *arg);
 
-/* SIGHUP: gives `running` what of `fresh` can change while it runs; `fresh` has the old values then. */
+/* Applies a reload by swapping the reloadable settings of `running` and `fresh`. */
 void config_take(struct config *running, struct config *fresh);

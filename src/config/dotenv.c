@@ -5,24 +5,27 @@
 #include "base/mem.h"
 #include "config/value.h"
 
-/* Values grow by references to each other; beyond this none is right, and none grows further. */
+/*
+ * References can make values grow exponentially. Truncate them one byte past the limit, so that they are
+ * rejected later.
+ */
 #define VALUE_BYTES_MAX ((size_t)CONFIG_VALUE_BYTES_MAX + 1)
 
-/* What an earlier line has set. */
+/* A variable that an earlier line defined. */
 struct known {
     struct map_node node;
     struct known *next;
-    struct str name; /* in the text */
+    struct str name; /* points into the file's text */
     struct buf value;
 };
 
 struct parser {
     const struct dotenv_reader *reader;
-    struct str rest; /* from the line at hand on */
+    struct str rest; /* unparsed text, starting at the current line */
     unsigned line;
     struct map known;
-    struct known *first; /* of them all */
-    struct str name;     /* of the line at hand */
+    struct known *first; /* list of all entries in the map, for freeing them */
+    struct str name;     /* variable name on the current line */
     bool ours;
     struct buf value;
 };
@@ -92,7 +95,10 @@ static void add(struct parser *parser, struct str s)
     buf_add(&parser->value, s.p, s.n < room ? s.n : room);
 }
 
-/* `s` begins with "${": replaces the reference and returns its length, or 0 if it is none. */
+/*
+ * Expands the reference at the start of `s`, which begins with "${". Returns its length, or 0 if it is not a
+ * valid reference.
+ */
 static size_t add_reference(struct parser *parser, struct str s)
 {
     const char *end = memchr(s.p, '}', s.n < VALUE_BYTES_MAX ? s.n : VALUE_BYTES_MAX);
@@ -127,7 +133,10 @@ static size_t add_reference(struct parser *parser, struct str s)
     return (size_t)(end - s.p) + 1;
 }
 
-/* Adds what stands at the beginning of s, a reference or one byte, and returns how much that was. */
+/*
+ * Appends the reference or single byte at the start of `s` to the value. Returns the number of bytes
+ * consumed.
+ */
 static size_t add_next(struct parser *parser, struct str s)
 {
     size_t n = str_starts(s, STR("${")) ? add_reference(parser, s) : 0;
@@ -140,7 +149,7 @@ static size_t add_next(struct parser *parser, struct str s)
 
 /* --- values --- */
 
-/* A '#' behind a space starts a comment. */
+/* Reads an unquoted value. A '#' at its start or after a space begins a comment. */
 static void read_plain(struct parser *parser, struct str s)
 {
     for (size_t i = 0; i < s.n; i++) {
@@ -154,7 +163,7 @@ static void read_plain(struct parser *parser, struct str s)
     }
 }
 
-/* The byte that an escape stands for; '\0': none. */
+/* Returns the byte that a backslash followed by `c` represents, or '\0' if that is not a valid escape. */
 static char unescape(char c)
 {
     switch (c) {
@@ -174,8 +183,10 @@ static char unescape(char c)
     }
 }
 
-/* `s` starts with a quote and may go on behind the line's end. The words of what is wrong, or NULL and in *n how
- * much of s was used up. */
+/*
+ * Reads the quoted value at the start of `s`, which may span lines. On success, returns NULL and stores the
+ * number of bytes consumed in *n. Otherwise returns an error message.
+ */
 static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
 {
     char quote = s.p[0];
@@ -210,7 +221,7 @@ static void next_line(struct parser *parser)
     parser->line++;
 }
 
-/* Reads the value that starts at `value`, in the line at hand, and goes on to the next line. */
+/* Reads the value that starts at `value` and advances to its last line. Returns an error message, or NULL. */
 static const char *read_value(struct parser *parser, struct str value)
 {
     struct str line = line_of(value);
@@ -225,7 +236,10 @@ static const char *read_value(struct parser *parser, struct str value)
     if (wrong != NULL && parser->ours) {
         return wrong;
     }
-    if (wrong != NULL) { /* another program's business, of which the line is all that can be said */
+    /*
+     * The line belongs to another program, so ignore its bad quoting and take the rest of the line literally.
+     */
+    if (wrong != NULL) {
         buf_clear(&parser->value);
         read_plain(parser, line);
         n = 0;
@@ -237,7 +251,10 @@ static const char *read_value(struct parser *parser, struct str value)
     return NULL;
 }
 
-/* "NAME=", or "NAME: " as YAML has it. The name's length and where the value starts; 0: neither. */
+/*
+ * Finds the separator in "NAME=value" or "NAME: value". Returns the offset after it and stores the name's
+ * length in *name_n. Returns 0 if there is no separator.
+ */
 static size_t find_value(struct str line, size_t *name_n)
 {
     for (size_t i = 0; i < line.n; i++) {
@@ -249,7 +266,7 @@ static size_t find_value(struct str line, size_t *name_n)
     return 0;
 }
 
-/* Reads what begins in the line at hand, and goes behind it. The words of what is wrong, or NULL. */
+/* Reads the entry that starts on the current line and advances past it. Returns an error message, or NULL. */
 static const char *read_entry(struct parser *parser)
 {
     struct str line = str_trim(line_of(parser->rest));

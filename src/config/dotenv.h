@@ -1,13 +1,14 @@
 /*
- * The .env file: lines NAME=value, as shells and other tools write them. Several programs may share it, so only
- * lines that set one of ours (EA_...) have to be right; from others nothing is wanted but what ${NAME} refers to.
+ * Parses a .env file of NAME=value lines. Other programs may share the file, so only lines that set an EA_
+ * variable must be valid. The other lines only supply values for ${NAME} references. The accepted forms are:
  *
  *     # comment               export NAME=value       NAME=value # comment       NAME: value
- *     NAME='as it stands'     NAME="with \n \t \" \\ \$ as escapes"      a value in quotes may span lines
+ *     NAME='literal text'     NAME="with \n \t \" \\ \$ as escapes"      a quoted value may span lines
  *     NAME=a${OTHER}b         NAME=${OTHER:-used if OTHER is empty}      ${OTHER-used if it is not set}
  *
- * References are replaced outside single quotes, by the environment first, then by earlier lines. $OTHER without
- * braces stays: passwords have such signs.
+ * References outside single quotes are resolved from the environment first, and then from earlier lines.
+ * $OTHER without braces is not expanded, because passwords often contain "$". The parser keeps no state
+ * between calls.
  */
 #pragma once
 
@@ -15,18 +16,22 @@
 
 #include "base/error.h"
 
-/* Slices live until the callback returns. */
+/* Callbacks of the parser. The strings that they receive are valid only during the call. */
 struct dotenv_reader {
-    /* A line of ours, or any other with a proper name. */
+    /* Called for each line that assigns to a valid variable name. */
     void (*entry)(void *arg, unsigned line, struct str name, struct str value);
-    /* The environment's value; false: not set. */
+    /* Gets a variable from the environment. Returns false if it is not set. */
     bool (*look_up)(void *arg, struct str name, struct str *value);
-    /* A line of ours refers to `missing`, which nothing sets: it is taken as empty. */
+    /*
+     * Called if the EA_ variable `name` refers to the undefined variable `missing`, which expands to nothing.
+     */
     void (*unset)(void *arg, unsigned line, struct str name, struct str missing);
     void *arg;
 };
 
-/* `text` is plain (text.h). EA_CONFIG: ".env:3: no "=" ..."; entries before the broken line have been reported.
- * `file` is for messages. */
+/*
+ * `text` must have been normalized (text.h), and `file` is used in error messages. On a syntax error, returns
+ * EA_CONFIG with the line number. The entries before that line have already been reported.
+ */
 enum err dotenv_parse(struct str text, const char *file, const struct dotenv_reader *reader,
                       struct error *error) EA_MUST_CHECK;

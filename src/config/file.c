@@ -11,7 +11,7 @@
 
 void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES])
 {
-    /* The end of a long path says more than its beginning. */
+    /* Keep the end of a long path, because it contains the file name. */
     struct str s = str_of(path);
     size_t room = CONFIG_SHOWN_PATH_BYTES - 4;
     if (s.n > room) {

@@ -1,5 +1,6 @@
 /*
- * Whole small files.
+ * Reads configuration files into a buffer that the caller owns. These functions block, and work on any
+ * thread.
  */
 #pragma once
 
@@ -9,11 +10,12 @@
 #define CONFIG_FILE_BYTES_MAX ((size_t)1024 * 1024)
 
 /*
- * Reads the file into `out`, which is empty, as plain text (config/text.h); pipes work too. EA_NOT_FOUND when there is none or a directory, EA_CONFIG for everything
- * else (not readable, larger than CONFIG_FILE_BYTES_MAX); errors name the path.
+ * Reads a file or pipe into the empty buffer `out` and normalizes its encoding (config/text.h). Returns
+ * EA_NOT_FOUND if the path does not exist or is a directory, and EA_CONFIG if it is unreadable or larger than
+ * CONFIG_FILE_BYTES_MAX.
  */
 enum err config_file_read(const char *path, struct buf *out, struct error *error) EA_MUST_CHECK;
 
-/* A path fit for a message: printable, and short enough to leave room for the words. */
+/* config_file_show() escapes a path and shortens it to this size, for use in an error message. */
 #define CONFIG_SHOWN_PATH_BYTES 72
 void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES]);

@@ -3,7 +3,7 @@
 #include "base/secret.h"
 #include "config/value.h"
 
-/* Longer than every key; longer flags are unknown. */
+/* No key is this long, so a longer flag is unknown. */
 #define KEY_BYTES_MAX 64
 #define SHOWN_BYTES   64
 
@@ -17,7 +17,7 @@ static const struct {
     {"--probe", CONFIG_PROBE},
 };
 
-/* CONFIG_RUN when the argument asks for no action. */
+/* Returns CONFIG_RUN if the argument is not one of the action flags. */
 static enum config_action action_of(const char *argument)
 {
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
@@ -28,7 +28,9 @@ static enum config_action action_of(const char *argument)
     return CONFIG_RUN;
 }
 
-/* Fit for a message, also if it is a URL with a password that lost its flag. */
+/*
+ * Escapes an argument for an error message. A stray argument may be a URL, so any password in it is masked.
+ */
 static void show(struct str argument, char out[SHOWN_BYTES])
 {
     struct buf masked = BUF_EMPTY;
@@ -62,7 +64,7 @@ static struct str normalise(struct str name, char out[KEY_BYTES_MAX])
     return str_from(out, name.n);
 }
 
-/* argv[*at] is a flag; moves *at behind what belongs to it. */
+/* Parses the flag at argv[*at], and advances *at past the flag and its value. */
 static enum err parse_flag(int argc, char **argv, int *at, const struct flags_sink *sink, struct error *error)
 {
     struct str name = str_of(argv[(*at)++] + 2);
@@ -111,7 +113,7 @@ enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum 
     for (int i = 1; i < argc;) {
         enum config_action wanted = action_of(argv[i]);
         if (wanted != CONFIG_RUN) {
-            /* --print-config checks, too, so it wins over --check-config. */
+            /* --print-config also validates the configuration, so it overrides --check-config. */
             *action = *action == CONFIG_PRINT ? CONFIG_PRINT : wanted;
             i++;
             continue;

@@ -1,22 +1,22 @@
 /*
- * The command line: --key=value or --key value. `-` in a key is taken as `_`, and a switch (--grpc.enable)
- * needs no value. The last of several wins.
+ * Parses the agent's command line: --key=value or --key value. A `-` in a key equals `_`, and a boolean such
+ * as --grpc.enable needs no value. If a flag is repeated, the last one applies.
  */
 #pragma once
 
 #include "config/row.h"
 
 struct flags_sink {
-    /* A setting. `value` points into argv or to a literal. */
+    /* Called for each flag that is a setting. `value` points into argv or to a string literal. */
     void (*setting)(void *arg, const struct config_row *row, struct str value);
-    /* A name of config.def's LATER rows. */
+    /* Called for each flag that config.def lists as UNSUPPORTED. */
     enum err (*later)(void *arg, const struct config_later *later, struct str value, struct error *error);
     void *arg;
 };
 
 /*
- * EA_CONFIG names the flag, and a near one. Where --help or --version is among the arguments, *action says so
- * and nothing else is looked at.
+ * Returns EA_CONFIG for an invalid flag, and suggests a similar one. If --help or --version is present, sets
+ * *action and ignores all other arguments.
  */
 enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum config_action *action,
                      struct error *error) EA_MUST_CHECK;

@@ -1,9 +1,9 @@
 /*
- * The sources of the configuration, one after the other; each may overrule what came before:
+ * Loads the configuration from its sources. Each source overrides those to its left:
  *
  *     defaults < .env < environment < YAML file < flags
  *
- * Texts are collected first, with where they came from; only those that win are read as values.
+ * The raw text and origin of each setting are collected first. Only the text that takes effect is parsed.
  */
 #include "config/config.h"
 
@@ -28,30 +28,34 @@
 
 #define THREADS_DEFAULT_MAX 8
 #define SHOWN_VALUE_BYTES   56
-/* "<path>:<line>: <key or variable>" */
+/* Size of an origin, which has the form "PATH:LINE: KEY". */
 #define ORIGIN_BYTES (CONFIG_SHOWN_PATH_BYTES + 80)
 
 enum source { FROM_DOTENV, FROM_ENVIRONMENT, FROM_FILE, FROM_FLAG };
 
-/* The best text for a row so far. */
+/* The unparsed value of a setting, from the source with the highest precedence so far. */
 struct given {
-    char *text; /* NULL: none; not terminated where the value has a NUL byte of its own */
+    char *text; /* NULL if not set; may contain NUL bytes, so use `n` for its length */
     size_t n;
     enum source source;
-    bool by_alias; /* by another variable than the row's */
+    bool by_alias; /* set through an alias of the setting's variable */
     char origin[ORIGIN_BYTES];
 };
 
 struct loader {
     const struct config_io *io;
     struct given given[CONFIG_SETTING_COUNT];
-    struct given flags[CONFIG_SETTING_COUNT]; /* applied last, but read first */
-    const char *file;                         /* of the entries being read, fit to be shown */
-    char no_urls[ORIGIN_BYTES +
-                 16];            /* what was to name the Redis servers, and names none; "" if nothing was */
+    /* Kept apart because flags are read first but override all other sources. */
+    struct given flags[CONFIG_SETTING_COUNT];
+    const char *file; /* printable name of the file being read */
+    /*
+     * Describes an empty or misspelled variable that was apparently meant to select a store. Empty if there
+     * is none.
+     */
+    char no_urls[ORIGIN_BYTES + 16];
     char lost_url[ORIGIN_BYTES]; /* an unknown variable that holds a store URL; "" if there is none */
-    bool in_cluster;             /* KUBERNETES_SERVICE_HOST is set */
-    enum err failed;             /* by a callback that returns nothing */
+    bool in_cluster;             /* true if KUBERNETES_SERVICE_HOST is set */
+    enum err failed;             /* error from a callback that cannot return one */
     struct error *error;
 };
 
@@ -69,7 +73,10 @@ static void warn(const struct loader *loader, const char *format, ...)
     }
 }
 
-/* `text` is what --print-config shows of the value that is there already: nothing new, and without the passwords. */
+/*
+ * Returns true if `text` is the masked form that --print-config shows for the value already collected. Such
+ * text must not replace that value, because it lacks the passwords.
+ */
 static bool is_print_of(const struct config_row *row, struct str text, const struct given *given)
 {
     struct config_list list = {NULL, 0};
@@ -90,7 +97,7 @@ static bool selects_store(const struct config_row *row)
     return row == &config_rows[CONFIG_SETTING_store_urls] || row == &config_rows[CONFIG_SETTING_redis_urls];
 }
 
-/* Empty counts as not set, whatever the source. */
+/* Records the text of a setting, replacing any from an earlier source. An empty value counts as not set. */
 static void give(struct loader *loader, struct given *table, const struct config_row *row, struct str text,
                  enum source source, const char *origin)
 {
@@ -116,7 +123,7 @@ static void give(struct loader *loader, struct given *table, const struct config
     snprintf(given->origin, sizeof given->origin, "%s", origin);
 }
 
-/* A name this version does not act on. */
+/* Warns about an unsupported setting, or rejects it if ignoring it would be unsafe. */
 static enum err note_later(struct loader *loader, const struct config_later *later, struct str value,
                            const char *origin, struct error *error)
 {
@@ -127,7 +134,7 @@ static enum err note_later(struct loader *loader, const struct config_later *lat
     return EA_OK;
 }
 
-/* Two variables for one setting, in any order: which of them is meant can't be guessed. */
+/* Rejects a variable and its alias with different values, because the intended one cannot be determined. */
 static enum err check_alias(const struct loader *loader, const struct given *given, bool by_alias,
                             struct str value, const char *origin)
 {
@@ -172,7 +179,7 @@ static void warn_unknown(struct loader *loader, struct str name, struct str valu
     if (looks_like_store_url(value)) {
         snprintf(loader->lost_url, sizeof loader->lost_url, "%s", origin);
     }
-    /* Only a warning: Kubernetes puts variables named after services into every container. */
+    /* This is only a warning, because Kubernetes adds variables named after Services to every container. */
     const char *near = config_suggest_variable(name);
     if (near == NULL) {
         warn(loader, "unknown variable %s", origin);
@@ -184,7 +191,7 @@ static void warn_unknown(struct loader *loader, struct str name, struct str valu
     }
 }
 
-/* Environment and .env. */
+/* Handles one variable from the environment or from .env. */
 static enum err take_variable(struct loader *loader, struct str name, struct str value, enum source source,
                               const char *origin)
 {
@@ -217,7 +224,10 @@ static enum err take_variable(struct loader *loader, struct str name, struct str
     return EA_OK;
 }
 
-/* A name, as far as it can be one: users put URLs with passwords there, too. */
+/*
+ * Escapes a variable name or key for a message. Cuts it at the first "/", "@" or ":", in case it is a URL
+ * with a password.
+ */
 static void show_name(struct str name, char out[64])
 {
     size_t n = 0;
@@ -230,7 +240,7 @@ static void show_name(struct str name, char out[64])
     }
 }
 
-/* "<file>:<line>: <name>", or the name alone. */
+/* Formats an origin as "FILE:LINE: NAME", or as "NAME" if `file` is NULL. */
 static void make_origin(char out[ORIGIN_BYTES], const char *file, unsigned line, struct str name)
 {
     char shown[64];
@@ -246,7 +256,7 @@ static bool is_in_environment(char **env, struct str name)
 {
     for (; env != NULL && *env != NULL; env++) {
         struct str s = str_of(*env);
-        /* An empty one counts as not set, here as well. */
+        /* An empty variable counts as not set, so it does not override .env. */
         if (s.n > name.n + 1 && s.p[name.n] == '=' && memcmp(s.p, name.p, name.n) == 0) {
             return true;
         }
@@ -290,7 +300,10 @@ static void warn_unset(void *arg, unsigned line, struct str name, struct str mis
          origin, shown);
 }
 
-/* The whole file as plain text. A directory is no .env: some have one of that name for Python. */
+/*
+ * Reads the .env file if it exists. A directory of that name is ignored, because Python virtual environments
+ * often use it.
+ */
 static enum err read_dotenv(struct loader *loader)
 {
     if (loader->io->dotenv == NULL) {
@@ -399,13 +412,13 @@ static enum err read_file(struct loader *loader)
     struct buf text = BUF_EMPTY;
     enum err e = config_file_read(path->text, &text, loader->error);
     if (e == EA_OK) {
-        if (str_trim(buf_str(&text)).n == 0) { /* as a failed export leaves it */
+        if (str_trim(buf_str(&text)).n == 0) { /* An empty file is often the result of a failed export. */
             warn(loader, "%s is empty; no settings were read from it", shown);
         }
         e = yaml_parse_flat(buf_str(&text), shown, take_yaml_entry, loader, loader->error);
     } else {
         error_wrap(loader->error, "%s", path->origin);
-        /* A missing file that was asked for is a mistake of the configuration. */
+        /* Unlike .env, this file was specified by the user, so a missing file is a configuration error. */
         e = EA_CONFIG;
         if (loader->error != NULL) {
             loader->error->code = e;
@@ -448,7 +461,10 @@ static unsigned default_threads(const struct config_io *io)
     return n > THREADS_DEFAULT_MAX ? THREADS_DEFAULT_MAX : n;
 }
 
-/* The one place that knows all defaults. NULL: the setting has no value. `space` holds what is computed. */
+/*
+ * Returns the default value of a setting as text, or NULL if it has none. A computed default is written to
+ * `space`.
+ */
 static const char *default_text(const struct loader *loader, const struct config_row *row,
                                 enum config_env env, char space[16])
 {
@@ -462,7 +478,10 @@ static const char *default_text(const struct loader *loader, const struct config
     return row->by_env[env] != NULL ? row->by_env[env] : row->fallback;
 }
 
-/* "${NAME}" or "$(NAME)": what templates, shells and Kubernetes leave when they replaced nothing. */
+/*
+ * Detects "${NAME}" or "$(NAME)", which suggests that a template, shell or Kubernetes failed to substitute a
+ * variable.
+ */
 static bool has_reference(struct str text)
 {
     for (size_t i = 0; i + 2 < text.n; i++) {
@@ -480,7 +499,10 @@ static bool has_reference(struct str text)
     return false;
 }
 
-/* What is taken as it stands, and may not be what was meant. */
+/*
+ * Warns about or rejects a value that is valid but probably unintended: one with quotes, spaces or an
+ * unexpanded reference.
+ */
 static enum err judge(const struct loader *loader, const struct config_row *row, const struct given *given)
 {
     struct str text = str_from(given->text, given->n);
@@ -534,7 +556,7 @@ static enum err resolve(const struct loader *loader, const struct config_row *ro
 
 static enum err resolve_all(const struct loader *loader, struct config *config)
 {
-    /* `env` first: defaults of the others depend on it. */
+    /* Resolve `env` first, because the defaults of other settings depend on it. */
     const struct config_row *env = &config_rows[CONFIG_SETTING_env];
     enum err e = resolve(loader, env, config);
     for (size_t i = 0; i < CONFIG_SETTING_COUNT && e == EA_OK; i++) {
@@ -557,7 +579,10 @@ static enum err collect(struct loader *loader)
     return e;
 }
 
-/* Several agents that each keep elections alone elect a leader each. */
+/*
+ * Detects a failed attempt to select a shared store. Each agent would fall back to its own embedded store and
+ * elect its own leader.
+ */
 static enum err check_store_selected(const struct loader *loader, const struct config *config)
 {
     if (config->origin[CONFIG_SETTING_driver] != NULL || config->redis_urls.n > 0 ||

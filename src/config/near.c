@@ -22,7 +22,7 @@ unsigned near_distance(struct str a, struct str b, unsigned limit)
     if (a.n > NEAR_BYTES_MAX || b.n > NEAR_BYTES_MAX || difference > limit) {
         return limit + 1;
     }
-    /* Three rows of the matrix are enough: a swap looks two rows back. */
+    /* Keep only three rows of the edit-distance matrix, because a swap refers at most two rows back. */
     unsigned rows[3][NEAR_BYTES_MAX + 1] = {{0}};
     unsigned *before = rows[0];
     unsigned *above = rows[1];
@@ -50,7 +50,7 @@ unsigned near_distance(struct str a, struct str b, unsigned limit)
     return above[b.n] > limit ? limit + 1 : above[b.n];
 }
 
-/* "config" of "config_file". */
+/* Returns true if `part` is the start of the name up to a separator, as "config" is of "config_file". */
 static bool is_first_part(struct str part, const char *word)
 {
     struct str whole = str_of(word);
@@ -60,7 +60,7 @@ static bool is_first_part(struct str part, const char *word)
 
 void near_try(struct near *near, const char *word)
 {
-    /* One slip in three letters, at most three: more would suggest words that have nothing in common. */
+    /* Allow one typo per three letters, and at most three. A higher limit would suggest unrelated names. */
     unsigned limit = near->wanted.n >= 9 ? 3 : (unsigned)near->wanted.n / 3;
     if (near->word != NULL) {
         if (near->distance == 0) {
@@ -74,6 +74,6 @@ void near_try(struct near *near, const char *word)
         near->distance = distance;
     } else if (near->word == NULL && is_first_part(near->wanted, word)) {
         near->word = word;
-        near->distance = limit + 1; /* whatever is near wins */
+        near->distance = limit + 1; /* so that any name within the limit replaces this one */
     }
 }

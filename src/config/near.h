@@ -1,21 +1,27 @@
 /*
- * Which of the known words somebody may have meant.
+ * Finds the closest match for a misspelled name, for "did you mean" messages. Pure logic, without allocation.
  */
 #pragma once
 
 #include "base/str.h"
 
-/* Keeps the nearest word seen so far; zeroed (with `wanted` set) it has seen none. */
+/* The best match found so far. To initialize it, set `wanted` and zero the other members. */
 struct near {
     struct str wanted;
-    const char *word; /* NULL: nothing is near enough */
+    const char *word; /* NULL if no name is similar enough */
     unsigned distance;
 };
 
-/* Considers one more word; one whose first part is wanted ("config" of "config_file") if nothing is near. It must outlive `near`. */
+/*
+ * Compares one more name with `wanted`. A name that merely starts with it, as "config_file" does with
+ * "config", is used only if there is no similar one. The string must outlive the struct.
+ */
 void near_try(struct near *near, const char *word);
 
-/* Optimal string alignment distance (insert, delete, replace, swap neighbours), ASCII case ignored, '-' and
- * '_' equal. More than `limit`: limit + 1. Words longer than NEAR_BYTES_MAX are never near. */
+/*
+ * Returns the number of insertions, deletions, replacements and swaps of adjacent characters between two
+ * names, or limit + 1 if it exceeds `limit`. ASCII case is ignored, and '-' equals '_'. Names longer than
+ * NEAR_BYTES_MAX never match.
+ */
 #define NEAR_BYTES_MAX 63
 unsigned near_distance(struct str a, struct str b, unsigned limit);

@@ -49,7 +49,7 @@ static enum err take(struct option_target *target, const struct option *option, 
                      const char *value, struct error *error)
 {
     void *member = member_of(target, option);
-    config_value_fini(&option->value, member); /* the last of several wins */
+    config_value_fini(&option->value, member); /* If an option is repeated, the last value applies. */
     memset(member, 0, option->value.size);
     struct str text = config_value_trim(&option->value, str_of(value));
     char hours[HOURS_BYTES];
@@ -92,7 +92,8 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
     bool is_long = word[1] == '-';
     const char *equals = is_long ? strchr(word, '=') : NULL;
     struct str name = is_long ? str_of(word + 2) : str_from(word + 1, 1);
-    const char *value = !is_long && word[2] != '\0' ? word + 2 + (word[2] == '=') : NULL; /* -k=job, -kjob */
+    /* accepts -k=job and -kjob */
+    const char *value = !is_long && word[2] != '\0' ? word + 2 + (word[2] == '=') : NULL;
     if (equals != NULL) {
         name.n = (size_t)(equals - word) - 2;
         value = equals + 1;
@@ -141,7 +142,8 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
             target->inherited |= UINT64_C(1) << (o - target->table);
         } else if (o->value.fallback != NULL) {
             err = take(target, o, o->value.key, o->value.fallback, error);
-            target->given &= ~(UINT64_C(1) << (o - target->table)); /* nobody gave it */
+            /* A default does not count as supplied by the user. */
+            target->given &= ~(UINT64_C(1) << (o - target->table));
         }
     }
     return err;

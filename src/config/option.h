@@ -1,6 +1,7 @@
 /*
- * Options of commands: tables of settings as src/config has them, with a letter. A value's type, bounds and words, and so
- * its messages, are those of config_value_parse().
+ * Table-driven parsing of command-line options. Values are parsed by config_value_parse(), so they have the
+ * same types, bounds and error messages as the agent's settings. The caller owns each option_target and uses
+ * it on one thread.
  */
 #pragma once
 
@@ -11,13 +12,16 @@
 #include "config/row.h"
 
 struct option {
-    struct config_row value; /* key: the option's name; variable: stands in when it is not given */
-    char letter;             /* 'h' for -h; 0: none */
-    const char *argument;    /* what --help calls the value */
+    /* `key` is the long name. `variable`, if set, supplies the value when the option is absent. */
+    struct config_row value;
+    char letter;          /* short name, such as 'h' for -h, or 0 if there is none */
+    const char *argument; /* placeholder for the value in --help */
 };
 
-/* A row: type of config.def, struct and its member, letter, name, what --help calls the value, default (NULL: none), help,
- * and what else struct config_row has (.low, .high, .words, .variable). A BOOL is a switch. */
+/*
+ * Declares one option. `type_` is a type of config.def, and a BOOL option needs no value. `fallback_` is the
+ * default or NULL. Further arguments initialize struct config_row, for example .low, .high or .variable.
+ */
 #define OPTION(type_, struct_, member, letter_, name, argument_, fallback_, help_, ...) \
     {                                                                                   \
         .value = {.type = CONFIG_TYPE_##type_,                                          \
@@ -29,34 +33,36 @@ struct option {
                   __VA_ARGS__},                                                         \
         .letter = (letter_), .argument = (argument_)                                    \
     }
-/* The last row of a table whose values go into this struct; at most 64 rows are before it. */
+/* Ends a table of at most 64 options whose values are stored in `struct_`. */
 #define OPTION_END(struct_)                 \
     {                                       \
         .value = {.size = sizeof(struct_) } \
     }
 
-/* A struct being filled in from a table. */
+/* A table of options and the values parsed for it. */
 struct option_target {
     const struct option *table;
-    void *values;       /* of option_new() */
-    uint64_t given;     /* a bit for each row */
-    uint64_t inherited; /* those of them that came from a variable */
+    void *values;       /* the struct that the table describes, allocated by option_new() */
+    uint64_t given;     /* one bit per option, set if the user supplied a value */
+    uint64_t inherited; /* the bits of `given` whose value came from an environment variable */
 };
 
 struct option_target option_new(const struct option *table);
 void option_free(struct option_target *target);
 
 /*
- * argv[*at] begins with '-', and belongs to one of the targets. Moves *at to the last word that belongs to it. EA_CONFIG
- * names it and what would be right, or the nearest option there is.
+ * Parses the option at argv[*at], which must begin with '-', into the target that declares it. Advances *at
+ * to the option's last argument. Returns EA_CONFIG for an invalid value or an unknown option.
  */
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
                      struct error *error) EA_MUST_CHECK;
 
-/* What was not given: from its variable, or else its default. */
+/*
+ * Fills in each option that was not on the command line, from its environment variable or else its default.
+ */
 enum err option_complete(struct option_target *target, char *const *env, struct error *error) EA_MUST_CHECK;
 
-/* In order of precedence. */
+/* Where the value of an option came from, in order of increasing precedence. */
 enum option_source { OPTION_DEFAULT, OPTION_VARIABLE, OPTION_ARGUMENT };
 
 enum option_source option_source(const struct option_target *target, const char *key);

@@ -1,4 +1,4 @@
-/* Values from text: what people type, trimmed of what cannot belong to it. */
+/* Parses the text of a setting into its C type. See value.h. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <math.h>
@@ -12,7 +12,7 @@
 
 #define BUCKET_MIN_S 1e-6 /* durations are counted in whole microseconds */
 #define BUCKET_MAX_S 1e6
-/* Longest text of a number or duration that anybody means. */
+/* Longer text is not a valid number or duration. */
 #define NUMBER_BYTES_MAX 32
 
 static enum err fail_expected(const struct config_row *row, struct error *error)
@@ -62,7 +62,7 @@ static enum err parse_address(const struct config_row *row, struct str text, cha
 static enum err parse_driver(const struct config_row *row, struct str text, char **member,
                              struct error *error)
 {
-    /* Names that existing configurations use for the one Redis store. */
+    /* Accept the Redis driver names that other election agents use. */
     if (str_eq_nocase(text, STR("goredis")) || str_eq_nocase(text, STR("rueidis"))) {
         text = STR("redis");
     }
@@ -76,7 +76,10 @@ static enum err parse_driver(const struct config_row *row, struct str text, char
     return EA_OK;
 }
 
-/* Spaces, also those that nobody sees: text from web pages has them. */
+/*
+ * Trims whitespace, including the non-breaking spaces, zero-width spaces and byte order marks in text copied
+ * from web pages.
+ */
 static struct str trim_unseen(struct str s)
 {
     static const struct str unseen[] = {STR_INIT("\xc2\xa0"), STR_INIT("\xe2\x80\x8b"),
@@ -97,7 +100,7 @@ static struct str trim_unseen(struct str s)
     return s;
 }
 
-/* Without what a shell, a .env file or a list of JSON leaves around a value. */
+/* Removes surrounding whitespace and one pair of quotes, as left by a shell, a .env file or a JSON list. */
 static struct str strip(struct str s)
 {
     s = trim_unseen(s);
@@ -106,7 +109,7 @@ static struct str strip(struct str s)
     return quoted ? str_trim(str_from(s.p + 1, s.n - 2)) : s;
 }
 
-/* How many parts str_split() will find. */
+/* Returns the number of comma-separated items. */
 static size_t count_items(struct str text)
 {
     size_t n = 1;
@@ -151,7 +154,10 @@ static enum err parse_list(const struct config_row *row, struct str text, struct
     return EA_OK;
 }
 
-/* A decimal number as JSON has it, without a sign, also ".5": strtod() also takes spaces, hexadecimal, "inf", "nan". */
+/*
+ * Parses an unsigned decimal number. The characters are checked first, because strtod() also accepts spaces,
+ * hexadecimal, "inf" and "nan".
+ */
 static bool parse_number(struct str text, double *out)
 {
     char z[NUMBER_BYTES_MAX + 1];
@@ -182,7 +188,7 @@ static enum err parse_buckets(const struct config_row *row, struct str text, str
     double last_us = 0;
     for (struct str item; str_split(&text, ',', &item);) {
         double s = 0;
-        /* Two bounds that are the same microsecond would be one bucket that is always empty. */
+        /* Bounds must differ by at least a microsecond, or a bucket would always be empty. */
         if (!parse_number(str_trim(item), &s) || s < BUCKET_MIN_S || s > BUCKET_MAX_S ||
             round(s * 1e6) <= last_us) {
             mem_free(buckets.seconds);
@@ -195,7 +201,7 @@ static enum err parse_buckets(const struct config_row *row, struct str text, str
     return EA_OK;
 }
 
-/* Decimal, or hexadecimal behind 0x. */
+/* Parses a decimal integer, or a hexadecimal one with the prefix 0x. */
 static bool read_whole(struct str text, uint64_t *out)
 {
     if (text.n < 3 || text.n > 10 || !str_eq_nocase(str_from(text.p, 2), STR("0x"))) {
@@ -212,7 +218,10 @@ static bool read_whole(struct str text, uint64_t *out)
     return true;
 }
 
-/* A whole number within bounds, or `none`, which is the number below them. */
+/*
+ * Parses an integer within the row's bounds. Where `none` is allowed, it is stored as the lower bound minus
+ * one.
+ */
 static enum err parse_integer(const struct config_row *row, struct str text, int64_t *member,
                               struct error *error)
 {
@@ -253,7 +262,7 @@ static enum err parse_bool(const struct config_row *row, struct str text, bool *
     return *member || config_value_is_false(text) ? EA_OK : fail_expected(row, error);
 }
 
-/* "10 s" is "10s". */
+/* Removes spaces, so that "10 s" is accepted as "10s". */
 static struct str without_spaces(struct str text, char out[NUMBER_BYTES_MAX])
 {
     size_t n = 0;
@@ -305,7 +314,9 @@ static enum err parse_word(const struct config_row *row, struct str text, int *m
     return e;
 }
 
-/* A value of its own, in which somebody's spaces may stand. */
+/*
+ * Returns true for paths and free text, in which leading and trailing spaces or quotes are part of the value.
+ */
 static bool is_free(const struct config_row *row)
 {
     return row->type == CONFIG_TYPE_PATH ||

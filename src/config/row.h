@@ -1,5 +1,6 @@
 /*
- * The rows of config.def as data, for the code of this room and for the generator of docs/reference/configuration.md.
+ * The rows of config.def as constant tables, for the configuration code and the documentation generator. Any
+ * thread may use them.
  */
 #pragma once
 
@@ -21,35 +22,44 @@ enum config_type {
 #define CONFIG_TYPE_ENUM(tag) CONFIG_TYPE_ENUM_WORDS
 
 enum {
-    CONFIG_RELOADABLE = 1,  /* may change on SIGHUP */
-    CONFIG_OR_NONE = 2,     /* `none` is a value */
-    CONFIG_NOT_IN_FILE = 4, /* no YAML key; not part of --print-config */
-    CONFIG_MASKED = 8,      /* a list of URLs: their passwords are never shown */
-    CONFIG_TRIMMED = 16,    /* a text that never begins or ends with a space or a quote */
-    CONFIG_UNQUOTED = 32,   /* a text that two agents spell alike, or there are two leaders */
+    CONFIG_RELOADABLE = 1,  /* can change on SIGHUP */
+    CONFIG_OR_NONE = 2,     /* accepts the value `none` */
+    CONFIG_NOT_IN_FILE = 4, /* cannot be set in the YAML file, and is omitted from --print-config */
+    CONFIG_MASKED = 8,      /* a list of URLs whose passwords are masked in all output */
+    CONFIG_TRIMMED = 16,    /* text from which surrounding spaces and quotes are removed */
+    /*
+     * Text that must be identical on all agents, or they would elect separate leaders. Surrounding spaces or
+     * quotes in a variable or flag are an error.
+     */
+    CONFIG_UNQUOTED = 32,
 };
 
 struct config_word {
     const char *word;
     int value;
-    bool alias; /* taken, but neither printed nor offered: other programs' word for it */
+    bool alias; /* an alternative spelling that is accepted but never printed or suggested */
 };
 
-extern const struct config_word config_words_env[]; /* by value; ends with .word NULL, as all do */
+/* Indexed by enum config_env. Like every list of choices, it ends with a NULL name. */
+extern const struct config_word config_words_env[];
 
 struct config_row {
-    int line; /* in config.def; a row belongs to the last group above it */
+    int line; /* line in config.def, used to find the GROUP above the row */
     enum config_type type;
     unsigned flags;
-    size_t offset; /* in struct config */
+    size_t offset; /* offset of the member in struct config */
     size_t size;
     const char *variable;
     const char *key;
-    const char *fallback;                 /* default; NULL: none, or see computed */
-    const char *by_env[CONFIG_ENV_COUNT]; /* default in this env, where it differs */
-    const char *computed;                 /* words for a default that config_load() works out */
+    const char *fallback;                 /* default value, or NULL if there is none */
+    const char *by_env[CONFIG_ENV_COUNT]; /* overrides `fallback` for a value of the `env` setting */
+    const char *computed;                 /* describes a default that config_load() computes, for --help */
     const char *help;
-    int64_t low; /* numbers and durations (us): bounds. Texts: high is the most bytes. Lists: items. */
+    /*
+     * `low` and `high` bound a number, or a duration in microseconds. For text, `high` is the maximum length
+     * in bytes, and for a list, the maximum number of items.
+     */
+    int64_t low;
     int64_t high;
     const struct config_word *words;
 };
@@ -57,20 +67,24 @@ struct config_row {
 struct config_group {
     const char *title;
     const char *text;
-    int line; /* in config.def */
+    int line; /* line in config.def */
 };
 
-/* Another variable for a setting. */
+/* An alternative environment variable for a setting. */
 struct config_alias {
     const char *variable;
     enum config_setting setting;
-    const char *note; /* a warning for whoever uses it; NULL: none */
+    const char *note; /* warning to log if the alias is used, or NULL */
 };
 
 struct config_later {
     const char *variable;
     const char *key;
-    const char *refusal; /* ignoring it would leave open what somebody wanted locked; NULL: it is ignored */
+    /*
+     * The error message if the setting is used, because ignoring it would be unsafe. If NULL, it only causes
+     * a warning.
+     */
+    const char *refusal;
 };
 
 extern const struct config_row config_rows[CONFIG_SETTING_COUNT];
@@ -80,7 +94,7 @@ extern const struct config_later config_laters[];
 extern const size_t config_later_count;
 extern const struct config_alias config_aliases[];
 
-/* The row's member of config. */
+/* Returns the address of the row's member in `config`. */
 static inline void *config_member(struct config *config, const struct config_row *row)
 {
     return (char *)config + row->offset;
@@ -91,7 +105,7 @@ static inline const void *config_member_const(const struct config *config, const
     return (const char *)config + row->offset;
 }
 
-/* NULL when there is none. */
+/* These lookups return NULL if there is no match. */
 const struct config_row *config_row_by_key(struct str key);
 const struct config_row *config_row_by_variable(struct str variable);
 const struct config_alias *config_alias_by_variable(struct str variable);
@@ -99,9 +113,9 @@ const struct config_later *config_later_by_key(struct str key);
 const struct config_later *config_later_by_variable(struct str variable);
 const struct config_group *config_group_of(const struct config_row *row);
 
-/* Whether `prefix` is a map that has settings in it ("grpc", "redis.tls"). */
+/* Returns true if `prefix` names a YAML map of settings, such as "grpc" or "redis.tls". */
 bool config_key_is_group(struct str prefix);
 
-/* The known name nearest to a misspelt one; NULL when none is near. */
+/* Return the known name that is closest to a misspelled one, or NULL if none is similar. */
 const char *config_suggest_key(struct str key);
 const char *config_suggest_variable(struct str variable);

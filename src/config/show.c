@@ -22,7 +22,10 @@ void config_show_default(const struct config_row *row, struct buf *out)
     }
 }
 
-/* Plain YAML of these bytes alone means the text itself, unless a word of YAML's is among them. */
+/*
+ * Returns true if `text` needs no quotes in YAML: it has only safe characters and is not a keyword such as
+ * "null".
+ */
 static bool is_plain(struct str text)
 {
     static const char *const words[] = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"};
@@ -41,8 +44,10 @@ static bool is_plain(struct str text)
     return text.n > 0;
 }
 
-/* Three bytes of UTF-8 that YAML's reader refuses, or that it takes for a line break: U+2028, U+2029, U+FEFF,
- * U+FFFE, U+FFFF. */
+/*
+ * Returns true if `rest` starts with a character that libyaml rejects or treats as a line break: U+2028,
+ * U+2029, U+FEFF, U+FFFE or U+FFFF.
+ */
 static bool must_escape(struct str rest)
 {
     static const char odd[][4] = {"\xe2\x80\xa8", "\xe2\x80\xa9", "\xef\xbb\xbf", "\xef\xbf\xbe",
@@ -123,7 +128,10 @@ static bool has_value(const struct config_row *row, const void *member)
     }
 }
 
-/* As a comment. Only plain ASCII: YAML's reader refuses some characters that a file's name may have. */
+/*
+ * Appends the origin as a YAML comment. Omits it unless it is printable ASCII, because libyaml rejects some
+ * characters that a file name may contain.
+ */
 static void print_origin(const char *origin, struct buf *out)
 {
     if (origin == NULL) {
@@ -147,12 +155,15 @@ static void indent(struct buf *out, size_t depth)
 static bool is_printed(const struct config *config, const struct config_row *row)
 {
     if (row == &config_rows[CONFIG_SETTING_redis_urls] && config->store_urls.n > 0) {
-        return false; /* a copy of store.url */
+        return false; /* It was copied from store.url, which is printed instead. */
     }
     return (row->flags & CONFIG_NOT_IN_FILE) == 0 && has_value(row, config_member_const(config, row));
 }
 
-/* Rows of one map stand together in config.def only by habit; all are printed where the first one stands. */
+/*
+ * Returns true if row `index` is the first printed row of its YAML map. The whole map is printed there,
+ * because its rows need not be adjacent in config.def.
+ */
 static bool is_first_of_map(const struct config *config, size_t index, struct str prefix)
 {
     for (size_t i = 0; i < index; i++) {
@@ -198,7 +209,7 @@ void config_print(const struct config *config, struct buf *out)
     print_map(config, 0, STR(""), 0, out);
 }
 
-/* Adds words, breaking lines at spaces before HELP_COLUMNS, each line indented. */
+/* Appends `text` as an indented paragraph, wrapped at HELP_COLUMNS. */
 static void add_wrapped(struct buf *out, struct str text)
 {
     size_t column = 0;
@@ -220,7 +231,7 @@ static void add_wrapped(struct buf *out, struct str text)
     buf_add_str(out, STR("\n"));
 }
 
-/* What stands behind the "=" of a flag. */
+/* Appends the placeholder for a flag's value, such as "<duration>" or "true|false". */
 static void help_placeholder(const struct config_row *row, struct buf *out)
 {
     if (row->type == CONFIG_TYPE_BOOL) {
@@ -234,7 +245,7 @@ static void help_placeholder(const struct config_row *row, struct buf *out)
     }
 }
 
-/* Whether the placeholder leaves something to say about what may stand there. */
+/* Returns true if --help must state the valid range, because the placeholder does not show it. */
 static bool has_bounds(const struct config_row *row)
 {
     return row->type == CONFIG_TYPE_COUNT || row->type == CONFIG_TYPE_DURATION ||
@@ -306,7 +317,7 @@ void config_diff(const struct config *running, const struct config *fresh,
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         const struct config_row *r = &config_rows[i];
-        /* Another file with the same settings in it changes nothing. */
+        /* Skip config_file: only the settings in the file matter, not its path. */
         if ((r->flags & CONFIG_NOT_IN_FILE) == 0 &&
             !config_value_equal(r, config_member_const(running, r), config_member_const(fresh, r))) {
             row(arg, r->key, (r->flags & CONFIG_RELOADABLE) != 0);

@@ -1,12 +1,16 @@
 /*
- * Settings in words, for --help and for docs/reference/configuration.md.
+ * Formats settings for --help, --print-config and the reference page. The output is appended to the caller's
+ * buffer.
  */
 #pragma once
 
 #include "config/row.h"
 
-/* "443; 50051 in development", "number of processors, at most 8", "" when there is none. */
+/*
+ * Appends a description of the default, such as "443; 50051 in development". Appends nothing if there is no
+ * default.
+ */
 void config_show_default(const struct config_row *row, struct buf *out);
 
-/* A YAML scalar that reads back as exactly `text`: plain where that is safe, else in double quotes. */
+/* Appends a YAML scalar that parses back to exactly `text`. It is quoted only if necessary. */
 void config_show_yaml(struct str text, struct buf *out);

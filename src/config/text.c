@@ -7,7 +7,10 @@
 
 enum order { UTF_8, UTF_16_LITTLE, UTF_16_BIG };
 
-/* Without a mark a first letter of ASCII gives UTF-16 away: one of its two bytes is 0. */
+/*
+ * Detects the encoding. Without a byte order mark, UTF-16 is recognized by the zero byte in a leading ASCII
+ * character.
+ */
 static enum order order_of(const struct buf *text)
 {
     if (text->n < 2) {
@@ -63,7 +66,7 @@ static void from_utf16(struct buf *text, enum order order)
     *text = out;
 }
 
-/* A file with CR and no LF is one whose lines end so. */
+/* Converts CRLF to LF. A lone CR is treated as a line ending only if the file contains no LF. */
 static void unify_lines(struct buf *text)
 {
     bool old = text->n > 0 && memchr(text->p, '\n', text->n) == NULL;

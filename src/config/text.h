@@ -1,16 +1,16 @@
 /*
- * Text files as editors and shells save them.
+ * Converts text files from the encodings and line endings that editors and shells produce. Pure logic on the
+ * caller's buffer.
  */
 #pragma once
 
 #include "base/buf.h"
 
 /*
- * Makes a whole file plain, in place: UTF-16 (with a byte order mark or recognisable without) becomes UTF-8, the
- * mark of either goes, and lines end in \n alone. What was broken UTF-8 stays so; what was broken UTF-16 becomes
- * U+FFFD.
+ * Converts the text in place to UTF-8 with \n line endings and no byte order mark. UTF-16 is detected with or
+ * without a mark. Invalid UTF-8 is left unchanged, and invalid UTF-16 becomes U+FFFD.
  */
 void text_normalise(struct buf *text);
 
-/* The number, from 1, of the line that has this byte. */
+/* Returns the line number, starting at 1, of the byte at `offset`. */
 unsigned text_line_of(struct str text, size_t offset);

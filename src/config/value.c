@@ -8,15 +8,18 @@
 #include "base/secret.h"
 #include "config/store_url.h"
 
-#define NUMBER_BYTES_MAX 32 /* of a bucket's bound, printed */
+#define NUMBER_BYTES_MAX 32 /* enough for a formatted histogram bound */
 
-/* Enums of all kinds are read and written as int. */
+/* Enum settings are read and written through an int pointer. */
 _Static_assert(sizeof(enum config_env) == sizeof(int), "an enum is an int");
 _Static_assert(sizeof(enum log_level) == sizeof(int), "an enum is an int");
 _Static_assert(sizeof(enum log_format) == sizeof(int), "an enum is an int");
 _Static_assert(sizeof(enum config_sync) == sizeof(int), "an enum is an int");
 
-/* The shortest text that reads back as v; with an exponent only where it takes one. */
+/*
+ * Appends the shortest decimal text that parses back to `v`. Uses an exponent only if nine decimals are not
+ * enough.
+ */
 static void print_number(double v, struct buf *out)
 {
     char text[NUMBER_BYTES_MAX];
@@ -127,7 +130,7 @@ const char *config_type_name(enum config_type type)
     return names[type];
 }
 
-/* Aliases stand at the end of the words. */
+/* Appends the choices as "a, b or c". Aliases come last in the list, and are omitted. */
 static void expected_words(const struct config_word *words, struct buf *out)
 {
     for (const struct config_word *w = words; w->word != NULL && !w->alias; w++) {

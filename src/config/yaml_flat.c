@@ -6,11 +6,11 @@
 #include "base/mem.h"
 #include "config/text.h"
 
-/* One open map, with the length of its path in `struct flat`.path. */
+/* A map that the parser is currently inside. `path_bytes` is the length of its dotted path. */
 struct level {
     size_t path_bytes;
     bool empty;
-    yaml_mark_t mark; /* of the key that opened it */
+    yaml_mark_t mark; /* position of the key that opened the map */
 };
 
 struct flat {
@@ -20,11 +20,11 @@ struct flat {
     yaml_entry_fn entry;
     void *arg;
     struct error *error;
-    char path[YAML_KEY_BYTES_MAX]; /* dotted path of the key at hand */
+    char path[YAML_KEY_BYTES_MAX]; /* dotted path of the current key */
     size_t path_bytes;
     struct level levels[YAML_DEPTH_MAX];
     size_t depth;
-    char *seen[YAML_KEYS_MAX]; /* every path so far */
+    char *seen[YAML_KEYS_MAX]; /* all paths so far, to detect duplicates */
     size_t n_seen;
 };
 
@@ -34,7 +34,7 @@ static enum err fail_at(struct flat *flat, yaml_mark_t mark, const char *words)
                      words);
 }
 
-/* libyaml's words are about YAML; what people did is mostly one of these. */
+/* Returns advice for a common mistake, to append to libyaml's error message. Returns "" if none applies. */
 static const char *cure_of(const struct flat *flat, const char *problem, yaml_mark_t mark)
 {
     struct str rest = flat->text;
@@ -74,7 +74,7 @@ static enum err next_event(struct flat *flat, yaml_event_t *event)
                      p->problem_mark.column + 1, problem, cure_of(flat, problem, p->problem_mark));
 }
 
-/* What a file of settings has no use for, and hostile files have. */
+/* Rejects anchors, aliases and tags. Settings do not need them, and aliases can expand without bound. */
 static enum err refuse_extras(struct flat *flat, const yaml_event_t *event)
 {
     const yaml_char_t *anchor = NULL;
@@ -132,7 +132,7 @@ static enum err report(struct flat *flat, enum yaml_kind kind, struct str value,
     return flat->entry(flat->arg, &entry, flat->error);
 }
 
-/* Appends the key to the path of the open map, and remembers the whole. */
+/* Appends the key to the path of the current map, and rejects the path if it is a duplicate. */
 static enum err enter_key(struct flat *flat, const yaml_event_t *event)
 {
     struct level *level = &flat->levels[flat->depth - 1];
@@ -179,7 +179,7 @@ static enum err open_map(struct flat *flat, yaml_mark_t key_mark, yaml_mark_t ma
     return EA_OK;
 }
 
-/* The items of a sequence as text with commas. Its start has been read. */
+/* Reads the items of a sequence, after its start event, and reports them as comma-separated text. */
 static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
 {
     struct buf text = BUF_EMPTY;
@@ -215,7 +215,7 @@ static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
     return e;
 }
 
-/* A key has been read (its path is set); reads what it stands for, or opens the map it stands for. */
+/* Reads the value of the current key. A scalar or list is reported, and a map becomes the current map. */
 static enum err read_value(struct flat *flat, yaml_mark_t key_mark)
 {
     yaml_event_t event;
@@ -244,7 +244,7 @@ static enum err close_map(struct flat *flat)
                                            : EA_OK;
 }
 
-/* Inside a map: a key and its value, or the map's end. */
+/* Reads the next key and value of the current map, or the end of that map. */
 static enum err read_pair(struct flat *flat)
 {
     yaml_event_t event;
@@ -268,7 +268,7 @@ static enum err read_pair(struct flat *flat)
     return e;
 }
 
-/* One event outside of maps: starts and ends of stream and document, and the root. */
+/* Handles one event outside any map: the start or end of the stream or document, or the root node. */
 static enum err read_outside(struct flat *flat, unsigned *documents, bool *end)
 {
     yaml_event_t event;

@@ -71,13 +71,16 @@ static void warn(struct options *options, const char *format, ...)
     int more = vsnprintf(options->warnings + n, sizeof options->warnings - n, format, arguments);
     va_end(arguments);
     if (more < 0 || n + (size_t)more + 2 > sizeof options->warnings) {
-        options->warnings[n] = '\0'; /* only whole ones */
+        options->warnings[n] = '\0'; /* Drop a warning that does not fit, instead of truncating it. */
     } else {
         memcpy(options->warnings + n + (size_t)more, "\n", 2);
     }
 }
 
-/* Kubernetes sets them in every container for a service named elector or elector-something. */
+/*
+ * Recognizes the variables that Kubernetes adds to every container for a Service whose name starts with
+ * "elector".
+ */
 static bool is_of_a_service(struct str name, struct str value)
 {
     return str_starts(value, STR("tcp://")) || str_starts(value, STR("udp://")) ||
@@ -160,7 +163,10 @@ static bool is_name_char(char c, bool inner)
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (inner && (c == '-' || c == '.'));
 }
 
-/* The API server would refuse it later, and far from here. */
+/*
+ * Validates a Kubernetes object name at startup. The API server's error would come later and be harder to
+ * trace.
+ */
 static enum err read_name(char *out, const struct source *source, struct error *error)
 {
     struct str name = str_of(source->value);
@@ -179,7 +185,7 @@ static enum err read_name(char *out, const struct source *source, struct error *
     return EA_OK;
 }
 
-/* An agent knows more names. */
+/* With --backend=agent, any name that the agent accepts is valid, not just Kubernetes names. */
 static enum err read_agent_name(char *out, const struct source *source, struct error *error)
 {
     struct str name = str_of(source->value);
@@ -196,7 +202,7 @@ static enum err read_address(struct address *out, const struct source *source, s
     struct str text = str_of(source->value);
     struct str host;
     int32_t port;
-    if (str_eq(text, STR("0"))) { /* as controller-runtime has it */
+    if (str_eq(text, STR("0"))) { /* "0" disables the listener, as in controller-runtime. */
         out->host[0] = '\0';
         out->port = 0;
         return EA_OK;
@@ -279,7 +285,8 @@ static enum err read_value(struct options *options, const struct row *row, const
         *(enum log_format *)member = word ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
         return err;
     case LOG_LEVEL:
-        word = str_eq_nocase(str_of(source->value), STR("trace")); /* the older elector's finest */
+        /* Accept "trace", which other electors use, as debug. */
+        word = str_eq_nocase(str_of(source->value), STR("trace"));
         return log_level_parse(word ? STR("debug") : str_of(source->value), member)
                    ? EA_OK
                    : bad_value(error, source, "expected debug, info, warning, error, panic or fatal");
@@ -312,7 +319,7 @@ static enum err unknown_flag(struct error *error, struct str name)
                : error_set(error, EA_CONFIG, "--%s: unknown flag; see --help", shown);
 }
 
-/* Fills given[row] with the flags' values. */
+/* Stores the value of each flag in `given`, at the index of its row. */
 static enum err read_flags(const char **given, int argc, char *const *argv, enum options_action *action,
                            struct error *error)
 {
@@ -344,9 +351,11 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
     return EA_OK;
 }
 
-/* --- all together --- */
+/* --- combining flags, variables and defaults --- */
 
-/* The value as it is meant: by the rules of the agent's settings. */
+/*
+ * Trims a value by the same rules as the agent's settings, warns about stray quotes or spaces, and parses it.
+ */
 static enum err take_value(struct options *options, const struct row *row, struct source source,
                            struct error *error)
 {
@@ -359,7 +368,7 @@ static enum err take_value(struct options *options, const struct row *row, struc
     if (odd != NULL) {
         warn(options, "%s %s", source.name, odd);
     }
-    if (value.n < sizeof text) { /* else it is refused as it is */
+    if (value.n < sizeof text) { /* A longer value is passed on untrimmed, and rejected for its length. */
         memcpy(text, value.p, value.n);
         text[value.n] = '\0';
         source.value = text;
@@ -369,7 +378,7 @@ static enum err take_value(struct options *options, const struct row *row, struc
 
 static bool is_set(const char *value)
 {
-    return value != NULL && str_trim(str_of(value)).n > 0; /* manifests write "" for "not set" */
+    return value != NULL && str_trim(str_of(value)).n > 0; /* Manifests often use "" for "not set". */
 }
 
 static enum err default_pod_name(struct options *options, char *const *env, struct error *error)
@@ -421,7 +430,9 @@ static enum err check_credentials(const struct options *options, struct error *e
     return EA_OK;
 }
 
-/* As the agent would check it, later and far from here. */
+/*
+ * Validates the options for --backend=agent at startup, so that a mistake is not first reported by the agent.
+ */
 static enum err check_agent(struct options *options, struct error *error)
 {
     if (options->agent[0] == '\0') {
@@ -471,8 +482,9 @@ static enum err check_together(struct options *options, struct error *error)
 }
 
 /*
- * Platforms that inject the older elector say --http=localhost:PORT and leave out what has a default there. Its ports
- * are none of an application's.
+ * Returns the default of a flag. Platforms that inject another elector's sidecar pass --http=localhost:PORT
+ * and rely on that elector's default ports, which avoid those of the application. Use the same ports in that
+ * case.
  */
 static const char *default_of(const struct options *options, const struct row *row)
 {
@@ -520,7 +532,7 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
         return err;
     }
     check_variables(options, env);
-    /* Who holds the election first: what names may be depends on that. */
+    /* Parse --backend first, because it determines which names are valid. */
     for (int first = 1; first >= 0; first--) {
         for (size_t i = 0; i < ARRAY_LENGTH(rows) && err == EA_OK; i++) {
             if ((rows[i].type == BACKEND) == first) {

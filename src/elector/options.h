@@ -1,5 +1,6 @@
 /*
- * The elector's flags and variables; one row of options.def each.
+ * Parses the elector's flags and environment variables (options.def) into a struct that the caller owns.
+ * Called once at startup, on the main thread.
  */
 #pragma once
 
@@ -18,17 +19,18 @@
 #define OPTIONS_WARNINGS_BYTES 2048
 
 struct address {
-    char host[OPTIONS_HOST_BYTES]; /* as listener_options.address wants it; empty: it does not listen */
+    /* in the form of listener_options.address; empty if the listener is disabled */
+    char host[OPTIONS_HOST_BYTES];
     uint16_t port;
 };
 
 enum backend { BACKEND_KUBERNETES, BACKEND_AGENT };
 
-#define OPTIONS_C_TEXT(member)       char member[OPTIONS_TEXT_BYTES] /* empty: not given */
+#define OPTIONS_C_TEXT(member)       char member[OPTIONS_TEXT_BYTES] /* empty if not set */
 #define OPTIONS_C_SECRET(member)     char member[OPTIONS_SECRET_BYTES]
 #define OPTIONS_C_NAME(member)       char member[OPTIONS_NAME_BYTES]
 #define OPTIONS_C_ADDRESS(member)    struct address member
-#define OPTIONS_C_SECONDS(member)    int64_t member /* us */
+#define OPTIONS_C_SECONDS(member)    int64_t member /* in microseconds */
 #define OPTIONS_C_STRATEGY(member)   enum contest_strategy member
 #define OPTIONS_C_BACKEND(member)    enum backend member
 #define OPTIONS_C_LOG_FORMAT(member) enum log_format member
@@ -38,14 +40,20 @@ struct options {
 #define O(type, member, ...) OPTIONS_C_##type(member);
 #include "elector/options.def"
 #undef O
-    bool metrics_address_given;            /* in its default port an application may be first */
-    char warnings[OPTIONS_WARNINGS_BYTES]; /* a line each */
+    /*
+     * If the user did not choose the metrics address, the application may already be using the default port.
+     */
+    bool metrics_address_given;
+    char warnings[OPTIONS_WARNINGS_BYTES]; /* one warning per line, for the caller to log */
 };
 
 enum options_action { OPTIONS_RUN, OPTIONS_HELP, OPTIONS_VERSION };
 
-/* Reads flags over variables over defaults, as the agent does (an empty one is not set, newlines and spaces around a value
- * are not part of it), and checks that they fit together. EA_CONFIG, with the name, the value and what would be right. env: NAME=value, ended by NULL. `options` is complete only for OPTIONS_RUN. */
+/*
+ * Reads the flags, then the variables in `env` (a NULL-terminated array of "NAME=value"), then the defaults,
+ * and validates the combination. An empty value counts as not set. Returns EA_CONFIG with the name, the value
+ * and the expected form. `options` is filled in only if *action is OPTIONS_RUN.
+ */
 enum err options_read(struct options *options, int argc, char *const *argv, char *const *env,
                       enum options_action *action, struct error *error) EA_MUST_CHECK;
 
