@@ -7,7 +7,7 @@ config_lib = static_library(
     'file.c',
     'flags.c',
     'load.c',
-    'near.c',
+    'suggest.c',
     'option.c',
     'parse.c',
     'row.c',

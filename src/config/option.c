@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "base/secret.h"
-#include "config/near.h"
+#include "config/suggest.h"
 #include "config/value.h"
 
 #define SHOWN_BYTES 80

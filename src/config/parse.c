@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "base/secret.h"
-#include "config/near.h"
+#include "config/suggest.h"
 #include "config/value.h"
 
 #define BUCKET_MIN_S 1e-6 /* durations are counted in whole microseconds */

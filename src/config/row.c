@@ -3,7 +3,7 @@
 #include <stddef.h>
 
 #include "base/mem.h"
-#include "config/near.h"
+#include "config/suggest.h"
 
 const struct config_word config_words_env[] = {
     {"production", CONFIG_PRODUCTION, false},

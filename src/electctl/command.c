@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "config/near.h"
+#include "config/suggest.h"
 #include "electctl/help.h"
 #include "election.h"
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "config/near.h"
+#include "config/suggest.h"
 #include "config/value.h"
 #include "elector/candidacy.h"
 #include "http/client/client.h"

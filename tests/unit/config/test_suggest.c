@@ -1,6 +1,6 @@
 #include "support.h"
 
-#include "config/near.h"
+#include "config/suggest.h"
 
 static unsigned distance(const char *a, const char *b)
 {

@@ -1,4 +1,4 @@
-#include "config/near.h"
+#include "config/suggest.h"
 
 #include <stddef.h>
 #include <string.h>
