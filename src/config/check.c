@@ -7,10 +7,10 @@
 
 static const char *const drivers_default[] = {"embedded", NULL};
 
-static bool contains(const char *const *words, const char *word)
+static bool contains(const char *const *names, const char *word)
 {
-    for (; *words != NULL; words++) {
-        if (strcmp(*words, word) == 0) {
+    for (; *names != NULL; names++) {
+        if (strcmp(*names, word) == 0) {
             return true;
         }
     }
@@ -135,7 +135,7 @@ static bool has_tls_url(const struct config *config)
 }
 
 /* Returns the origin of the first redis.* setting that the user set explicitly, or NULL if there is none. */
-static const char *chosen_for_redis(const struct config *config)
+static const char *first_redis_setting(const struct config *config)
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         if (config->origin[i] != NULL && strncmp(config_rows[i].key, "redis.", 6) == 0) {
@@ -150,7 +150,7 @@ static enum err check_redis(const struct config *config, const struct config_io 
     bool is_redis = strcmp(config->driver, "redis") == 0;
     bool has_tls = config->redis_tls_ca != NULL || config->redis_tls_cert != NULL ||
                    config->redis_tls_key != NULL || config->redis_tls_server_name != NULL;
-    const char *chosen = chosen_for_redis(config);
+    const char *chosen = first_redis_setting(config);
     if (is_redis && config->redis_urls.n == 0) {
         return error_set(error, EA_CONFIG, "driver redis requires EA_STORE or redis.urls (EA_REDIS_URLS)");
     }

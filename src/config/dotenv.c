@@ -12,21 +12,21 @@
 #define VALUE_BYTES_MAX ((size_t)CONFIG_VALUE_BYTES_MAX + 1)
 
 /* A variable that an earlier line defined. */
-struct known {
+struct dotenv_variable {
     struct map_node node;
-    struct known *next;
+    struct dotenv_variable *next;
     struct str name; /* points into the file's text */
     struct buf value;
 };
 
-struct parser {
+struct dotenv_parser {
     const struct dotenv_reader *reader;
     struct str rest; /* unparsed text, starting at the current line */
     unsigned line;
     struct map known;
-    struct known *first; /* list of all entries in the map, for freeing them */
-    struct str name;     /* variable name on the current line */
-    bool ours;
+    struct dotenv_variable *first; /* list of all entries in the map, for freeing them */
+    struct str name;               /* variable name on the current line */
+    bool is_agent_variable;
     struct buf value;
 };
 
@@ -63,11 +63,11 @@ static struct str line_of(struct str s)
 
 /* --- references --- */
 
-static struct known *find(const struct parser *parser, struct str name)
+static struct dotenv_variable *find(const struct dotenv_parser *parser, struct str name)
 {
     uint64_t hash = str_hash(name, 0);
     for (struct map_node *n = map_first(&parser->known, hash); n != NULL; n = map_next(n, hash)) {
-        struct known *known = CONTAINER_OF(n, struct known, node);
+        struct dotenv_variable *known = CONTAINER_OF(n, struct dotenv_variable, node);
         if (str_eq(known->name, name)) {
             return known;
         }
@@ -75,9 +75,9 @@ static struct known *find(const struct parser *parser, struct str name)
     return NULL;
 }
 
-static void remember(struct parser *parser)
+static void remember(struct dotenv_parser *parser)
 {
-    struct known *known = find(parser, parser->name);
+    struct dotenv_variable *known = find(parser, parser->name);
     if (known == NULL) {
         known = mem_zalloc(sizeof *known);
         known->name = parser->name;
@@ -89,17 +89,17 @@ static void remember(struct parser *parser)
     buf_add_str(&known->value, buf_str(&parser->value));
 }
 
-static void add(struct parser *parser, struct str s)
+static void add(struct dotenv_parser *parser, struct str s)
 {
-    size_t room = VALUE_BYTES_MAX - parser->value.n;
-    buf_add(&parser->value, s.p, s.n < room ? s.n : room);
+    size_t capacity = VALUE_BYTES_MAX - parser->value.n;
+    buf_add(&parser->value, s.p, s.n < capacity ? s.n : capacity);
 }
 
 /*
  * Expands the reference at the start of `s`, which begins with "${". Returns its length, or 0 if it is not a
  * valid reference.
  */
-static size_t add_reference(struct parser *parser, struct str s)
+static size_t add_reference(struct dotenv_parser *parser, struct str s)
 {
     const char *end = memchr(s.p, '}', s.n < VALUE_BYTES_MAX ? s.n : VALUE_BYTES_MAX);
     if (end == NULL) {
@@ -118,15 +118,15 @@ static size_t add_reference(struct parser *parser, struct str s)
         return 0;
     }
     struct str value = {NULL, 0};
-    bool set = parser->reader->look_up(parser->reader->arg, name, &value);
-    const struct known *known = set ? NULL : find(parser, name);
+    bool set = parser->reader->get_variable(parser->reader->arg, name, &value);
+    const struct dotenv_variable *known = set ? NULL : find(parser, name);
     if (!set) {
         set = known != NULL;
         value = set ? buf_str(&known->value) : STR("");
     }
     if (dash != NULL && (!set || (or_empty && value.n == 0))) {
         value = str_from(dash + 1, (size_t)(end - dash) - 1);
-    } else if (!set && parser->ours) {
+    } else if (!set && parser->is_agent_variable) {
         parser->reader->unset(parser->reader->arg, parser->line, parser->name, name);
     }
     add(parser, value);
@@ -137,7 +137,7 @@ static size_t add_reference(struct parser *parser, struct str s)
  * Appends the reference or single byte at the start of `s` to the value. Returns the number of bytes
  * consumed.
  */
-static size_t add_next(struct parser *parser, struct str s)
+static size_t add_next(struct dotenv_parser *parser, struct str s)
 {
     size_t n = str_starts(s, STR("${")) ? add_reference(parser, s) : 0;
     if (n == 0) {
@@ -150,7 +150,7 @@ static size_t add_next(struct parser *parser, struct str s)
 /* --- values --- */
 
 /* Reads an unquoted value. A '#' at its start or after a space begins a comment. */
-static void read_plain(struct parser *parser, struct str s)
+static void read_plain(struct dotenv_parser *parser, struct str s)
 {
     for (size_t i = 0; i < s.n; i++) {
         if (s.p[i] == '#' && (i == 0 || is_space(s.p[i - 1]))) {
@@ -187,7 +187,7 @@ static char unescape(char c)
  * Reads the quoted value at the start of `s`, which may span lines. On success, returns NULL and stores the
  * number of bytes consumed in *n. Otherwise returns an error message.
  */
-static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
+static const char *read_quoted(struct dotenv_parser *parser, struct str s, size_t *n)
 {
     char quote = s.p[0];
     size_t i = 1;
@@ -196,7 +196,7 @@ static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
         if (c != '\0') {
             add(parser, str_from(&c, 1));
             i += 2;
-        } else if (quote == '"' && s.p[i] == '\\' && parser->ours) {
+        } else if (quote == '"' && s.p[i] == '\\' && parser->is_agent_variable) {
             return "invalid escape, expected one of \\n \\r \\t \\\" \\\\ \\$; use single quotes for literal "
                    "backslashes";
         } else if (quote == '"') {
@@ -214,7 +214,7 @@ static const char *read_quoted(struct parser *parser, struct str s, size_t *n)
     return rest.n > 0 && rest.p[0] != '#' ? "unexpected text after the closing quote" : NULL;
 }
 
-static void next_line(struct parser *parser)
+static void next_line(struct dotenv_parser *parser)
 {
     size_t n = line_of(parser->rest).n;
     parser->rest = skip(parser->rest, n < parser->rest.n ? n + 1 : n);
@@ -222,24 +222,24 @@ static void next_line(struct parser *parser)
 }
 
 /* Reads the value that starts at `value` and advances to its last line. Returns an error message, or NULL. */
-static const char *read_value(struct parser *parser, struct str value)
+static const char *read_value(struct dotenv_parser *parser, struct str value)
 {
     struct str line = line_of(value);
     size_t n = 0;
     buf_clear(&parser->value);
-    const char *wrong = NULL;
+    const char *problem = NULL;
     if (line.n > 0 && (line.p[0] == '"' || line.p[0] == '\'')) {
-        wrong = read_quoted(parser, value, &n);
+        problem = read_quoted(parser, value, &n);
     } else {
         read_plain(parser, line);
     }
-    if (wrong != NULL && parser->ours) {
-        return wrong;
+    if (problem != NULL && parser->is_agent_variable) {
+        return problem;
     }
     /*
      * The line belongs to another program, so ignore its bad quoting and take the rest of the line literally.
      */
-    if (wrong != NULL) {
+    if (problem != NULL) {
         buf_clear(&parser->value);
         read_plain(parser, line);
         n = 0;
@@ -267,13 +267,13 @@ static size_t find_value(struct str line, size_t *name_n)
 }
 
 /* Reads the entry that starts on the current line and advances past it. Returns an error message, or NULL. */
-static const char *read_entry(struct parser *parser)
+static const char *read_entry(struct dotenv_parser *parser)
 {
     struct str line = str_trim(line_of(parser->rest));
     if (str_starts(line, STR("export ")) || str_starts(line, STR("export\t"))) {
         line = str_trim(skip(line, 7));
     }
-    parser->ours = str_starts(line, STR("EA_"));
+    parser->is_agent_variable = str_starts(line, STR("EA_"));
     if (line.n == 0 || line.p[0] == '#') {
         next_line(parser);
         return NULL;
@@ -282,10 +282,10 @@ static const char *read_entry(struct parser *parser)
     size_t at = find_value(line, &name_n);
     if (at == 0) {
         next_line(parser);
-        return parser->ours ? "missing \"=\"; expected NAME=value" : NULL;
+        return parser->is_agent_variable ? "missing \"=\"; expected NAME=value" : NULL;
     }
     parser->name = str_trim(str_from(line.p, name_n));
-    if (parser->ours && !is_name(parser->name)) {
+    if (parser->is_agent_variable && !is_name(parser->name)) {
         return "invalid name; use letters, digits and _";
     }
     while (at < line.n && is_space(line.p[at])) {
@@ -293,33 +293,33 @@ static const char *read_entry(struct parser *parser)
     }
     const char *start = line.p + at;
     unsigned number = parser->line;
-    const char *wrong =
+    const char *problem =
         read_value(parser, str_from(start, (size_t)(parser->rest.p + parser->rest.n - start)));
-    if (wrong == NULL) {
+    if (problem == NULL) {
         next_line(parser);
         if (is_name(parser->name)) {
             remember(parser);
             parser->reader->entry(parser->reader->arg, number, parser->name, buf_str(&parser->value));
         }
     }
-    return wrong;
+    return problem;
 }
 
 enum err dotenv_parse(struct str text, const char *file, const struct dotenv_reader *reader,
                       struct error *error)
 {
-    struct parser parser = {.reader = reader, .rest = text, .line = 1, .value = BUF_EMPTY};
+    struct dotenv_parser parser = {.reader = reader, .rest = text, .line = 1, .value = BUF_EMPTY};
     enum err e = EA_OK;
     map_init(&parser.known);
     while (parser.rest.n > 0 && e == EA_OK) {
         unsigned number = parser.line;
-        const char *wrong = read_entry(&parser);
-        if (wrong != NULL) {
-            e = error_set(error, EA_CONFIG, "%s:%u: %s", file, number, wrong);
+        const char *problem = read_entry(&parser);
+        if (problem != NULL) {
+            e = error_set(error, EA_CONFIG, "%s:%u: %s", file, number, problem);
         }
     }
     while (parser.first != NULL) {
-        struct known *known = parser.first;
+        struct dotenv_variable *known = parser.first;
         parser.first = known->next;
         buf_fini(&known->value);
         mem_free(known);

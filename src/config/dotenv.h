@@ -21,7 +21,7 @@ struct dotenv_reader {
     /* Called for each line that assigns to a valid variable name. */
     void (*entry)(void *arg, unsigned line, struct str name, struct str value);
     /* Gets a variable from the environment. Returns false if it is not set. */
-    bool (*look_up)(void *arg, struct str name, struct str *value);
+    bool (*get_variable)(void *arg, struct str name, struct str *value);
     /*
      * Called if the EA_ variable `name` refers to the undefined variable `missing`, which expands to nothing.
      */

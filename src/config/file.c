@@ -9,14 +9,14 @@
 
 #define CHUNK_BYTES ((size_t)16 * 1024)
 
-void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES])
+void config_file_format_path(const char *path, char out[CONFIG_SHOWN_PATH_BYTES])
 {
     /* Keep the end of a long path, because it contains the file name. */
     struct str s = str_of(path);
-    size_t room = CONFIG_SHOWN_PATH_BYTES - 4;
-    if (s.n > room) {
+    size_t capacity = CONFIG_SHOWN_PATH_BYTES - 4;
+    if (s.n > capacity) {
         memset(out, '.', 3);
-        str_escape(str_from(s.p + s.n - room, room), out + 3, CONFIG_SHOWN_PATH_BYTES - 3);
+        str_escape(str_from(s.p + s.n - capacity, capacity), out + 3, CONFIG_SHOWN_PATH_BYTES - 3);
     } else {
         str_escape(s, out, CONFIG_SHOWN_PATH_BYTES);
     }
@@ -25,7 +25,7 @@ void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES])
 enum err config_file_read(const char *path, struct buf *out, struct error *error)
 {
     char shown[CONFIG_SHOWN_PATH_BYTES];
-    config_file_show(path, shown);
+    config_file_format_path(path, shown);
     enum err e = EA_OK;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
@@ -55,7 +55,7 @@ enum err config_file_read(const char *path, struct buf *out, struct error *error
             goto out;
         }
     }
-    text_normalise(out);
+    text_normalize(out);
 out:
     close(fd);
     return e;

@@ -16,6 +16,6 @@
  */
 enum err config_file_read(const char *path, struct buf *out, struct error *error) EA_MUST_CHECK;
 
-/* config_file_show() escapes a path and shortens it to this size, for use in an error message. */
+/* config_file_format_path() escapes a path and shortens it to this size, for use in an error message. */
 #define CONFIG_SHOWN_PATH_BYTES 72
-void config_file_show(const char *path, char out[CONFIG_SHOWN_PATH_BYTES]);
+void config_file_format_path(const char *path, char out[CONFIG_SHOWN_PATH_BYTES]);

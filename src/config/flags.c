@@ -31,7 +31,7 @@ static enum config_action action_of(const char *argument)
 /*
  * Escapes an argument for an error message. A stray argument may be a URL, so any password in it is masked.
  */
-static void show(struct str argument, char out[SHOWN_BYTES])
+static void format_argument(struct str argument, char out[SHOWN_BYTES])
 {
     struct buf masked = BUF_EMPTY;
     if (secret_is_likely(argument)) {
@@ -45,7 +45,7 @@ static void show(struct str argument, char out[SHOWN_BYTES])
 static enum err fail_unknown(struct str name, struct error *error)
 {
     char shown[SHOWN_BYTES];
-    show(name, shown);
+    format_argument(name, shown);
     const char *near = config_suggest_key(name);
     if (near != NULL) {
         return error_set(error, EA_CONFIG, "unknown flag --%s; did you mean --%s?", shown, near);
@@ -53,7 +53,7 @@ static enum err fail_unknown(struct str name, struct error *error)
     return error_set(error, EA_CONFIG, "unknown flag --%s; see --help", shown);
 }
 
-static struct str normalise(struct str name, char out[KEY_BYTES_MAX])
+static struct str normalize_key(struct str name, char out[KEY_BYTES_MAX])
 {
     if (name.n > KEY_BYTES_MAX) {
         return STR("");
@@ -76,10 +76,10 @@ static enum err parse_flag(int argc, char **argv, int *at, const struct flags_si
         name.n = n;
     }
     char key_bytes[KEY_BYTES_MAX];
-    struct str key = normalise(name, key_bytes);
+    struct str key = normalize_key(name, key_bytes);
     const struct config_row *row = config_row_by_key(key);
-    const struct config_later *later = config_later_by_key(key);
-    if (row == NULL && later == NULL) {
+    const struct config_unsupported *unsupported = config_unsupported_by_key(key);
+    if (row == NULL && unsupported == NULL) {
         return fail_unknown(name, error);
     }
     if (value.p == NULL) {
@@ -89,11 +89,11 @@ static enum err parse_flag(int argc, char **argv, int *at, const struct flags_si
             value = STR("true");
         } else {
             return error_set(error, EA_CONFIG, "--%s: missing value; use --%s=<value>",
-                             row ? row->key : later->key, row ? row->key : later->key);
+                             row ? row->key : unsupported->key, row ? row->key : unsupported->key);
         }
     }
     if (row == NULL) {
-        return sink->later(sink->arg, later, value, error);
+        return sink->unsupported(sink->arg, unsupported, value, error);
     }
     sink->setting(sink->arg, row, value);
     return EA_OK;
@@ -120,7 +120,7 @@ enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum 
         }
         if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0') {
             char shown[SHOWN_BYTES];
-            show(str_of(argv[i]), shown);
+            format_argument(str_of(argv[i]), shown);
             return error_set(error, EA_CONFIG, "unexpected argument \"%s\"; flags have the form --key=value",
                              shown);
         }

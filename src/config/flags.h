@@ -10,7 +10,8 @@ struct flags_sink {
     /* Called for each flag that is a setting. `value` points into argv or to a string literal. */
     void (*setting)(void *arg, const struct config_row *row, struct str value);
     /* Called for each flag that config.def lists as UNSUPPORTED. */
-    enum err (*later)(void *arg, const struct config_later *later, struct str value, struct error *error);
+    enum err (*unsupported)(void *arg, const struct config_unsupported *unsupported, struct str value,
+                            struct error *error);
     void *arg;
 };
 

@@ -34,7 +34,7 @@
 enum source { FROM_DOTENV, FROM_ENVIRONMENT, FROM_FILE, FROM_FLAG };
 
 /* The unparsed value of a setting, from the source with the highest precedence so far. */
-struct given {
+struct raw_setting {
     char *text; /* NULL if not set; may contain NUL bytes, so use `n` for its length */
     size_t n;
     enum source source;
@@ -42,26 +42,28 @@ struct given {
     char origin[ORIGIN_BYTES];
 };
 
-struct loader {
+struct config_loader {
     const struct config_io *io;
-    struct given given[CONFIG_SETTING_COUNT];
+    struct raw_setting given[CONFIG_SETTING_COUNT];
     /* Kept apart because flags are read first but override all other sources. */
-    struct given flags[CONFIG_SETTING_COUNT];
+    struct raw_setting flags[CONFIG_SETTING_COUNT];
     const char *file; /* printable name of the file being read */
     /*
      * Describes an empty or misspelled variable that was apparently meant to select a store. Empty if there
      * is none.
      */
-    char no_urls[ORIGIN_BYTES + 16];
-    char lost_url[ORIGIN_BYTES]; /* an unknown variable that holds a store URL; "" if there is none */
-    bool in_cluster;             /* true if KUBERNETES_SERVICE_HOST is set */
-    enum err failed;             /* error from a callback that cannot return one */
+    char store_hint[ORIGIN_BYTES + 16];
+    char misnamed_store_variable
+        [ORIGIN_BYTES]; /* an unknown variable that holds a store URL; "" if there is none */
+    bool in_cluster;    /* true if KUBERNETES_SERVICE_HOST is set */
+    enum err failed;    /* error from a callback that cannot return one */
     struct error *error;
 };
 
-static void warn(const struct loader *loader, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void warn(const struct config_loader *loader, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
-static void warn(const struct loader *loader, const char *format, ...)
+static void warn(const struct config_loader *loader, const char *format, ...)
 {
     char text[2 * ORIGIN_BYTES + 256];
     va_list arguments;
@@ -77,7 +79,7 @@ static void warn(const struct loader *loader, const char *format, ...)
  * Returns true if `text` is the masked form that --print-config shows for the value already collected. Such
  * text must not replace that value, because it lacks the passwords.
  */
-static bool is_print_of(const struct config_row *row, struct str text, const struct given *given)
+static bool is_masked_copy(const struct config_row *row, struct str text, const struct raw_setting *given)
 {
     struct config_list list = {NULL, 0};
     if ((row->flags & CONFIG_MASKED) == 0 || given->text == NULL ||
@@ -98,18 +100,19 @@ static bool selects_store(const struct config_row *row)
 }
 
 /* Records the text of a setting, replacing any from an earlier source. An empty value counts as not set. */
-static void give(struct loader *loader, struct given *table, const struct config_row *row, struct str text,
-                 enum source source, const char *origin)
+static void record_value(struct config_loader *loader, struct raw_setting *table,
+                         const struct config_row *row, struct str text, enum source source,
+                         const char *origin)
 {
-    struct given *given = &table[row - config_rows];
+    struct raw_setting *given = &table[row - config_rows];
     text = config_value_trim(row, text);
     if (text.n == 0) {
         if (selects_store(row)) {
-            snprintf(loader->no_urls, sizeof loader->no_urls, "%s is empty", origin);
+            snprintf(loader->store_hint, sizeof loader->store_hint, "%s is empty", origin);
         }
         return;
     }
-    if (is_print_of(row, text, given)) {
+    if (is_masked_copy(row, text, given)) {
         return;
     }
     if (source == FROM_FILE && given->source == FROM_ENVIRONMENT && given->text != NULL &&
@@ -124,19 +127,19 @@ static void give(struct loader *loader, struct given *table, const struct config
 }
 
 /* Warns about an unsupported setting, or rejects it if ignoring it would be unsafe. */
-static enum err note_later(struct loader *loader, const struct config_later *later, struct str value,
-                           const char *origin, struct error *error)
+static enum err report_unsupported(struct config_loader *loader, const struct config_unsupported *unsupported,
+                                   struct str value, const char *origin, struct error *error)
 {
-    if (later->refusal != NULL && !config_value_is_false(value)) {
-        return error_set(error, EA_CONFIG, "%s: %s", origin, later->refusal);
+    if (unsupported->rejection != NULL && !config_value_is_false(value)) {
+        return error_set(error, EA_CONFIG, "%s: %s", origin, unsupported->rejection);
     }
     warn(loader, "%s is not supported and has no effect", origin);
     return EA_OK;
 }
 
 /* Rejects a variable and its alias with different values, because the intended one cannot be determined. */
-static enum err check_alias(const struct loader *loader, const struct given *given, bool by_alias,
-                            struct str value, const char *origin)
+static enum err check_alias(const struct config_loader *loader, const struct raw_setting *given,
+                            bool by_alias, struct str value, const char *origin)
 {
     if (given->text == NULL || given->by_alias == by_alias || value.n == 0 ||
         str_eq(value, str_from(given->text, given->n))) {
@@ -146,15 +149,15 @@ static enum err check_alias(const struct loader *loader, const struct given *giv
                      given->origin, origin);
 }
 
-static enum err take_setting(struct loader *loader, const struct config_row *row,
-                             const struct config_alias *alias, struct str value, enum source source,
-                             const char *origin)
+static enum err record_setting(struct config_loader *loader, const struct config_row *row,
+                               const struct config_alias *alias, struct str value, enum source source,
+                               const char *origin)
 {
-    struct given *given = &loader->given[row - config_rows];
+    struct raw_setting *given = &loader->given[row - config_rows];
     value = config_value_trim(row, value);
     enum err e = check_alias(loader, given, alias != NULL, value, origin);
     if (e == EA_OK) {
-        give(loader, loader->given, row, value, source, origin);
+        record_value(loader, loader->given, row, value, source, origin);
         given->by_alias = value.n > 0 ? alias != NULL : given->by_alias;
     }
     if (e == EA_OK && alias != NULL && alias->note != NULL && value.n > 0) {
@@ -164,7 +167,7 @@ static enum err take_setting(struct loader *loader, const struct config_row *row
 }
 
 /* Lenient, because the value may be quoted or written for another program. */
-static bool looks_like_store_url(struct str value)
+static bool resembles_store_url(struct str value)
 {
     const char *end = memmem(value.p, value.n, "://", 3);
     char *scheme = mem_text(str_from(value.p, end != NULL ? (size_t)(end - value.p) : 0));
@@ -174,10 +177,10 @@ static bool looks_like_store_url(struct str value)
     return found || postgres_url_form(value, NULL) != POSTGRES_FORM_NONE;
 }
 
-static void warn_unknown(struct loader *loader, struct str name, struct str value, const char *origin)
+static void warn_unknown(struct config_loader *loader, struct str name, struct str value, const char *origin)
 {
-    if (looks_like_store_url(value)) {
-        snprintf(loader->lost_url, sizeof loader->lost_url, "%s", origin);
+    if (resembles_store_url(value)) {
+        snprintf(loader->misnamed_store_variable, sizeof loader->misnamed_store_variable, "%s", origin);
     }
     /* This is only a warning, because Kubernetes adds variables named after Services to every container. */
     const char *near = config_suggest_variable(name);
@@ -187,13 +190,13 @@ static void warn_unknown(struct loader *loader, struct str name, struct str valu
     }
     warn(loader, "unknown variable %s; did you mean %s?", origin, near);
     if (selects_store(config_row_by_variable(str_of(near)))) {
-        snprintf(loader->no_urls, sizeof loader->no_urls, "%s is not a known setting", origin);
+        snprintf(loader->store_hint, sizeof loader->store_hint, "%s is not a known setting", origin);
     }
 }
 
 /* Handles one variable from the environment or from .env. */
-static enum err take_variable(struct loader *loader, struct str name, struct str value, enum source source,
-                              const char *origin)
+static enum err record_variable(struct config_loader *loader, struct str name, struct str value,
+                                enum source source, const char *origin)
 {
     if (str_eq(name, STR("KUBERNETES_SERVICE_HOST"))) {
         loader->in_cluster = loader->in_cluster || value.n > 0;
@@ -204,20 +207,20 @@ static enum err take_variable(struct loader *loader, struct str name, struct str
     }
     const struct config_row *row = config_row_by_variable(name);
     const struct config_alias *alias = config_alias_by_variable(name);
-    const struct config_later *later = config_later_by_variable(name);
+    const struct config_unsupported *unsupported = config_unsupported_by_variable(name);
     if (row != NULL && row->type == CONFIG_TYPE_PORT && str_starts(value, STR("tcp://"))) {
         warn(loader,
              "%s is ignored: Kubernetes set it for a service (enableServiceLinks: false in the pod prevents "
              "it)",
              origin);
     } else if (row != NULL) {
-        return take_setting(loader, row, NULL, value, source, origin);
+        return record_setting(loader, row, NULL, value, source, origin);
     } else if (alias != NULL) {
-        return take_setting(loader, &config_rows[alias->setting], alias, value, source, origin);
+        return record_setting(loader, &config_rows[alias->setting], alias, value, source, origin);
     } else if (value.n == 0) {
         return EA_OK;
-    } else if (later != NULL) {
-        return note_later(loader, later, value, origin, loader->error);
+    } else if (unsupported != NULL) {
+        return report_unsupported(loader, unsupported, value, origin, loader->error);
     } else {
         warn_unknown(loader, name, value, origin);
     }
@@ -228,7 +231,7 @@ static enum err take_variable(struct loader *loader, struct str name, struct str
  * Escapes a variable name or key for a message. Cuts it at the first "/", "@" or ":", in case it is a URL
  * with a password.
  */
-static void show_name(struct str name, char out[64])
+static void format_name(struct str name, char out[64])
 {
     size_t n = 0;
     while (n < name.n && strchr("/@:", name.p[n]) == NULL) {
@@ -244,7 +247,7 @@ static void show_name(struct str name, char out[64])
 static void make_origin(char out[ORIGIN_BYTES], const char *file, unsigned line, struct str name)
 {
     char shown[64];
-    show_name(name, shown);
+    format_name(name, shown);
     if (file != NULL) {
         snprintf(out, ORIGIN_BYTES, "%s:%u: %s", file, line, shown);
     } else {
@@ -264,20 +267,20 @@ static bool is_in_environment(char **env, struct str name)
     return false;
 }
 
-static void take_dotenv_entry(void *arg, unsigned line, struct str name, struct str value)
+static void on_dotenv_entry(void *arg, unsigned line, struct str name, struct str value)
 {
-    struct loader *loader = arg;
+    struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
     if (loader->failed != EA_OK || is_in_environment(loader->io->env, name)) {
         return;
     }
     make_origin(origin, loader->file, line, name);
-    loader->failed = take_variable(loader, name, value, FROM_DOTENV, origin);
+    loader->failed = record_variable(loader, name, value, FROM_DOTENV, origin);
 }
 
-static bool look_up(void *arg, struct str name, struct str *value)
+static bool get_variable(void *arg, struct str name, struct str *value)
 {
-    const struct loader *loader = arg;
+    const struct config_loader *loader = arg;
     for (char **env = loader->io->env; env != NULL && *env != NULL; env++) {
         struct str s = str_of(*env);
         if (s.n > name.n && s.p[name.n] == '=' && memcmp(s.p, name.p, name.n) == 0) {
@@ -290,11 +293,11 @@ static bool look_up(void *arg, struct str name, struct str *value)
 
 static void warn_unset(void *arg, unsigned line, struct str name, struct str missing)
 {
-    struct loader *loader = arg;
+    struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
     char shown[64];
     make_origin(origin, loader->file, line, name);
-    show_name(missing, shown);
+    format_name(missing, shown);
     warn(loader,
          "%s refers to ${%s}, which is not set and expands to nothing; use single quotes for a literal value",
          origin, shown);
@@ -304,14 +307,14 @@ static void warn_unset(void *arg, unsigned line, struct str name, struct str mis
  * Reads the .env file if it exists. A directory of that name is ignored, because Python virtual environments
  * often use it.
  */
-static enum err read_dotenv(struct loader *loader)
+static enum err read_dotenv(struct config_loader *loader)
 {
     if (loader->io->dotenv == NULL) {
         return EA_OK;
     }
-    const struct dotenv_reader reader = {take_dotenv_entry, look_up, warn_unset, loader};
+    const struct dotenv_reader reader = {on_dotenv_entry, get_variable, warn_unset, loader};
     char shown[CONFIG_SHOWN_PATH_BYTES];
-    config_file_show(loader->io->dotenv, shown);
+    config_file_format_path(loader->io->dotenv, shown);
     loader->file = shown;
     struct buf text = BUF_EMPTY;
     enum err e = config_file_read(loader->io->dotenv, &text, loader->error);
@@ -334,7 +337,7 @@ static enum err read_dotenv(struct loader *loader)
     return e;
 }
 
-static enum err read_environment(struct loader *loader)
+static enum err read_environment(struct config_loader *loader)
 {
     for (char **env = loader->io->env; env != NULL && *env != NULL; env++) {
         const char *equals = strchr(*env, '=');
@@ -344,7 +347,7 @@ static enum err read_environment(struct loader *loader)
         char origin[ORIGIN_BYTES];
         struct str name = str_from(*env, (size_t)(equals - *env));
         make_origin(origin, NULL, 0, name);
-        enum err e = take_variable(loader, name, str_of(equals + 1), FROM_ENVIRONMENT, origin);
+        enum err e = record_variable(loader, name, str_of(equals + 1), FROM_ENVIRONMENT, origin);
         if (e != EA_OK) {
             return e;
         }
@@ -361,14 +364,15 @@ static enum err fail_unknown_key(const char *origin, struct str key, struct erro
     return error_set(error, EA_CONFIG, "%s: unknown key; see --help", origin);
 }
 
-static enum err take_yaml_entry(void *arg, const struct yaml_entry *entry, struct error *error)
+static enum err on_yaml_entry(void *arg, const struct yaml_entry *entry, struct error *error)
 {
-    struct loader *loader = arg;
+    struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
     make_origin(origin, loader->file, entry->line, entry->key);
-    const struct config_later *later = config_later_by_key(entry->key);
-    if (later != NULL) {
-        return entry->value.n > 0 ? note_later(loader, later, entry->value, origin, error) : EA_OK;
+    const struct config_unsupported *unsupported = config_unsupported_by_key(entry->key);
+    if (unsupported != NULL) {
+        return entry->value.n > 0 ? report_unsupported(loader, unsupported, entry->value, origin, error)
+                                  : EA_OK;
     }
     const struct config_row *row = config_row_by_key(entry->key);
     if (row != NULL && (row->flags & CONFIG_NOT_IN_FILE) != 0) {
@@ -391,23 +395,24 @@ static enum err take_yaml_entry(void *arg, const struct yaml_entry *entry, struc
     if (entry->has_comma && (row->flags & CONFIG_MASKED) == 0) {
         return error_set(error, EA_CONFIG, "%s: a list item cannot contain a comma", origin);
     }
-    give(loader, loader->given, row, entry->value, FROM_FILE, origin);
+    record_value(loader, loader->given, row, entry->value, FROM_FILE, origin);
     return EA_OK;
 }
 
-static const struct given *winner(const struct loader *loader, enum config_setting setting)
+static const struct raw_setting *effective_value(const struct config_loader *loader,
+                                                 enum config_setting setting)
 {
     return loader->flags[setting].text != NULL ? &loader->flags[setting] : &loader->given[setting];
 }
 
-static enum err read_file(struct loader *loader)
+static enum err read_file(struct config_loader *loader)
 {
-    const struct given *path = winner(loader, CONFIG_SETTING_config_file);
+    const struct raw_setting *path = effective_value(loader, CONFIG_SETTING_config_file);
     if (path->text == NULL) {
         return EA_OK;
     }
     char shown[CONFIG_SHOWN_PATH_BYTES];
-    config_file_show(path->text, shown);
+    config_file_format_path(path->text, shown);
     loader->file = shown;
     struct buf text = BUF_EMPTY;
     enum err e = config_file_read(path->text, &text, loader->error);
@@ -415,7 +420,7 @@ static enum err read_file(struct loader *loader)
         if (str_trim(buf_str(&text)).n == 0) { /* An empty file is often the result of a failed export. */
             warn(loader, "%s is empty; no settings were read from it", shown);
         }
-        e = yaml_parse_flat(buf_str(&text), shown, take_yaml_entry, loader, loader->error);
+        e = yaml_parse_flat(buf_str(&text), shown, on_yaml_entry, loader, loader->error);
     } else {
         error_wrap(loader->error, "%s", path->origin);
         /* Unlike .env, this file was specified by the user, so a missing file is a configuration error. */
@@ -429,23 +434,23 @@ static enum err read_file(struct loader *loader)
     return e;
 }
 
-static void take_flag(void *arg, const struct config_row *row, struct str value)
+static void on_flag(void *arg, const struct config_row *row, struct str value)
 {
-    struct loader *loader = arg;
+    struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
     snprintf(origin, sizeof origin, "--%s", row->key);
-    give(loader, loader->flags, row, value, FROM_FLAG, origin);
+    record_value(loader, loader->flags, row, value, FROM_FLAG, origin);
 }
 
-static enum err take_later_flag(void *arg, const struct config_later *later, struct str value,
-                                struct error *error)
+static enum err on_unsupported_flag(void *arg, const struct config_unsupported *unsupported, struct str value,
+                                    struct error *error)
 {
     if (value.n == 0) {
         return EA_OK;
     }
     char origin[ORIGIN_BYTES];
-    snprintf(origin, sizeof origin, "--%s", later->key);
-    return note_later(arg, later, value, origin, error);
+    snprintf(origin, sizeof origin, "--%s", unsupported->key);
+    return report_unsupported(arg, unsupported, value, origin, error);
 }
 
 static unsigned default_threads(const struct config_io *io)
@@ -465,7 +470,7 @@ static unsigned default_threads(const struct config_io *io)
  * Returns the default value of a setting as text, or NULL if it has none. A computed default is written to
  * `space`.
  */
-static const char *default_text(const struct loader *loader, const struct config_row *row,
+static const char *default_text(const struct config_loader *loader, const struct config_row *row,
                                 enum config_env env, char space[16])
 {
     if (row->offset == offsetof(struct config, threads)) {
@@ -473,7 +478,7 @@ static const char *default_text(const struct loader *loader, const struct config
         return space;
     }
     if (row->offset == offsetof(struct config, driver)) {
-        return winner(loader, CONFIG_SETTING_redis_urls)->text != NULL ? "redis" : row->fallback;
+        return effective_value(loader, CONFIG_SETTING_redis_urls)->text != NULL ? "redis" : row->fallback;
     }
     return row->by_env[env] != NULL ? row->by_env[env] : row->fallback;
 }
@@ -503,7 +508,8 @@ static bool has_reference(struct str text)
  * Warns about or rejects a value that is valid but probably unintended: one with quotes, spaces or an
  * unexpanded reference.
  */
-static enum err judge(const struct loader *loader, const struct config_row *row, const struct given *given)
+static enum err check_suspicious_value(const struct config_loader *loader, const struct config_row *row,
+                                       const struct raw_setting *given)
 {
     struct str text = str_from(given->text, given->n);
     const char *odd = config_value_is_odd(row, text);
@@ -526,9 +532,10 @@ static enum err judge(const struct loader *loader, const struct config_row *row,
     return EA_OK;
 }
 
-static enum err resolve(const struct loader *loader, const struct config_row *row, struct config *config)
+static enum err resolve(const struct config_loader *loader, const struct config_row *row,
+                        struct config *config)
 {
-    const struct given *given = winner(loader, (enum config_setting)(row - config_rows));
+    const struct raw_setting *given = effective_value(loader, (enum config_setting)(row - config_rows));
     char space[16];
     struct str text;
     if (given->text == NULL) {
@@ -537,7 +544,7 @@ static enum err resolve(const struct loader *loader, const struct config_row *ro
                               : EA_OK;
     }
     text = str_from(given->text, given->n);
-    enum err e = judge(loader, row, given);
+    enum err e = check_suspicious_value(loader, row, given);
     if (e != EA_OK) {
         return e;
     }
@@ -554,7 +561,7 @@ static enum err resolve(const struct loader *loader, const struct config_row *ro
     return error_wrap(loader->error, "%s: \"%s\"", given->origin, shown);
 }
 
-static enum err resolve_all(const struct loader *loader, struct config *config)
+static enum err resolve_all(const struct config_loader *loader, struct config *config)
 {
     /* Resolve `env` first, because the defaults of other settings depend on it. */
     const struct config_row *env = &config_rows[CONFIG_SETTING_env];
@@ -567,7 +574,7 @@ static enum err resolve_all(const struct loader *loader, struct config *config)
     return e;
 }
 
-static enum err collect(struct loader *loader)
+static enum err collect(struct config_loader *loader)
 {
     enum err e = read_dotenv(loader);
     if (e == EA_OK) {
@@ -583,23 +590,23 @@ static enum err collect(struct loader *loader)
  * Detects a failed attempt to select a shared store. Each agent would fall back to its own embedded store and
  * elect its own leader.
  */
-static enum err check_store_selected(const struct loader *loader, const struct config *config)
+static enum err check_store_selected(const struct config_loader *loader, const struct config *config)
 {
     if (config->origin[CONFIG_SETTING_driver] != NULL || config->redis_urls.n > 0 ||
         config->store_urls.n > 0) {
         return EA_OK;
     }
-    if (loader->lost_url[0] != '\0') {
+    if (loader->misnamed_store_variable[0] != '\0') {
         return error_set(loader->error, EA_CONFIG,
                          "no store is selected, but the unknown variable %s holds a store URL; rename it to "
                          "EA_STORE, or set EA_STORE=embedded if this agent shares no elections",
-                         loader->lost_url);
+                         loader->misnamed_store_variable);
     }
-    if (loader->no_urls[0] != '\0') {
+    if (loader->store_hint[0] != '\0') {
         warn(loader,
              "%s, so this agent uses the embedded store and shares no elections with other agents; if that "
              "is intended, set EA_DRIVER=embedded",
-             loader->no_urls);
+             loader->store_hint);
     }
     return EA_OK;
 }
@@ -607,12 +614,12 @@ static enum err check_store_selected(const struct loader *loader, const struct c
 enum err config_load(struct config **out, const struct config_io *io, enum config_action *action,
                      struct error *error)
 {
-    struct error words = ERROR_NONE;
-    struct loader *loader = mem_zalloc(sizeof *loader);
+    struct error local_error = ERROR_NONE;
+    struct config_loader *loader = mem_zalloc(sizeof *loader);
     loader->io = io;
-    loader->error = error != NULL ? error : &words;
+    loader->error = error != NULL ? error : &local_error;
     struct config *config = NULL;
-    const struct flags_sink sink = {take_flag, take_later_flag, loader};
+    const struct flags_sink sink = {on_flag, on_unsupported_flag, loader};
     enum err e = flags_parse(io->argc, io->argv, &sink, action, loader->error);
     if (e != EA_OK || *action == CONFIG_HELP || *action == CONFIG_VERSION) {
         goto out;

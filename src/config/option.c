@@ -45,8 +45,8 @@ static struct str expand_days(struct str text, char hours[HOURS_BYTES])
     return str_of(hours);
 }
 
-static enum err take(struct option_target *target, const struct option *option, const char *name,
-                     const char *value, struct error *error)
+static enum err set_value(struct option_target *target, const struct option *option, const char *name,
+                          const char *value, struct error *error)
 {
     void *member = member_of(target, option);
     config_value_fini(&option->value, member); /* If an option is repeated, the last value applies. */
@@ -88,14 +88,14 @@ static enum err fail_unknown(struct option_target *const *targets, size_t n, str
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
                      struct error *error)
 {
-    const char *word = argv[*at];
-    bool is_long = word[1] == '-';
-    const char *equals = is_long ? strchr(word, '=') : NULL;
-    struct str name = is_long ? str_of(word + 2) : str_from(word + 1, 1);
+    const char *argument = argv[*at];
+    bool is_long = argument[1] == '-';
+    const char *equals = is_long ? strchr(argument, '=') : NULL;
+    struct str name = is_long ? str_of(argument + 2) : str_from(argument + 1, 1);
     /* accepts -k=job and -kjob */
-    const char *value = !is_long && word[2] != '\0' ? word + 2 + (word[2] == '=') : NULL;
+    const char *value = !is_long && argument[2] != '\0' ? argument + 2 + (argument[2] == '=') : NULL;
     if (equals != NULL) {
-        name.n = (size_t)(equals - word) - 2;
+        name.n = (size_t)(equals - argument) - 2;
         value = equals + 1;
     }
     for (size_t i = 0; i < n; i++) {
@@ -112,13 +112,13 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
             } else if (value == NULL) {
                 value = argv[++*at];
             }
-            return take(targets[i], o, shown, value, error);
+            return set_value(targets[i], o, shown, value, error);
         }
     }
     return fail_unknown(targets, n, name, error);
 }
 
-static const char *look_up(char *const *env, const char *name)
+static const char *get_variable(char *const *env, const char *name)
 {
     size_t n = strlen(name);
     for (; env != NULL && *env != NULL; env++) {
@@ -133,15 +133,15 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
 {
     enum err err = EA_OK;
     for (const struct option *o = target->table; o->value.key != NULL && err == EA_OK; o++) {
-        const char *set = o->value.variable != NULL ? look_up(env, o->value.variable) : NULL;
+        const char *set = o->value.variable != NULL ? get_variable(env, o->value.variable) : NULL;
         if ((target->given >> (o - target->table) & 1) != 0) {
             continue;
         }
         if (set != NULL) {
-            err = take(target, o, o->value.variable, set, error);
+            err = set_value(target, o, o->value.variable, set, error);
             target->inherited |= UINT64_C(1) << (o - target->table);
         } else if (o->value.fallback != NULL) {
-            err = take(target, o, o->value.key, o->value.fallback, error);
+            err = set_value(target, o, o->value.key, o->value.fallback, error);
             /* A default does not count as supplied by the user. */
             target->given &= ~(UINT64_C(1) << (o - target->table));
         }

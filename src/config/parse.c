@@ -17,10 +17,10 @@
 
 static enum err fail_expected(const struct config_row *row, struct error *error)
 {
-    struct buf words = BUF_EMPTY;
-    config_value_expected(row, &words);
-    enum err e = error_set(error, EA_CONFIG, "expected %.*s", STR_ARG(buf_str(&words)));
-    buf_fini(&words);
+    struct buf expected = BUF_EMPTY;
+    config_value_expected(row, &expected);
+    enum err e = error_set(error, EA_CONFIG, "expected %.*s", STR_ARG(buf_str(&expected)));
+    buf_fini(&expected);
     return e;
 }
 
@@ -80,7 +80,7 @@ static enum err parse_driver(const struct config_row *row, struct str text, char
  * Trims whitespace, including the non-breaking spaces, zero-width spaces and byte order marks in text copied
  * from web pages.
  */
-static struct str trim_unseen(struct str s)
+static struct str trim_invisible(struct str s)
 {
     static const struct str unseen[] = {STR_INIT("\xc2\xa0"), STR_INIT("\xe2\x80\x8b"),
                                         STR_INIT("\xef\xbb\xbf")};
@@ -103,7 +103,7 @@ static struct str trim_unseen(struct str s)
 /* Removes surrounding whitespace and one pair of quotes, as left by a shell, a .env file or a JSON list. */
 static struct str strip(struct str s)
 {
-    s = trim_unseen(s);
+    s = trim_invisible(s);
     bool quoted = s.n >= 2 && (s.p[0] == '"' || s.p[0] == '\'') && s.p[s.n - 1] == s.p[0] &&
                   memchr(s.p + 1, s.p[0], s.n - 2) == NULL;
     return quoted ? str_trim(str_from(s.p + 1, s.n - 2)) : s;
@@ -123,14 +123,14 @@ static enum err parse_list(const struct config_row *row, struct str text, struct
                            struct error *error)
 {
     bool urls = (row->flags & CONFIG_MASKED) != 0;
-    size_t room = row->high > 0 ? (size_t)row->high : count_items(text);
-    struct config_list list = {.items = mem_zalloc(room * sizeof(char *))};
+    size_t capacity = row->high > 0 ? (size_t)row->high : count_items(text);
+    struct config_list list = {.items = mem_zalloc(capacity * sizeof(char *))};
     struct str item;
     enum err e = EA_OK;
     while (e == EA_OK && (urls ? secret_next_url(&text, &item) : str_split(&text, ',', &item))) {
         item = strip(item);
         bool empty = item.n == 0 || (urls && strchr(",;", item.p[item.n - 1]) != NULL);
-        if (list.n == room || empty) {
+        if (list.n == capacity || empty) {
             e = fail_expected(row, error);
         } else if (str_has_control(item)) {
             e = error_set(error, EA_CONFIG, "expected a list without control characters");
@@ -180,11 +180,11 @@ static bool parse_number(struct str text, double *out)
 static enum err parse_buckets(const struct config_row *row, struct str text, struct config_buckets *member,
                               struct error *error)
 {
-    size_t room = count_items(text);
-    if (room > (size_t)row->high) {
+    size_t capacity = count_items(text);
+    if (capacity > (size_t)row->high) {
         return fail_expected(row, error);
     }
-    struct config_buckets buckets = {.seconds = mem_alloc(room * sizeof(double))};
+    struct config_buckets buckets = {.seconds = mem_alloc(capacity * sizeof(double))};
     double last_us = 0;
     for (struct str item; str_split(&text, ',', &item);) {
         double s = 0;
@@ -202,7 +202,7 @@ static enum err parse_buckets(const struct config_row *row, struct str text, str
 }
 
 /* Parses a decimal integer, or a hexadecimal one with the prefix 0x. */
-static bool read_whole(struct str text, uint64_t *out)
+static bool read_integer(struct str text, uint64_t *out)
 {
     if (text.n < 3 || text.n > 10 || !str_eq_nocase(str_from(text.p, 2), STR("0x"))) {
         return str_to_u64(text, out);
@@ -233,17 +233,17 @@ static enum err parse_integer(const struct config_row *row, struct str text, int
         return EA_OK;
     }
     uint64_t v;
-    if (read_whole(text, &v) && v <= (uint64_t)high && (int64_t)v >= (or_none ? low - 1 : low)) {
+    if (read_integer(text, &v) && v <= (uint64_t)high && (int64_t)v >= (or_none ? low - 1 : low)) {
         *member = (int64_t)v;
         return EA_OK;
     }
     return fail_expected(row, error);
 }
 
-static bool is_one_of(struct str text, const char *const words[], size_t n)
+static bool is_one_of(struct str text, const char *const names[], size_t n)
 {
     size_t i = 0;
-    while (i < n && !str_eq_nocase(text, str_of(words[i]))) {
+    while (i < n && !str_eq_nocase(text, str_of(names[i]))) {
         i++;
     }
     return i < n;
@@ -251,14 +251,14 @@ static bool is_one_of(struct str text, const char *const words[], size_t n)
 
 bool config_value_is_false(struct str text)
 {
-    static const char *const words[] = {"false", "no", "off", "0", "f"};
-    return is_one_of(text, words, ARRAY_LENGTH(words));
+    static const char *const names[] = {"false", "no", "off", "0", "f"};
+    return is_one_of(text, names, ARRAY_LENGTH(names));
 }
 
 static enum err parse_bool(const struct config_row *row, struct str text, bool *member, struct error *error)
 {
-    static const char *const words[] = {"true", "yes", "on", "1", "t"};
-    *member = is_one_of(text, words, ARRAY_LENGTH(words));
+    static const char *const names[] = {"true", "yes", "on", "1", "t"};
+    *member = is_one_of(text, names, ARRAY_LENGTH(names));
     return *member || config_value_is_false(text) ? EA_OK : fail_expected(row, error);
 }
 
@@ -294,7 +294,7 @@ static enum err parse_duration(const struct config_row *row, struct str text, in
     return e;
 }
 
-static enum err parse_word(const struct config_row *row, struct str text, int *member, struct error *error)
+static enum err parse_choice(const struct config_row *row, struct str text, int *member, struct error *error)
 {
     struct near near = {.wanted = text};
     for (const struct config_word *w = row->words; w->word != NULL; w++) {
@@ -317,7 +317,7 @@ static enum err parse_word(const struct config_row *row, struct str text, int *m
 /*
  * Returns true for paths and free text, in which leading and trailing spaces or quotes are part of the value.
  */
-static bool is_free(const struct config_row *row)
+static bool is_free_text(const struct config_row *row)
 {
     return row->type == CONFIG_TYPE_PATH ||
            (row->type == CONFIG_TYPE_TEXT && (row->flags & CONFIG_TRIMMED) == 0);
@@ -336,7 +336,7 @@ struct str config_value_trim(const struct config_row *row, struct str text)
     while (text.n > 0 && (text.p[0] == '\n' || text.p[0] == '\r')) {
         text = str_from(text.p + 1, text.n - 1);
     }
-    if (is_free(row)) {
+    if (is_free_text(row)) {
         return text;
     }
     text = strip(text);
@@ -346,7 +346,7 @@ struct str config_value_trim(const struct config_row *row, struct str text)
 
 const char *config_value_is_odd(const struct config_row *row, struct str text)
 {
-    if (!is_free(row) || text.n == 0) {
+    if (!is_free_text(row) || text.n == 0) {
         return NULL;
     }
     char first = text.p[0];
@@ -385,8 +385,8 @@ enum err config_value_parse(const struct config_row *row, struct str text, void 
         return parse_bool(row, text, member, error);
     case CONFIG_TYPE_DURATION:
         return parse_duration(row, text, member, error);
-    case CONFIG_TYPE_ENUM_WORDS:
-        return parse_word(row, text, member, error);
+    case CONFIG_TYPE_CHOICE:
+        return parse_choice(row, text, member, error);
     case CONFIG_TYPE_COUNT:
     case CONFIG_TYPE_PORT:
         break;

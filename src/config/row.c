@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "config/suggest.h"
 
-const struct config_word config_words_env[] = {
+const struct config_word config_choices_env[] = {
     {"production", CONFIG_PRODUCTION, false},
     {"development", CONFIG_DEVELOPMENT, false},
     {"test", CONFIG_TEST, false},
@@ -13,38 +13,38 @@ const struct config_word config_words_env[] = {
     {"benchmark", CONFIG_PRODUCTION, true},
     {NULL, 0, false},
 };
-static const struct config_word config_words_log_level[] = {
+static const struct config_word config_choices_log_level[] = {
     {"debug", LOG_DEBUG, false},     {"info", LOG_INFO, false},
     {"warning", LOG_WARNING, false}, {"error", LOG_ERROR, false},
     {"panic", LOG_PANIC, false},     {"fatal", LOG_FATAL, false},
     {"trace", LOG_DEBUG, true},      {"warn", LOG_WARNING, true},
     {"dpanic", LOG_PANIC, true},     {NULL, 0, false},
 };
-static const struct config_word config_words_log_format[] = {
+static const struct config_word config_choices_log_format[] = {
     {"json", LOG_FORMAT_JSON, false},
     {"text", LOG_FORMAT_TEXT, false},
     {NULL, 0, false},
 };
-static const struct config_word config_words_sync[] = {
+static const struct config_word config_choices_sync[] = {
     {"process", CONFIG_SYNC_PROCESS, false},
     {"power", CONFIG_SYNC_POWER, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_words_redis_mode[] = {
+static const struct config_word config_choices_redis_mode[] = {
     {"single", CONFIG_REDIS_SINGLE, false},
     {"sharding", CONFIG_REDIS_SHARDING, false},
     {"cluster", CONFIG_REDIS_CLUSTER, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_words_state[] = {
+static const struct config_word config_choices_state[] = {
     {"active", CONFIG_ACTIVE, false},
     {"standby", CONFIG_STANDBY, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_words_redis_layout[] = {
+static const struct config_word config_choices_redis_layout[] = {
     {"auto", CONFIG_REDIS_AUTO},
     {"flat", CONFIG_REDIS_FLAT, false},
     {"kind", CONFIG_REDIS_KIND, false},
@@ -57,11 +57,12 @@ const struct config_group config_groups[] = {
 };
 const size_t config_group_count = ARRAY_LENGTH(config_groups);
 
-const struct config_later config_laters[] = {
-#define LATER(variable_, key_, refusal_) {.variable = (variable_), .key = (key_), .refusal = (refusal_)},
+const struct config_unsupported config_unsupported_settings[] = {
+#define UNSUPPORTED(variable_, key_, rejection_) \
+    {.variable = (variable_), .key = (key_), .rejection = (rejection_)},
 #include "config/config.def"
 };
-const size_t config_later_count = ARRAY_LENGTH(config_laters);
+const size_t config_unsupported_count = ARRAY_LENGTH(config_unsupported_settings);
 
 const struct config_alias config_aliases[] = {
 #define ALIAS(variable_, member, note_) \
@@ -117,21 +118,21 @@ const struct config_alias *config_alias_by_variable(struct str variable)
     return NULL;
 }
 
-const struct config_later *config_later_by_key(struct str key)
+const struct config_unsupported *config_unsupported_by_key(struct str key)
 {
-    for (size_t i = 0; i < config_later_count; i++) {
-        if (str_eq(key, str_of(config_laters[i].key))) {
-            return &config_laters[i];
+    for (size_t i = 0; i < config_unsupported_count; i++) {
+        if (str_eq(key, str_of(config_unsupported_settings[i].key))) {
+            return &config_unsupported_settings[i];
         }
     }
     return NULL;
 }
 
-const struct config_later *config_later_by_variable(struct str variable)
+const struct config_unsupported *config_unsupported_by_variable(struct str variable)
 {
-    for (size_t i = 0; i < config_later_count; i++) {
-        if (str_eq(variable, str_of(config_laters[i].variable))) {
-            return &config_laters[i];
+    for (size_t i = 0; i < config_unsupported_count; i++) {
+        if (str_eq(variable, str_of(config_unsupported_settings[i].variable))) {
+            return &config_unsupported_settings[i];
         }
     }
     return NULL;
@@ -159,8 +160,8 @@ bool config_key_is_group(struct str prefix)
             return true;
         }
     }
-    for (size_t i = 0; i < config_later_count; i++) {
-        if (is_inside(config_laters[i].key, prefix)) {
+    for (size_t i = 0; i < config_unsupported_count; i++) {
+        if (is_inside(config_unsupported_settings[i].key, prefix)) {
             return true;
         }
     }

@@ -17,9 +17,9 @@ enum config_type {
     CONFIG_TYPE_PORT,
     CONFIG_TYPE_BOOL,
     CONFIG_TYPE_DURATION,
-    CONFIG_TYPE_ENUM_WORDS,
+    CONFIG_TYPE_CHOICE,
 };
-#define CONFIG_TYPE_ENUM(tag) CONFIG_TYPE_ENUM_WORDS
+#define CONFIG_TYPE_ENUM(tag) CONFIG_TYPE_CHOICE
 
 enum {
     CONFIG_RELOADABLE = 1,  /* can change on SIGHUP */
@@ -41,7 +41,7 @@ struct config_word {
 };
 
 /* Indexed by enum config_env. Like every list of choices, it ends with a NULL name. */
-extern const struct config_word config_words_env[];
+extern const struct config_word config_choices_env[];
 
 struct config_row {
     int line; /* line in config.def, used to find the GROUP above the row */
@@ -77,21 +77,21 @@ struct config_alias {
     const char *note; /* warning to log if the alias is used, or NULL */
 };
 
-struct config_later {
+struct config_unsupported {
     const char *variable;
     const char *key;
     /*
      * The error message if the setting is used, because ignoring it would be unsafe. If NULL, it only causes
      * a warning.
      */
-    const char *refusal;
+    const char *rejection;
 };
 
 extern const struct config_row config_rows[CONFIG_SETTING_COUNT];
 extern const struct config_group config_groups[];
 extern const size_t config_group_count;
-extern const struct config_later config_laters[];
-extern const size_t config_later_count;
+extern const struct config_unsupported config_unsupported_settings[];
+extern const size_t config_unsupported_count;
 extern const struct config_alias config_aliases[];
 
 /* Returns the address of the row's member in `config`. */
@@ -109,8 +109,8 @@ static inline const void *config_member_const(const struct config *config, const
 const struct config_row *config_row_by_key(struct str key);
 const struct config_row *config_row_by_variable(struct str variable);
 const struct config_alias *config_alias_by_variable(struct str variable);
-const struct config_later *config_later_by_key(struct str key);
-const struct config_later *config_later_by_variable(struct str variable);
+const struct config_unsupported *config_unsupported_by_key(struct str key);
+const struct config_unsupported *config_unsupported_by_variable(struct str variable);
 const struct config_group *config_group_of(const struct config_row *row);
 
 /* Returns true if `prefix` names a YAML map of settings, such as "grpc" or "redis.tls". */

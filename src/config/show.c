@@ -8,7 +8,7 @@
 #define HELP_COLUMNS 100
 #define HELP_INDENT  8
 
-void config_show_default(const struct config_row *row, struct buf *out)
+void config_format_default(const struct config_row *row, struct buf *out)
 {
     if (row->computed != NULL) {
         buf_add_str(out, str_of(row->computed));
@@ -17,7 +17,7 @@ void config_show_default(const struct config_row *row, struct buf *out)
     buf_add_str(out, str_of(row->fallback));
     for (size_t env = 0; env < CONFIG_ENV_COUNT; env++) {
         if (row->by_env[env] != NULL) {
-            buf_format(out, "; %s in %s", row->by_env[env], config_words_env[env].word);
+            buf_format(out, "; %s in %s", row->by_env[env], config_choices_env[env].word);
         }
     }
 }
@@ -28,9 +28,9 @@ void config_show_default(const struct config_row *row, struct buf *out)
  */
 static bool is_plain(struct str text)
 {
-    static const char *const words[] = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"};
-    for (size_t i = 0; i < ARRAY_LENGTH(words); i++) {
-        if (str_eq_nocase(text, str_of(words[i]))) {
+    static const char *const names[] = {"null", "true", "false", "yes", "no", "on", "off", "y", "n"};
+    for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
+        if (str_eq_nocase(text, str_of(names[i]))) {
             return false;
         }
     }
@@ -60,7 +60,7 @@ static bool must_escape(struct str rest)
     return false;
 }
 
-void config_show_yaml(struct str text, struct buf *out)
+void config_format_yaml(struct str text, struct buf *out)
 {
     if (is_plain(text)) {
         buf_add_str(out, text);
@@ -100,14 +100,14 @@ static void print_value(const struct config_row *row, const void *member, struct
     config_value_print(row, member, &text);
     /* A store URL may contain commas, so it is not split into a sequence. */
     if (is_text(row->type) || row == &config_rows[CONFIG_SETTING_store_urls]) {
-        config_show_yaml(buf_str(&text), out);
+        config_format_yaml(buf_str(&text), out);
     } else if (row->type == CONFIG_TYPE_LIST || row->type == CONFIG_TYPE_BUCKETS) {
         struct str rest = buf_str(&text);
         buf_add_str(out, STR("["));
         const char *separator = "";
         for (struct str item; str_split(&rest, ',', &item); separator = ", ") {
             buf_add_str(out, str_of(separator));
-            config_show_yaml(item, out);
+            config_format_yaml(item, out);
         }
         buf_add_str(out, STR("]"));
     } else {
@@ -236,7 +236,7 @@ static void help_placeholder(const struct config_row *row, struct buf *out)
 {
     if (row->type == CONFIG_TYPE_BOOL) {
         buf_add_str(out, STR("true|false"));
-    } else if (row->type == CONFIG_TYPE_ENUM_WORDS) {
+    } else if (row->type == CONFIG_TYPE_CHOICE) {
         for (const struct config_word *w = row->words; w->word != NULL && !w->alias; w++) {
             buf_format(out, "%s%s", w == row->words ? "" : "|", w->word);
         }
@@ -268,7 +268,7 @@ static void help_row(const struct config_row *row, struct buf *out)
     size_t before = text.n;
     buf_add_str(&text, STR(" Default: "));
     size_t start = text.n;
-    config_show_default(row, &text);
+    config_format_default(row, &text);
     if (text.n == start) {
         text.n = before;
     } else {

@@ -10,7 +10,7 @@
  * Appends a description of the default, such as "443; 50051 in development". Appends nothing if there is no
  * default.
  */
-void config_show_default(const struct config_row *row, struct buf *out);
+void config_format_default(const struct config_row *row, struct buf *out);
 
 /* Appends a YAML scalar that parses back to exactly `text`. It is quoted only if necessary. */
-void config_show_yaml(struct str text, struct buf *out);
+void config_format_yaml(struct str text, struct buf *out);

@@ -4,7 +4,7 @@
 #include "base/postgres_url.h"
 #include "config/value.h"
 
-static const struct scheme {
+static const struct store_scheme {
     const char *name;
     const char *driver;
     bool is_url; /* SCHEME://..., as opposed to NAME[:ARGUMENT] */
@@ -19,9 +19,9 @@ static const struct scheme {
 };
 
 /* Returns NULL if `text` identifies no store. *rest is the text after "NAME:" or "NAME://". */
-static const struct scheme *find_scheme(struct str text, struct str *rest)
+static const struct store_scheme *find_scheme(struct str text, struct str *rest)
 {
-    static const struct scheme postgres = {"postgres", "postgres", true, NULL};
+    static const struct store_scheme postgres = {"postgres", "postgres", true, NULL};
     struct str name = STR("");
     if (postgres_url_form(text, NULL) != POSTGRES_FORM_NONE) {
         *rest = text;
@@ -31,7 +31,7 @@ static const struct scheme *find_scheme(struct str text, struct str *rest)
     bool slashes = str_starts(text, STR("//"));
     *rest = slashes ? str_from(text.p + 2, text.n - 2) : str_trim(text);
     for (size_t i = 0; i < ARRAY_LENGTH(schemes); i++) {
-        const struct scheme *scheme = &schemes[i];
+        const struct store_scheme *scheme = &schemes[i];
         if (str_eq_nocase(name, str_of(scheme->name))) {
             bool valid = scheme->is_url ? slashes : scheme->argument != NULL || rest->n == 0;
             return valid ? scheme : NULL;
@@ -43,7 +43,7 @@ static const struct scheme *find_scheme(struct str text, struct str *rest)
 bool config_store_is_name(struct str text)
 {
     struct str rest;
-    const struct scheme *scheme = find_scheme(text, &rest);
+    const struct store_scheme *scheme = find_scheme(text, &rest);
     return scheme != NULL && !scheme->is_url;
 }
 
@@ -90,7 +90,7 @@ static enum err set_redis_urls(struct config *config, bool is_redis, struct erro
 static enum err apply(struct config *config, struct error *error)
 {
     const struct config_list *urls = &config->store_urls;
-    const struct scheme *scheme;
+    const struct store_scheme *scheme;
     struct str rest;
     size_t i = 0;
     do {

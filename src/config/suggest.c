@@ -11,19 +11,19 @@ static char fold(char c)
     return c == '-' ? '_' : c;
 }
 
-static unsigned least(unsigned a, unsigned b)
+static unsigned min_of(unsigned a, unsigned b)
 {
     return a < b ? a : b;
 }
 
-unsigned near_distance(struct str a, struct str b, unsigned limit)
+unsigned edit_distance(struct str a, struct str b, unsigned limit)
 {
     size_t difference = a.n > b.n ? a.n - b.n : b.n - a.n;
-    if (a.n > NEAR_BYTES_MAX || b.n > NEAR_BYTES_MAX || difference > limit) {
+    if (a.n > SUGGESTION_BYTES_MAX || b.n > SUGGESTION_BYTES_MAX || difference > limit) {
         return limit + 1;
     }
     /* Keep only three rows of the edit-distance matrix, because a swap refers at most two rows back. */
-    unsigned rows[3][NEAR_BYTES_MAX + 1] = {{0}};
+    unsigned rows[3][SUGGESTION_BYTES_MAX + 1] = {{0}};
     unsigned *before = rows[0];
     unsigned *above = rows[1];
     unsigned *row = rows[2];
@@ -35,10 +35,10 @@ unsigned near_distance(struct str a, struct str b, unsigned limit)
         for (size_t j = 1; j <= b.n; j++) {
             char x = fold(a.p[i - 1]);
             char y = fold(b.p[j - 1]);
-            unsigned d = least(above[j] + 1, row[j - 1] + 1);
-            d = least(d, above[j - 1] + (x != y ? 1 : 0));
+            unsigned d = min_of(above[j] + 1, row[j - 1] + 1);
+            d = min_of(d, above[j - 1] + (x != y ? 1 : 0));
             if (i > 1 && j > 1 && x == fold(b.p[j - 2]) && y == fold(a.p[i - 2])) {
-                d = least(d, before[j - 2] + 1);
+                d = min_of(d, before[j - 2] + 1);
             }
             row[j] = d;
         }
@@ -55,7 +55,7 @@ static bool is_first_part(struct str part, const char *word)
 {
     struct str whole = str_of(word);
     return part.n >= 3 && whole.n > part.n && strchr("._-", whole.p[part.n]) != NULL &&
-           near_distance(part, (struct str){whole.p, part.n}, 0) == 0;
+           edit_distance(part, (struct str){whole.p, part.n}, 0) == 0;
 }
 
 void near_try(struct near *near, const char *word)
@@ -68,7 +68,7 @@ void near_try(struct near *near, const char *word)
         }
         limit = near->distance - 1;
     }
-    unsigned distance = near_distance(near->wanted, str_of(word), limit);
+    unsigned distance = edit_distance(near->wanted, str_of(word), limit);
     if (distance <= limit) {
         near->word = word;
         near->distance = distance;

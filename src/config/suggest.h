@@ -21,7 +21,7 @@ void near_try(struct near *near, const char *word);
 /*
  * Returns the number of insertions, deletions, replacements and swaps of adjacent characters between two
  * names, or limit + 1 if it exceeds `limit`. ASCII case is ignored, and '-' equals '_'. Names longer than
- * NEAR_BYTES_MAX never match.
+ * SUGGESTION_BYTES_MAX never match.
  */
-#define NEAR_BYTES_MAX 63
-unsigned near_distance(struct str a, struct str b, unsigned limit);
+#define SUGGESTION_BYTES_MAX 63
+unsigned edit_distance(struct str a, struct str b, unsigned limit);

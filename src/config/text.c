@@ -5,13 +5,13 @@
 
 #define REPLACEMENT 0xfffdU
 
-enum order { UTF_8, UTF_16_LITTLE, UTF_16_BIG };
+enum encoding { UTF_8, UTF_16_LITTLE, UTF_16_BIG };
 
 /*
  * Detects the encoding. Without a byte order mark, UTF-16 is recognized by the zero byte in a leading ASCII
  * character.
  */
-static enum order order_of(const struct buf *text)
+static enum encoding detect_encoding(const struct buf *text)
 {
     if (text->n < 2) {
         return UTF_8;
@@ -37,14 +37,14 @@ static void add_utf8(struct buf *out, uint32_t c)
     buf_add(out, bytes, n);
 }
 
-static uint32_t unit_at(const struct buf *text, size_t at, enum order order)
+static uint32_t unit_at(const struct buf *text, size_t at, enum encoding order)
 {
     uint32_t a = (uint8_t)text->p[at];
     uint32_t b = (uint8_t)text->p[at + 1];
     return order == UTF_16_LITTLE ? a | b << 8 : a << 8 | b;
 }
 
-static void from_utf16(struct buf *text, enum order order)
+static void from_utf16(struct buf *text, enum encoding order)
 {
     struct buf out = BUF_EMPTY;
     size_t at = unit_at(text, 0, order) == 0xfeff ? 2 : 0;
@@ -81,9 +81,9 @@ static void unify_lines(struct buf *text)
     text->n = n;
 }
 
-void text_normalise(struct buf *text)
+void text_normalize(struct buf *text)
 {
-    enum order order = order_of(text);
+    enum encoding order = detect_encoding(text);
     if (order != UTF_8) {
         from_utf16(text, order);
     } else if (str_starts(buf_str(text), STR("\xef\xbb\xbf"))) {

@@ -10,7 +10,7 @@
  * Converts the text in place to UTF-8 with \n line endings and no byte order mark. UTF-16 is detected with or
  * without a mark. Invalid UTF-8 is left unchanged, and invalid UTF-16 becomes U+FFFD.
  */
-void text_normalise(struct buf *text);
+void text_normalize(struct buf *text);
 
 /* Returns the line number, starting at 1, of the byte at `offset`. */
 unsigned text_line_of(struct str text, size_t offset);

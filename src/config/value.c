@@ -106,7 +106,7 @@ void config_value_print(const struct config_row *row, const void *member, struct
         buf_add_str(out, str_of(config_duration_text(*(const int64_t *)member, text)));
         break;
     }
-    case CONFIG_TYPE_ENUM_WORDS:
+    case CONFIG_TYPE_CHOICE:
         for (const struct config_word *w = row->words; w->word != NULL; w++) {
             if (w->value == *(const int *)member) {
                 buf_add_str(out, str_of(w->word));
@@ -120,21 +120,19 @@ void config_value_print(const struct config_row *row, const void *member, struct
 const char *config_type_name(enum config_type type)
 {
     static const char *const names[] = {
-        [CONFIG_TYPE_TEXT] = "text",       [CONFIG_TYPE_PATH] = "path",
-        [CONFIG_TYPE_ADDRESS] = "address", [CONFIG_TYPE_DRIVER] = "store",
-        [CONFIG_TYPE_LIST] = "list",       [CONFIG_TYPE_BUCKETS] = "list",
-        [CONFIG_TYPE_COUNT] = "number",    [CONFIG_TYPE_PORT] = "port",
-        [CONFIG_TYPE_BOOL] = "bool",       [CONFIG_TYPE_DURATION] = "duration",
-        [CONFIG_TYPE_ENUM_WORDS] = "word",
+        [CONFIG_TYPE_TEXT] = "text",         [CONFIG_TYPE_PATH] = "path",   [CONFIG_TYPE_ADDRESS] = "address",
+        [CONFIG_TYPE_DRIVER] = "store",      [CONFIG_TYPE_LIST] = "list",   [CONFIG_TYPE_BUCKETS] = "list",
+        [CONFIG_TYPE_COUNT] = "number",      [CONFIG_TYPE_PORT] = "port",   [CONFIG_TYPE_BOOL] = "bool",
+        [CONFIG_TYPE_DURATION] = "duration", [CONFIG_TYPE_CHOICE] = "word",
     };
     return names[type];
 }
 
 /* Appends the choices as "a, b or c". Aliases come last in the list, and are omitted. */
-static void expected_words(const struct config_word *words, struct buf *out)
+static void describe_choices(const struct config_word *names, struct buf *out)
 {
-    for (const struct config_word *w = words; w->word != NULL && !w->alias; w++) {
-        if (w != words) {
+    for (const struct config_word *w = names; w->word != NULL && !w->alias; w++) {
+        if (w != names) {
             buf_add_str(out, w[1].word != NULL && !w[1].alias ? STR(", ") : STR(" or "));
         }
         buf_add_str(out, str_of(w->word));
@@ -182,8 +180,8 @@ void config_value_expected(const struct config_row *row, struct buf *out)
         buf_format(out, "a duration from %s to %s in whole milliseconds", config_duration_text(row->low, low),
                    config_duration_text(row->high, high));
         break;
-    case CONFIG_TYPE_ENUM_WORDS:
-        expected_words(row->words, out);
+    case CONFIG_TYPE_CHOICE:
+        describe_choices(row->words, out);
         break;
     }
 }
@@ -222,7 +220,7 @@ bool config_value_equal(const struct config_row *row, const void *a, const void 
     case CONFIG_TYPE_COUNT:
         return *(const uint32_t *)a == *(const uint32_t *)b;
     case CONFIG_TYPE_PORT:
-    case CONFIG_TYPE_ENUM_WORDS:
+    case CONFIG_TYPE_CHOICE:
         return *(const int *)a == *(const int *)b;
     case CONFIG_TYPE_BOOL:
         return *(const bool *)a == *(const bool *)b;
@@ -259,7 +257,7 @@ void config_value_fini(const struct config_row *row, void *member)
     case CONFIG_TYPE_PORT:
     case CONFIG_TYPE_BOOL:
     case CONFIG_TYPE_DURATION:
-    case CONFIG_TYPE_ENUM_WORDS:
+    case CONFIG_TYPE_CHOICE:
         break;
     }
 }

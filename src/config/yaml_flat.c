@@ -7,13 +7,13 @@
 #include "config/text.h"
 
 /* A map that the parser is currently inside. `path_bytes` is the length of its dotted path. */
-struct level {
+struct yaml_level {
     size_t path_bytes;
     bool empty;
     yaml_mark_t mark; /* position of the key that opened the map */
 };
 
-struct flat {
+struct yaml_reader {
     yaml_parser_t parser;
     const char *file;
     struct str text;
@@ -22,20 +22,20 @@ struct flat {
     struct error *error;
     char path[YAML_KEY_BYTES_MAX]; /* dotted path of the current key */
     size_t path_bytes;
-    struct level levels[YAML_DEPTH_MAX];
+    struct yaml_level levels[YAML_DEPTH_MAX];
     size_t depth;
     char *seen[YAML_KEYS_MAX]; /* all paths so far, to detect duplicates */
     size_t n_seen;
 };
 
-static enum err fail_at(struct flat *flat, yaml_mark_t mark, const char *words)
+static enum err fail_at(struct yaml_reader *flat, yaml_mark_t mark, const char *message)
 {
     return error_set(flat->error, EA_CONFIG, "%s:%zu:%zu: %s", flat->file, mark.line + 1, mark.column + 1,
-                     words);
+                     message);
 }
 
 /* Returns advice for a common mistake, to append to libyaml's error message. Returns "" if none applies. */
-static const char *cure_of(const struct flat *flat, const char *problem, yaml_mark_t mark)
+static const char *advice_for(const struct yaml_reader *flat, const char *problem, yaml_mark_t mark)
 {
     struct str rest = flat->text;
     struct str line = {NULL, 0};
@@ -54,7 +54,7 @@ static const char *cure_of(const struct flat *flat, const char *problem, yaml_ma
     return "";
 }
 
-static enum err next_event(struct flat *flat, yaml_event_t *event)
+static enum err next_event(struct yaml_reader *flat, yaml_event_t *event)
 {
     if (yaml_parser_parse(&flat->parser, event) != 0) {
         return EA_OK;
@@ -71,11 +71,11 @@ static enum err next_event(struct flat *flat, yaml_event_t *event)
         return error_set(flat->error, EA_NOMEM, "%s: out of memory", flat->file);
     }
     return error_set(flat->error, EA_CONFIG, "%s:%zu:%zu: %s%s", flat->file, p->problem_mark.line + 1,
-                     p->problem_mark.column + 1, problem, cure_of(flat, problem, p->problem_mark));
+                     p->problem_mark.column + 1, problem, advice_for(flat, problem, p->problem_mark));
 }
 
 /* Rejects anchors, aliases and tags. Settings do not need them, and aliases can expand without bound. */
-static enum err refuse_extras(struct flat *flat, const yaml_event_t *event)
+static enum err reject_unsupported_yaml(struct yaml_reader *flat, const yaml_event_t *event)
 {
     const yaml_char_t *anchor = NULL;
     const yaml_char_t *tag = NULL;
@@ -118,7 +118,7 @@ static bool scalar_is_null(const yaml_event_t *event)
            (s.n == 0 || str_eq(s, STR("~")) || str_eq_nocase(s, STR("null")));
 }
 
-static enum err report(struct flat *flat, enum yaml_kind kind, struct str value, bool has_comma,
+static enum err report(struct yaml_reader *flat, enum yaml_kind kind, struct str value, bool has_comma,
                        yaml_mark_t mark)
 {
     const struct yaml_entry entry = {
@@ -133,9 +133,9 @@ static enum err report(struct flat *flat, enum yaml_kind kind, struct str value,
 }
 
 /* Appends the key to the path of the current map, and rejects the path if it is a duplicate. */
-static enum err enter_key(struct flat *flat, const yaml_event_t *event)
+static enum err enter_key(struct yaml_reader *flat, const yaml_event_t *event)
 {
-    struct level *level = &flat->levels[flat->depth - 1];
+    struct yaml_level *level = &flat->levels[flat->depth - 1];
     struct str key = scalar_text(event);
     size_t start = level->path_bytes;
     if (key.n == 0) {
@@ -169,18 +169,18 @@ static enum err enter_key(struct flat *flat, const yaml_event_t *event)
     return EA_OK;
 }
 
-static enum err open_map(struct flat *flat, yaml_mark_t key_mark, yaml_mark_t mark)
+static enum err open_map(struct yaml_reader *flat, yaml_mark_t key_mark, yaml_mark_t mark)
 {
     if (flat->depth == YAML_DEPTH_MAX) {
         return fail_at(flat, mark, "maps are nested too deeply");
     }
     flat->levels[flat->depth++] =
-        (struct level){.path_bytes = flat->path_bytes, .empty = true, .mark = key_mark};
+        (struct yaml_level){.path_bytes = flat->path_bytes, .empty = true, .mark = key_mark};
     return EA_OK;
 }
 
 /* Reads the items of a sequence, after its start event, and reports them as comma-separated text. */
-static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
+static enum err read_list(struct yaml_reader *flat, yaml_mark_t key_mark)
 {
     struct buf text = BUF_EMPTY;
     enum err e = EA_OK;
@@ -191,7 +191,7 @@ static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
         if (e != EA_OK) {
             break;
         }
-        e = refuse_extras(flat, &event);
+        e = reject_unsupported_yaml(flat, &event);
         bool end = event.type == YAML_SEQUENCE_END_EVENT;
         if (e == EA_OK && !end) {
             if (event.type != YAML_SCALAR_EVENT) {
@@ -216,14 +216,14 @@ static enum err read_list(struct flat *flat, yaml_mark_t key_mark)
 }
 
 /* Reads the value of the current key. A scalar or list is reported, and a map becomes the current map. */
-static enum err read_value(struct flat *flat, yaml_mark_t key_mark)
+static enum err read_value(struct yaml_reader *flat, yaml_mark_t key_mark)
 {
     yaml_event_t event;
     enum err e = next_event(flat, &event);
     if (e != EA_OK) {
         return e;
     }
-    e = refuse_extras(flat, &event);
+    e = reject_unsupported_yaml(flat, &event);
     if (e == EA_OK && event.type == YAML_SCALAR_EVENT) {
         e = scalar_is_null(&event) ? report(flat, YAML_NULL, STR(""), false, key_mark)
                                    : report(flat, YAML_SCALAR, scalar_text(&event), false, key_mark);
@@ -236,16 +236,16 @@ static enum err read_value(struct flat *flat, yaml_mark_t key_mark)
     return e;
 }
 
-static enum err close_map(struct flat *flat)
+static enum err close_map(struct yaml_reader *flat)
 {
-    struct level *level = &flat->levels[--flat->depth];
+    struct yaml_level *level = &flat->levels[--flat->depth];
     flat->path_bytes = level->path_bytes;
     return level->empty && flat->depth > 0 ? report(flat, YAML_EMPTY_MAP, STR(""), false, level->mark)
                                            : EA_OK;
 }
 
 /* Reads the next key and value of the current map, or the end of that map. */
-static enum err read_pair(struct flat *flat)
+static enum err read_pair(struct yaml_reader *flat)
 {
     yaml_event_t event;
     enum err e = next_event(flat, &event);
@@ -253,7 +253,7 @@ static enum err read_pair(struct flat *flat)
         return e;
     }
     yaml_mark_t mark = event.start_mark;
-    e = refuse_extras(flat, &event);
+    e = reject_unsupported_yaml(flat, &event);
     if (e == EA_OK && event.type == YAML_MAPPING_END_EVENT) {
         e = close_map(flat);
     } else if (e == EA_OK && event.type != YAML_SCALAR_EVENT) {
@@ -269,14 +269,14 @@ static enum err read_pair(struct flat *flat)
 }
 
 /* Handles one event outside any map: the start or end of the stream or document, or the root node. */
-static enum err read_outside(struct flat *flat, unsigned *documents, bool *end)
+static enum err read_outside(struct yaml_reader *flat, unsigned *documents, bool *end)
 {
     yaml_event_t event;
     enum err e = next_event(flat, &event);
     if (e != EA_OK) {
         return e;
     }
-    e = refuse_extras(flat, &event);
+    e = reject_unsupported_yaml(flat, &event);
     if (e == EA_OK) {
         switch (event.type) {
         case YAML_DOCUMENT_START_EVENT:
@@ -313,7 +313,7 @@ static enum err read_outside(struct flat *flat, unsigned *documents, bool *end)
 enum err yaml_parse_flat(struct str text, const char *file, yaml_entry_fn entry, void *arg,
                          struct error *error)
 {
-    struct flat *flat = mem_zalloc(sizeof *flat);
+    struct yaml_reader *flat = mem_zalloc(sizeof *flat);
     flat->file = file;
     flat->text = text;
     flat->entry = entry;

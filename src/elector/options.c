@@ -17,13 +17,13 @@
 #define SHOWN_BYTES           80
 #define AGENT_KIND_BYTES      63
 #define AGENT_KIND_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-#define DURATION_LEAST        INT64_C(2)
-#define DURATION_MOST         INT64_C(3600)
+#define DURATION_MIN_S        INT64_C(2)
+#define DURATION_MAX_S        INT64_C(3600)
 #define SECOND_US             INT64_C(1000000)
 
 enum type { TEXT, SECRET, NAME, ADDRESS, SECONDS, STRATEGY, BACKEND, LOG_FORMAT, LOG_LEVEL };
 
-struct row {
+struct flag_row {
     enum type type;
     size_t offset;
     const char *flag;
@@ -32,14 +32,14 @@ struct row {
     const char *help;
 };
 
-static const struct row rows[] = {
+static const struct flag_row rows[] = {
 #define O(type, member, flag, fallback, argument, help) \
     {type, offsetof(struct options, member), flag, fallback, argument, help},
 #include "elector/options.def"
 #undef O
 };
 
-static void variable_of(const struct row *row, char out[VARIABLE_BYTES])
+static void variable_of(const struct flag_row *row, char out[VARIABLE_BYTES])
 {
     int n = snprintf(out, VARIABLE_BYTES, "ELECTOR_%s", row->flag);
     assert(n > 0 && n < VARIABLE_BYTES);
@@ -48,7 +48,7 @@ static void variable_of(const struct row *row, char out[VARIABLE_BYTES])
     }
 }
 
-static const char *look_up(char *const *env, const char *name)
+static const char *get_variable(char *const *env, const char *name)
 {
     size_t n = strlen(name);
     for (size_t i = 0; env != NULL && env[i] != NULL; i++) {
@@ -81,7 +81,7 @@ static void warn(struct options *options, const char *format, ...)
  * Recognizes the variables that Kubernetes adds to every container for a Service whose name starts with
  * "elector".
  */
-static bool is_of_a_service(struct str name, struct str value)
+static bool is_service_variable(struct str name, struct str value)
 {
     return str_starts(value, STR("tcp://")) || str_starts(value, STR("udp://")) ||
            memmem(name.p, name.n, "_SERVICE_", 9) != NULL || memmem(name.p, name.n, "_TCP_", 5) != NULL ||
@@ -118,7 +118,7 @@ static void check_variables(struct options *options, char *const *env)
         struct str rest = str_of(env[i]);
         struct str name;
         if (str_starts(rest, STR("ELECTOR_")) && str_split(&rest, '=', &name) && rest.n > 0 &&
-            !is_of_a_service(name, rest)) {
+            !is_service_variable(name, rest)) {
             warn_unknown(options, name);
         }
     }
@@ -127,19 +127,19 @@ static void check_variables(struct options *options, char *const *env)
 /* --- values --- */
 
 /* Where a value came from, for messages. */
-struct source {
+struct value_source {
     const char *name; /* "--http" or "ELECTOR_HTTP" */
     const char *value;
 };
 
-static enum err bad_value(struct error *error, const struct source *source, const char *right)
+static enum err bad_value(struct error *error, const struct value_source *source, const char *expected)
 {
     char shown[SHOWN_BYTES];
     str_escape(str_of(source->value), shown, sizeof shown);
-    return error_set(error, EA_CONFIG, "%s=\"%s\": %s", source->name, shown, right);
+    return error_set(error, EA_CONFIG, "%s=\"%s\": %s", source->name, shown, expected);
 }
 
-static enum err read_text(char *out, size_t cap, const struct source *source, struct error *error)
+static enum err read_text(char *out, size_t cap, const struct value_source *source, struct error *error)
 {
     struct str text = str_of(source->value);
     if (text.n >= cap || !str_is_utf8(text) || str_has_control(text)) {
@@ -149,7 +149,7 @@ static enum err read_text(char *out, size_t cap, const struct source *source, st
     return EA_OK;
 }
 
-static enum err read_secret(char *out, const struct source *source, struct error *error)
+static enum err read_secret(char *out, const struct value_source *source, struct error *error)
 {
     if (http_check_token(str_of(source->value), error) != EA_OK) {
         return error_wrap(error, "%s", source->name);
@@ -167,7 +167,7 @@ static bool is_name_char(char c, bool inner)
  * Validates a Kubernetes object name at startup. The API server's error would come later and be harder to
  * trace.
  */
-static enum err read_name(char *out, const struct source *source, struct error *error)
+static enum err read_name(char *out, const struct value_source *source, struct error *error)
 {
     struct str name = str_of(source->value);
     bool good = name.n > 0 && name.n < OPTIONS_NAME_BYTES;
@@ -186,7 +186,7 @@ static enum err read_name(char *out, const struct source *source, struct error *
 }
 
 /* With --backend=agent, any name that the agent accepts is valid, not just Kubernetes names. */
-static enum err read_agent_name(char *out, const struct source *source, struct error *error)
+static enum err read_agent_name(char *out, const struct value_source *source, struct error *error)
 {
     struct str name = str_of(source->value);
     if (name.n == 0 || name.n >= OPTIONS_NAME_BYTES || !str_is_utf8(name) || str_has_control(name)) {
@@ -196,7 +196,7 @@ static enum err read_agent_name(char *out, const struct source *source, struct e
     return EA_OK;
 }
 
-static enum err read_address(struct address *out, const struct source *source, struct error *error)
+static enum err read_address(struct address *out, const struct value_source *source, struct error *error)
 {
     assert(source->value != NULL);
     struct str text = str_of(source->value);
@@ -230,32 +230,32 @@ static enum err read_address(struct address *out, const struct source *source, s
     return EA_OK;
 }
 
-static enum err read_seconds(int64_t *out, const struct source *source, struct error *error)
+static enum err read_seconds(int64_t *out, const struct value_source *source, struct error *error)
 {
     int64_t us;
     if (!str_to_duration_us(str_of(source->value), &us) || us % SECOND_US != 0 ||
-        us < DURATION_LEAST * SECOND_US || us > DURATION_MOST * SECOND_US) {
+        us < DURATION_MIN_S * SECOND_US || us > DURATION_MAX_S * SECOND_US) {
         return bad_value(error, source, "expected whole seconds from 2s to 1h, such as 15s");
     }
     *out = us;
     return EA_OK;
 }
 
-static enum err read_word(int *out, const char *first, const char *second, const struct source *source,
-                          struct error *error)
+static enum err read_choice(int *out, const char *first, const char *second,
+                            const struct value_source *source, struct error *error)
 {
     bool is_second = str_eq_nocase(str_of(source->value), str_of(second));
     if (!is_second && !str_eq_nocase(str_of(source->value), str_of(first))) {
-        char right[SHOWN_BYTES];
-        snprintf(right, sizeof right, "expected %s or %s", first, second);
-        return bad_value(error, source, right);
+        char expected[SHOWN_BYTES];
+        snprintf(expected, sizeof expected, "expected %s or %s", first, second);
+        return bad_value(error, source, expected);
     }
     *out = is_second;
     return EA_OK;
 }
 
-static enum err read_value(struct options *options, const struct row *row, const struct source *source,
-                           struct error *error)
+static enum err read_value(struct options *options, const struct flag_row *row,
+                           const struct value_source *source, struct error *error)
 {
     void *member = (char *)options + row->offset;
     int word = 0;
@@ -273,15 +273,15 @@ static enum err read_value(struct options *options, const struct row *row, const
     case SECONDS:
         return read_seconds(member, source, error);
     case STRATEGY:
-        err = read_word(&word, "owner", "renew", source, error);
+        err = read_choice(&word, "owner", "renew", source, error);
         *(enum contest_strategy *)member = word ? CONTEST_RENEW : CONTEST_OWNER;
         return err;
     case BACKEND:
-        err = read_word(&word, "kubernetes", "agent", source, error);
+        err = read_choice(&word, "kubernetes", "agent", source, error);
         *(enum backend *)member = word ? BACKEND_AGENT : BACKEND_KUBERNETES;
         return err;
     case LOG_FORMAT:
-        err = read_word(&word, "text", "json", source, error);
+        err = read_choice(&word, "text", "json", source, error);
         *(enum log_format *)member = word ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
         return err;
     case LOG_LEVEL:
@@ -296,7 +296,7 @@ static enum err read_value(struct options *options, const struct row *row, const
 
 /* --- flags --- */
 
-static const struct row *find_flag(struct str name)
+static const struct flag_row *find_flag(struct str name)
 {
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         if (str_eq(name, str_of(rows[i].flag))) {
@@ -338,7 +338,7 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
         }
         const char *equals = strchr(argv[i], '=');
         struct str name = str_from(word.p + 2, equals != NULL ? (size_t)(equals - word.p) - 2 : word.n - 2);
-        const struct row *row = find_flag(name);
+        const struct flag_row *row = find_flag(name);
         if (row == NULL) {
             return unknown_flag(error, name);
         }
@@ -356,8 +356,8 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
 /*
  * Trims a value by the same rules as the agent's settings, warns about stray quotes or spaces, and parses it.
  */
-static enum err take_value(struct options *options, const struct row *row, struct source source,
-                           struct error *error)
+static enum err trim_and_read_value(struct options *options, const struct flag_row *row,
+                                    struct value_source source, struct error *error)
 {
     static const struct config_row free_text = {.type = CONFIG_TYPE_TEXT};
     static const struct config_row word = {.type = CONFIG_TYPE_PORT};
@@ -383,10 +383,10 @@ static bool is_set(const char *value)
 
 static enum err default_pod_name(struct options *options, char *const *env, struct error *error)
 {
-    const char *name = look_up(env, "POD_NAME");
-    const struct row *row = find_flag(STR("pod-name"));
+    const char *name = get_variable(env, "POD_NAME");
+    const struct flag_row *row = find_flag(STR("pod-name"));
     if (is_set(name)) {
-        return take_value(options, row, (struct source){"POD_NAME", name}, error);
+        return trim_and_read_value(options, row, (struct value_source){"POD_NAME", name}, error);
     }
     char host[OPTIONS_NAME_BYTES];
     if (gethostname(host, sizeof host) != 0) {
@@ -394,7 +394,7 @@ static enum err default_pod_name(struct options *options, char *const *env, stru
                          OPTIONS_NAME_BYTES - 1);
     }
     host[sizeof host - 1] = '\0';
-    return read_value(options, row, &(struct source){"the host name", host}, error);
+    return read_value(options, row, &(struct value_source){"the host name", host}, error);
 }
 
 static enum err check_health(const struct options *options, struct error *error)
@@ -462,7 +462,7 @@ static enum err check_agent(struct options *options, struct error *error)
     return check_health(options, error);
 }
 
-static enum err check_together(struct options *options, struct error *error)
+static enum err check_combination(struct options *options, struct error *error)
 {
     if (options->http.host[0] == '\0') {
         return error_set(error, EA_CONFIG,
@@ -486,7 +486,7 @@ static enum err check_together(struct options *options, struct error *error)
  * and rely on that elector's default ports, which avoid those of the application. Use the same ports in that
  * case.
  */
-static const char *default_of(const struct options *options, const struct row *row)
+static const char *default_of(const struct options *options, const struct flag_row *row)
 {
     bool injected = str_eq_nocase(str_of(options->http.host), STR("localhost"));
     if (injected && row->offset == offsetof(struct options, metrics_address)) {
@@ -501,24 +501,24 @@ static const char *default_of(const struct options *options, const struct row *r
     return row->fallback;
 }
 
-static enum err take_row(struct options *options, const struct row *row, const char *given, char *const *env,
-                         struct error *error)
+static enum err read_option(struct options *options, const struct flag_row *row, const char *given,
+                            char *const *env, struct error *error)
 {
     char variable[VARIABLE_BYTES];
     char flag[VARIABLE_BYTES];
     variable_of(row, variable);
     snprintf(flag, sizeof flag, "--%s", row->flag);
-    const char *set = look_up(env, variable);
-    struct source source = {flag, given};
+    const char *set = get_variable(env, variable);
+    struct value_source source = {flag, given};
     if (!is_set(given)) {
-        source = (struct source){variable, set};
+        source = (struct value_source){variable, set};
         if (!is_set(set)) {
-            source = (struct source){flag, default_of(options, row)};
+            source = (struct value_source){flag, default_of(options, row)};
             return source.value != NULL ? read_value(options, row, &source, error) : EA_OK;
         }
     }
     options->metrics_address_given |= row->offset == offsetof(struct options, metrics_address);
-    return take_value(options, row, source, error);
+    return trim_and_read_value(options, row, source, error);
 }
 
 enum err options_read(struct options *options, int argc, char *const *argv, char *const *env,
@@ -536,12 +536,12 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
     for (int first = 1; first >= 0; first--) {
         for (size_t i = 0; i < ARRAY_LENGTH(rows) && err == EA_OK; i++) {
             if ((rows[i].type == BACKEND) == first) {
-                err = take_row(options, &rows[i], given[i], env, error);
+                err = read_option(options, &rows[i], given[i], env, error);
             }
         }
     }
     if (err == EA_OK) {
-        err = check_together(options, error);
+        err = check_combination(options, error);
     }
     if (err == EA_OK) {
         err = check_credentials(options, error);

@@ -82,7 +82,7 @@ static void configuration_row(const struct config_row *row, struct buf *out)
     config_value_expected(row, &words);
     buf_add_str(out, buf_str(&words));
     buf_clear(&words);
-    config_show_default(row, &words);
+    config_format_default(row, &words);
     if (row->computed != NULL) {
         buf_format(out, " (default: %.*s)", (int)words.n, words.p);
     } else if (words.n > 0) {

@@ -52,7 +52,7 @@ static void setting(struct buf *out, const struct config_row *row)
     struct buf fallback = BUF_EMPTY;
     buf_format(out, ".It Ic %s , Ev %s\n", row->key, row->variable);
     gen_docs_man_text(out, str_of(row->help));
-    config_show_default(row, &fallback);
+    config_format_default(row, &fallback);
     add(&words, "Accepts ");
     config_value_expected(row, &words);
     if (fallback.n > 0) {

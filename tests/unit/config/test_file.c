@@ -70,7 +70,7 @@ static void long_paths_keep_their_end(void **state)
     memset(path, 'x', sizeof path);
     memcpy(path + sizeof path - 8, "/a.yaml", 8);
     char shown[CONFIG_SHOWN_PATH_BYTES];
-    config_file_show(path, shown);
+    config_file_format_path(path, shown);
     assert_true(strlen(shown) < CONFIG_SHOWN_PATH_BYTES);
     assert_memory_equal(shown, "...xxx", 6);
     assert_string_equal(shown + strlen(shown) - 7, "/a.yaml");

@@ -7,9 +7,10 @@ static void keep_setting(void *arg, const struct config_row *row, struct str val
     buf_format(arg, "%s=%.*s|", row->key, STR_ARG(value));
 }
 
-static enum err keep_later(void *arg, const struct config_later *later, struct str value, struct error *error)
+static enum err keep_unsupported(void *arg, const struct config_unsupported *unsupported, struct str value,
+                                 struct error *error)
 {
-    buf_format(arg, "later %s|", later->key);
+    buf_format(arg, "later %s|", unsupported->key);
     return EA_OK;
 }
 
@@ -25,7 +26,7 @@ static void check(const char *const *arguments, const char *settings, enum confi
     struct buf out = BUF_EMPTY;
     struct error error = ERROR_NONE;
     enum config_action got = CONFIG_RUN;
-    const struct flags_sink sink = {keep_setting, keep_later, &out};
+    const struct flags_sink sink = {keep_setting, keep_unsupported, &out};
     enum err e = flags_parse(argc, argv, &sink, &got, &error);
     buf_add(&out, "", 1);
     if (settings != NULL) {
@@ -106,7 +107,7 @@ static void missing_values_and_stray_words_are_named(void **state)
     check_wrong(LIST(""), "unexpected argument \"\"; flags have the form --key=value");
 }
 
-static void names_of_later_versions_are_known(void **state)
+static void names_of_unsupported_versions_are_known(void **state)
 {
     check_flags(LIST("--redis.primary=1", "--zone.peer_ttl", "x"),
                 "later redis.primary|later zone.peer_ttl|");
@@ -122,7 +123,7 @@ int main(void)
         cmocka_unit_test(help_wins_over_every_mistake),
         cmocka_unit_test(unknown_flags_are_named_with_a_near_one),
         cmocka_unit_test(missing_values_and_stray_words_are_named),
-        cmocka_unit_test(names_of_later_versions_are_known),
+        cmocka_unit_test(names_of_unsupported_versions_are_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

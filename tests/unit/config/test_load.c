@@ -61,7 +61,7 @@ static void development_needs_no_rights(void **state)
     loaded_fini(&l);
 }
 
-static void later_sources_win(void **state)
+static void unsupported_sources_win(void **state)
 {
     const char *dotenv = "EA_NAME=dotenv\nEA_BIND=1.1.1.1\nEA_THREADS=1\nEA_GRPC_PORT=1\n";
     const char *const *env = LIST("EA_NAME=environment", "EA_BIND=2.2.2.2", "EA_THREADS=2");
@@ -454,7 +454,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(defaults_of_production_are_those_that_are_documented),
         cmocka_unit_test(development_needs_no_rights),
-        cmocka_unit_test(later_sources_win),
+        cmocka_unit_test(unsupported_sources_win),
         cmocka_unit_test(the_last_of_equal_flags_wins),
         cmocka_unit_test(empty_counts_as_not_set_whatever_the_source),
         cmocka_unit_test(a_key_without_value_in_the_file_changes_nothing),

@@ -20,8 +20,8 @@ static void names_are_unique_and_well_formed(void **state)
         assert_true(is_of(row->key, "abcdefghijklmnopqrstuvwxyz_."));
         assert_true(is_of(row->variable, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"));
         assert_memory_equal(row->variable, "EA_", 3);
-        assert_null(config_later_by_key(str_of(row->key)));
-        assert_null(config_later_by_variable(str_of(row->variable)));
+        assert_null(config_unsupported_by_key(str_of(row->key)));
+        assert_null(config_unsupported_by_variable(str_of(row->variable)));
         assert_false(config_key_is_group(str_of(row->key)));
     }
 }

@@ -106,7 +106,7 @@ static void random_flag(const struct config_row *row, struct buf *out)
         buf_format(out, "%lldms", (long long)ms);
         break;
     }
-    case CONFIG_TYPE_ENUM_WORDS: {
+    case CONFIG_TYPE_CHOICE: {
         size_t n = 0;
         while (row->words[n].word != NULL) {
             n++;
@@ -203,7 +203,7 @@ static void the_print_is_nested_and_says_where_values_come_from(void **state)
 static void check_yaml(struct str text, const char *printed)
 {
     struct buf out = BUF_EMPTY;
-    config_show_yaml(text, &out);
+    config_format_yaml(text, &out);
     buf_add(&out, "", 1);
     assert_string_equal(out.p, printed);
     buf_fini(&out);
@@ -245,7 +245,7 @@ static void help_fits_the_screen_and_names_every_setting(void **state)
 static void check_default(const char *key, const char *words)
 {
     struct buf out = BUF_EMPTY;
-    config_show_default(config_row_by_key(str_of(key)), &out);
+    config_format_default(config_row_by_key(str_of(key)), &out);
     buf_add(&out, "", 1);
     assert_string_equal(out.p, words);
     buf_fini(&out);

@@ -4,7 +4,7 @@
 
 static unsigned distance(const char *a, const char *b)
 {
-    return near_distance(str_of(a), str_of(b), 10);
+    return edit_distance(str_of(a), str_of(b), 10);
 }
 
 static void distance_counts_single_slips(void **state)
@@ -26,16 +26,18 @@ static void case_and_dashes_do_not_count(void **state)
 
 static void distance_over_the_limit_is_limit_plus_one(void **state)
 {
-    assert_int_equal(near_distance(STR("abcdef"), STR("ghijkl"), 2), 3);
-    assert_int_equal(near_distance(STR("a"), STR("abcdef"), 2), 3);
+    assert_int_equal(edit_distance(STR("abcdef"), STR("ghijkl"), 2), 3);
+    assert_int_equal(edit_distance(STR("a"), STR("abcdef"), 2), 3);
 }
 
 static void words_too_long_for_the_table_are_never_near(void **state)
 {
-    char a[NEAR_BYTES_MAX + 2];
+    char a[SUGGESTION_BYTES_MAX + 2];
     memset(a, 'x', sizeof a);
-    assert_int_equal(near_distance(str_from(a, NEAR_BYTES_MAX), str_from(a, NEAR_BYTES_MAX), 1), 0);
-    assert_int_equal(near_distance(str_from(a, NEAR_BYTES_MAX + 1), str_from(a, NEAR_BYTES_MAX + 1), 1), 2);
+    assert_int_equal(edit_distance(str_from(a, SUGGESTION_BYTES_MAX), str_from(a, SUGGESTION_BYTES_MAX), 1),
+                     0);
+    assert_int_equal(
+        edit_distance(str_from(a, SUGGESTION_BYTES_MAX + 1), str_from(a, SUGGESTION_BYTES_MAX + 1), 1), 2);
 }
 
 static void nearest_word_wins_and_strangers_never_do(void **state)

@@ -6,7 +6,7 @@ static void check(struct str saved, struct str plain)
 {
     struct buf text = BUF_EMPTY;
     buf_add_str(&text, saved);
-    text_normalise(&text);
+    text_normalize(&text);
     assert_int_equal(text.n, plain.n);
     if (plain.n > 0) {
         assert_memory_equal(text.p, plain.p, plain.n);
