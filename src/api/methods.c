@@ -6,7 +6,7 @@
 #include "api/transport/grpc.h"
 #include "base/mem.h"
 
-#define HTTP_GRPC_ONLY HTTP_OTHER
+#define HTTP_GRPC_ONLY HTTP_METHOD_OTHER
 
 #define STREAM(...)
 #define PAGE(...)
@@ -18,7 +18,7 @@
         .name = STR_INIT(name_),                                                                       \
         .request = (request_),                                                                         \
         .response = (response_),                                                                       \
-        .verb = HTTP_##verb_,                                                                          \
+        .verb = HTTP_METHOD_##verb_,                                                                   \
         .path = (path_),                                                                               \
         .short_path = (short_path_),                                                                   \
         .answer = ANSWER_##answer_,                                                                    \

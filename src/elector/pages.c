@@ -142,7 +142,7 @@ static void subscribe(struct pages *pages, struct exchange *ex)
     /* Who comes back and has seen this state already does not hear of it twice. */
     bool seen = view.known && str_eq(sse_last_id(ex), str_from(id, state_id(&view, id)));
     sse_start(ex);
-    if (ex->method == HTTP_HEAD) {
+    if (ex->method == HTTP_METHOD_HEAD) {
         exchange_finish(ex, NULL, 0);
         return;
     }
@@ -246,7 +246,7 @@ static void on_request(struct exchange *ex, void *user)
         if (all_pages[i].group != site->group || !str_eq(ex->path, str_of(all_pages[i].path))) {
             continue;
         }
-        if (ex->method == HTTP_GET || ex->method == HTTP_HEAD) {
+        if (ex->method == HTTP_METHOD_GET || ex->method == HTTP_METHOD_HEAD) {
             all_pages[i].answer(site->pages, ex);
             return;
         }

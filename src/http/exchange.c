@@ -6,23 +6,24 @@
 #include "http/conn.h"
 
 static const char *const methods[] = {
-    [HTTP_GET] = "GET",     [HTTP_HEAD] = "HEAD",     [HTTP_POST] = "POST",       [HTTP_PUT] = "PUT",
-    [HTTP_PATCH] = "PATCH", [HTTP_DELETE] = "DELETE", [HTTP_OPTIONS] = "OPTIONS", [HTTP_OTHER] = "OTHER",
+    [HTTP_METHOD_GET] = "GET",         [HTTP_METHOD_HEAD] = "HEAD",   [HTTP_METHOD_POST] = "POST",
+    [HTTP_METHOD_PUT] = "PUT",         [HTTP_METHOD_PATCH] = "PATCH", [HTTP_METHOD_DELETE] = "DELETE",
+    [HTTP_METHOD_OPTIONS] = "OPTIONS", [HTTP_METHOD_OTHER] = "OTHER",
 };
 
 const char *http_method_name(enum http_method method)
 {
-    return (unsigned)method <= HTTP_OTHER ? methods[method] : "OTHER";
+    return (unsigned)method <= HTTP_METHOD_OTHER ? methods[method] : "OTHER";
 }
 
 enum http_method http_method_find(struct str name)
 {
-    for (enum http_method method = HTTP_GET; method < HTTP_OTHER; method++) {
+    for (enum http_method method = HTTP_METHOD_GET; method < HTTP_METHOD_OTHER; method++) {
         if (str_eq(name, str_of(methods[method]))) {
             return method;
         }
     }
-    return HTTP_OTHER;
+    return HTTP_METHOD_OTHER;
 }
 
 enum http_header http_header_find(struct str name)

@@ -23,23 +23,23 @@ struct http_server;
 struct stream;
 
 enum http_method {
-    HTTP_GET,
-    HTTP_HEAD,
-    HTTP_POST,
-    HTTP_PUT,
-    HTTP_PATCH,
-    HTTP_DELETE,
-    HTTP_OPTIONS,
-    HTTP_OTHER /* a well-formed method that nobody here knows */
+    HTTP_METHOD_GET,
+    HTTP_METHOD_HEAD,
+    HTTP_METHOD_POST,
+    HTTP_METHOD_PUT,
+    HTTP_METHOD_PATCH,
+    HTTP_METHOD_DELETE,
+    HTTP_METHOD_OPTIONS,
+    HTTP_METHOD_OTHER /* a well-formed method that nobody here knows */
 };
 
 const char *http_method_name(enum http_method method);
 /* Whether it changes nothing (RFC 9110, 9.2.1). */
 static inline bool http_method_is_safe(enum http_method method)
 {
-    return method == HTTP_GET || method == HTTP_HEAD || method == HTTP_OPTIONS;
+    return method == HTTP_METHOD_GET || method == HTTP_METHOD_HEAD || method == HTTP_METHOD_OPTIONS;
 }
-/* HTTP_OTHER if none of ours; names are case-sensitive (RFC 9110, 9.1). */
+/* HTTP_METHOD_OTHER if none of ours; names are case-sensitive (RFC 9110, 9.1). */
 enum http_method http_method_find(struct str name);
 
 enum http_header {

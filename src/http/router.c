@@ -13,8 +13,8 @@ struct place {
     struct place *next;
     size_t n;
     struct segment segments[ROUTE_SEGMENTS_MAX];
-    bool has[HTTP_OTHER]; /* by method */
-    int route[HTTP_OTHER];
+    bool has[HTTP_METHOD_OTHER]; /* by method */
+    int route[HTTP_METHOD_OTHER];
     char allow[64];
 };
 
@@ -79,9 +79,9 @@ static void parse_pattern(struct place *place, const char *pattern)
 static void write_allow(struct place *place)
 {
     size_t at = 0;
-    for (enum http_method method = HTTP_GET; method < HTTP_OTHER; method++) {
-        bool allowed =
-            place->has[method] || method == HTTP_OPTIONS || (method == HTTP_HEAD && place->has[HTTP_GET]);
+    for (enum http_method method = HTTP_METHOD_GET; method < HTTP_METHOD_OTHER; method++) {
+        bool allowed = place->has[method] || method == HTTP_METHOD_OPTIONS ||
+                       (method == HTTP_METHOD_HEAD && place->has[HTTP_METHOD_GET]);
         if (allowed) {
             struct str name = str_of(http_method_name(method));
             assert(at + 2 + name.n < sizeof place->allow);
@@ -98,7 +98,7 @@ static void write_allow(struct place *place)
 
 void router_add(struct router *router, enum http_method method, const char *pattern, int route)
 {
-    assert(method < HTTP_OTHER);
+    assert(method < HTTP_METHOD_OTHER);
     struct place *place = mem_zalloc(sizeof *place);
     parse_pattern(place, pattern);
     struct place **at = &router->places[place->n];
@@ -180,13 +180,13 @@ enum err router_match(const struct router *router, enum http_method method, stru
             match->params[match->n_params++] = segments[i];
         }
     }
-    if (method == HTTP_OPTIONS) {
+    if (method == HTTP_METHOD_OPTIONS) {
         match->allow = place->allow;
     }
-    if (method == HTTP_HEAD && !place->has[HTTP_HEAD]) {
-        method = HTTP_GET;
+    if (method == HTTP_METHOD_HEAD && !place->has[HTTP_METHOD_HEAD]) {
+        method = HTTP_METHOD_GET;
     }
-    if (method >= HTTP_OTHER || !place->has[method]) {
+    if (method >= HTTP_METHOD_OTHER || !place->has[method]) {
         match->allow = place->allow;
         return error_set(error, EA_BAD_METHOD, "method not allowed; use %s", place->allow);
     }

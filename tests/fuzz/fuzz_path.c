@@ -13,19 +13,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     struct router *router = router_new();
-    router_add(router, HTTP_GET, "/", 1);
-    router_add(router, HTTP_POST, "/election/{kind}/{name}", 2);
-    router_add(router, HTTP_GET, "/election/{name}", 3);
-    router_add(router, HTTP_GET, "/election/{kind}/{name}/events", 4);
-    router_add(router, HTTP_GET, "/a/{1}/{2}/{3}/{4}", 5);
+    router_add(router, HTTP_METHOD_GET, "/", 1);
+    router_add(router, HTTP_METHOD_POST, "/election/{kind}/{name}", 2);
+    router_add(router, HTTP_METHOD_GET, "/election/{name}", 3);
+    router_add(router, HTTP_METHOD_GET, "/election/{kind}/{name}/events", 4);
+    router_add(router, HTTP_METHOD_GET, "/a/{1}/{2}/{3}/{4}", 5);
 
     struct arena arena;
     arena_init(&arena, NULL, 0);
     struct route_match match;
     struct error error = ERROR_NONE;
     struct str path = str_from(data + 1, size - 1);
-    enum err err =
-        router_match(router, (enum http_method)(data[0] % (HTTP_OTHER + 1)), path, &arena, &match, &error);
+    enum err err = router_match(router, (enum http_method)(data[0] % (HTTP_METHOD_OTHER + 1)), path, &arena,
+                                &match, &error);
     size_t decoded = 0;
     switch (err) {
     case EA_OK:

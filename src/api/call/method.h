@@ -54,7 +54,7 @@ struct api_method {
     const char *short_path; /* NULL: none */
     void (*handle)(struct call *call);
     enum method_id id;
-    enum http_method verb; /* HTTP_OTHER: no REST */
+    enum http_method verb; /* HTTP_METHOD_OTHER: no REST */
     enum auth_role role;
     enum metrics_action action;
     enum api_answer answer;

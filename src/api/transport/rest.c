@@ -107,7 +107,7 @@ struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struc
     struct rest *rest = mem_zalloc(sizeof *rest);
     rest->router = router_new();
     for (size_t i = 0; i < METHOD_COUNT; i++) {
-        if (methods[i].path != NULL && (!admin || methods[i].verb == HTTP_GET)) {
+        if (methods[i].path != NULL && (!admin || methods[i].verb == HTTP_METHOD_GET)) {
             add_method(rest, &methods[i]);
         }
     }
@@ -116,7 +116,7 @@ struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struc
     for (size_t i = 0; i < API_PAGES; i++) {
         const struct api_page *page = &pages[i];
         if (strcmp(page->path, "/metrics") == 0 ? metrics : !admin || page->admin) {
-            add_route(rest, HTTP_GET, page->path)->page = page;
+            add_route(rest, HTTP_METHOD_GET, page->path)->page = page;
         }
     }
     return rest;
@@ -272,7 +272,7 @@ static enum err read_request(struct call *call, const struct rest_route *route,
         err = json_decode_query(request, ex->query, &said, call->arena, error);
     }
     /* Some proxies drop the body of a DELETE: then the query has the fields. */
-    bool whole = call->method->verb == HTTP_GET || (ex->body.n == 0 && said != route->from_path);
+    bool whole = call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && said != route->from_path);
     if (err == EA_OK && !whole) {
         err = json_decode(request, ex->body, &said, call->arena, error);
     }
@@ -297,7 +297,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         rest_fail(ex, 415, EA_INVALID, STR("the body must not be compressed (content-encoding)"));
         return;
     }
-    if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_HEAD) {
+    if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_METHOD_HEAD) {
         sse_call_head(ex); /* a stream that nobody hears would not end */
         return;
     }
@@ -363,7 +363,8 @@ static void run_route(const struct rest_route *route, const struct route_match *
 
 static void fail_unknown(const struct rest *rest, struct exchange *ex, const struct api_worker *worker)
 {
-    if (rest == worker->api->rest && ex->method == HTTP_POST && grpc_server_has(worker->grpc, ex->path)) {
+    if (rest == worker->api->rest && ex->method == HTTP_METHOD_POST &&
+        grpc_server_has(worker->grpc, ex->path)) {
         rest_fail(ex, 415, EA_INVALID,
                   STR("this gRPC method requires content-type application/grpc; for JSON see /openapi.yaml"));
     } else {
@@ -384,7 +385,7 @@ static bool is_allowed(const struct rest *rest, const struct rest_route *route, 
 
 void rest_request(const struct rest *rest, struct exchange *ex, struct api_worker *worker)
 {
-    if (ex->method == HTTP_OPTIONS && str_eq(ex->path, STR("*"))) {
+    if (ex->method == HTTP_METHOD_OPTIONS && str_eq(ex->path, STR("*"))) {
         answer_allow(ex, 204, STR("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
         return;
     }
@@ -394,7 +395,7 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_worke
     if (!is_allowed(rest, err == EA_OK ? &rest->routes[match.route] : NULL, ex, worker)) {
         return;
     }
-    if (ex->method == HTTP_OPTIONS && match.allow != NULL) {
+    if (ex->method == HTTP_METHOD_OPTIONS && match.allow != NULL) {
         answer_allow(ex, 204, str_of(match.allow));
     } else if (err == EA_BAD_METHOD) {
         answer_allow(ex, 405, str_of(match.allow));

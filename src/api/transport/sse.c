@@ -68,7 +68,7 @@ size_t sse_call_send(struct call *call, struct str packed, struct str event)
     struct sse_call *events = call->carrier;
     struct exchange *ex = call->ex;
     if (events == NULL) {
-        bool has_body = ex->version == 1 && ex->method == HTTP_POST;
+        bool has_body = ex->version == 1 && ex->method == HTTP_METHOD_POST;
         events = arena_zalloc(call->arena, sizeof *events);
         events->call = call;
         events->awake.fire = keep_awake;

@@ -304,7 +304,7 @@ static bool http_refuses(struct exchange *ex)
         exchange_respond(ex, 505, fields, 1, STR("gRPC requires HTTP/2\n"));
         return true;
     }
-    if (ex->method != HTTP_POST) {
+    if (ex->method != HTTP_METHOD_POST) {
         exchange_respond(ex, 405, fields, ARRAY_LENGTH(fields), STR("gRPC requires the POST method\n"));
         return true;
     }

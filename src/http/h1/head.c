@@ -139,7 +139,7 @@ static bool split_target(struct h1_head *head, struct str target)
     }
     if (str_eq(target, STR("*"))) {
         head->path = target;
-        return head->method == HTTP_OPTIONS;
+        return head->method == HTTP_METHOD_OPTIONS;
     }
     if (target.p[0] != '/') {
         size_t scheme = 0;
@@ -169,7 +169,7 @@ static bool split_target(struct h1_head *head, struct str target)
     }
     if (head->path.n == 0) {
         /* RFC 9112, 3.2.4: OPTIONS of an absolute-form without path and query is of the server as such. */
-        head->path = head->method == HTTP_OPTIONS && question == NULL ? STR("*") : STR("/");
+        head->path = head->method == HTTP_METHOD_OPTIONS && question == NULL ? STR("*") : STR("/");
     }
     return true;
 }
@@ -230,8 +230,9 @@ enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, cons
 
     struct fields fields = {.header = header, .arena = arena};
     struct h1_llhttp_head parsed = {0};
-    enum h1_fault fault = h1_llhttp_head(parser, text.p, text.n, head->method == HTTP_OTHER ? method.n : 0,
-                                         &parsed, take_field, &fields);
+    enum h1_fault fault =
+        h1_llhttp_head(parser, text.p, text.n, head->method == HTTP_METHOD_OTHER ? method.n : 0, &parsed,
+                       take_field, &fields);
     if (fault == H1_FINE) {
         fault = check_version(&parsed, text.p + text.n);
     }

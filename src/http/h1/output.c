@@ -86,7 +86,7 @@ static void write_answer(struct h1_conn *h1, int status, const struct http_field
 {
     struct h1_answer answer = {
         .status = status, .framing = H1_BY_LENGTH, .length = body.n, .fields = fields, .n_fields = n};
-    if (!h1_answer_has_body(status) || h1->hx->ex.method == HTTP_HEAD) {
+    if (!h1_answer_has_body(status) || h1->hx->ex.method == HTTP_METHOD_HEAD) {
         body.n = 0;
     }
     size_t wrote = write_head(h1, &answer, body);
@@ -135,7 +135,7 @@ static void hx_start(struct exchange *ex, int status, const struct http_field *f
     }
     struct h1_answer answer = {.status = status, .framing = hx->framing, .fields = fields, .n_fields = n};
     write_head(hx->h1, &answer, STR(""));
-    if (!h1_answer_has_body(status) || ex->method == HTTP_HEAD) {
+    if (!h1_answer_has_body(status) || ex->method == HTTP_METHOD_HEAD) {
         hx->framing = H1_BY_LENGTH; /* of 0: what is written is dropped */
     }
 }

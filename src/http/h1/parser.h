@@ -1,6 +1,6 @@
 /*
  * llhttp, strict, behind a small door: its header is included by parser.c alone, since its names for
- * methods (HTTP_GET...) are those of http/exchange.h. Deciding code.
+ * methods (HTTP_METHOD_GET...) are those of http/exchange.h. Deciding code.
  */
 #pragma once
 

@@ -45,7 +45,7 @@ static size_t set_field(struct h2_stream *stream, struct str name, struct str va
     if (name.n > 0 && name.p[0] == ':') {
         if (str_eq(name, STR(":method"))) {
             ex->method = http_method_find(value);
-            stream->head_only = ex->method == HTTP_HEAD;
+            stream->head_only = ex->method == HTTP_METHOD_HEAD;
         } else if (str_eq(name, STR(":path"))) {
             return set_path(ex, value);
         } else if (str_eq(name, STR(":authority"))) {

@@ -200,7 +200,7 @@ static void head_came(struct h2_conn *conn, struct h2_stream *stream)
         h2_stream_refuse(stream, (enum h1_fault)stream->refused);
         return;
     }
-    bool asterisk = ex->method == HTTP_OPTIONS && str_eq(ex->path, STR("*"));
+    bool asterisk = ex->method == HTTP_METHOD_OPTIONS && str_eq(ex->path, STR("*"));
     if (ex->path.n == 0 || (ex->path.p[0] != '/' && !asterisk)) {
         h2_stream_refuse(stream, H1_BAD_TARGET);
         return;

@@ -297,7 +297,7 @@ static void accept_stream(struct talk *stream, const struct said *said)
     ex->header = stream->header;
     ex->server = agent->servers[stream->worker];
     ex->loop = agent->loops[stream->worker];
-    ex->method = HTTP_POST;
+    ex->method = HTTP_METHOD_POST;
     ex->version = 2;
     ex->stable = true;
     ex->arrived = loop_now(ex->loop);

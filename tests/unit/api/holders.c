@@ -10,7 +10,7 @@ struct fake_exchange *hold_rest(struct fixture *fx, const char *candidate)
 {
     char body[100];
     snprintf(body, sizeof body, "{\"candidate\":\"%s\",\"term\":3000}", candidate);
-    return rest_call(fx, HTTP_POST, "/election/e/hold", body);
+    return rest_call(fx, HTTP_METHOD_POST, "/election/e/hold", body);
 }
 
 PB(HoldRequest) opening(const char *candidate)

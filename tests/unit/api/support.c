@@ -241,7 +241,7 @@ void assert_answer(const struct fake_exchange *fake, int status, const char *bod
 
 static struct fake_exchange *grpc_head(struct fixture *fx, const char *path, const char *timeout)
 {
-    struct fake_exchange *fake = exchange_make(fx, HTTP_POST, path);
+    struct fake_exchange *fake = exchange_make(fx, HTTP_METHOD_POST, path);
     fake->ex.header[HTTP_CONTENT_TYPE] = STR("application/grpc");
     fake->ex.header[HTTP_TE] = STR("trailers");
     fake->ex.header[HTTP_GRPC_TIMEOUT] = str_of(timeout);

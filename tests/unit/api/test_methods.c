@@ -57,7 +57,7 @@ static void a_method_knows_its_messages(void **state)
         assert_int_equal(method->request->magic, PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC);
         assert_int_equal(method->response->magic, PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC);
         assert_true(method->handle != NULL);
-        assert_int_equal(method->path != NULL, method->verb != HTTP_OTHER);
+        assert_int_equal(method->path != NULL, method->verb != HTTP_METHOD_OTHER);
     }
 }
 
@@ -78,8 +78,8 @@ static yaml_node_t *yaml_get(yaml_document_t *document, yaml_node_t *map, const 
 static const char *verb_word(enum http_method method)
 {
     static const char *const words[] = {
-        [HTTP_GET] = "get",     [HTTP_POST] = "post",     [HTTP_PUT] = "put",
-        [HTTP_PATCH] = "patch", [HTTP_DELETE] = "delete",
+        [HTTP_METHOD_GET] = "get",     [HTTP_METHOD_POST] = "post",     [HTTP_METHOD_PUT] = "put",
+        [HTTP_METHOD_PATCH] = "patch", [HTTP_METHOD_DELETE] = "delete",
     };
     return words[method];
 }
@@ -134,7 +134,7 @@ static void every_route_is_described(void **state)
         }
     }
     for (size_t i = 0; i < API_PAGES; i++) {
-        described(&document, paths, api_pages[i].path, HTTP_GET);
+        described(&document, paths, api_pages[i].path, HTTP_METHOD_GET);
     }
     yaml_document_delete(&document);
 }
@@ -336,14 +336,15 @@ static void question_fits(yaml_document_t *document, const char *path, yaml_node
         if (strstr(method->path, parameter) != NULL) {
             from_path |= UINT64_C(1) << i;
         }
-        bool wanted = strcmp(in, "path") == 0 || ((method->verb == HTTP_GET || method->verb == HTTP_DELETE) &&
-                                                  (from_path >> i & 1) == 0);
+        bool wanted = strcmp(in, "path") == 0 ||
+                      ((method->verb == HTTP_METHOD_GET || method->verb == HTTP_METHOD_DELETE) &&
+                       (from_path >> i & 1) == 0);
         if (has_parameter(document, operation, name, in) != wanted) {
             fail_msg("openapi.yaml: %s %s: %s is %s", verb_word(method->verb), path, name,
                      wanted ? "missing" : "no parameter there");
         }
     }
-    if (method->verb != HTTP_GET) {
+    if (method->verb != HTTP_METHOD_GET) {
         yaml_node_t *body = need(document, operation, "requestBody", path);
         schema_fits(document, schema_of(document, body, "application/json", path), method->request, "value",
                     from_path);

@@ -220,13 +220,13 @@ static void kept_slices_survive_the_buffer(void **state)
 
 static void methods_have_names_and_names_methods(void **state)
 {
-    for (enum http_method method = HTTP_GET; method < HTTP_OTHER; method++) {
+    for (enum http_method method = HTTP_METHOD_GET; method < HTTP_METHOD_OTHER; method++) {
         assert_int_equal(http_method_find(str_of(http_method_name(method))), method);
     }
-    assert_string_equal(http_method_name(HTTP_PATCH), "PATCH");
-    assert_int_equal(http_method_find(STR("get")), HTTP_OTHER);
-    assert_int_equal(http_method_find(STR("GETS")), HTTP_OTHER);
-    assert_int_equal(http_method_find(STR("")), HTTP_OTHER);
+    assert_string_equal(http_method_name(HTTP_METHOD_PATCH), "PATCH");
+    assert_int_equal(http_method_find(STR("get")), HTTP_METHOD_OTHER);
+    assert_int_equal(http_method_find(STR("GETS")), HTTP_METHOD_OTHER);
+    assert_int_equal(http_method_find(STR("")), HTTP_METHOD_OTHER);
 }
 
 static void header_names_are_found(void **state)

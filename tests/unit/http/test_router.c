@@ -21,13 +21,13 @@ static int setup(void **state)
     table = (struct table){.router = router_new()};
     arena_init(&table.arena, NULL, 0);
     /* The parameter first: order of adding must not matter. */
-    router_add(table.router, HTTP_GET, "/election/{kind}/{name}", GET_LEADER);
-    router_add(table.router, HTTP_POST, "/election/{kind}/{name}", CAMPAIGN);
-    router_add(table.router, HTTP_GET, "/election/{name}", SHORT_GET);
-    router_add(table.router, HTTP_GET, "/election/{kind}/{name}/events", EVENTS);
-    router_add(table.router, HTTP_GET, "/election/all/{name}", LIST);
-    router_add(table.router, HTTP_GET, "/", ROOT);
-    router_add(table.router, HTTP_GET, "/livez", LIVEZ);
+    router_add(table.router, HTTP_METHOD_GET, "/election/{kind}/{name}", GET_LEADER);
+    router_add(table.router, HTTP_METHOD_POST, "/election/{kind}/{name}", CAMPAIGN);
+    router_add(table.router, HTTP_METHOD_GET, "/election/{name}", SHORT_GET);
+    router_add(table.router, HTTP_METHOD_GET, "/election/{kind}/{name}/events", EVENTS);
+    router_add(table.router, HTTP_METHOD_GET, "/election/all/{name}", LIST);
+    router_add(table.router, HTTP_METHOD_GET, "/", ROOT);
+    router_add(table.router, HTTP_METHOD_GET, "/livez", LIVEZ);
     *state = &table;
     return 0;
 }
@@ -60,17 +60,17 @@ static void check_params(const struct table *table, const char *first, const cha
 static void a_path_finds_its_route_and_parameters(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_GET, "/election/k/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/k/n"), EA_OK);
     assert_int_equal(table->match.route, GET_LEADER);
     check_params(table, "k", "n");
-    assert_int_equal(match(table, HTTP_POST, "/election/k/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_POST, "/election/k/n"), EA_OK);
     assert_int_equal(table->match.route, CAMPAIGN);
-    assert_int_equal(match(table, HTTP_GET, "/election/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/n"), EA_OK);
     assert_int_equal(table->match.route, SHORT_GET);
     check_params(table, "n", NULL);
-    assert_int_equal(match(table, HTTP_GET, "/election/k/n/events"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/k/n/events"), EA_OK);
     assert_int_equal(table->match.route, EVENTS);
-    assert_int_equal(match(table, HTTP_GET, "/"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/"), EA_OK);
     assert_int_equal(table->match.route, ROOT);
     check_params(table, NULL, NULL);
 }
@@ -78,10 +78,10 @@ static void a_path_finds_its_route_and_parameters(void **state)
 static void a_literal_wins_over_a_parameter(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_GET, "/election/all/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/all/n"), EA_OK);
     assert_int_equal(table->match.route, LIST);
     check_params(table, "n", NULL);
-    assert_int_equal(match(table, HTTP_GET, "/election/al/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/al/n"), EA_OK);
     assert_int_equal(table->match.route, GET_LEADER);
 }
 
@@ -103,7 +103,7 @@ static void other_paths_are_unknown(void **state)
                                         "/election/k/n/"};
     struct table *table = *state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        assert_int_equal(match(table, HTTP_GET, paths[i]), EA_UNKNOWN_METHOD);
+        assert_int_equal(match(table, HTTP_METHOD_GET, paths[i]), EA_UNKNOWN_METHOD);
         assert_null(table->match.allow);
     }
 }
@@ -111,10 +111,10 @@ static void other_paths_are_unknown(void **state)
 static void segments_are_decoded_after_the_path_was_split(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_GET, "/election/a%2Fb/%C3%A4+%25"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/a%2Fb/%C3%A4+%25"), EA_OK);
     check_params(table, "a/b", "\xc3\xa4+%");
-    assert_int_equal(match(table, HTTP_GET, "/%65lection/k/n"), EA_OK);
-    assert_int_equal(match(table, HTTP_GET, "/election%2Fk%2Fn"), EA_UNKNOWN_METHOD);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/%65lection/k/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election%2Fk%2Fn"), EA_UNKNOWN_METHOD);
 }
 
 static void a_malformed_escape_is_invalid_wherever_it_is(void **state)
@@ -123,7 +123,7 @@ static void a_malformed_escape_is_invalid_wherever_it_is(void **state)
                                         "/1/2/3/4/5/6/7/8/9/%"};
     struct table *table = *state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        assert_int_equal(match(table, HTTP_GET, paths[i]), EA_INVALID);
+        assert_int_equal(match(table, HTTP_METHOD_GET, paths[i]), EA_INVALID);
         assert_string_equal(table->error.text, "invalid path: % must be followed by two hexadecimal digits");
     }
 }
@@ -131,29 +131,29 @@ static void a_malformed_escape_is_invalid_wherever_it_is(void **state)
 static void a_known_path_tells_the_methods_it_has(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_DELETE, "/election/k/n"), EA_BAD_METHOD);
+    assert_int_equal(match(table, HTTP_METHOD_DELETE, "/election/k/n"), EA_BAD_METHOD);
     assert_string_equal(table->match.allow, "GET, HEAD, POST, OPTIONS");
     assert_string_equal(table->error.text, "method not allowed; use GET, HEAD, POST, OPTIONS");
-    assert_int_equal(match(table, HTTP_OTHER, "/livez"), EA_BAD_METHOD);
+    assert_int_equal(match(table, HTTP_METHOD_OTHER, "/livez"), EA_BAD_METHOD);
     assert_string_equal(table->match.allow, "GET, HEAD, OPTIONS");
-    assert_int_equal(match(table, HTTP_GET, "/livez"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/livez"), EA_OK);
     assert_null(table->match.allow);
 }
 
 static void head_is_get(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_HEAD, "/election/k/n"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_HEAD, "/election/k/n"), EA_OK);
     assert_int_equal(table->match.route, GET_LEADER);
 }
 
 static void options_tells_the_methods_and_may_have_a_route(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_OPTIONS, "/livez"), EA_BAD_METHOD);
+    assert_int_equal(match(table, HTTP_METHOD_OPTIONS, "/livez"), EA_BAD_METHOD);
     assert_string_equal(table->match.allow, "GET, HEAD, OPTIONS");
-    router_add(table->router, HTTP_OPTIONS, "/livez", OPTIONS);
-    assert_int_equal(match(table, HTTP_OPTIONS, "/livez"), EA_OK);
+    router_add(table->router, HTTP_METHOD_OPTIONS, "/livez", OPTIONS);
+    assert_int_equal(match(table, HTTP_METHOD_OPTIONS, "/livez"), EA_OK);
     assert_int_equal(table->match.route, OPTIONS);
     assert_string_equal(table->match.allow, "GET, HEAD, OPTIONS");
 }
@@ -161,9 +161,9 @@ static void options_tells_the_methods_and_may_have_a_route(void **state)
 static void matching_allocates_only_to_decode(void **state)
 {
     struct table *table = *state;
-    assert_int_equal(match(table, HTTP_GET, "/election/k/n/events"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/k/n/events"), EA_OK);
     assert_null(table->arena.blocks);
-    assert_int_equal(match(table, HTTP_GET, "/election/k/%6e"), EA_OK);
+    assert_int_equal(match(table, HTTP_METHOD_GET, "/election/k/%6e"), EA_OK);
     assert_non_null(table->arena.blocks);
 }
 

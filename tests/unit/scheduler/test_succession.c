@@ -42,7 +42,7 @@ static struct fake_exchange *hand_over(struct fixture *fx, const char *to, const
 {
     char body[200];
     snprintf(body, sizeof body, "{\"leader\":\"%s\",\"term\":3000%s}", to, rest);
-    struct fake_exchange *answer = rest_call(fx, HTTP_PUT, "/election/e", body);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_PUT, "/election/e", body);
     fixture_advance_ms(fx, 0);
     return answer;
 }
@@ -50,7 +50,7 @@ static struct fake_exchange *hand_over(struct fixture *fx, const char *to, const
 static void assert_leader(struct fixture *fx, const char *leader)
 {
     char body[100];
-    struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     snprintf(body, sizeof body, "{\"leader\":\"%s\"", leader);
     buf_add(&answer->body, "", 1);
     assert_true(strncmp(answer->body.p, body, strlen(body)) == 0);
@@ -101,7 +101,7 @@ static void who_stands_is_shown(void **state)
     struct fake_exchange *a = hold_with(fx, "a", 1);
     struct fake_exchange *b = hold_with(fx, "b", 3);
     struct fake_exchange *c = hold_with(fx, "c", 2);
-    struct fake_exchange *info = rest_call(fx, HTTP_GET, "/elections/default/e", NULL);
+    struct fake_exchange *info = rest_call(fx, HTTP_METHOD_GET, "/elections/default/e", NULL);
     buf_add(&info->body, "", 1);
     assert_non_null(strstr(info->body.p, "{\"name\":\"b\",\"priority\":3,"));
     assert_non_null(strstr(info->body.p, "{\"name\":\"c\",\"priority\":2,"));
@@ -240,15 +240,15 @@ static void a_leader_without_a_stream_learns_it_at_its_next_extension(void **sta
 {
     struct fixture *fx = *state;
     struct store *store = use_memory(fx);
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     struct fake_exchange *b = hold_with(fx, "b", 1);
     struct fake_exchange *answer = hand_over(fx, "c", ",\"from\":\"x\",\"drain\":1000");
     struct fake_exchange *extension =
-        rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}");
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}");
     assert_answer(extension, 409,
                   "{\"code\":\"HELD\",\"message\":\"handover in progress; stop leading, then resign\"}");
     struct fake_exchange *campaign =
-        rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
+        rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     assert_int_equal(campaign->status, 200);
     assert_leader(fx, "x");
     pass_ms(fx, store, 2900);
@@ -299,7 +299,7 @@ static void a_preferred_candidate_waits_as_the_election_says(void **state)
     assert_null(strstr(actions(b), "drain"));
     pass_ms(fx, store, 200);
     assert_non_null(strstr(actions(b), "drain: a preferred candidate is waiting"));
-    struct fake_exchange *info = rest_call(fx, HTTP_GET, "/elections/default/e", NULL);
+    struct fake_exchange *info = rest_call(fx, HTTP_METHOD_GET, "/elections/default/e", NULL);
     buf_add(&info->body, "", 1);
     assert_non_null(strstr(info->body.p, "\"fail_back_delay\":2000,\"min_tenure\":5000,\"lock_delay\":0"));
     info->body.n--;
@@ -308,7 +308,7 @@ static void a_preferred_candidate_waits_as_the_election_says(void **state)
 
 static void assert_options(struct fixture *fx, const char *options)
 {
-    struct fake_exchange *info = rest_call(fx, HTTP_GET, "/elections/default/e", NULL);
+    struct fake_exchange *info = rest_call(fx, HTTP_METHOD_GET, "/elections/default/e", NULL);
     buf_add(&info->body, "", 1);
     assert_non_null(strstr(info->body.p, options));
     info->body.n--;
@@ -318,7 +318,7 @@ static void who_only_waits_sets_the_options_too(void **state)
 {
     struct fixture *fx = *state;
     struct store *store = use_memory(fx);
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
     struct fake_exchange *a = hold_with(fx, "a", 1); /* names none */
     assert_options(fx, "\"fail_back_delay\":0,\"min_tenure\":0");
     PB(HoldRequest) first = opening("b");
@@ -327,7 +327,7 @@ static void who_only_waits_sets_the_options_too(void **state)
     fixture_advance_ms(fx, 0);
     assert_options(fx, "\"fail_back_delay\":0,\"min_tenure\":5000");
     struct fake_exchange *late =
-        rest_call(fx, HTTP_POST, "/election/e",
+        rest_call(fx, HTTP_METHOD_POST, "/election/e",
                   "{\"candidate\":\"c\",\"term\":3000,\"wait\":10,\"fail_back_delay\":7}");
     pass_ms(fx, store, 20);
     assert_int_equal(late->status, 200);
@@ -340,9 +340,9 @@ static void who_waits_in_a_campaign_sets_the_options_too(void **state)
 {
     struct fixture *fx = *state;
     struct store *store = use_memory(fx);
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":3000,\"wait\":50}");
-    (void)rest_call(fx, HTTP_POST, "/election/e",
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":3000,\"wait\":50}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e",
                     "{\"candidate\":\"b\",\"term\":3000,\"wait\":50,\"fail_back_delay\":7}");
     fixture_advance_ms(fx, 0);
     assert_options(fx, "\"fail_back_delay\":7,");
@@ -424,7 +424,7 @@ static bool was_said(const char *words)
 static unsigned long long present_token(struct fixture *fx)
 {
     unsigned long long token = 0;
-    struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     buf_add(&answer->body, "", 1);
     assert_int_equal(sscanf(strstr(answer->body.p, "\"token\""), "\"token\":\"%llu", &token), 1);
     answer->body.n--;
@@ -442,14 +442,14 @@ static void hear(struct fixture *fx, const char *word, unsigned long long token,
 
 static int extend(struct fixture *fx)
 {
-    return rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}")->status;
+    return rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"x\",\"term\":3000}")->status;
 }
 
 static void a_handover_at_another_agent_is_heeded_here(void **state)
 {
     struct fixture *fx = *state;
     struct store *store = use_shared(fx);
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     struct fake_exchange *b = hold_with(fx, "b", 1);
     unsigned long long token = present_token(fx);
     assert_int_equal(extend(fx), 200);
@@ -467,7 +467,7 @@ static void a_handover_at_another_agent_is_heeded_here(void **state)
         heartbeat(b, i, false);
         pass_ms(fx, store, 1000);
     }
-    assert_int_equal(rest_call(fx, HTTP_GET, "/election/e", NULL)->status, 404);
+    assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL)->status, 404);
     assert_string_equal(actions(b), "standing"); /* nobody comes in between */
     hear(fx, "done", 1, "c\t1\t0\t0\t0");
     assert_string_equal(actions(b), "standing; elected");
@@ -480,7 +480,7 @@ static void who_missed_that_it_was_named_is_told_when_it_asks(void **state)
     struct fixture *fx = *state;
     struct store *store = use_shared(fx);
     char words[100];
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":60000}");
     assert_int_equal(hand_over(fx, "b", "")->status, 200);
     unsigned long long token = present_token(fx);
     snprintf(words, sizeof words, "plea\ttake\t%llu\tdefault\te\tb\t", token);
@@ -564,7 +564,7 @@ static void who_extends_nowhere_is_replaced_in_one_step(void **state)
     assert_true(present_token(fx) == token);
     pass_ms(fx, store, 20);
     assert_string_equal(actions(a), "standing; elected");
-    struct fake_exchange *info = rest_call(fx, HTTP_GET, "/elections/default/e", NULL);
+    struct fake_exchange *info = rest_call(fx, HTTP_METHOD_GET, "/elections/default/e", NULL);
     buf_add(&info->body, "", 1);
     assert_non_null(strstr(info->body.p, "handed_over"));
     assert_null(strstr(info->body.p, "expired"));
@@ -584,7 +584,7 @@ static struct fake_exchange *campaign(struct fixture *fx, const char *candidate,
 {
     char body[200];
     snprintf(body, sizeof body, "{\"candidate\":\"%s\",\"term\":3000%s}", candidate, fields);
-    struct fake_exchange *fake = rest_call(fx, HTTP_POST, "/election/e", body);
+    struct fake_exchange *fake = rest_call(fx, HTTP_METHOD_POST, "/election/e", body);
     fixture_advance_ms(fx, 0);
     return fake;
 }
@@ -612,7 +612,7 @@ static void a_disconnect_releases_only_a_lease_that_the_client_never_renewed(voi
         pass_ms(fx, store, (i & 4) != 0 ? 2500 : 0); /* the session's renewals overwrite the version */
         x->ex.left = true;
         exchange_leave(x);
-        assert_int_equal(rest_call(fx, HTTP_GET, "/election/e", NULL)->status, renews ? 200 : 404);
+        assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL)->status, renews ? 200 : 404);
         leave_memory(fx, store);
     }
 }
@@ -673,7 +673,7 @@ static void a_handover_outlasts_a_pause_in_which_the_leader_renewed(void **state
 {
     struct fixture *fx = *state;
     struct store *store = use_memory(fx);
-    (void)rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
+    (void)rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"x\",\"term\":3000}");
     const struct fake_exchange *handover = hand_over(fx, "b", ",\"from\":\"x\",\"drain\":500");
     for (int i = 0; i < 4; i++) { /* the loop does not run */
         struct election_request renewal = {.op = OP_RENEW,

@@ -35,8 +35,8 @@ static double sample(struct fixture *fx, const char *name)
 static void a_call_is_in_flight_until_it_is_answered(void **state)
 {
     struct fixture *fx = *state;
-    rest_call(fx, HTTP_POST, "/election/e", CAMPAIGN);
-    rest_call(fx, HTTP_POST, "/election/e", CAMPAIGN);
+    rest_call(fx, HTTP_METHOD_POST, "/election/e", CAMPAIGN);
+    rest_call(fx, HTTP_METHOD_POST, "/election/e", CAMPAIGN);
     assert_true(sample(fx, IN_FLIGHT("campaign")) == 2);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_true(sample(fx, IN_FLIGHT("campaign")) == 1);
@@ -47,12 +47,12 @@ static void a_call_is_in_flight_until_it_is_answered(void **state)
 static void only_what_the_store_could_not_decide_is_a_failure(void **state)
 {
     struct fixture *fx = *state;
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    rest_call(fx, HTTP_GET, "/election/a%00", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/a%00", NULL);
     assert_true(sample(fx, COUNT("get_leader", "success")) == 2);
     assert_true(sample(fx, UNAVAILABLE) == 0);
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_true(sample(fx, COUNT("get_leader", "success")) == 2);
     assert_true(sample(fx, COUNT("get_leader", "fail")) == 1);
@@ -62,7 +62,7 @@ static void only_what_the_store_could_not_decide_is_a_failure(void **state)
 static void the_time_of_a_call_is_measured(void **state)
 {
     struct fixture *fx = *state;
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 50);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     double sum =
@@ -74,7 +74,7 @@ static void the_time_of_a_call_is_measured(void **state)
 static void a_call_whose_client_has_gone_is_counted_once(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(fx, HTTP_POST, "/election/e", CAMPAIGN);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, "/election/e", CAMPAIGN);
     exchange_leave(answer);
     assert_true(sample(fx, IN_FLIGHT("campaign")) == 1);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
@@ -92,18 +92,18 @@ static void calls_over_the_limit_are_refused_in_both_protocols(void **state)
     struct fixture *fx = *state;
     fixture_restart(fx, two_a_second);
     for (int i = 0; i < 2; i++) {
-        rest_call(fx, HTTP_GET, "/election/e", NULL);
+        rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
         fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     }
     /* Before the body is read: it would be refused. */
-    assert_answer(rest_call(fx, HTTP_POST, "/election/e", "{"), 429,
+    assert_answer(rest_call(fx, HTTP_METHOD_POST, "/election/e", "{"), 429,
                   "{\"code\":\"EXHAUSTED\",\"message\":\"too many requests: limits.rate is reached\"}");
     PB(GetLeaderRequest) in = GRPC__ELECTION_AGENT__V1__GET_LEADER_REQUEST__INIT;
     in.election = (char *)"e";
     assert_grpc(grpc_unary(fx, "/grpc.election_agent.v1.Election/GetLeader", &in.base, NULL),
                 GRPC_RESOURCE_EXHAUSTED, "too many requests: limits.rate is reached");
     fixture_advance_ms(fx, 500);
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
 }
 
@@ -113,8 +113,8 @@ static void probes_pages_and_status_have_no_limit(void **state)
     fixture_restart(fx, two_a_second);
     PB(Empty) in = GRPC__ELECTION_AGENT__V1__EMPTY__INIT;
     for (int i = 0; i < 10; i++) {
-        assert_int_equal(rest_call(fx, HTTP_GET, "/livez", NULL)->status, 200);
-        assert_int_equal(rest_call(fx, HTTP_GET, "/metrics", NULL)->status, 200);
+        assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/livez", NULL)->status, 200);
+        assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/metrics", NULL)->status, 200);
         assert_grpc(grpc_unary(fx, "/grpc.election_agent.v1.Control/GetStatus", &in.base, NULL), GRPC_OK, "");
     }
 }
@@ -123,11 +123,11 @@ static void the_limit_can_be_changed_while_running(void **state)
 {
     struct fixture *fx = *state;
     api_set_rate(fx->api, 1);
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    assert_int_equal(rest_call(fx, HTTP_GET, "/election/e", NULL)->status, 429);
+    assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL)->status, 429);
     api_set_rate(fx->api, 0);
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
 }
 
@@ -136,10 +136,10 @@ static void who_floods_is_refused_late_and_not_all_at_once(void **state)
     struct fixture *fx = *state;
     struct fake_exchange *calls[100];
     api_set_limits(fx->api, &(struct api_limits){.caller_rate = 1});
-    rest_call(fx, HTTP_GET, "/election/e", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     for (size_t i = 0; i < ARRAY_LENGTH(calls); i++) {
-        calls[i] = rest_call(fx, HTTP_GET, "/election/e", NULL);
+        calls[i] = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     }
     size_t refused = 0;
     for (int ms = 1; ms <= 150; ms++) {
@@ -176,10 +176,10 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
     }
     assert_false(api_enter(fx->worker, 7, &guests[3])); /* two of one address are enough */
     assert_true(api_enter(fx->worker, 8, &guests[3]));
-    assert_int_equal(ask_as(fx, &guests[1], HTTP_GET, "/livez", NULL)->status, 200);
-    ask_as(fx, &guests[1], HTTP_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":1000}");
+    assert_int_equal(ask_as(fx, &guests[1], HTTP_METHOD_GET, "/livez", NULL)->status, 200);
+    ask_as(fx, &guests[1], HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":1000}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_METHOD_GET, "/election/e", NULL);
     assert_false(refused->finished); /* who comes again and again costs little */
     fixture_advance_ms(fx, 150);
     assert_answer(
@@ -202,7 +202,7 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
     assert_true(api_enter(fx->worker, 7, &guests[1]));
     assert_true(api_enter(fx->worker, 8, &guests[2]));
     assert_null(guests[2].over);
-    struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_METHOD_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 150);
     assert_answer(refused, 429,
                   "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections from one caller: "
@@ -221,12 +221,12 @@ static void at_the_limit_of_elections_those_that_exist_go_on(void **state)
 {
     struct fixture *fx = *state;
     api_set_limits(fx->api, &(struct api_limits){.elections = 3});
-    rest_call(fx, HTTP_POST, "/election/third", CAMPAIGN);
+    rest_call(fx, HTTP_METHOD_POST, "/election/third", CAMPAIGN);
     assert_int_equal(fx->store.pending[0]->op, OP_CAMPAIGN);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     api_set_limits(fx->api, &(struct api_limits){.elections = 2});
-    struct fake_exchange *invented = rest_call(fx, HTTP_POST, "/election/fourth", CAMPAIGN);
-    struct fake_exchange *known = rest_call(fx, HTTP_POST, "/election/one/first", CAMPAIGN);
+    struct fake_exchange *invented = rest_call(fx, HTTP_METHOD_POST, "/election/fourth", CAMPAIGN);
+    struct fake_exchange *known = rest_call(fx, HTTP_METHOD_POST, "/election/one/first", CAMPAIGN);
     assert_int_equal(fx->store.pending[0]->op, OP_GET);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(invented, 429, FULL);
@@ -236,17 +236,17 @@ static void at_the_limit_of_elections_those_that_exist_go_on(void **state)
     assert_int_equal(fx->store.pending[0]->op, OP_CAMPAIGN);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_int_equal(known->status, 412);
-    rest_call(fx, HTTP_PATCH, "/election/one/first", "{\"leader\":\"a\",\"term\":1000}");
+    rest_call(fx, HTTP_METHOD_PATCH, "/election/one/first", "{\"leader\":\"a\",\"term\":1000}");
     assert_int_equal(fx->store.pending[0]->op, OP_RENEW); /* at once */
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
-    assert_int_equal(rest_call(fx, HTTP_POST, "/election/a%01", CAMPAIGN)->status, 400);
+    assert_int_equal(rest_call(fx, HTTP_METHOD_POST, "/election/a%01", CAMPAIGN)->status, 400);
 }
 
 static void who_leaves_while_the_store_is_asked_does_not_stand(void **state)
 {
     struct fixture *fx = *state;
     api_set_limits(fx->api, &(struct api_limits){.elections = 1});
-    exchange_leave(rest_call(fx, HTTP_POST, "/election/e", CAMPAIGN));
+    exchange_leave(rest_call(fx, HTTP_METHOD_POST, "/election/e", CAMPAIGN));
     fixture_decide(fixture_take(fx), EA_OK);
     assert_int_equal(fx->store.n, 0);
     struct fake_exchange *hold = grpc_open(fx, "/grpc.election_agent.v1.Election/Hold");

@@ -263,7 +263,7 @@ static struct fake_exchange *go_on_rest(struct fixture *fx, const char *token)
 {
     char body[100];
     snprintf(body, sizeof body, "{\"candidate\":\"a\",\"term\":3000,\"token\":\"%s\"}", token);
-    return rest_call(fx, HTTP_POST, "/election/e/hold", body);
+    return rest_call(fx, HTTP_METHOD_POST, "/election/e/hold", body);
 }
 
 /* "event,event,..." of all that was told over HTTP; until the next call. */
@@ -551,7 +551,7 @@ static void hand_over(struct weather *w)
     char body[100];
     snprintf(body, sizeof body, "{\"leader\":\"%s\",\"term\":3000,\"drain\":%d}",
              names[rng_range(&w->rng, 0, 4)], (int)rng_range(&w->rng, 1, 4000));
-    (void)rest_call(w->fx, HTTP_PUT, "/election/e", body);
+    (void)rest_call(w->fx, HTTP_METHOD_PUT, "/election/e", body);
 }
 
 static void no_weather_makes_two_leaders(void **state)

@@ -234,7 +234,7 @@ static void a_store_that_cannot_tell_is_no_empty_present(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
-    struct fake_exchange *two = rest_call(fx, HTTP_GET, "/election/default/e/events", NULL);
+    struct fake_exchange *two = rest_call(fx, HTTP_METHOD_GET, "/election/default/e/events", NULL);
     struct election_request *request = fixture_take(fx);
     request->reason = STR("no quorum");
     fixture_decide(request, EA_UNAVAILABLE);
@@ -249,7 +249,7 @@ static void a_store_that_cannot_tell_is_no_empty_present(void **state)
 static void server_sent_events_say_the_same(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *sse = rest_call(fx, HTTP_GET, "/election/default/e/events", NULL);
+    struct fake_exchange *sse = rest_call(fx, HTTP_METHOD_GET, "/election/default/e/events", NULL);
     answer(fx, "", 0);
     size_t before = sse->body.n;
     tell(fx, ACTION_ELECTED, "e", "a \"b\"", 1);
@@ -275,12 +275,12 @@ static void a_short_path_is_the_stream_for_those_who_want_one(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *stream =
-        rest_call_on(fx, &api_handler, HTTP_GET, "/election/e/events", "text/event-stream");
+        rest_call_on(fx, &api_handler, HTTP_METHOD_GET, "/election/e/events", "text/event-stream");
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->op, OP_INFO);
     assert_true(str_eq(request->election, STR("e")) && str_eq(request->kind, STR("default")));
     fixture_decide(request, EA_NOT_FOUND);
-    (void)rest_call_on(fx, &api_handler, HTTP_GET, "/election/e/events", "*/*");
+    (void)rest_call_on(fx, &api_handler, HTTP_METHOD_GET, "/election/e/events", "*/*");
     request = fixture_take(fx);
     assert_int_equal(request->op, OP_GET);
     assert_true(str_eq(request->election, STR("events")) && str_eq(request->kind, STR("e")));
@@ -303,7 +303,7 @@ static void a_draining_agent_ends_the_streams(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *one = observe(fx, (struct wish){.election = "e"});
-    struct fake_exchange *sse = rest_call(fx, HTTP_GET, "/election/default/e/events", NULL);
+    struct fake_exchange *sse = rest_call(fx, HTTP_METHOD_GET, "/election/default/e/events", NULL);
     answer(fx, "a", 1);
     api_set_draining(fx->api);
     fixture_advance_ms(fx, 1);

@@ -53,7 +53,7 @@ static void notify(struct fixture *fx, const char *kind, const char *election)
 /* Returns a call of member "a" that has its assignment and waits for a change. */
 static struct fake_exchange *start_waiting(struct fixture *fx)
 {
-    struct fake_exchange *first = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
+    struct fake_exchange *first = rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A "}");
     grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(next_round(fx), &slot_of_a);
     /* The version is fixed, because agents of different releases must compute the same one. */
@@ -61,7 +61,7 @@ static struct fake_exchange *start_waiting(struct fixture *fx)
         first, 200,
         "{\"slot\":\"g.member-0\",\"token\":\"7\",\"assigned\":[0,1],\"version\":\"4702956045682126\"}");
     struct fake_exchange *waiting =
-        rest_call(fx, HTTP_POST, PATH, RENEW_A ",\"version\":\"4702956045682126\"}");
+        rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A ",\"version\":\"4702956045682126\"}");
     grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(next_round(fx), &slot_of_a);
     assert_false(waiting->finished);
@@ -71,10 +71,10 @@ static struct fake_exchange *start_waiting(struct fixture *fx)
 static void a_round_serves_only_calls_that_arrived_before_it(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *early = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
+    struct fake_exchange *early = rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A "}");
     grant(take(fx, OP_RENEW, "g.member-0"), 7);
     struct election_request *round = next_round(fx);
-    struct fake_exchange *late = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
+    struct fake_exchange *late = rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A "}");
     grant(take(fx, OP_RENEW, "g.member-0"), 7);
     list(round, &slot_of_a);
     assert_true(early->finished && !late->finished);
@@ -111,8 +111,8 @@ static void only_changes_in_the_group_trigger_a_round(void **state)
 static void members_that_join_together_try_different_slots(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *b = rest_call(fx, HTTP_POST, PATH, JOIN("b"));
-    struct fake_exchange *c = rest_call(fx, HTTP_POST, PATH, JOIN("c"));
+    struct fake_exchange *b = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("b"));
+    struct fake_exchange *c = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("c"));
     list(next_round(fx), &slot_of_a);
     struct election_request *lost = take(fx, OP_CAMPAIGN, "g.member-1");
     fixture_decide(take(fx, OP_CAMPAIGN, "g.member-2"), EA_UNAVAILABLE);
@@ -125,7 +125,7 @@ static void a_new_slot_is_resigned_if_the_client_has_disconnected(void **state)
 {
     struct fixture *fx = *state;
     for (int during_campaign = 0; during_campaign < 2; during_campaign++) {
-        struct fake_exchange *call = rest_call(fx, HTTP_POST, PATH, JOIN("a"));
+        struct fake_exchange *call = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("a"));
         list(next_round(fx), NULL);
         struct election_request *campaign = take(fx, OP_CAMPAIGN, "g.member-0");
         if (during_campaign) {
@@ -145,7 +145,7 @@ static void a_known_slot_outlives_a_disconnect(void **state)
 {
     struct fixture *fx = *state;
     exchange_leave(start_waiting(fx));
-    struct fake_exchange *call = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
+    struct fake_exchange *call = rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A "}");
     exchange_leave(call);
     grant(take(fx, OP_RENEW, "g.member-0"), 7);
     assert_int_equal(fx->store.n, 0);
@@ -155,7 +155,7 @@ static void a_failed_list_is_retried_for_a_call_with_an_assignment(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *waiting = start_waiting(fx);
-    struct fake_exchange *joining = rest_call(fx, HTTP_POST, PATH, JOIN("b"));
+    struct fake_exchange *joining = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("b"));
     fixture_decide(next_round(fx), EA_UNAVAILABLE);
     assert_true(joining->status == 412 && !waiting->finished);
     fixture_advance_ms(fx, 1000);
@@ -167,7 +167,7 @@ static void a_failed_list_is_retried_for_a_call_with_an_assignment(void **state)
 static void the_number_of_pages_is_limited(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *call = rest_call(fx, HTTP_POST, PATH, JOIN("a"));
+    struct fake_exchange *call = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("a"));
     struct election_leader other = {.election = STR("g.1x"), .leader = STR("x")};
     fixture_advance_ms(fx, ROUND_MS);
     for (int page = 0; page < 16; page++) {
@@ -186,9 +186,9 @@ static void a_shutdown_ends_calls_in_every_state(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *waiting = start_waiting(fx);
-    struct fake_exchange *joining = rest_call(fx, HTTP_POST, PATH, JOIN("b"));
+    struct fake_exchange *joining = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("b"));
     struct election_request *round = next_round(fx);
-    struct fake_exchange *renewing = rest_call(fx, HTTP_POST, PATH, RENEW_A "}");
+    struct fake_exchange *renewing = rest_call(fx, HTTP_METHOD_POST, PATH, RENEW_A "}");
     api_set_draining(fx->api);
     fixture_advance_ms(fx, 0);
     assert_true(waiting->status == 503 && joining->status == 503);
@@ -196,13 +196,13 @@ static void a_shutdown_ends_calls_in_every_state(void **state)
     list(round, &slot_of_a);
     fixture_advance_ms(fx, ROUND_MS);
     assert_int_equal(renewing->status, 503);
-    assert_int_equal(rest_call(fx, HTTP_POST, PATH, JOIN("c"))->status, 503);
+    assert_int_equal(rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("c"))->status, 503);
 }
 
 static void a_record_is_not_freed_during_its_round(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *call = rest_call(fx, HTTP_POST, PATH, JOIN("a"));
+    struct fake_exchange *call = rest_call(fx, HTTP_METHOD_POST, PATH, JOIN("a"));
     struct election_request *round = next_round(fx);
     exchange_leave(call);
     fixture_advance_ms(fx, 1000);

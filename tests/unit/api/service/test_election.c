@@ -147,8 +147,9 @@ static void a_loser_learns_who_leads_and_for_how_long(void **state)
 static void rest_and_grpc_ask_and_answer_the_same(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(
-        fx, HTTP_POST, "/election/k/e", "{\"candidate\":\"a\",\"term\":10000,\"priority\":5,\"past\":\"9\"}");
+    struct fake_exchange *answer =
+        rest_call(fx, HTTP_METHOD_POST, "/election/k/e",
+                  "{\"candidate\":\"a\",\"term\":10000,\"priority\":5,\"past\":\"9\"}");
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->op, OP_CAMPAIGN);
     assert_true(is(request->kind, "k"));
@@ -166,7 +167,7 @@ static void rest_and_grpc_ask_and_answer_the_same(void **state)
                   "\"expires_in\":9898}");
     assert_string_equal(field_of(answer, "content-type"), "application/json; charset=utf-8");
 
-    answer = rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"b\",\"term\":10000}");
+    answer = rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"b\",\"term\":10000}");
     request = fixture_take(fx);
     assert_true(is(request->kind, "default"));
     lead(fx, request, "say \"a\"", 42);
@@ -200,7 +201,7 @@ static void an_extension_answers_with_token_and_validity(void **state)
     assert_true(value->token == TOKEN);
     assert_int_equal(value->expires_in, 5000 - 52);
 
-    answer = rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000}");
+    answer = rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000}");
     request = fixture_take(fx);
     lead(fx, request, "a", 5000);
     fixture_decide(request, EA_OK);
@@ -211,7 +212,7 @@ static void an_extension_that_cannot_be_decided_is_retried_as_often_as_asked(voi
 {
     struct fixture *fx = *state;
     struct fake_exchange *answer =
-        rest_call(fx, HTTP_PATCH, "/election/e",
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e",
                   "{\"leader\":\"a\",\"term\":5000,\"retries\":2,\"retry_interval\":100}");
     for (int i = 0; i < 2; i++) {
         fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
@@ -244,7 +245,7 @@ static void revocation_ends_a_renewal_that_waits_for_its_retry(void **state)
     fx->names = STR("a");
     set_rules(fx, STR("cert:a candidate *"));
     struct fake_exchange *answer =
-        rest_call(fx, HTTP_PATCH, "/election/e",
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e",
                   "{\"leader\":\"a\",\"term\":5000,\"retries\":2,\"retry_interval\":100}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     set_rules(fx, STR("cert:b candidate *"));
@@ -257,7 +258,7 @@ static void a_retry_that_succeeds_is_a_success(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *answer =
-        rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000,\"retries\":10}");
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000,\"retries\":10}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_int_equal(fx->store.n, 0); /* not from inside the store's callback */
     fixture_advance_ms(fx, 1);
@@ -271,12 +272,12 @@ static void what_another_try_cannot_cure_is_not_retried(void **state)
 {
     struct fixture *fx = *state;
     const char *body = "{\"leader\":\"a\",\"term\":5000,\"retries\":10,\"retry_interval\":1}";
-    struct fake_exchange *answer = rest_call(fx, HTTP_PATCH, "/election/e", body);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_PATCH, "/election/e", body);
     struct election_request *request = fixture_take(fx);
     lead(fx, request, "b", 5000);
     fixture_decide(request, EA_HELD);
     assert_answer(answer, 409, "{\"code\":\"HELD\",\"message\":\"held by \\\"b\\\"\"}");
-    answer = rest_call(fx, HTTP_PATCH, "/election/e", body);
+    answer = rest_call(fx, HTTP_METHOD_PATCH, "/election/e", body);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
                   "{\"code\":\"NOT_FOUND\",\"message\":\"the election has no leader; campaign again\"}");
@@ -288,11 +289,11 @@ static void a_client_that_goes_away_ends_its_retries(void **state)
 {
     struct fixture *fx = *state;
     const char *body = "{\"leader\":\"a\",\"term\":5000,\"retries\":10,\"retry_interval\":1000}";
-    struct fake_exchange *waiting = rest_call(fx, HTTP_PATCH, "/election/e", body);
+    struct fake_exchange *waiting = rest_call(fx, HTTP_METHOD_PATCH, "/election/e", body);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     exchange_leave(waiting); /* while the timer runs */
     assert_int_equal(waiting->ex.holds, 1);
-    struct fake_exchange *deciding = rest_call(fx, HTTP_PATCH, "/election/e", body);
+    struct fake_exchange *deciding = rest_call(fx, HTTP_METHOD_PATCH, "/election/e", body);
     exchange_leave(deciding); /* while the store decides */
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     assert_int_equal(deciding->ex.holds, 1);
@@ -321,13 +322,14 @@ static void a_resignation_ends_the_tenure_it_names(void **state)
     assert_true(value->value);
     assert_true(value->token == 0);
 
-    answer = rest_call(fx, HTTP_DELETE, "/election/e", "{\"leader\":\"a\",\"token\":\"1790000000000001\"}");
+    answer =
+        rest_call(fx, HTTP_METHOD_DELETE, "/election/e", "{\"leader\":\"a\",\"token\":\"1790000000000001\"}");
     request = fixture_take(fx);
     assert_true(request->token == TOKEN);
     fixture_decide(request, EA_OK);
     assert_answer(answer, 200, "{}");
 
-    answer = rest_call(fx, HTTP_DELETE, "/election/e", "{\"leader\":\"b\"}");
+    answer = rest_call(fx, HTTP_METHOD_DELETE, "/election/e", "{\"leader\":\"b\"}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
                   "{\"code\":\"NOT_FOUND\",\"message\":\"cannot resign: the candidate is not the leader, or "
@@ -337,8 +339,9 @@ static void a_resignation_ends_the_tenure_it_names(void **state)
 static void a_handover_gives_the_new_leader_its_token(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(
-        fx, HTTP_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"a\",\"token\":\"5\"}");
+    struct fake_exchange *answer =
+        rest_call(fx, HTTP_METHOD_PUT, "/election/e",
+                  "{\"leader\":\"b\",\"term\":5000,\"from\":\"a\",\"token\":\"5\"}");
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->op, OP_HANDOVER);
     assert_true(is(request->candidate, "b"));
@@ -348,14 +351,14 @@ static void a_handover_gives_the_new_leader_its_token(void **state)
     fixture_decide(request, EA_OK);
     assert_answer(answer, 200, "{\"token\":\"1790000000000001\",\"expires_in\":4948}");
 
-    answer = rest_call(fx, HTTP_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"x\"}");
+    answer = rest_call(fx, HTTP_METHOD_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"x\"}");
     request = fixture_take(fx);
     lead(fx, request, "c", 5000);
     fixture_decide(request, EA_HELD);
     assert_answer(answer, 409,
                   "{\"code\":\"HELD\",\"message\":\"held by \\\"c\\\" with token 1790000000000001\"}");
 
-    answer = rest_call(fx, HTTP_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"x\"}");
+    answer = rest_call(fx, HTTP_METHOD_PUT, "/election/e", "{\"leader\":\"b\",\"term\":5000,\"from\":\"x\"}");
     fixture_decide(fixture_take(fx), EA_HELD);
     assert_answer(
         answer, 409,
@@ -380,7 +383,7 @@ static void get_leader_tells_who_leads(void **state)
     assert_true(value->token == TOKEN);
     assert_int_equal(value->expires_in, 700);
 
-    answer = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    answer = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     request = fixture_take(fx);
     lead(fx, request, "a", 700);
     fixture_decide(request, EA_OK);
@@ -390,7 +393,7 @@ static void get_leader_tells_who_leads(void **state)
 static void without_a_leader_the_body_still_has_an_empty_one(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/k/e", NULL);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_GET, "/election/k/e", NULL);
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
     assert_answer(answer, 404,
                   "{\"leader\":\"\",\"code\":\"NOT_FOUND\",\"message\":\"the election has no leader\"}");
@@ -404,7 +407,7 @@ static void without_a_leader_the_body_still_has_an_empty_one(void **state)
 static void nobody_is_shown_as_leader_past_the_end_of_the_term(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     struct election_request *request = fixture_take(fx);
     lead(fx, request, "a", 50);
     fixture_advance_ms(fx, 50);
@@ -417,7 +420,8 @@ static void leaders_come_page_by_page(void **state)
 {
     struct fixture *fx = *state;
     struct election_leader leaders[] = {{STR("a"), STR("x"), 1}, {STR("b \"q\""), STR("y"), UINT64_MAX}};
-    struct fake_exchange *answer = rest_call(fx, HTTP_GET, "/elections/k?page_size=2&page_token=A%20b", NULL);
+    struct fake_exchange *answer =
+        rest_call(fx, HTTP_METHOD_GET, "/elections/k?page_size=2&page_token=A%20b", NULL);
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->op, OP_LIST);
     assert_true(is(request->kind, "k"));
@@ -443,7 +447,7 @@ static void leaders_come_page_by_page(void **state)
     assert_string_equal(page->leaders[0]->election, "a");
     assert_string_equal(page->next_page_token, "");
 
-    answer = rest_call(fx, HTTP_GET, "/elections", NULL);
+    answer = rest_call(fx, HTTP_METHOD_GET, "/elections", NULL);
     fixture_decide(fixture_take(fx), EA_OK);
     assert_answer(answer, 200, "{\"leaders\":[],\"next_page_token\":\"\"}");
 }
@@ -539,7 +543,7 @@ static void every_failure_has_the_contracts_status_in_both_protocols(void **stat
         in.term = 5000;
         struct fake_exchange *grpc = grpc_unary(fx, EXTEND, &in.base, NULL);
         struct fake_exchange *rest =
-            rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"e\",\"term\":5000}");
+            rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"e\",\"term\":5000}");
         for (int n = 0; n < 2; n++) {
             struct election_request *request = fixture_take(fx);
             request->reason = str_of(failures[i].reason);
@@ -563,7 +567,7 @@ static void an_old_token_of_the_same_leader_is_told_apart(void **state)
 {
     struct fixture *fx = *state;
     struct fake_exchange *answer =
-        rest_call(fx, HTTP_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000,\"token\":\"5\"}");
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":5000,\"token\":\"5\"}");
     struct election_request *request = fixture_take(fx);
     lead(fx, request, "a", 5000);
     fixture_decide(request, EA_HELD);
@@ -593,7 +597,7 @@ static void a_client_that_has_gone_costs_nothing_more(void **state)
     struct fixture *fx = *state;
     PB(CampaignRequest) in = campaign_of("a");
     struct fake_exchange *grpc = grpc_unary(fx, CAMPAIGN, &in.base, NULL);
-    struct fake_exchange *rest = rest_call(fx, HTTP_GET, "/election/e", NULL);
+    struct fake_exchange *rest = rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL);
     struct election_request *first = fixture_take(fx);
     struct election_request *second = fixture_take(fx);
     exchange_leave(grpc);

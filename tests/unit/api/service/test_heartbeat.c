@@ -12,7 +12,7 @@
 
 static struct fake_exchange *heartbeat(struct fixture *fx, const char *body)
 {
-    return rest_call(fx, HTTP_POST, PATH, body);
+    return rest_call(fx, HTTP_METHOD_POST, PATH, body);
 }
 
 static void candidates_of_one_agent_hear_of_each_other(void **state)
@@ -26,7 +26,7 @@ static void candidates_of_one_agent_hear_of_each_other(void **state)
                   "{\"name\":\"b\",\"priority\":0,\"age\":0}]}");
     assert_answer(heartbeat(fx, "{\"candidate\":\"b\",\"absent\":true,\"live\":399}"), 200,
                   "{\"candidates\":[]}");
-    assert_answer(rest_call(fx, HTTP_POST, "/elections/k/other/candidates",
+    assert_answer(rest_call(fx, HTTP_METHOD_POST, "/elections/k/other/candidates",
                             "{\"candidate\":\"b\",\"absent\":true,\"live\":60000}"),
                   200, "{\"candidates\":[]}");
 }

@@ -49,7 +49,7 @@ static void a_new_leader_gives_back_what_another_leads_under_the_other_name(void
         {"/election/team/job", "default", "team/job"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct fake_exchange *answer = rest_call(fx, HTTP_POST, rows[i].path, BODY);
+        struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, rows[i].path, BODY);
         grant(fx, fixture_take(fx), false);
         struct election_request *look = looked_at(fx, rows[i].kind, rows[i].election);
         look->lease.leader = STR("b");
@@ -68,13 +68,13 @@ static void a_new_leader_gives_back_what_another_leads_under_the_other_name(void
 static void a_leader_under_one_name_is_answered(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(fx, HTTP_POST, "/election/team/job", BODY);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, "/election/team/job", BODY);
     grant(fx, fixture_take(fx), false);
     fixture_decide(looked_at(fx, "default", "team/job"), EA_NOT_FOUND);
     assert_answer(
         answer, 200,
         "{\"elected\":true,\"leader\":\"a\",\"kind\":\"team\",\"token\":\"7\",\"expires_in\":9898}");
-    answer = rest_call(fx, HTTP_POST, "/election/team/job", BODY);
+    answer = rest_call(fx, HTTP_METHOD_POST, "/election/team/job", BODY);
     grant(fx, fixture_take(fx), false);
     struct election_request *look = looked_at(fx, "default", "team/job");
     look->lease.leader = STR("a"); /* itself, as it asked before */
@@ -85,7 +85,7 @@ static void a_leader_under_one_name_is_answered(void **state)
 static void whoever_leads_already_is_not_looked_at(void **state)
 {
     struct fixture *fx = *state;
-    struct fake_exchange *answer = rest_call(fx, HTTP_POST, "/election/team/job", BODY);
+    struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, "/election/team/job", BODY);
     grant(fx, fixture_take(fx), true);
     assert_int_equal(answer->status, 200);
 }
@@ -97,7 +97,7 @@ static void a_name_that_no_proxy_changes_is_not_looked_at(void **state)
         "/election/job",        "/election/default/job",     "/election/a%2Fb%2Fc",
         "/election/team/a%2Fb", "/election/no%20kind%2Fjob", "/election/team%2F"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        struct fake_exchange *answer = rest_call(fx, HTTP_POST, paths[i], BODY);
+        struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, paths[i], BODY);
         grant(fx, fixture_take(fx), false);
         assert_int_equal(answer->status, 200);
     }

@@ -34,64 +34,67 @@ struct refusal {
 
 static const struct refusal refusals[] = {
     /* names from the path */
-    {HTTP_POST, "/election/k%20/e", "{" VALID_CAMPAIGN "}", 400, KIND_RULE},
-    {HTTP_POST, "/election/" LONG_64 "/e", "{" VALID_CAMPAIGN "}", 400, KIND_RULE},
-    {HTTP_POST, "/election/k/" LONG_254, "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
-    {HTTP_POST, "/election/k/a%0Ab", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
-    {HTTP_POST, "/election/k/a%C2%85b", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
-    {HTTP_POST, "/election/k/a%00b", "{" VALID_CAMPAIGN "}", 400, "election: must not contain a NUL byte"},
-    {HTTP_POST, "/election/k/a%ff", "{" VALID_CAMPAIGN "}", 400, "election: must be valid UTF-8"},
-    {HTTP_GET, "/election/k%20/e", NULL, 400, KIND_RULE},
-    {HTTP_GET, "/election/a%7Fb", NULL, 400, NAME_RULE("election")},
-    {HTTP_GET, "/elections/k%2Fk", NULL, 400, KIND_RULE},
+    {HTTP_METHOD_POST, "/election/k%20/e", "{" VALID_CAMPAIGN "}", 400, KIND_RULE},
+    {HTTP_METHOD_POST, "/election/" LONG_64 "/e", "{" VALID_CAMPAIGN "}", 400, KIND_RULE},
+    {HTTP_METHOD_POST, "/election/k/" LONG_254, "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
+    {HTTP_METHOD_POST, "/election/k/a%0Ab", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
+    {HTTP_METHOD_POST, "/election/k/a%C2%85b", "{" VALID_CAMPAIGN "}", 400, NAME_RULE("election")},
+    {HTTP_METHOD_POST, "/election/k/a%00b", "{" VALID_CAMPAIGN "}", 400,
+     "election: must not contain a NUL byte"},
+    {HTTP_METHOD_POST, "/election/k/a%ff", "{" VALID_CAMPAIGN "}", 400, "election: must be valid UTF-8"},
+    {HTTP_METHOD_GET, "/election/k%20/e", NULL, 400, KIND_RULE},
+    {HTTP_METHOD_GET, "/election/a%7Fb", NULL, 400, NAME_RULE("election")},
+    {HTTP_METHOD_GET, "/elections/k%2Fk", NULL, 400, KIND_RULE},
     /* campaign */
-    {HTTP_POST, "/election/e", "{}", 400, MISSING("candidate")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"\",\"term\":1000}", 400, MISSING("candidate")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"a\\nb\",\"term\":1000}", 400, NAME_RULE("candidate")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"" LONG_254 "\",\"term\":1000}", 400, NAME_RULE("candidate")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"a\"}", 400, TERM_RULE("0 or missing")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":999}", 400, TERM_RULE("999")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":3600001}", 400, TERM_RULE("3600001")},
-    {HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":-1}", 400, TERM_RULE("-1")},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":-1}", 400,
+    {HTTP_METHOD_POST, "/election/e", "{}", 400, MISSING("candidate")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"\",\"term\":1000}", 400, MISSING("candidate")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\\nb\",\"term\":1000}", 400, NAME_RULE("candidate")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"" LONG_254 "\",\"term\":1000}", 400,
+     NAME_RULE("candidate")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\"}", 400, TERM_RULE("0 or missing")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":999}", 400, TERM_RULE("999")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":3600001}", 400, TERM_RULE("3600001")},
+    {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":-1}", 400, TERM_RULE("-1")},
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":-1}", 400,
      "priority: must be between 0 and 1000000, got -1"},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":1000001}", 400,
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"priority\":1000001}", 400,
      "priority: must be between 0 and 1000000, got 1000001"},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"past\":\"9007199254740992\"}", 400,
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"past\":\"9007199254740992\"}", 400,
      "past: must be below 2^53, got 9007199254740992"},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":-1}", 400,
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":-1}", 400,
      "wait: must be between 0 and 3600000 milliseconds, got -1"},
-    {HTTP_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":3600001}", 400,
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":3600001}", 400,
      "wait: must be between 0 and 3600000 milliseconds, got 3600001"},
     /* extend */
-    {HTTP_PATCH, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
-    {HTTP_PATCH, "/election/e", "{\"leader\":\"a\"}", 400, TERM_RULE("0 or missing")},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
+    {HTTP_METHOD_PATCH, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
+    {HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\"}", 400, TERM_RULE("0 or missing")},
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
      "token: must be below 2^53, got 9007199254740992"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":11}", 400,
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":11}", 400,
      "retries: must be between 0 and 10, got 11"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":-1}", 400,
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"retries\":-1}", 400,
      "retries: must be between 0 and 10, got -1"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":1001}", 400,
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":1001}", 400,
      "retry_interval: must be between 0 and 1000 milliseconds, got 1001"},
-    {HTTP_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":-5}", 400,
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"retry_interval\":-5}", 400,
      "retry_interval: must be between 0 and 1000 milliseconds, got -5"},
     /* resign */
-    {HTTP_DELETE, "/election/e", "{}", 400, MISSING("leader")},
-    {HTTP_DELETE, "/election/e", "{\"leader\":\"a\",\"token\":\"18446744073709551615\"}", 400,
+    {HTTP_METHOD_DELETE, "/election/e", "{}", 400, MISSING("leader")},
+    {HTTP_METHOD_DELETE, "/election/e", "{\"leader\":\"a\",\"token\":\"18446744073709551615\"}", 400,
      "token: must be below 2^53, got 18446744073709551615"},
     /* handover */
-    {HTTP_PUT, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
-    {HTTP_PUT, "/election/e", "{\"leader\":\"a\",\"term\":1}", 400, TERM_RULE("1")},
-    {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"from\":\"a\\u0007\"}", 400, NAME_RULE("from")},
-    {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
+    {HTTP_METHOD_PUT, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
+    {HTTP_METHOD_PUT, "/election/e", "{\"leader\":\"a\",\"term\":1}", 400, TERM_RULE("1")},
+    {HTTP_METHOD_PUT, "/election/e", "{" VALID_LEADER ",\"from\":\"a\\u0007\"}", 400, NAME_RULE("from")},
+    {HTTP_METHOD_PUT, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,
      "token: must be below 2^53, got 9007199254740992"},
-    {HTTP_PUT, "/election/e", "{" VALID_LEADER ",\"drain\":-1}", 400,
+    {HTTP_METHOD_PUT, "/election/e", "{" VALID_LEADER ",\"drain\":-1}", 400,
      "drain: must be between 0 and 3600000 milliseconds, got -1"},
     /* list */
-    {HTTP_GET, "/elections?page_size=-1", NULL, 400, "page_size: must be between 0 and 1000, got -1"},
-    {HTTP_GET, "/elections?page_size=1001", NULL, 400, "page_size: must be between 0 and 1000, got 1001"},
-    {HTTP_GET, "/elections?page_token=a%0a", NULL, 400, NAME_RULE("page_token")},
+    {HTTP_METHOD_GET, "/elections?page_size=-1", NULL, 400, "page_size: must be between 0 and 1000, got -1"},
+    {HTTP_METHOD_GET, "/elections?page_size=1001", NULL, 400,
+     "page_size: must be between 0 and 1000, got 1001"},
+    {HTTP_METHOD_GET, "/elections?page_token=a%0a", NULL, 400, NAME_RULE("page_token")},
 };
 
 static void what_is_not_allowed_is_refused_with_field_and_rule(void **state)
@@ -113,7 +116,7 @@ static void metadata_may_have_1024_bytes_and_no_more(void **state)
     char body[1200];
     for (int n = 1024; n <= 1025; n++) {
         snprintf(body, sizeof body, "{" VALID_CAMPAIGN ",\"metadata\":\"%0*d\"}", n, 0);
-        struct fake_exchange *answer = rest_call(fx, HTTP_POST, "/election/e", body);
+        struct fake_exchange *answer = rest_call(fx, HTTP_METHOD_POST, "/election/e", body);
         if (n == 1025) {
             assert_answer(
                 answer, 400,
@@ -134,13 +137,13 @@ static void the_longest_and_the_largest_that_is_allowed_is_taken(void **state)
         "{\"candidate\":\"\xf0\x9f\x98\x80\\\"\\\\ /%\",\"term\":1000}",
     };
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
-        rest_call(fx, HTTP_POST, "/election/" LONG_63 "/" LONG_253, bodies[i]);
+        rest_call(fx, HTTP_METHOD_POST, "/election/" LONG_63 "/" LONG_253, bodies[i]);
         fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     }
-    rest_call(fx, HTTP_PATCH, "/election/e",
+    rest_call(fx, HTTP_METHOD_PATCH, "/election/e",
               "{" VALID_LEADER ",\"retries\":0,\"retry_interval\":1000,\"token\":\"9007199254740991\"}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
-    rest_call(fx, HTTP_GET, "/elections/k?page_size=1000&page_token=a%20%22", NULL);
+    rest_call(fx, HTTP_METHOD_GET, "/elections/k?page_size=1000&page_token=a%20%22", NULL);
     struct election_request *request = fixture_take(fx);
     assert_int_equal(request->page_size, 1000);
     fixture_decide(request, EA_UNAVAILABLE);
@@ -157,9 +160,9 @@ static void the_bounds_of_terms_are_the_settings(void **state)
     struct fixture *fx = *state;
     fixture_restart(fx, wider_terms);
     assert_answer(
-        rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":99}"), 400,
+        rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":99}"), 400,
         "{\"code\":\"INVALID\",\"message\":\"term: must be between 100 and 200 milliseconds, got 99\"}");
-    rest_call(fx, HTTP_POST, "/election/e", "{\"candidate\":\"a\",\"term\":100}");
+    rest_call(fx, HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":100}");
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
 }
 

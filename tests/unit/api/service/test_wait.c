@@ -16,7 +16,7 @@ static struct fake_exchange *wait_for(struct fixture *fx, const char *candidate,
     char body[200];
     snprintf(body, sizeof body, "{\"candidate\":\"%s\",\"term\":10000,\"priority\":%d,\"wait\":%d}",
              candidate, priority, ms);
-    return rest_call(fx, HTTP_POST, "/election/default/e", body);
+    return rest_call(fx, HTTP_METHOD_POST, "/election/default/e", body);
 }
 
 /* What the store is asked next; fails unless it is this. */
@@ -317,7 +317,7 @@ static void a_handover_is_answered_though_the_store_cannot_decide(void **state)
 {
     struct fixture *fx = *state;
     const char *body = "{\"leader\":\"b\",\"term\":5000,\"drain\":1000}";
-    struct fake_exchange *moves = rest_call(fx, HTTP_PUT, "/election/default/e", body);
+    struct fake_exchange *moves = rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", body);
     keep_answering(fx, moves, EA_UNAVAILABLE);
     assert_answer(moves, 412, "{\"code\":\"UNAVAILABLE\",\"message\":\"store unavailable\"}");
 }
@@ -326,7 +326,7 @@ static void a_handover_that_elects_nobody_is_answered(void **state)
 {
     struct fixture *fx = *state;
     const char *body = "{\"leader\":\"b\",\"term\":5000,\"drain\":1000}";
-    struct fake_exchange *moves = rest_call(fx, HTTP_PUT, "/election/default/e", body);
+    struct fake_exchange *moves = rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", body);
     keep_answering(fx, moves, EA_NOT_FOUND); /* and campaigns are lost */
     assert_int_equal(moves->status, 409);
 }
@@ -341,7 +341,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     request->lease.expires = mono_add_ms(loop_now(fx->loop), 50000); /* locked */
     fixture_decide(request, EA_OK);
     struct fake_exchange *moves =
-        rest_call(fx, HTTP_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":5000}");
+        rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":5000}");
     decide(fx, asked(fx, OP_GET, "b"), "", 0, 0);
     request = asked(fx, OP_CAMPAIGN, "b");
     assert_true(request->named);
@@ -361,7 +361,7 @@ static struct fake_exchange *offer_lease_to_b(struct fixture *fx)
 {
     decide(fx, asked(fx, OP_CAMPAIGN, "b"), "x", 1, 9000);
     struct fake_exchange *handover =
-        rest_call(fx, HTTP_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":10000}");
+        rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":10000}");
     struct election_request *read = asked(fx, OP_GET, "b");
     read->lease = (struct election_lease){
         .leader = STR("x"), .token = 1, .expires = mono_add_ms(loop_now(fx->loop), 9000)};
@@ -399,7 +399,7 @@ static void who_names_options_campaigns_not_while_the_election_moves(void **stat
     struct fixture *fx = *state;
     api_said(fx->api, STR("plea\tmove\t5\tdefault\te\tb\t0\t1\t0\t1000"));
     struct fake_exchange *a =
-        rest_call(fx, HTTP_POST, "/election/default/e",
+        rest_call(fx, HTTP_METHOD_POST, "/election/default/e",
                   "{\"candidate\":\"a\",\"term\":10000,\"wait\":60000,\"min_tenure\":5}");
     decide(fx, asked(fx, OP_GET, "a"), "x", 5, 9000);
     assert_int_equal(fx->store.n, 0);

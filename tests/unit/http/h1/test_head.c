@@ -112,7 +112,7 @@ static void a_method_that_llhttp_does_not_know_is_parsed_all_the_same(void **sta
 {
     (void)state;
     assert_int_equal(parse("X'y /p?q HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\n"), H1_FINE);
-    assert_int_equal(parsed.head.method, HTTP_OTHER);
+    assert_int_equal(parsed.head.method, HTTP_METHOD_OTHER);
     assert_true(str_eq(parsed.head.path, STR("/p")) && str_eq(parsed.head.query, STR("q")));
     assert_int_equal(parsed.head.length, 3);
 }

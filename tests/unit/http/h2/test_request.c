@@ -137,7 +137,7 @@ static void several_fields_of_a_name_are_one_list(void **state)
     assert_null(ex->header[HTTP_TE].p);
     assert_true(str_eq(ex->host, STR("from-host")));
     assert_true(str_eq(ex->query, STR("a=b")));
-    assert_int_equal(ex->method, HTTP_POST);
+    assert_int_equal(ex->method, HTTP_METHOD_POST);
 }
 
 static void a_malformed_request_is_reset_and_the_connection_lives(void **state)
