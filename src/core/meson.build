@@ -3,6 +3,7 @@ core_lib = static_library(
   files(
     'checkpoint_page.c',
     'checkpoints.c',
+    'election_map.c',
     'event.c',
     'heartbeats.c',
     'lease.c',

@@ -1,5 +1,6 @@
 foreach path : [
   'test_checkpoints',
+  'test_election_map',
   'test_event',
   'test_heartbeats',
   'test_lease',
