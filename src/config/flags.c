@@ -1,7 +1,6 @@
 #include "config/flags.h"
 
-#include "base/secret.h"
-#include "config/value.h"
+#include "config/option.h"
 
 /* No key is this long, so a longer flag is unknown. */
 #define KEY_BYTES_MAX 64
@@ -28,24 +27,10 @@ static enum config_action action_of(const char *argument)
     return CONFIG_RUN;
 }
 
-/*
- * Escapes an argument for an error message. A stray argument may be a URL, so any password in it is masked.
- */
-static void format_argument(struct str argument, char out[SHOWN_BYTES])
-{
-    struct buf masked = BUF_EMPTY;
-    if (secret_is_likely(argument)) {
-        secret_add_url(&masked, argument);
-        argument = buf_str(&masked);
-    }
-    str_escape(argument, out, SHOWN_BYTES);
-    buf_fini(&masked);
-}
-
 static enum err fail_unknown(struct str name, struct error *error)
 {
     char shown[SHOWN_BYTES];
-    format_argument(name, shown);
+    option_format_argument(name, shown, sizeof shown);
     const char *near = config_suggest_key(name);
     if (near != NULL) {
         return error_set(error, EA_CONFIG, "unknown flag --%s; did you mean --%s?", shown, near);
@@ -67,14 +52,8 @@ static struct str normalize_key(struct str name, char out[KEY_BYTES_MAX])
 /* Parses the flag at argv[*at], and advances *at past the flag and its value. */
 static enum err parse_flag(int argc, char **argv, int *at, const struct flags_sink *sink, struct error *error)
 {
-    struct str name = str_of(argv[(*at)++] + 2);
-    struct str value = {NULL, 0};
-    const char *equals = memchr(name.p, '=', name.n);
-    if (equals != NULL) {
-        size_t n = (size_t)(equals - name.p);
-        value = str_from(equals + 1, name.n - n - 1);
-        name.n = n;
-    }
+    struct str name;
+    struct str value = str_of(option_split(argv[(*at)++] + 2, &name));
     char key_bytes[KEY_BYTES_MAX];
     struct str key = normalize_key(name, key_bytes);
     const struct config_row *row = config_row_by_key(key);
@@ -114,13 +93,15 @@ enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum 
         enum config_action wanted = action_of(argv[i]);
         if (wanted != CONFIG_RUN) {
             /* --print-config also validates the configuration, so it overrides --check-config. */
-            *action = *action == CONFIG_PRINT ? CONFIG_PRINT : wanted;
+            if (*action != CONFIG_PRINT) {
+                *action = wanted;
+            }
             i++;
             continue;
         }
         if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0') {
             char shown[SHOWN_BYTES];
-            format_argument(str_of(argv[i]), shown);
+            option_format_argument(str_of(argv[i]), shown, sizeof shown);
             return error_set(error, EA_CONFIG, "unexpected argument \"%s\"; flags have the form --key=value",
                              shown);
         }

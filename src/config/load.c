@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/env.h"
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "base/secret.h"
@@ -158,7 +159,9 @@ static enum err record_setting(struct config_loader *loader, const struct config
     enum err e = check_alias(loader, given, alias != NULL, value, origin);
     if (e == EA_OK) {
         record_value(loader, loader->given, row, value, source, origin);
-        given->by_alias = value.n > 0 ? alias != NULL : given->by_alias;
+        if (value.n > 0) {
+            given->by_alias = alias != NULL;
+        }
     }
     if (e == EA_OK && alias != NULL && alias->note != NULL && value.n > 0) {
         warn(loader, "%s %s", origin, alias->note);
@@ -255,23 +258,12 @@ static void make_origin(char out[ORIGIN_BYTES], const char *file, unsigned line,
     }
 }
 
-static bool is_in_environment(char **env, struct str name)
-{
-    for (; env != NULL && *env != NULL; env++) {
-        struct str s = str_of(*env);
-        /* An empty variable counts as not set, so it does not override .env. */
-        if (s.n > name.n + 1 && s.p[name.n] == '=' && memcmp(s.p, name.p, name.n) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void on_dotenv_entry(void *arg, unsigned line, struct str name, struct str value)
 {
     struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
-    if (loader->failed != EA_OK || is_in_environment(loader->io->env, name)) {
+    /* The environment overrides .env, unless the variable is empty there. */
+    if (loader->failed != EA_OK || str_of(env_get(loader->io->env, name)).n > 0) {
         return;
     }
     make_origin(origin, loader->file, line, name);
@@ -281,14 +273,8 @@ static void on_dotenv_entry(void *arg, unsigned line, struct str name, struct st
 static bool get_variable(void *arg, struct str name, struct str *value)
 {
     const struct config_loader *loader = arg;
-    for (char **env = loader->io->env; env != NULL && *env != NULL; env++) {
-        struct str s = str_of(*env);
-        if (s.n > name.n && s.p[name.n] == '=' && memcmp(s.p, name.p, name.n) == 0) {
-            *value = str_from(s.p + name.n + 1, s.n - name.n - 1);
-            return true;
-        }
-    }
-    return false;
+    *value = str_of(env_get(loader->io->env, name));
+    return value->p != NULL;
 }
 
 static void warn_unset(void *arg, unsigned line, struct str name, struct str missing)

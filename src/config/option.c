@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/env.h"
 #include "base/mem.h"
 #include "base/secret.h"
 #include "config/suggest.h"
@@ -34,6 +35,23 @@ void option_free(struct option_target *target)
     target->values = NULL;
 }
 
+const char *option_split(const char *text, struct str *name)
+{
+    *name = str_from(text, strcspn(text, "="));
+    return text[name->n] == '=' ? text + name->n + 1 : NULL;
+}
+
+void option_format_argument(struct str argument, char *out, size_t capacity)
+{
+    struct buf masked = BUF_EMPTY;
+    if (secret_is_likely(argument)) {
+        secret_add_url(&masked, argument);
+        argument = buf_str(&masked);
+    }
+    str_escape(argument, out, capacity);
+    buf_fini(&masked);
+}
+
 /* Turns "7d" into "168h". */
 static struct str expand_days(struct str text, char hours[HOURS_BYTES])
 {
@@ -57,11 +75,8 @@ static enum err set_value(struct option_target *target, const struct option *opt
         &option->value, option->value.type == CONFIG_TYPE_DURATION ? expand_days(text, hours) : text, member,
         error);
     if (err != EA_OK) {
-        struct buf masked = BUF_EMPTY;
         char shown[SHOWN_BYTES];
-        secret_add_url(&masked, text);
-        str_escape(secret_is_likely(text) ? buf_str(&masked) : text, shown, sizeof shown);
-        buf_fini(&masked);
+        option_format_argument(text, shown, sizeof shown);
         return error_wrap(error, "%s \"%s\"", name, shown);
     }
     target->given |= UINT64_C(1) << (option - target->table);
@@ -90,13 +105,12 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
 {
     const char *argument = argv[*at];
     bool is_long = argument[1] == '-';
-    const char *equals = is_long ? strchr(argument, '=') : NULL;
-    struct str name = is_long ? str_of(argument + 2) : str_from(argument + 1, 1);
-    /* accepts -k=job and -kjob */
-    const char *value = !is_long && argument[2] != '\0' ? argument + 2 + (argument[2] == '=') : NULL;
-    if (equals != NULL) {
-        name.n = (size_t)(equals - argument) - 2;
-        value = equals + 1;
+    struct str name = str_from(argument + 1, 1);
+    const char *value = NULL;
+    if (is_long) {
+        value = option_split(argument + 2, &name);
+    } else if (argument[2] != '\0') {
+        value = argument + 2 + (argument[2] == '='); /* accepts -k=job and -kjob */
     }
     for (size_t i = 0; i < n; i++) {
         for (const struct option *o = targets[i]->table; o->value.key != NULL; o++) {
@@ -118,26 +132,15 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
     return fail_unknown(targets, n, name, error);
 }
 
-static const char *get_variable(char *const *env, const char *name)
-{
-    size_t n = strlen(name);
-    for (; env != NULL && *env != NULL; env++) {
-        if (strncmp(*env, name, n) == 0 && (*env)[n] == '=' && (*env)[n + 1] != '\0') {
-            return *env + n + 1;
-        }
-    }
-    return NULL;
-}
-
 enum err option_complete(struct option_target *target, char *const *env, struct error *error)
 {
     enum err err = EA_OK;
     for (const struct option *o = target->table; o->value.key != NULL && err == EA_OK; o++) {
-        const char *set = o->value.variable != NULL ? get_variable(env, o->value.variable) : NULL;
+        const char *set = o->value.variable != NULL ? env_get(env, str_of(o->value.variable)) : NULL;
         if ((target->given >> (o - target->table) & 1) != 0) {
             continue;
         }
-        if (set != NULL) {
+        if (set != NULL && set[0] != '\0') {
             err = set_value(target, o, o->value.variable, set, error);
             target->inherited |= UINT64_C(1) << (o - target->table);
         } else if (o->value.fallback != NULL) {

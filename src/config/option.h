@@ -62,6 +62,12 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
  */
 enum err option_complete(struct option_target *target, char *const *env, struct error *error) EA_MUST_CHECK;
 
+/* Splits the text after "--" into *name and a value. Returns the value, or NULL if there is no "=". */
+const char *option_split(const char *text, struct str *name);
+
+/* Escapes an argument for an error message. It may be a URL, so any password in it is masked. */
+void option_format_argument(struct str argument, char *out, size_t capacity);
+
 /* Where the value of an option came from, in order of increasing precedence. */
 enum option_source { OPTION_DEFAULT, OPTION_VARIABLE, OPTION_ARGUMENT };
 

@@ -7,7 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/env.h"
 #include "base/mem.h"
+#include "config/option.h"
 #include "config/suggest.h"
 #include "config/value.h"
 #include "elector/candidacy.h"
@@ -46,17 +48,6 @@ static void variable_of(const struct flag_row *row, char out[VARIABLE_BYTES])
     for (char *p = out; *p != '\0'; p++) {
         *p = *p == '-' ? '_' : (char)(*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
     }
-}
-
-static const char *get_variable(char *const *env, const char *name)
-{
-    size_t n = strlen(name);
-    for (size_t i = 0; env != NULL && env[i] != NULL; i++) {
-        if (strncmp(env[i], name, n) == 0 && env[i][n] == '=') {
-            return env[i] + n + 1;
-        }
-    }
-    return NULL;
 }
 
 /* --- warnings --- */
@@ -336,17 +327,17 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
         if (!str_starts(word, STR("--"))) {
             return error_set_str(error, EA_CONFIG, "unexpected argument (flags begin with --)", word);
         }
-        const char *equals = strchr(argv[i], '=');
-        struct str name = str_from(word.p + 2, equals != NULL ? (size_t)(equals - word.p) - 2 : word.n - 2);
+        struct str name;
+        const char *value = option_split(argv[i] + 2, &name);
         const struct flag_row *row = find_flag(name);
         if (row == NULL) {
             return unknown_flag(error, name);
         }
-        if (equals == NULL && i + 1 == argc) {
+        if (value == NULL && i + 1 == argc) {
             return error_set(error, EA_CONFIG, "--%s requires a value: --%s=%s", row->flag, row->flag,
                              row->argument);
         }
-        given[row - rows] = equals != NULL ? equals + 1 : argv[++i];
+        given[row - rows] = value != NULL ? value : argv[++i];
     }
     return EA_OK;
 }
@@ -383,7 +374,7 @@ static bool is_set(const char *value)
 
 static enum err default_pod_name(struct options *options, char *const *env, struct error *error)
 {
-    const char *name = get_variable(env, "POD_NAME");
+    const char *name = env_get(env, STR("POD_NAME"));
     const struct flag_row *row = find_flag(STR("pod-name"));
     if (is_set(name)) {
         return trim_and_read_value(options, row, (struct value_source){"POD_NAME", name}, error);
@@ -508,7 +499,7 @@ static enum err read_option(struct options *options, const struct flag_row *row,
     char flag[VARIABLE_BYTES];
     variable_of(row, variable);
     snprintf(flag, sizeof flag, "--%s", row->flag);
-    const char *set = get_variable(env, variable);
+    const char *set = env_get(env, str_of(variable));
     struct value_source source = {flag, given};
     if (!is_set(given)) {
         source = (struct value_source){variable, set};
