@@ -16,7 +16,7 @@ NGINX = """
 daemon off; master_process off; pid nginx.pid; error_log stderr;
 events {{ worker_connections 1000; }}
 http {{
-    access_log access.log;
+    access_log off;
     client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
     ssl_certificate current/tls.crt; ssl_certificate_key current/tls.key; ssl_protocols TLSv1.2 TLSv1.3;
     proxy_http_version 1.1; proxy_set_header Connection "";

@@ -15,6 +15,7 @@ import pytest
 from deployment import Deployment
 from harness.browser import chromium  # noqa: F401
 from harness.program import wait_for
+from harness.stalls import now
 from observers import GrpcObserver, StatusPage, Watch
 from shared_stores import STORES
 from workloads import CLIENTS, TERM_MS, Workload
@@ -60,8 +61,14 @@ class Scenario:
         """Bounds of the current lease's expiry time. The lease must be the expected one."""
         sent = time.monotonic()
         lease = poll(lambda: self.site.leader(election), f"a leader of {election}")
-        assert lease["token"] == self.leases[election]["token"], f"{election} lost its lease"
+        assert lease["token"] == self.leases[election]["token"], self.explain_lost_lease(election)
         return sent + lease["expires_in"] / 1000, time.monotonic() + lease["expires_in"] / 1000
+
+    def explain_lost_lease(self, election):
+        """The complete logs are too long for a summary of the failure."""
+        stalled = self.site.stalls.between(now() - 2 * TERM_MS / 1000, now())
+        logs = [f"{name}: {line}" for name in (f"{election}-a", f"{election}-b", "nginx") for line in self.site.programs[name].log[-8:]]
+        return "\n".join([f"{election} lost its lease; a process was stalled for {stalled:.1f} s in the last two terms", *logs])
 
     def expect_renewals(self):
         """Every leader renews the same lease, and is still working afterwards."""
@@ -71,9 +78,9 @@ class Scenario:
         self.expect_work()
 
     def expect_work(self):
-        now = time.monotonic()
+        since = time.monotonic()
         for workload in self.workloads:
-            wait_for(lambda: workload.has_worked(self.leases[workload.election], now), f"{workload.election} to keep working")
+            wait_for(lambda: workload.has_worked(self.leases[workload.election], since), f"{workload.election} to keep working")
 
     def move_canary(self, leader):
         """Gives observers a change to miss, while the clients' elections stay as they are."""
