@@ -55,12 +55,12 @@ bool api_ready(const struct api *api, char reason[API_REASON_BYTES])
 
 bool api_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest)
 {
-    return connection_limit_enter(worker, who, guest);
+    return connection_limit_acquire(worker, who, guest);
 }
 
 void api_leave(void *user, const struct http_caller *guest)
 {
-    connection_limit_leave(user, guest);
+    connection_limit_release(user, guest);
 }
 
 void api_event(struct api *api, const struct election_event *event)
@@ -96,7 +96,7 @@ struct auth_message {
     bool bind;
 };
 
-static void take_auth(struct loop *loop, struct loop_message *message)
+static void on_auth_message(struct loop *loop, struct loop_message *message)
 {
     struct auth_message *self = CONTAINER_OF(message, struct auth_message, message);
     authorize_set_rules(self->worker, self->auth, self->bind);
@@ -110,7 +110,7 @@ void api_set_auth(struct api *api, struct auth *auth, bool bind)
         struct auth_message *self = mem_zalloc(sizeof *self);
         auth_hold(auth);
         *self = (struct auth_message){
-            .message.deliver = take_auth, .worker = &api->workers[i], .auth = auth, .bind = bind};
+            .message.deliver = on_auth_message, .worker = &api->workers[i], .auth = auth, .bind = bind};
         loop_post(api->workers[i].loop, &self->message);
     }
     auth_release(auth);
@@ -123,7 +123,7 @@ void api_set_limits(struct api *api, const struct api_limits *limits)
     atomic_store_explicit(&api->streams, limits->streams, memory_order_relaxed);
     atomic_store_explicit(&api->connections, limits->connections, memory_order_relaxed);
     atomic_store_explicit(&api->caller_connections, limits->caller_connections, memory_order_relaxed);
-    atomic_store_explicit(&api->election_limit.most, limits->elections, memory_order_relaxed);
+    atomic_store_explicit(&api->election_limit.max_elections, limits->elections, memory_order_relaxed);
 }
 
 static void worker_init(struct api *api, unsigned index)
@@ -187,11 +187,11 @@ struct api *api_new(const struct api_options *options)
 
 void api_end_pods(struct api *api)
 {
-    pods_end(api);
+    pods_cancel_all(api);
 }
 
 /* What was posted to a loop that has stopped since is delivered now, while there is somebody to take it. */
-static void settle(struct api *api)
+static void deliver_pending_messages(struct api *api)
 {
     for (unsigned i = 0; i < api->options.n_workers; i++) {
         struct api_worker *worker = &api->workers[i];
@@ -205,7 +205,7 @@ static void settle(struct api *api)
 void api_free(struct api *api)
 {
     groups_close(api->groups);
-    settle(api);
+    deliver_pending_messages(api);
     groups_free(api->groups);
     control_free(api->control);
     observe_free(api->observe);

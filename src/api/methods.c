@@ -10,7 +10,7 @@
 
 #define STREAM(...)
 #define PAGE(...)
-#define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, answer_, handle_, \
+#define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, format_, handle_, \
                role_, action_, retry_)                                                                 \
     [METHOD_##id_] = {                                                                                 \
         .id = METHOD_##id_,                                                                            \
@@ -21,7 +21,7 @@
         .verb = HTTP_METHOD_##verb_,                                                                   \
         .path = (path_),                                                                               \
         .short_path = (short_path_),                                                                   \
-        .answer = ANSWER_##answer_,                                                                    \
+        .format = RESPONSE_##format_,                                                                  \
         .handle = (handle_),                                                                           \
         .role = AUTH_##role_,                                                                          \
         .action = METRICS_##action_,                                                                   \
@@ -49,13 +49,13 @@ static void on_grpc_call(struct grpc_call *grpc, struct str message)
 }
 
 #define PAGE(...)
-#define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, answer_, ...) \
-    &(const struct grpc_method){                                                                   \
-        .path = STR_INIT("/" service_ "/" name_),                                                  \
-        .client_streams = ANSWER_##answer_ == ANSWER_DIALOG,                                       \
-        .server_streams = ANSWER_##answer_ == ANSWER_DIALOG || ANSWER_##answer_ == ANSWER_EVENTS,  \
-        .on_call = on_grpc_call,                                                                   \
-        .id = METHOD_##id_,                                                                        \
+#define METHOD(id_, service_, name_, request_, response_, verb_, path_, short_path_, format_, ...)      \
+    &(const struct grpc_method){                                                                        \
+        .path = STR_INIT("/" service_ "/" name_),                                                       \
+        .client_streams = RESPONSE_##format_ == RESPONSE_BIDI,                                          \
+        .server_streams = RESPONSE_##format_ == RESPONSE_BIDI || RESPONSE_##format_ == RESPONSE_EVENTS, \
+        .on_call = on_grpc_call,                                                                        \
+        .id = METHOD_##id_,                                                                             \
     },
 #define STREAM(service_, name_, client_streams_, server_streams_, on_call_) \
     &(const struct grpc_method){                                            \

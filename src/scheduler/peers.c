@@ -5,25 +5,26 @@
 /* A new subscription may miss replies for this long. */
 #define SUBSCRIBE_MS 1000
 
-struct peer_message peers_plea(const struct waiter_bid *bid, enum peer_message_type what, uint64_t token)
+struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
+                                     uint64_t token)
 {
     return (struct peer_message){
-        .what = what,
-        .kind = bid->kind,
-        .election = bid->election,
+        .what = type,
+        .kind = candidacy->kind,
+        .election = candidacy->election,
         .token = token,
-        .candidate = bid->candidate,
-        .priority = bid->priority,
+        .candidate = candidacy->candidate,
+        .priority = candidacy->priority,
     };
 }
 
-static struct peer_message announcement(const struct waiter *waiter, enum peer_message_type what,
-                                        uint64_t token, struct mono now)
+static struct peer_message announcement_of(const struct waiter *waiter, enum peer_message_type type,
+                                           uint64_t token, struct mono now)
 {
-    struct peer_message message = peers_plea(&waiter->bid, what, token);
+    struct peer_message message = peers_message_of(&waiter->candidacy, type, token);
     int64_t ms = mono_sub(now, waiter->since) / 1000;
     message.alive_ms = ms < 0 ? 0 : ms < INT32_MAX ? (int32_t)ms : INT32_MAX;
-    message.named = waiter->hands_over;
+    message.named = waiter->is_handover;
     message.drain_ms = waiter->drain_ms;
     return message;
 }
@@ -39,33 +40,35 @@ static struct waiter *find_leader(const struct scheduler *scheduler, const struc
 
 /* --- Completed handovers --- */
 
-static uint64_t hash_of(const struct scheduler *scheduler, const struct peer_message *message)
+static uint64_t hash_handover(const struct scheduler *scheduler, const struct peer_message *message)
 {
-    uint64_t seed = scheduler->lines.seed ^ message->token;
+    uint64_t seed = scheduler->queues.seed ^ message->token;
     return str_hash(message->candidate, str_hash(message->election, str_hash(message->kind, seed)));
 }
 
 /* Whether this agent handed the lease to the candidate while the candidate was waiting. */
-static bool was_given(const struct scheduler *scheduler, const struct peer_message *message, struct mono now)
+static bool was_handed_over(const struct scheduler *scheduler, const struct peer_message *message,
+                            struct mono now)
 {
     struct mono since = mono_add_ms(now, -(int64_t)message->alive_ms - TRANSIT_MS);
-    uint64_t hash = hash_of(scheduler, message);
-    for (size_t i = 0; i < GIVEN_KEPT; i++) {
-        if (scheduler->given[i].hash == hash && mono_before(since, scheduler->given[i].at)) {
+    uint64_t hash = hash_handover(scheduler, message);
+    for (size_t i = 0; i < RECENT_HANDOVERS_MAX; i++) {
+        if (scheduler->recent_handovers[i].hash == hash &&
+            mono_before(since, scheduler->recent_handovers[i].at)) {
             return true;
         }
     }
     return false;
 }
 
-void peers_give(const struct scheduler_worker *worker, const struct peer_message *message)
+void peers_send_handover(const struct scheduler_worker *worker, const struct peer_message *message)
 {
     struct scheduler *scheduler = worker->scheduler;
     store_subscribe(worker->store, STORE_MESSAGES);
     uv_mutex_lock(&scheduler->lock);
-    size_t i = scheduler->n_given++ % GIVEN_KEPT;
-    scheduler->given[i].hash = hash_of(scheduler, message);
-    scheduler->given[i].at = loop_now(worker->loop);
+    size_t i = scheduler->n_handovers++ % RECENT_HANDOVERS_MAX;
+    scheduler->recent_handovers[i].hash = hash_handover(scheduler, message);
+    scheduler->recent_handovers[i].at = loop_now(worker->loop);
     uv_mutex_unlock(&scheduler->lock);
     peers_send(worker, message);
 }
@@ -83,68 +86,69 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 }
 
 /* Turns the MOVE into a WAIT if the leader's agent does not need it. False: there is nothing to send. */
-static bool prepare(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
-                    struct mono now)
+static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
+                                 struct mono now)
 {
-    if (waiter->hands_over) { /* even a local leader can renew at any agent */
+    if (waiter->is_handover) { /* even a local leader can renew at any agent */
         return waiter->drain_ms > 0;
     }
-    if (!line_is_first(&waiter->place)) {
+    if (!wait_queue_is_first(&waiter->entry)) {
         return false;
     }
-    bool is_news = waiter->work->repeats || waiter->work->announced != message->token ||
-                   mono_before(now, mono_add_ms(waiter->worker->since, SUBSCRIBE_MS));
-    waiter->work->announced = message->token;
-    waiter->work->repeats = false;
-    if (leader_is_local || waiter->spares || waiter->spared == message->token ||
-        waiter->calm == message->token) {
+    bool is_new = waiter->work->must_announce || waiter->work->announced_token != message->token ||
+                  mono_before(now, mono_add_ms(waiter->worker->since, SUBSCRIBE_MS));
+    waiter->work->announced_token = message->token;
+    waiter->work->must_announce = false;
+    if (leader_is_local || waiter->has_stepped_down || waiter->successor_token == message->token ||
+        waiter->unchallenged_token == message->token) {
         message->what = PEER_WAITING;
-        return is_news;
+        return is_new;
     }
     return true;
 }
 
-void peers_announce(struct waiter *waiter, const struct election_lease *tenure)
+void peers_announce(struct waiter *waiter, const struct election_lease *lease)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct mono now = loop_now(waiter->worker->loop);
-    if (tenure->token == 0) {
+    if (lease->token == 0) {
         return;
     }
     uv_mutex_lock(&scheduler->lock);
-    struct peer_message own = announcement(waiter, PEER_STEP_DOWN, tenure->token, now);
-    struct peer_message query = own;
-    bool leader_is_local = find_leader(scheduler, &own) != NULL;
+    struct peer_message step_down = announcement_of(waiter, PEER_STEP_DOWN, lease->token, now);
+    struct peer_message query = step_down;
+    bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
     /* The first waiter also asks on behalf of those behind it, which do not poll the store. */
-    bool searches = line_is_first(&waiter->place) || str_eq(own.candidate, tenure->leader);
-    struct waiter *namesake = searches && !waiter->hands_over ? queue_find(waiter, tenure->leader) : NULL;
-    bool asks = namesake != NULL && !leader_is_local;
-    if (asks) {
-        query.candidate = tenure->leader;
+    bool checks_namesakes = wait_queue_is_first(&waiter->entry) || str_eq(step_down.candidate, lease->leader);
+    struct waiter *namesake =
+        checks_namesakes && !waiter->is_handover ? queue_find(waiter, lease->leader) : NULL;
+    bool sends_query = namesake != NULL && !leader_is_local;
+    if (sends_query) {
+        query.candidate = lease->leader;
 
-        query.alive_ms = announcement(namesake, PEER_STEP_DOWN, tenure->token, now).alive_ms;
-        namesake->work->announced = tenure->token;
-        if (namesake->exclusive && !store_is_shared(waiter->worker->store) &&
-            was_given(scheduler, &query, now)) {
-            queue_offer(scheduler, namesake, tenure->token, true, (struct lease_version){0});
+        query.alive_ms = announcement_of(namesake, PEER_STEP_DOWN, lease->token, now).alive_ms;
+        namesake->work->announced_token = lease->token;
+        if (namesake->is_exclusive && !store_is_shared(waiter->worker->store) &&
+            was_handed_over(scheduler, &query, now)) {
+            queue_offer(scheduler, namesake, lease->token, true, (struct lease_version){0});
         }
     }
-    bool announces = namesake != waiter && prepare(waiter, leader_is_local, &own, now);
+    bool announces = namesake != waiter && prepare_announcement(waiter, leader_is_local, &step_down, now);
     uv_mutex_unlock(&scheduler->lock);
-    if (asks) {
+    if (sends_query) {
         peers_send(waiter->worker, &query);
     }
     if (announces) {
-        peers_send(waiter->worker, &own);
+        peers_send(waiter->worker, &step_down);
     }
 }
 
 void peers_retract(const struct waiter *waiter, bool elected)
 {
     /* Other agents learn of an election from the store. The token is ignored, but must be valid. */
-    if (waiter->hands_over ? waiter->drain_ms > 0 : waiter->work->announced != 0 && !elected) {
-        struct peer_message message =
-            peers_plea(&waiter->bid, waiter->hands_over ? PEER_HANDOVER_DONE : PEER_WITHDRAWN, 1);
+    if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
+        struct peer_message message = peers_message_of(
+            &waiter->candidacy, waiter->is_handover ? PEER_HANDOVER_DONE : PEER_WITHDRAWN, 1);
         peers_send(waiter->worker, &message);
     }
 }
@@ -152,72 +156,74 @@ void peers_retract(const struct waiter *waiter, bool elected)
 /* --- Receiving, with the lock held. An agent also receives its own messages. --- */
 
 /* Records a MOVE or WAIT. False: it came from this agent. */
-static bool record(struct scheduler *scheduler, const struct peer_message *message, struct mono now)
+static bool record_announcement(struct scheduler *scheduler, const struct peer_message *message,
+                                struct mono now)
 {
-    struct waiter *first = queue_first(&scheduler->lines, message->kind, message->election);
-    struct remotes *table = message->named ? &scheduler->remote_handovers : &scheduler->remote_waiters;
+    struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
+    struct remote_table *table = message->named ? &scheduler->remote_handovers : &scheduler->remote_waiters;
     const struct waiter *local = queue_find(first, message->candidate);
     (void)remote_remove(table, message->kind, message->election, STR(""),
                         message->named ? UINT64_MAX : message->token);
     /* A namesake that outranks every waiter here is at another agent. */
-    bool is_echo = local != NULL && local->work->announced >= message->token &&
-                   first->place.priority <= message->priority;
-    if (message->named ? first != NULL && first->hands_over : is_echo) {
+    bool is_echo = local != NULL && local->work->announced_token >= message->token &&
+                   first->entry.priority <= message->priority;
+    if (message->named ? first != NULL && first->is_handover : is_echo) {
         return false;
     }
     remote_put(table, message, now);
-    if (!message->named && first != NULL && !first->hands_over && first->bid.priority < message->priority) {
-        first->work->repeats = true; /* the sender may not know that it is not next */
+    if (!message->named && first != NULL && !first->is_handover &&
+        first->candidacy.priority < message->priority) {
+        first->work->must_announce = true; /* the sender may not know that it is not next */
         queue_wake(first);
     }
     return true;
 }
 
 /* Returns whether to reply: with TAKE if the lease is the candidate's, or with WHO if the leader need not step down. */
-static bool hear_move(struct scheduler *scheduler, const struct peer_message *message, struct mono now,
-                      struct peer_message *reply)
+static bool on_step_down(struct scheduler *scheduler, const struct peer_message *message, struct mono now,
+                         struct peer_message *reply)
 {
     struct waiter *leader = find_leader(scheduler, message);
-    bool is_remote = record(scheduler, message, now);
-    if (!message->named && leader == NULL && was_given(scheduler, message, now)) {
+    bool is_remote = record_announcement(scheduler, message, now);
+    if (!message->named && leader == NULL && was_handed_over(scheduler, message, now)) {
         reply->what = PEER_TAKE_OVER;
         reply->named = true;
         return true;
     }
-    if (!is_remote || leader == NULL || str_eq(leader->bid.candidate, message->candidate)) {
+    if (!is_remote || leader == NULL || str_eq(leader->candidacy.candidate, message->candidate)) {
         return false;
     }
-    if (!message->named && !leader->leaves && message->priority >= leader->bid.priority) {
+    if (!message->named && !leader->is_shutting_down && message->priority >= leader->candidacy.priority) {
         reply->what = PEER_LEADER_PRIORITY;
         reply->candidate = str_from(NULL, 0);
-        reply->priority = leader->bid.priority;
+        reply->priority = leader->candidacy.priority;
         return true;
     }
     queue_notify(leader, WAITER_CHALLENGED);
     return false;
 }
 
-static void hear_who(struct scheduler *scheduler, const struct peer_message *message)
+static void on_leader_priority(struct scheduler *scheduler, const struct peer_message *message)
 {
-    struct waiter *first = queue_first(&scheduler->lines, message->kind, message->election);
+    struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
     if (first == NULL) {
         return;
     }
-    bool is_calm = !first->hands_over && first->bid.priority >= message->priority;
-    first->calm = is_calm ? message->token : 0;
-    if (!is_calm) {
+    bool cannot_preempt = !first->is_handover && first->candidacy.priority >= message->priority;
+    first->unchallenged_token = cannot_preempt ? message->token : 0;
+    if (!cannot_preempt) {
         queue_wake(first);
     }
 }
 
-static void hear_take(struct scheduler *scheduler, const struct peer_message *message)
+static void on_take_over(struct scheduler *scheduler, const struct peer_message *message)
 {
-    const struct waiter_bid bid = {.kind = message->kind, .election = message->election};
-    queue_withdraw(scheduler, &bid, message->token, message->candidate);
-    struct waiter *at = queue_first(&scheduler->lines, message->kind, message->election);
+    const struct waiter_candidacy candidacy = {.kind = message->kind, .election = message->election};
+    queue_withdraw_offers(scheduler, &candidacy, message->token, message->candidate);
+    struct waiter *at = queue_first(&scheduler->queues, message->kind, message->election);
     for (; at != NULL; at = queue_next(at)) {
-        if (str_eq(at->bid.candidate, message->candidate) &&
-            at->hands_over == (message->what == PEER_TRANSFER)) {
+        if (str_eq(at->candidacy.candidate, message->candidate) &&
+            at->is_handover == (message->what == PEER_TRANSFER)) {
             queue_offer(scheduler, at, message->token, message->named, message->version);
             return;
         }
@@ -225,21 +231,21 @@ static void hear_take(struct scheduler *scheduler, const struct peer_message *me
 }
 
 /* A tenure goes on with the stream of that number. */
-static void hear_here(struct scheduler *scheduler, const struct peer_message *message)
+static void on_stream_moved(struct scheduler *scheduler, const struct peer_message *message)
 {
     struct waiter *leader = queue_first(&scheduler->leaders, message->kind, message->election);
     for (; leader != NULL; leader = queue_next(leader)) {
-        if (leader->token == message->token && leader->number != message->priority &&
-            str_eq(leader->bid.candidate, message->candidate)) {
+        if (leader->token == message->token && leader->stream_id != message->priority &&
+            str_eq(leader->candidacy.candidate, message->candidate)) {
             queue_notify(leader, WAITER_MOVED);
         }
     }
 }
 
-static void hear_retraction(struct scheduler *scheduler, struct remotes *table,
-                            const struct peer_message *message)
+static void on_retraction(struct scheduler *scheduler, struct remote_table *table,
+                          const struct peer_message *message)
 {
-    struct waiter *first = queue_first(&scheduler->lines, message->kind, message->election);
+    struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
     if (remote_remove(table, message->kind, message->election, message->candidate, 0) && first != NULL &&
         message->what == PEER_HANDOVER_DONE) {
         queue_wake(first); /* the handover may have failed */
@@ -255,26 +261,26 @@ void peers_receive(const struct scheduler_worker *worker, const struct peer_mess
     remote_expire(&scheduler->remote_handovers, loop_now(worker->loop));
     switch (message->what) {
     case PEER_STEP_DOWN:
-        replies = hear_move(scheduler, message, loop_now(worker->loop), &reply);
+        replies = on_step_down(scheduler, message, loop_now(worker->loop), &reply);
         break;
     case PEER_WAITING:
-        (void)record(scheduler, message, loop_now(worker->loop));
+        (void)record_announcement(scheduler, message, loop_now(worker->loop));
         break;
     case PEER_LEADER_PRIORITY:
-        hear_who(scheduler, message);
+        on_leader_priority(scheduler, message);
         break;
     case PEER_TAKE_OVER:
     case PEER_TRANSFER:
-        hear_take(scheduler, message);
+        on_take_over(scheduler, message);
         break;
     case PEER_STREAM_MOVED:
-        hear_here(scheduler, message);
+        on_stream_moved(scheduler, message);
         break;
     case PEER_HANDOVER_DONE:
-        hear_retraction(scheduler, &scheduler->remote_handovers, message);
+        on_retraction(scheduler, &scheduler->remote_handovers, message);
         break;
     case PEER_WITHDRAWN:
-        hear_retraction(scheduler, &scheduler->remote_waiters, message);
+        on_retraction(scheduler, &scheduler->remote_waiters, message);
         break;
     }
     uv_mutex_unlock(&scheduler->lock);

@@ -16,13 +16,14 @@
 
 /* Call these on the given lane, without the lock. */
 
-struct peer_message peers_plea(const struct waiter_bid *bid, enum peer_message_type what, uint64_t token);
+struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
+                                     uint64_t token);
 void peers_send(const struct scheduler_worker *worker, const struct peer_message *message);
 void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
 /* The waiter has seen that lease. */
-void peers_announce(struct waiter *waiter, const struct election_lease *tenure);
+void peers_announce(struct waiter *waiter, const struct election_lease *lease);
 /* The waiter has left its queue. */
 void peers_retract(const struct waiter *waiter, bool elected);
 /* Sends a PEER_TAKE_OVER for a completed handover, and remembers it for a target that asks later. */
-void peers_give(const struct scheduler_worker *worker, const struct peer_message *message);
+void peers_send_handover(const struct scheduler_worker *worker, const struct peer_message *message);

@@ -7,49 +7,51 @@
 #define YIELD_MS          250
 #define YIELD_HANDOVER_MS 1500
 
-static struct waiter *waiter_at(struct line_place *place)
+static struct waiter *waiter_at(struct queue_entry *entry)
 {
-    return place != NULL ? CONTAINER_OF(place, struct waiter, place) : NULL;
+    return entry != NULL ? CONTAINER_OF(entry, struct waiter, entry) : NULL;
 }
 
-struct waiter *queue_first(const struct lines *lines, struct str kind, struct str election)
+struct waiter *queue_first(const struct wait_queues *queues, struct str kind, struct str election)
 {
-    return waiter_at(line_first(lines, kind, election));
+    return waiter_at(wait_queue_first(queues, kind, election));
 }
 
 struct waiter *queue_next(const struct waiter *waiter)
 {
-    return waiter_at(line_next(&waiter->place));
+    return waiter_at(wait_queue_next(&waiter->entry));
 }
 
 struct waiter *queue_find(struct waiter *from, struct str candidate)
 {
-    while (from != NULL && (from->hands_over || !str_eq(from->bid.candidate, candidate))) {
+    while (from != NULL && (from->is_handover || !str_eq(from->candidacy.candidate, candidate))) {
         from = queue_next(from);
     }
     return from;
 }
 
-struct waiter *queue_target(struct waiter *handover)
+struct waiter *queue_handover_target(struct waiter *handover)
 {
-    struct waiter *target = queue_find(handover, handover->bid.candidate);
+    struct waiter *target = queue_find(handover, handover->candidacy.candidate);
     return target != NULL ? target : handover;
 }
 
 /* Who was named by a handover makes no place for those who stood then. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since)
 {
-    return leader->leaves ||
-           (priority < leader->bid.priority && !(leader->named && !mono_before(leader->since, since)));
+    return leader->is_shutting_down || (priority < leader->candidacy.priority &&
+                                        !(leader->won_by_handover && !mono_before(leader->since, since)));
 }
 
-struct waiter *queue_rival(const struct scheduler *scheduler, const struct waiter *leader)
+struct waiter *queue_find_challenger(const struct scheduler *scheduler, const struct waiter *leader)
 {
-    struct waiter *at = queue_first(&scheduler->lines, leader->bid.kind, leader->bid.election);
+    struct waiter *at = queue_first(&scheduler->queues, leader->candidacy.kind, leader->candidacy.election);
     for (; at != NULL; at = queue_next(at)) {
-        bool spares = at->spares || at->spared == leader->token;
-        bool moves = at->drain_ms > 0 && !str_eq(at->bid.candidate, leader->bid.candidate);
-        if (at->hands_over ? moves : queue_outranks(leader, at->bid.priority, at->since) && !spares) {
+        bool defers = at->has_stepped_down || at->successor_token == leader->token;
+        bool drains_leader =
+            at->drain_ms > 0 && !str_eq(at->candidacy.candidate, leader->candidacy.candidate);
+        if (at->is_handover ? drains_leader
+                            : queue_outranks(leader, at->candidacy.priority, at->since) && !defers) {
             return at;
         }
     }
@@ -61,8 +63,8 @@ struct waiter *queue_rival(const struct scheduler *scheduler, const struct waite
 void queue_wake(struct waiter *waiter)
 {
     struct scheduler_worker *worker = waiter->worker;
-    if (list_is_empty(&waiter->called)) {
-        list_insert(&worker->called, &waiter->called);
+    if (list_is_empty(&waiter->wakeups)) {
+        list_insert(&worker->wakeups, &waiter->wakeups);
     }
     if (!worker->posted) {
         worker->posted = true;
@@ -76,25 +78,25 @@ void queue_notify(struct waiter *leader, enum waiter_notice notice)
     queue_wake(leader);
 }
 
-void queue_withdraw(struct scheduler *scheduler, const struct waiter_bid *bid, uint64_t token,
-                    struct str candidate)
+void queue_withdraw_offers(struct scheduler *scheduler, const struct waiter_candidacy *candidacy,
+                           uint64_t token, struct str candidate)
 {
-    struct waiter *at = queue_first(&scheduler->lines, bid->kind, bid->election);
+    struct waiter *at = queue_first(&scheduler->queues, candidacy->kind, candidacy->election);
     for (; at != NULL; at = queue_next(at)) {
-        if (at->offer == token && !str_eq(at->bid.candidate, candidate)) {
-            at->offer = 0;
+        if (at->offered_token == token && !str_eq(at->candidacy.candidate, candidate)) {
+            at->offered_token = 0;
         }
     }
 }
 
-void queue_offer(struct scheduler *scheduler, struct waiter *heir, uint64_t token, bool named,
+void queue_offer(struct scheduler *scheduler, struct waiter *successor, uint64_t token, bool is_handover,
                  struct lease_version version)
 {
-    queue_withdraw(scheduler, &heir->bid, token, heir->bid.candidate);
-    heir->offer = token;
-    heir->work->offered = version;
-    heir->named = named;
-    queue_wake(heir);
+    queue_withdraw_offers(scheduler, &successor->candidacy, token, successor->candidacy.candidate);
+    successor->offered_token = token;
+    successor->work->offered_version = version;
+    successor->won_by_handover = is_handover;
+    queue_wake(successor);
 }
 
 /* --- Joining and leaving --- */
@@ -104,14 +106,14 @@ void queue_join(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     const struct election_request *request = waiter->request;
     uv_mutex_lock(&scheduler->lock);
-    line_join(&scheduler->lines, &waiter->place, request->kind, request->election,
-              waiter->hands_over ? INT32_MIN : request->priority);
+    wait_queue_join(&scheduler->queues, &waiter->entry, request->kind, request->election,
+                    waiter->is_handover ? INT32_MIN : request->priority);
     list_insert(&waiter->worker->waiters, &waiter->work->of_worker);
-    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
-    atomic_fetch_add_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
+    atomic_fetch_add_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&scheduler->n_guarded, waiter->is_handover, memory_order_relaxed);
     struct waiter *leader = queue_first(&scheduler->leaders, request->kind, request->election);
     for (; leader != NULL; leader = queue_next(leader)) {
-        if (queue_rival(scheduler, leader) == waiter) {
+        if (queue_find_challenger(scheduler, leader) == waiter) {
             queue_notify(leader, WAITER_CHALLENGED);
         }
     }
@@ -119,22 +121,23 @@ void queue_join(struct waiter *waiter)
 }
 
 /* Nobody takes what was left to it: its leader looks for another. */
-static void decline(struct scheduler *scheduler, struct waiter *waiter)
+static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 {
-    struct waiter *leader = queue_first(&scheduler->leaders, waiter->bid.kind, waiter->bid.election);
+    struct waiter *leader =
+        queue_first(&scheduler->leaders, waiter->candidacy.kind, waiter->candidacy.election);
     for (; leader != NULL; leader = queue_next(leader)) {
-        if (leader->token == waiter->offer) {
+        if (leader->token == waiter->offered_token) {
             queue_notify(leader, WAITER_CHALLENGED);
         }
     }
-    waiter->offer = 0;
+    waiter->offered_token = 0;
 }
 
 /* A handover sleeps while its target takes the lease. When the target leaves, the handover is either complete or must act itself. */
 static void wake_handover(const struct scheduler *scheduler, const struct waiter *target)
 {
-    struct waiter *at = queue_first(&scheduler->lines, target->bid.kind, target->bid.election);
-    if (at != NULL && at->hands_over && str_eq(at->bid.candidate, target->bid.candidate)) {
+    struct waiter *at = queue_first(&scheduler->queues, target->candidacy.kind, target->candidacy.election);
+    if (at != NULL && at->is_handover && str_eq(at->candidacy.candidate, target->candidacy.candidate)) {
         queue_wake(at);
     }
 }
@@ -143,30 +146,30 @@ void queue_leave(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    if (waiter->place.line != NULL) {
-        struct line_place *next = line_leave(&scheduler->lines, &waiter->place);
+    if (waiter->entry.queue != NULL) {
+        struct queue_entry *next = wait_queue_leave(&scheduler->queues, &waiter->entry);
         list_remove(&waiter->work->of_worker);
-        atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
-        atomic_fetch_sub_explicit(&scheduler->guarded, waiter->hands_over, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&scheduler->n_guarded, waiter->is_handover, memory_order_relaxed);
         if (next != NULL) {
-            queue_wake(CONTAINER_OF(next, struct waiter, place));
+            queue_wake(CONTAINER_OF(next, struct waiter, entry));
         } else {
             wake_handover(scheduler, waiter);
         }
-        if (waiter->offer != 0) {
-            decline(scheduler, waiter);
+        if (waiter->offered_token != 0) {
+            decline_offer(scheduler, waiter);
         }
     }
-    list_remove(&waiter->called);
+    list_remove(&waiter->wakeups);
     uv_mutex_unlock(&scheduler->lock);
 }
 
-void queue_spare(struct waiter *waiter, uint64_t token)
+void queue_set_successor(struct waiter *waiter, uint64_t token)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    waiter->spared = token;
-    waiter->spares = false;
+    waiter->successor_token = token;
+    waiter->has_stepped_down = false;
     uv_mutex_unlock(&scheduler->lock);
 }
 
@@ -174,19 +177,19 @@ void queue_spare(struct waiter *waiter, uint64_t token)
 
 /* The target of a handover campaigns for itself if it waits here. That also completes a handover whose agent has gone silent.
  * Returns whether the turn went to another waiter. */
-static bool choose(struct scheduler *scheduler, struct waiter *first)
+static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
 {
-    const struct remote *handover =
-        remote_first(&scheduler->remote_handovers, first->bid.kind, first->bid.election);
-    struct waiter *target = first->hands_over ? queue_target(first) : NULL;
+    const struct remote_candidate *handover =
+        remote_first(&scheduler->remote_handovers, first->candidacy.kind, first->candidacy.election);
+    struct waiter *target = first->is_handover ? queue_handover_target(first) : NULL;
     if (target == NULL && handover != NULL && !remote_is_live(handover, loop_now(first->worker->loop))) {
         target = queue_find(first, handover->candidate);
     }
-    if (target == NULL || target->hands_over) {
+    if (target == NULL || target->is_handover) {
         return false;
     }
-    target->free = true;
-    target->chosen = true;
+    target->saw_vacancy = true;
+    target->is_handover_target = true;
     if (target != first) {
         queue_wake(target);
     }
@@ -194,105 +197,109 @@ static bool choose(struct scheduler *scheduler, struct waiter *first)
 }
 
 /* The candidate at another agent that should fill a vacancy before this waiter. */
-static struct remote *preferred(const struct waiter *waiter)
+static struct remote_candidate *find_preferred_remote(const struct waiter *waiter)
 {
     const struct scheduler *scheduler = scheduler_of(waiter);
-    const struct waiter_bid *bid = &waiter->bid;
-    if (waiter->hands_over || waiter->chosen) {
+    const struct waiter_candidacy *candidacy = &waiter->candidacy;
+    if (waiter->is_handover || waiter->is_handover_target) {
         return NULL;
     }
-    struct remote *remote = remote_first(&scheduler->remote_handovers, bid->kind, bid->election);
+    struct remote_candidate *remote =
+        remote_first(&scheduler->remote_handovers, candidacy->kind, candidacy->election);
     if (remote != NULL) {
-        return str_eq(remote->candidate, bid->candidate) ? NULL : remote;
+        return str_eq(remote->candidate, candidacy->candidate) ? NULL : remote;
     }
-    remote = remote_first(&scheduler->remote_waiters, bid->kind, bid->election);
-    return remote != NULL && remote->place.priority < bid->priority ? remote : NULL;
+    remote = remote_first(&scheduler->remote_waiters, candidacy->kind, candidacy->election);
+    return remote != NULL && remote->entry.priority < candidacy->priority ? remote : NULL;
 }
 
 struct mono queue_yields_until(const struct waiter *waiter)
 {
-    const struct remote *remote = preferred(waiter);
-    return remote != NULL ? remote->reserved : (struct mono){0};
+    const struct remote_candidate *remote = find_preferred_remote(waiter);
+    return remote != NULL ? remote->reserved_until : (struct mono){0};
 }
 
 /* Behind the lock: another agent hands the election over to somebody else. */
-static bool is_barred(const struct scheduler *scheduler, const struct waiter *waiter)
+static bool is_blocked_by_handover(const struct scheduler *scheduler, const struct waiter *waiter)
 {
-    return !waiter->hands_over &&
+    return !waiter->is_handover &&
            remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->worker->loop));
 }
 
-struct queue_turn queue_take_turn(struct waiter *waiter, bool active)
+struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    struct queue_turn turn = {.campaigns = false};
+    struct queue_action action = {.should_campaign = false};
     uv_mutex_lock(&scheduler->lock);
-    bool may = waiter->chosen || line_is_first(&waiter->place);
-    if (active && waiter->place.line != NULL) {
-        turn.offer = waiter->offer;
-        turn.version = waiter->offer != 0 ? waiter->work->offered : turn.version;
-        turn.campaigns = may && (waiter->free || !waiter->exclusive) &&
-                         !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
-                         !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
+    bool is_eligible = waiter->is_handover_target || wait_queue_is_first(&waiter->entry);
+    if (is_active_agent && waiter->entry.queue != NULL) {
+        action.offered_token = waiter->offered_token;
+        action.version = waiter->offered_token != 0 ? waiter->work->offered_version : action.version;
+        action.should_campaign = is_eligible && (waiter->saw_vacancy || !waiter->is_exclusive) &&
+                                 !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
+                                 !is_blocked_by_handover(scheduler, waiter) &&
+                                 !delegate_to_target(scheduler, waiter);
     }
-    turn.named = waiter->chosen || waiter->hands_over;
-    waiter->offer = 0;
-    waiter->named = turn.offer != 0 ? waiter->named : waiter->chosen;
-    waiter->work->takes_handover = turn.offer != 0 && waiter->named;
-    waiter->free = false;
-    waiter->chosen = false;
+    action.is_handover = waiter->is_handover_target || waiter->is_handover;
+    waiter->offered_token = 0;
+    waiter->won_by_handover =
+        action.offered_token != 0 ? waiter->won_by_handover : waiter->is_handover_target;
+    waiter->work->takes_handover = action.offered_token != 0 && waiter->won_by_handover;
+    waiter->saw_vacancy = false;
+    waiter->is_handover_target = false;
     uv_mutex_unlock(&scheduler->lock);
-    return turn;
+    return action;
 }
 
-struct mono queue_vacant(struct waiter *waiter, bool active)
+struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct mono now = loop_now(waiter->worker->loop);
     uv_mutex_lock(&scheduler->lock);
-    bool is_next = active && (waiter->free || line_is_first(&waiter->place)) &&
-                   !is_barred(scheduler, waiter) && !choose(scheduler, waiter);
-    struct remote *remote = is_next ? preferred(waiter) : NULL;
-    if (remote != NULL && remote->reserved.us == MONO_NEVER.us) {
-        remote->reserved = mono_add_ms(now, remote->named ? YIELD_HANDOVER_MS : YIELD_MS);
+    bool is_next = is_active_agent && (waiter->saw_vacancy || wait_queue_is_first(&waiter->entry)) &&
+                   !is_blocked_by_handover(scheduler, waiter) && !delegate_to_target(scheduler, waiter);
+    struct remote_candidate *remote = is_next ? find_preferred_remote(waiter) : NULL;
+    if (remote != NULL && remote->reserved_until.us == MONO_NEVER.us) {
+        remote->reserved_until = mono_add_ms(now, remote->is_handover ? YIELD_HANDOVER_MS : YIELD_MS);
     }
-    bool yields = remote != NULL && mono_before(now, remote->reserved);
-    struct mono until = yields ? remote->reserved : MONO_NEVER;
-    waiter->free = is_next && !yields;
+    bool yields = remote != NULL && mono_before(now, remote->reserved_until);
+    struct mono until = yields ? remote->reserved_until : MONO_NEVER;
+    waiter->saw_vacancy = is_next && !yields;
     uv_mutex_unlock(&scheduler->lock);
     return until;
 }
 
-void queue_locked(struct waiter *waiter, struct mono until)
+void queue_note_lock_delay(struct waiter *waiter, struct mono until)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    struct remote *remote = preferred(waiter);
+    struct remote_candidate *remote = find_preferred_remote(waiter);
     if (remote != NULL) {
-        remote->reserved = mono_add_ms(until, YIELD_MS);
+        remote->reserved_until = mono_add_ms(until, YIELD_MS);
     }
     uv_mutex_unlock(&scheduler->lock);
 }
 
-void queue_override(struct waiter *handover, uint64_t token)
+void queue_force_handover(struct waiter *handover, uint64_t token)
 {
     struct scheduler *scheduler = scheduler_of(handover);
     uv_mutex_lock(&scheduler->lock);
-    queue_offer(scheduler, queue_target(handover), token, true, (struct lease_version){0});
+    queue_offer(scheduler, queue_handover_target(handover), token, true, (struct lease_version){0});
     uv_mutex_unlock(&scheduler->lock);
 }
 
-struct queue_outlook queue_outlook(struct waiter *waiter)
+struct queue_status queue_get_status(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    bool first = line_is_first(&waiter->place);
-    struct queue_outlook patience = {
-        .looks = first,
-        .hurries = waiter->offer != 0 || (waiter->free && (first || waiter->chosen)),
+    bool first = wait_queue_is_first(&waiter->entry);
+    struct queue_status status = {
+        .is_first = first,
+        .was_woken =
+            waiter->offered_token != 0 || (waiter->saw_vacancy && (first || waiter->is_handover_target)),
     };
     uv_mutex_unlock(&scheduler->lock);
-    return patience;
+    return status;
 }
 
 /* Behind the lock: who has come first of those that name options; NULL: nobody does. */
@@ -300,8 +307,8 @@ static const struct waiter *first_with_options(const struct waiter *first)
 {
     const struct waiter *found = NULL;
     for (const struct waiter *at = first; at != NULL; at = queue_next(at)) {
-        bool is_earlier = found == NULL || at->place.arrival < found->place.arrival;
-        found = election_options_are_set(&at->bid.options) && is_earlier ? at : found;
+        bool is_earlier = found == NULL || at->entry.arrival < found->entry.arrival;
+        found = election_options_are_set(&at->candidacy.options) && is_earlier ? at : found;
     }
     return found;
 }
@@ -311,25 +318,25 @@ bool queue_propose_options(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct election_request *request = waiter->request;
-    const struct waiter *names = NULL;
+    const struct waiter *source = NULL;
     /* Options that an operator clears later must stay cleared. */
     waiter->work->proposed_options |= election_options_are_set(&request->lease.options);
-    if (waiter->work->proposed_options || waiter->hands_over) {
+    if (waiter->work->proposed_options || waiter->is_handover) {
         return false;
     }
     uv_mutex_lock(&scheduler->lock);
-    if (line_is_first(&waiter->place)) {
-        names = is_barred(scheduler, waiter) ? NULL : first_with_options(waiter);
-    } else if (waiter->place.line != NULL && election_options_are_set(&request->options)) {
-        queue_wake(queue_first(&scheduler->lines, request->kind, request->election));
+    if (wait_queue_is_first(&waiter->entry)) {
+        source = is_blocked_by_handover(scheduler, waiter) ? NULL : first_with_options(waiter);
+    } else if (waiter->entry.queue != NULL && election_options_are_set(&request->options)) {
+        queue_wake(queue_first(&scheduler->queues, request->kind, request->election));
     }
-    if (names != NULL) {
+    if (source != NULL) {
         waiter->work->proposed_options = true;
-        waiter->bid.options = names->bid.options;
-        request->options = names->bid.options;
+        waiter->candidacy.options = source->candidacy.options;
+        request->options = source->candidacy.options;
     }
     uv_mutex_unlock(&scheduler->lock);
-    return names != NULL;
+    return source != NULL;
 }
 
 /* --- Abandoned campaigns --- */
@@ -339,27 +346,27 @@ void queue_abandon(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     const struct election_request *request = waiter->request;
     uv_mutex_lock(&scheduler->lock);
-    line_join(&scheduler->gone, &waiter->work->gone, request->kind, request->election, 0);
-    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    wait_queue_join(&scheduler->abandoned, &waiter->work->abandoned, request->kind, request->election, 0);
+    atomic_fetch_add_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
     uv_mutex_unlock(&scheduler->lock);
 }
 
-void queue_forget(struct waiter *waiter)
+void queue_remove_abandoned(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    if (waiter->work->gone.line != NULL) { /* only its own lane changes that */
+    if (waiter->work->abandoned.queue != NULL) { /* only its own lane changes that */
         uv_mutex_lock(&scheduler->lock);
-        (void)line_leave(&scheduler->gone, &waiter->work->gone);
-        atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+        (void)wait_queue_leave(&scheduler->abandoned, &waiter->work->abandoned);
+        atomic_fetch_sub_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
         uv_mutex_unlock(&scheduler->lock);
     }
 }
 
-bool queue_return_grant(struct waiter *waiter, uint64_t token)
+bool queue_may_resign_grant(struct waiter *waiter, uint64_t token)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    bool is_free = waiter->work->counted != token;
+    bool is_unreported = waiter->work->reported_token != token;
     uv_mutex_unlock(&scheduler->lock);
-    return is_free;
+    return is_unreported;
 }

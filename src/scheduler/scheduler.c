@@ -5,19 +5,19 @@
 #include "base/mem.h"
 #include "scheduler/peers.h"
 
-#define SHOWN_MAX 64 /* local waiters in the result of an OP_INFO */
+#define LISTED_WAITERS_MAX 64 /* local waiters in the result of an OP_INFO */
 
 /* --- Inputs from the store --- */
 
 /* Tells those whose tenure that ended, or who were replaced. */
-static void shake(struct scheduler *scheduler, const struct election_event *event, bool over)
+static void notify_leaders(struct scheduler *scheduler, const struct election_event *event, bool has_ended)
 {
     struct waiter *at = queue_first(&scheduler->leaders, event->kind, event->election);
     for (; at != NULL; at = queue_next(at)) {
-        if (event->token > at->token || (event->token == at->token && over)) {
-            bool made_place =
-                event->action == ACTION_HANDED_OVER && str_eq(event->previous, at->bid.candidate);
-            at->spared = made_place ? event->token : at->spared;
+        if (event->token > at->token || (event->token == at->token && has_ended)) {
+            bool was_predecessor =
+                event->action == ACTION_HANDED_OVER && str_eq(event->previous, at->candidacy.candidate);
+            at->successor_token = was_predecessor ? event->token : at->successor_token;
             queue_notify(at, WAITER_LEASE_CHANGED);
         }
     }
@@ -25,21 +25,21 @@ static void shake(struct scheduler *scheduler, const struct election_event *even
 
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event)
 {
-    bool over = event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER;
-    if (scheduler->waiting == 0 && scheduler->remote_waiters.n == 0) {
+    bool has_ended = event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER;
+    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0) {
         return;
     }
     uv_mutex_lock(&scheduler->lock);
-    struct waiter *first = queue_first(&scheduler->lines, event->kind, event->election);
-    if (first != NULL && (over || first->hands_over)) {
-        first->free = first->free || over;
+    struct waiter *first = queue_first(&scheduler->queues, event->kind, event->election);
+    if (first != NULL && (has_ended || first->is_handover)) {
+        first->saw_vacancy = first->saw_vacancy || has_ended;
         queue_wake(first);
     }
-    if (!over) {
+    if (!has_ended) {
         (void)remote_remove(&scheduler->remote_waiters, event->kind, event->election, event->leader, 0);
         (void)remote_remove(&scheduler->remote_handovers, event->kind, event->election, event->leader, 0);
     }
-    shake(scheduler, event, over);
+    notify_leaders(scheduler, event, has_ended);
     uv_mutex_unlock(&scheduler->lock);
 }
 
@@ -69,23 +69,24 @@ static void note_renewal(struct waiter *leader, const struct election_request *r
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now)
 {
-    if (scheduler->guarded == 0 && scheduler->remote_handovers.n == 0) {
+    if (scheduler->n_guarded == 0 && scheduler->remote_handovers.n == 0) {
         return MONO_NEVER;
     }
     uv_mutex_lock(&scheduler->lock);
     struct mono until = MONO_NEVER;
     remote_expire(&scheduler->remote_handovers, now);
-    const struct waiter *first = queue_first(&scheduler->lines, request->kind, request->election);
-    bool moves = first != NULL && first->hands_over && !str_eq(first->bid.candidate, request->candidate);
-    bool moves_elsewhere = remote_blocks(&scheduler->remote_handovers, request, now);
+    const struct waiter *first = queue_first(&scheduler->queues, request->kind, request->election);
+    bool has_local_handover =
+        first != NULL && first->is_handover && !str_eq(first->candidacy.candidate, request->candidate);
+    bool has_remote_handover = remote_blocks(&scheduler->remote_handovers, request, now);
     struct waiter *leader =
         queue_find(queue_first(&scheduler->leaders, request->kind, request->election), request->candidate);
     note_renewal(leader, request);
-    if (leader != NULL && leader->finish.us != 0) {
-        until = leader->finish;
-    } else if (moves) { /* who holds a stream is just being told how long it has */
+    if (leader != NULL && leader->drain_deadline.us != 0) {
+        until = leader->drain_deadline;
+    } else if (has_local_handover) { /* who holds a stream is just being told how long it has */
         until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
-    } else if (moves_elsewhere && leader == NULL) {
+    } else if (has_remote_handover && leader == NULL) {
         until = now;
     }
     uv_mutex_unlock(&scheduler->lock);
@@ -99,21 +100,22 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
     uint64_t token = request->lease.token;
-    if (atomic_load_explicit(&scheduler->waiting, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&scheduler->n_entries, memory_order_relaxed) == 0) {
         return;
     }
     uv_mutex_lock(&scheduler->lock);
-    struct line_place *gone = line_first(&scheduler->gone, request->kind, request->election);
-    for (; gone != NULL; gone = line_next(gone)) {
-        struct waiter_work *work = CONTAINER_OF(gone, struct waiter_work, gone);
-        if (str_eq(work->waiter->bid.candidate, request->candidate)) {
-            work->counted = token;
+    struct queue_entry *abandoned = wait_queue_first(&scheduler->abandoned, request->kind, request->election);
+    for (; abandoned != NULL; abandoned = wait_queue_next(abandoned)) {
+        struct waiter_work *work = CONTAINER_OF(abandoned, struct waiter_work, abandoned);
+        if (str_eq(work->waiter->candidacy.candidate, request->candidate)) {
+            work->reported_token = token;
         }
     }
     /* Its old call may have been left, and not know it yet. */
-    struct waiter *at = queue_first(&scheduler->lines, request->kind, request->election);
+    struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
-        at->work->counted = str_eq(at->bid.candidate, request->candidate) ? token : at->work->counted;
+        at->work->reported_token =
+            str_eq(at->candidacy.candidate, request->candidate) ? token : at->work->reported_token;
     }
     uv_mutex_unlock(&scheduler->lock);
 }
@@ -122,18 +124,18 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
 
 bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request)
 {
-    if (atomic_load_explicit(&scheduler->waiting, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&scheduler->n_entries, memory_order_relaxed) == 0) {
         return false;
     }
     uv_mutex_lock(&scheduler->lock);
-    struct waiter *at = queue_first(&scheduler->lines, request->kind, request->election);
+    struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     at = request->candidate.n > 0 ? queue_find(at, request->candidate) : at;
     uv_mutex_unlock(&scheduler->lock);
     return at != NULL;
 }
 
 /* Its row, or a new one behind the others. */
-static struct election_candidate *row_of(struct election_info *info, struct str name)
+static struct election_candidate *find_or_add_row(struct election_info *info, struct str name)
 {
     for (size_t i = 0; i < info->n_candidates; i++) {
         if (str_eq(info->candidates[i].name, name)) {
@@ -148,27 +150,27 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
                            struct wall wall)
 {
     struct election_info *info = &request->info;
-    if (atomic_load_explicit(&scheduler->waiting, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&scheduler->n_entries, memory_order_relaxed) == 0) {
         return;
     }
     struct election_candidate *old = info->candidates;
     size_t n = info->n_candidates;
-    info->candidates = arena_alloc(request->arena, (n + SHOWN_MAX) * sizeof *old);
+    info->candidates = arena_alloc(request->arena, (n + LISTED_WAITERS_MAX) * sizeof *old);
     if (n > 0) {
         memcpy(info->candidates, old, n * sizeof *old);
     }
     uv_mutex_lock(&scheduler->lock);
-    const struct waiter *at = queue_first(&scheduler->lines, request->kind, request->election);
+    const struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     /* A hold-off lasts longer for a candidate with a long term, which the store may not know of. */
     if (at != NULL && request->lease.leader.n == 0 &&
-        mono_before(mono_max(now, request->blocked_until), at->work->held_off)) {
-        election_request_block(request, BLOCK_HOLD_OFF, at->work->held_off);
+        mono_before(mono_max(now, request->blocked_until), at->work->hold_off_until)) {
+        election_request_block(request, BLOCK_HOLD_OFF, at->work->hold_off_until);
     }
-    for (; at != NULL && info->n_candidates < n + SHOWN_MAX; at = queue_next(at)) {
-        if (!at->hands_over) {
-            struct election_candidate *row = row_of(info, at->bid.candidate);
-            row->name = arena_str(request->arena, at->bid.candidate);
-            row->priority = at->bid.priority;
+    for (; at != NULL && info->n_candidates < n + LISTED_WAITERS_MAX; at = queue_next(at)) {
+        if (!at->is_handover) {
+            struct election_candidate *row = find_or_add_row(info, at->candidacy.candidate);
+            row->name = arena_str(request->arena, at->candidacy.candidate);
+            row->priority = at->candidacy.priority;
             row->last_seen = wall;
         }
     }
@@ -183,8 +185,8 @@ void scheduler_each_waiting(struct scheduler *scheduler,
         const struct list *all = &scheduler->workers[i].waiters;
         for (struct list *at = all->next; at != all; at = at->next) {
             const struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
-            if (line_is_first(&waiter->place)) {
-                visit(user, waiter->bid.kind, waiter->bid.election);
+            if (wait_queue_is_first(&waiter->entry)) {
+                visit(user, waiter->candidacy.kind, waiter->candidacy.election);
             }
         }
     }
@@ -196,17 +198,17 @@ void scheduler_each_waiting(struct scheduler *scheduler,
 static const char *check_waiter(const struct waiter *waiter)
 {
     const struct waiter_work *work = waiter->work;
-    bool is_scheduled = wheel_started(&work->timer.entry) || !list_is_empty(&work->queued);
+    bool is_scheduled = wheel_started(&work->timer.entry) || !list_is_empty(&work->throttled);
     if (waiter_is(waiter, WAITER_IDLE) || waiter_is(waiter, WAITER_RETURNING) ||
-        waiter_is(waiter, WAITER_LEADING) || waiter->leaving) {
+        waiter_is(waiter, WAITER_LEADING) || waiter->is_leaving) {
         return "a waiter that no longer waits is in a queue";
     }
     if (!waiter_is(waiter, WAITER_QUEUED)) {
         return is_scheduled ? "a waiter is scheduled for a second concurrent store operation" : NULL;
     }
-    bool must_act = line_is_first(&waiter->place) || waiter->offer != 0;
-    return must_act && !is_scheduled && list_is_empty(&waiter->called) ? "nothing will wake the next leader"
-                                                                       : NULL;
+    bool must_act = wait_queue_is_first(&waiter->entry) || waiter->offered_token != 0;
+    return must_act && !is_scheduled && list_is_empty(&waiter->wakeups) ? "nothing will wake the next leader"
+                                                                        : NULL;
 }
 
 const char *scheduler_check(const struct scheduler *scheduler)
@@ -214,7 +216,7 @@ const char *scheduler_check(const struct scheduler *scheduler)
     const char *violation = NULL;
     for (unsigned i = 0; i < scheduler->options.n_workers; i++) {
         const struct scheduler_worker *worker = &scheduler->workers[i];
-        if (!list_is_empty(&worker->called) && !worker->posted) {
+        if (!list_is_empty(&worker->wakeups) && !worker->posted) {
             return "a wake-up was not posted to its lane";
         }
         for (struct list *at = worker->waiters.next; at != &worker->waiters && violation == NULL;
@@ -236,9 +238,9 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
         abort(); /* out of memory */
     }
     scheduler->options = *options;
-    lines_init(&scheduler->lines, seed);
-    lines_init(&scheduler->leaders, seed);
-    lines_init(&scheduler->gone, seed);
+    wait_queues_init(&scheduler->queues, seed);
+    wait_queues_init(&scheduler->leaders, seed);
+    wait_queues_init(&scheduler->abandoned, seed);
     remote_init(&scheduler->remote_waiters, seed);
     remote_init(&scheduler->remote_handovers, seed);
     for (unsigned i = 0; i < options->n_workers; i++) {
@@ -256,20 +258,20 @@ struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned 
 
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index)
 {
-    struct scheduler_worker *own = &scheduler->workers[index];
+    struct scheduler_worker *worker = &scheduler->workers[index];
     uv_mutex_lock(&scheduler->lock);
-    bool posted = own->posted;
+    bool posted = worker->posted;
     uv_mutex_unlock(&scheduler->lock);
-    return posted || own->next.queued;
+    return posted || worker->resume_task.queued;
 }
 
 void scheduler_free(struct scheduler *scheduler)
 {
     remote_fini(&scheduler->remote_handovers);
     remote_fini(&scheduler->remote_waiters);
-    lines_fini(&scheduler->gone);
-    lines_fini(&scheduler->lines);
-    lines_fini(&scheduler->leaders);
+    wait_queues_fini(&scheduler->abandoned);
+    wait_queues_fini(&scheduler->queues);
+    wait_queues_fini(&scheduler->leaders);
     uv_mutex_destroy(&scheduler->lock);
     mem_free(scheduler);
 }

@@ -3,58 +3,62 @@
 #include "scheduler/peers.h"
 
 /* A rival at another agent that has been silent for longer is polled before a leader steps down for it. */
-#define SURE_MS   1000
-#define POLLS_MAX 5
+#define CONFIRMED_MS 1000
+#define POLLS_MAX    5
 
 /* --- Rivals; the lock is held --- */
 
-static bool challenges(const struct remote *remote, const struct waiter *leader)
+static bool is_challenger(const struct remote_candidate *remote, const struct waiter *leader)
 {
-    return remote->token == leader->token && remote->claimed.us != 0 && remote->polls <= POLLS_MAX &&
-           !str_eq(remote->candidate, leader->bid.candidate) &&
-           (remote->named || queue_outranks(leader, remote->place.priority, remote->since));
+    return remote->token == leader->token && remote->challenged_at.us != 0 && remote->polls <= POLLS_MAX &&
+           !str_eq(remote->candidate, leader->candidacy.candidate) &&
+           (remote->is_handover || queue_outranks(leader, remote->entry.priority, remote->since));
 }
 
 /* The rival at another agent, if it goes before the `local` one: handovers first, then by priority. */
-static struct remote *remote_rival(const struct waiter *leader, const struct waiter *local)
+static struct remote_candidate *find_remote_challenger(const struct waiter *leader,
+                                                       const struct waiter *local)
 {
     const struct scheduler *scheduler = scheduler_of(leader);
-    if (local != NULL && local->hands_over) {
+    if (local != NULL && local->is_handover) {
         return NULL;
     }
-    struct remote *at = remote_first(&scheduler->remote_handovers, leader->bid.kind, leader->bid.election);
-    if (at != NULL && challenges(at, leader)) {
+    struct remote_candidate *at =
+        remote_first(&scheduler->remote_handovers, leader->candidacy.kind, leader->candidacy.election);
+    if (at != NULL && is_challenger(at, leader)) {
         return at;
     }
-    at = remote_first(&scheduler->remote_waiters, leader->bid.kind, leader->bid.election);
-    while (at != NULL && !challenges(at, leader)) {
+    at = remote_first(&scheduler->remote_waiters, leader->candidacy.kind, leader->candidacy.election);
+    while (at != NULL && !is_challenger(at, leader)) {
         at = remote_next(at);
     }
-    return at != NULL && (local == NULL || at->place.priority < local->bid.priority) ? at : NULL;
+    return at != NULL && (local == NULL || at->entry.priority < local->candidacy.priority) ? at : NULL;
 }
 
-/* Returns the rival's name, or empty. A remote rival is `sure` if it was announced within `sure_ms`. */
-static struct str find_rival(const struct waiter *leader, int64_t sure_ms, struct succession_rival *out)
+/* Returns the rival's name, or empty. A remote rival is `is_confirmed` if it was announced within `confirmed_ms`. */
+static struct str find_challenger(const struct waiter *leader, int64_t confirmed_ms,
+                                  struct succession_challenger *out)
 {
-    const struct waiter *local = queue_rival(scheduler_of(leader), leader);
-    const struct remote *remote = remote_rival(leader, local);
+    const struct waiter *local = queue_find_challenger(scheduler_of(leader), leader);
+    const struct remote_candidate *remote = find_remote_challenger(leader, local);
     if (remote != NULL) {
-        *out = (struct succession_rival){
-            .claim = {remote->place.priority, remote->since},
-            .named = remote->named,
-            .sure = mono_before(loop_now(leader->worker->loop), mono_add_ms(remote->claimed, sure_ms)),
+        *out = (struct succession_challenger){
+            .seniority = {remote->entry.priority, remote->since},
+            .is_handover = remote->is_handover,
+            .is_confirmed =
+                mono_before(loop_now(leader->worker->loop), mono_add_ms(remote->challenged_at, confirmed_ms)),
             .drain_ms = remote->drain_ms,
         };
         return remote->candidate;
     }
     if (local != NULL) {
-        *out = (struct succession_rival){
-            .claim = {local->bid.priority, local->since},
-            .named = local->hands_over,
-            .sure = true,
+        *out = (struct succession_challenger){
+            .seniority = {local->candidacy.priority, local->since},
+            .is_handover = local->is_handover,
+            .is_confirmed = true,
             .drain_ms = local->drain_ms,
         };
-        return local->bid.candidate;
+        return local->candidacy.candidate;
     }
     return STR("");
 }
@@ -66,14 +70,15 @@ void succession_lead(struct waiter *waiter, uint64_t token)
     struct scheduler *scheduler = scheduler_of(waiter);
     sm_move(&waiter->state, WAITER_LEADING);
     waiter->since = loop_now(waiter->worker->loop);
-    waiter->spares = false;
+    waiter->has_stepped_down = false;
 
     waiter->client_renewed = false;
     uv_mutex_lock(&scheduler->lock);
     waiter->token = token;
-    scheduler->guarded += waiter->tracks_renewals;
-    line_join(&scheduler->leaders, &waiter->place, waiter->bid.kind, waiter->bid.election, 0);
-    atomic_fetch_add_explicit(&scheduler->waiting, 1, memory_order_relaxed);
+    scheduler->n_guarded += waiter->tracks_renewals;
+    wait_queue_join(&scheduler->leaders, &waiter->entry, waiter->candidacy.kind, waiter->candidacy.election,
+                    0);
+    atomic_fetch_add_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
     uv_mutex_unlock(&scheduler->lock);
 }
 
@@ -82,21 +87,21 @@ void succession_end(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     sm_move(&waiter->state, WAITER_IDLE);
     uv_mutex_lock(&scheduler->lock);
-    (void)line_leave(&scheduler->leaders, &waiter->place);
-    atomic_fetch_sub_explicit(&scheduler->waiting, 1, memory_order_relaxed);
-    atomic_fetch_sub_explicit(&scheduler->guarded, waiter->finish.us != 0, memory_order_relaxed);
-    waiter->finish.us = 0;
+    (void)wait_queue_leave(&scheduler->leaders, &waiter->entry);
+    atomic_fetch_sub_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&scheduler->n_guarded, waiter->drain_deadline.us != 0, memory_order_relaxed);
+    waiter->drain_deadline.us = 0;
     waiter->notices = 0;
-    list_remove(&waiter->called);
-    scheduler->guarded -= waiter->tracks_renewals;
+    list_remove(&waiter->wakeups);
+    scheduler->n_guarded -= waiter->tracks_renewals;
     uv_mutex_unlock(&scheduler->lock);
 }
 
 void succession_resume(struct waiter *waiter, uint64_t token)
 {
-    struct peer_message message = peers_plea(&waiter->bid, PEER_STREAM_MOVED, token);
-    waiter->number = (int32_t)rng_range(loop_rng(waiter->worker->loop), 1, INT32_MAX);
-    message.priority = waiter->number;
+    struct peer_message message = peers_message_of(&waiter->candidacy, PEER_STREAM_MOVED, token);
+    waiter->stream_id = (int32_t)rng_range(loop_rng(waiter->worker->loop), 1, INT32_MAX);
+    message.priority = waiter->stream_id;
     store_subscribe(waiter->worker->store, STORE_EVENTS | STORE_MESSAGES);
     peers_receive(waiter->worker, &message);
     peers_send(waiter->worker, &message);
@@ -111,11 +116,11 @@ bool succession_client_renewed(struct waiter *waiter)
     return renewed;
 }
 
-bool succession_rival(struct waiter *waiter, struct succession_rival *out)
+bool succession_find_challenger(struct waiter *waiter, struct succession_challenger *out)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    bool found = find_rival(waiter, SURE_MS, out).n > 0;
+    bool found = find_challenger(waiter, CONFIRMED_MS, out).n > 0;
     uv_mutex_unlock(&scheduler->lock);
     return found;
 }
@@ -123,11 +128,11 @@ bool succession_rival(struct waiter *waiter, struct succession_rival *out)
 void succession_poll(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    struct peer_message message = peers_plea(&waiter->bid, PEER_LEADER_PRIORITY, waiter->token);
+    struct peer_message message = peers_message_of(&waiter->candidacy, PEER_LEADER_PRIORITY, waiter->token);
     message.candidate = str_from(NULL, 0);
-    message.priority = waiter->leaves ? INT32_MAX : message.priority;
+    message.priority = waiter->is_shutting_down ? INT32_MAX : message.priority;
     uv_mutex_lock(&scheduler->lock);
-    struct remote *remote = remote_rival(waiter, NULL);
+    struct remote_candidate *remote = find_remote_challenger(waiter, NULL);
     if (remote != NULL) {
         remote->polls++;
     }
@@ -135,12 +140,12 @@ void succession_poll(struct waiter *waiter)
     peers_send(waiter->worker, &message);
 }
 
-void succession_drain(struct waiter *waiter, struct mono by)
+void succession_drain(struct waiter *waiter, struct mono deadline)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    atomic_fetch_add_explicit(&scheduler->guarded, waiter->finish.us == 0, memory_order_relaxed);
-    waiter->finish = by;
+    atomic_fetch_add_explicit(&scheduler->n_guarded, waiter->drain_deadline.us == 0, memory_order_relaxed);
+    waiter->drain_deadline = deadline;
     uv_mutex_unlock(&scheduler->lock);
 }
 
@@ -148,33 +153,33 @@ void succession_shutdown(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    waiter->leaves = true;
+    waiter->is_shutting_down = true;
     uv_mutex_unlock(&scheduler->lock);
     succession_poll(waiter);
 }
 
-bool succession_pass(struct waiter *waiter, bool again, struct lease_version version)
+bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version version)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct buf name = BUF_EMPTY;
-    struct peer_message message = peers_plea(&waiter->bid, PEER_TAKE_OVER, waiter->token);
+    struct peer_message message = peers_message_of(&waiter->candidacy, PEER_TAKE_OVER, waiter->token);
     message.version = version;
     uv_mutex_lock(&scheduler->lock);
-    struct waiter *rival = queue_rival(scheduler, waiter);
-    struct waiter *heir = rival != NULL ? queue_target(rival) : NULL;
-    const struct remote *remote = remote_rival(waiter, rival);
-    bool is_found = remote != NULL || heir != NULL;
+    struct waiter *challenger = queue_find_challenger(scheduler, waiter);
+    struct waiter *successor = challenger != NULL ? queue_handover_target(challenger) : NULL;
+    const struct remote_candidate *remote = find_remote_challenger(waiter, challenger);
+    bool is_found = remote != NULL || successor != NULL;
     if (remote != NULL) {
         buf_add_str(&name, remote->candidate);
-        queue_withdraw(scheduler, &waiter->bid, waiter->token, buf_str(&name));
-        message.named = remote->named;
-        message.what = again && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
-    } else if (is_found && heir->hands_over && !again &&
+        queue_withdraw_offers(scheduler, &waiter->candidacy, waiter->token, buf_str(&name));
+        message.named = remote->is_handover;
+        message.what = is_retry && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
+    } else if (is_found && successor->is_handover && !is_retry &&
                store_is_shared(waiter->worker->store)) { /* it may stand elsewhere */
-        buf_add_str(&name, heir->bid.candidate);
+        buf_add_str(&name, successor->candidacy.candidate);
         message.named = true;
     } else if (is_found) {
-        queue_offer(scheduler, heir, waiter->token, rival->hands_over, version);
+        queue_offer(scheduler, successor, waiter->token, challenger->is_handover, version);
     }
     uv_mutex_unlock(&scheduler->lock);
     if (name.n > 0) {
@@ -187,27 +192,28 @@ bool succession_pass(struct waiter *waiter, bool again, struct lease_version ver
 
 /* --- Leaders without a stream --- */
 
-struct str succession_successor(struct scheduler_worker *worker, const struct election_request *request,
-                                const struct election_options *options)
+struct str succession_find_successor(struct scheduler_worker *worker, const struct election_request *request,
+                                     const struct election_options *options)
 {
     struct scheduler *scheduler = worker->scheduler;
-    const struct election_lease *tenure = &request->lease;
-    if (scheduler->waiting == 0 && scheduler->remote_waiters.n == 0) {
+    const struct election_lease *lease = &request->lease;
+    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0) {
         return STR("");
     }
     struct mono now = loop_now(worker->loop);
-    int64_t led_us = loop_wall(worker->loop).us - tenure->elected_at.us;
-    struct seniority claim = {request->priority, mono_add_us(now, led_us > 0 ? -led_us : 0)};
-    struct waiter leader = {.worker = worker, .bid = waiter_bid_of(request), .token = tenure->token};
-    struct succession_rival rival = {.named = false};
+    int64_t led_us = loop_wall(worker->loop).us - lease->elected_at.us;
+    struct seniority seniority = {request->priority, mono_add_us(now, led_us > 0 ? -led_us : 0)};
+    struct waiter leader = {
+        .worker = worker, .candidacy = waiter_candidacy_of(request), .token = lease->token};
+    struct succession_challenger challenger = {.is_handover = false};
     uv_mutex_lock(&scheduler->lock);
     /* The reply to a poll must still count at the next renewal, which is up to a term away. */
-    struct str name = find_rival(&leader, request->term_ms, &rival);
-    bool is_due = name.n > 0 && !rival.named && !str_eq(name, request->candidate) &&
-                  !mono_before(now, preemption_time(options, &claim, &rival.claim));
-    name = is_due && rival.sure ? arena_str(request->arena, name) : STR("");
+    struct str name = find_challenger(&leader, request->term_ms, &challenger);
+    bool is_due = name.n > 0 && !challenger.is_handover && !str_eq(name, request->candidate) &&
+                  !mono_before(now, preemption_time(options, &seniority, &challenger.seniority));
+    name = is_due && challenger.is_confirmed ? arena_str(request->arena, name) : STR("");
     uv_mutex_unlock(&scheduler->lock);
-    if (is_due && !rival.sure) {
+    if (is_due && !challenger.is_confirmed) {
         succession_poll(&leader);
     }
     return name;
@@ -215,8 +221,8 @@ struct str succession_successor(struct scheduler_worker *worker, const struct el
 
 void succession_handed_over(struct scheduler_worker *worker, const struct election_request *request)
 {
-    const struct waiter_bid bid = waiter_bid_of(request);
-    struct peer_message message = peers_plea(&bid, PEER_TAKE_OVER, request->lease.token);
+    const struct waiter_candidacy candidacy = waiter_candidacy_of(request);
+    struct peer_message message = peers_message_of(&candidacy, PEER_TAKE_OVER, request->lease.token);
     message.named = true;
-    peers_give(worker, &message);
+    peers_send_handover(worker, &message);
 }

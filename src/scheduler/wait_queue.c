@@ -5,95 +5,95 @@
 
 #include "base/mem.h"
 
-static uint64_t hash_of(const struct lines *lines, struct str kind, struct str election)
+static uint64_t hash_of(const struct wait_queues *queues, struct str kind, struct str election)
 {
-    return str_hash(election, str_hash(kind, lines->seed));
+    return str_hash(election, str_hash(kind, queues->seed));
 }
 
-static struct line_place *place_of(struct list *link)
+static struct queue_entry *entry_of(struct list *link)
 {
-    return CONTAINER_OF(link, struct line_place, link);
+    return CONTAINER_OF(link, struct queue_entry, link);
 }
 
-void lines_init(struct lines *lines, uint64_t seed)
+void wait_queues_init(struct wait_queues *queues, uint64_t seed)
 {
-    *lines = (struct lines){.seed = seed};
-    map_init(&lines->map);
+    *queues = (struct wait_queues){.seed = seed};
+    map_init(&queues->map);
 }
 
-void lines_fini(struct lines *lines)
+void wait_queues_fini(struct wait_queues *queues)
 {
-    assert(lines->map.nodes == 0);
-    map_fini(&lines->map);
+    assert(queues->map.nodes == 0);
+    map_fini(&queues->map);
 }
 
-static struct line *find(const struct lines *lines, struct str kind, struct str election)
+static struct wait_queue *find(const struct wait_queues *queues, struct str kind, struct str election)
 {
-    uint64_t hash = hash_of(lines, kind, election);
-    for (struct map_node *n = map_first(&lines->map, hash); n != NULL; n = map_next(n, hash)) {
-        struct line *line = CONTAINER_OF(n, struct line, node);
-        if (str_eq(str_from(line->names + line->kind_bytes, line->election_bytes), election) &&
-            str_eq(str_from(line->names, line->kind_bytes), kind)) {
-            return line;
+    uint64_t hash = hash_of(queues, kind, election);
+    for (struct map_node *n = map_first(&queues->map, hash); n != NULL; n = map_next(n, hash)) {
+        struct wait_queue *queue = CONTAINER_OF(n, struct wait_queue, node);
+        if (str_eq(str_from(queue->names + queue->kind_bytes, queue->election_bytes), election) &&
+            str_eq(str_from(queue->names, queue->kind_bytes), kind)) {
+            return queue;
         }
     }
     return NULL;
 }
 
-static struct line *add(struct lines *lines, struct str kind, struct str election)
+static struct wait_queue *add(struct wait_queues *queues, struct str kind, struct str election)
 {
-    struct line *line = mem_zalloc(sizeof *line + kind.n + election.n);
+    struct wait_queue *queue = mem_zalloc(sizeof *queue + kind.n + election.n);
     assert(kind.n <= UINT16_MAX && election.n <= UINT16_MAX);
-    memcpy(line->names, kind.p, kind.n);
-    memcpy(line->names + kind.n, election.p, election.n);
-    line->kind_bytes = (uint16_t)kind.n;
-    line->election_bytes = (uint16_t)election.n;
-    list_init(&line->places);
-    map_add(&lines->map, &line->node, hash_of(lines, kind, election));
-    return line;
+    memcpy(queue->names, kind.p, kind.n);
+    memcpy(queue->names + kind.n, election.p, election.n);
+    queue->kind_bytes = (uint16_t)kind.n;
+    queue->election_bytes = (uint16_t)election.n;
+    list_init(&queue->entries);
+    map_add(&queues->map, &queue->node, hash_of(queues, kind, election));
+    return queue;
 }
 
-void line_join(struct lines *lines, struct line_place *place, struct str kind, struct str election,
-               int32_t priority)
+void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
+                     struct str election, int32_t priority)
 {
-    assert(place->line == NULL);
-    struct line *line = find(lines, kind, election);
-    line = line != NULL ? line : add(lines, kind, election);
-    place->line = line;
-    place->priority = priority;
-    place->arrival = ++lines->arrivals;
+    assert(entry->queue == NULL);
+    struct wait_queue *queue = find(queues, kind, election);
+    queue = queue != NULL ? queue : add(queues, kind, election);
+    entry->queue = queue;
+    entry->priority = priority;
+    entry->arrival = ++queues->arrivals;
     /* Mostly all have the same priority: from the end it is one look. */
-    struct list *at = &line->places;
-    while (at->prev != &line->places && place_of(at->prev)->priority > priority) {
+    struct list *at = &queue->entries;
+    while (at->prev != &queue->entries && entry_of(at->prev)->priority > priority) {
         at = at->prev;
     }
-    list_insert(at, &place->link);
+    list_insert(at, &entry->link);
 }
 
-struct line_place *line_leave(struct lines *lines, struct line_place *place)
+struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_entry *entry)
 {
-    struct line *line = place->line;
-    if (line == NULL) {
+    struct wait_queue *queue = entry->queue;
+    if (queue == NULL) {
         return NULL;
     }
-    bool was_first = line_is_first(place);
-    list_remove(&place->link);
-    place->line = NULL;
-    if (list_is_empty(&line->places)) {
-        map_remove(&lines->map, &line->node);
-        mem_free(line);
+    bool was_first = wait_queue_is_first(entry);
+    list_remove(&entry->link);
+    entry->queue = NULL;
+    if (list_is_empty(&queue->entries)) {
+        map_remove(&queues->map, &queue->node);
+        mem_free(queue);
         return NULL;
     }
-    return was_first ? place_of(line->places.next) : NULL;
+    return was_first ? entry_of(queue->entries.next) : NULL;
 }
 
-struct line_place *line_first(const struct lines *lines, struct str kind, struct str election)
+struct queue_entry *wait_queue_first(const struct wait_queues *queues, struct str kind, struct str election)
 {
-    const struct line *line = find(lines, kind, election);
-    return line != NULL ? place_of(line->places.next) : NULL;
+    const struct wait_queue *queue = find(queues, kind, election);
+    return queue != NULL ? entry_of(queue->entries.next) : NULL;
 }
 
-struct line_place *line_next(const struct line_place *place)
+struct queue_entry *wait_queue_next(const struct queue_entry *entry)
 {
-    return place->link.next != &place->line->places ? place_of(place->link.next) : NULL;
+    return entry->link.next != &entry->queue->entries ? entry_of(entry->link.next) : NULL;
 }

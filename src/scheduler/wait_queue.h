@@ -11,46 +11,46 @@
 #include "base/list.h"
 #include "base/map.h"
 
-struct lines {
-    struct map map; /* struct line */
+struct wait_queues {
+    struct map map; /* struct wait_queue */
     uint64_t seed;
     uint64_t arrivals;
 };
 
-struct line {
+struct wait_queue {
     struct map_node node;
-    struct list places;
+    struct list entries;
     uint16_t kind_bytes;
     uint16_t election_bytes;
     char names[]; /* kind, then election */
 };
 
 /* The caller's memory, while it is in a line. */
-struct line_place {
+struct queue_entry {
     struct list link;
-    struct line *line; /* NULL: in none */
+    struct wait_queue *queue; /* NULL: in none */
     int32_t priority;
     uint64_t arrival;
 };
 
 /* Free: nobody may be in a line. */
-void lines_init(struct lines *lines, uint64_t seed);
-void lines_fini(struct lines *lines);
+void wait_queues_init(struct wait_queues *queues, uint64_t seed);
+void wait_queues_fini(struct wait_queues *queues);
 
 /* At the place that its priority gives it. */
-void line_join(struct lines *lines, struct line_place *place, struct str kind, struct str election,
-               int32_t priority);
+void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
+                     struct str election, int32_t priority);
 
 /* Returns who has become the first by that; NULL: nobody. */
-struct line_place *line_leave(struct lines *lines, struct line_place *place);
+struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_entry *entry);
 
 /* NULL: nobody waits for this election. */
-struct line_place *line_first(const struct lines *lines, struct str kind, struct str election);
+struct queue_entry *wait_queue_first(const struct wait_queues *queues, struct str kind, struct str election);
 
 /* NULL: it is the last. */
-struct line_place *line_next(const struct line_place *place);
+struct queue_entry *wait_queue_next(const struct queue_entry *entry);
 
-static inline bool line_is_first(const struct line_place *place)
+static inline bool wait_queue_is_first(const struct queue_entry *entry)
 {
-    return place->line != NULL && place->line->places.next == &place->link;
+    return entry->queue != NULL && entry->queue->entries.next == &entry->link;
 }

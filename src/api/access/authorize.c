@@ -99,7 +99,7 @@ static struct auth_caller caller_of(const struct exchange *ex)
     return caller;
 }
 
-static void write_down(struct exchange *ex, const struct auth_caller *caller)
+static void store_caller(struct exchange *ex, const struct auth_caller *caller)
 {
     size_t n = sizeof *caller + caller->names.n;
     char *p = arena_alloc(&ex->arena, n);
@@ -110,7 +110,7 @@ static void write_down(struct exchange *ex, const struct auth_caller *caller)
     ex->caller = str_from(p, n);
 }
 
-static const char *reason_unknown(const struct exchange *ex, bool has_token)
+static const char *unauthenticated_reason(const struct exchange *ex, bool has_token)
 {
     if (has_token) {
         return "authentication failed: the bearer token is not in auth.tokens_file";
@@ -131,10 +131,10 @@ bool authorize_caller(struct api_worker *worker, struct exchange *ex)
     }
     bool has_token = auth_take_token(&caller, ex->header[HTTP_AUTHORIZATION]);
     if (!auth_identify(worker->auth, &caller)) {
-        reject(worker, ex, EA_UNAUTHENTICATED, reason_unknown(ex, has_token));
+        reject(worker, ex, EA_UNAUTHENTICATED, unauthenticated_reason(ex, has_token));
         return false;
     }
-    write_down(ex, &caller);
+    store_caller(ex, &caller);
     connection_limit_identify(worker, ex, authorize_caller_key(ex));
     return true;
 }
@@ -171,80 +171,82 @@ static struct str candidate_field(enum method_id method)
                : STR("candidate");
 }
 
-static struct auth_wish wish_of(const struct call *call)
+static struct auth_wish required_permission(const struct api_call *call)
 {
     const ProtobufCMessage *request = call->request;
-    const struct waiter_bid *bid = call->bid;
-    if (bid != NULL) {
-        return (struct auth_wish){call->method->role, bid->kind, bid->election, bid->candidate};
+    const struct waiter_candidacy *candidacy = call->candidacy;
+    if (candidacy != NULL) {
+        return (struct auth_wish){call->method->role, candidacy->kind, candidacy->election,
+                                  candidacy->candidate};
     }
     if (call->method->id == METHOD_SET_STATUS) { /* standby stops every election */
         return (struct auth_wish){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
     }
-    struct auth_wish wish = {
+    struct auth_wish permission = {
         .role = call->method->role,
         .kind = protobuf_get_text(request, STR("kind")),
         .election = protobuf_get_text(request, STR("election")),
     };
-    if (call->method->id == METHOD_OBSERVE && str_eq(wish.kind, STR("*"))) {
-        return (struct auth_wish){.role = wish.role}; /* its events are filtered by authorize_view() */
+    if (call->method->id == METHOD_OBSERVE && str_eq(permission.kind, STR("*"))) {
+        return (struct auth_wish){.role = permission.role}; /* its events are filtered by authorize_view() */
     }
-    if (wish.kind.p != NULL && wish.kind.n == 0) {
-        wish.kind = STR(KIND_DEFAULT);
+    if (permission.kind.p != NULL && permission.kind.n == 0) {
+        permission.kind = STR(KIND_DEFAULT);
     }
     if (call->method->id == METHOD_ASSIGN) { /* the agent chooses the slot, so the caller needs all of them */
-        wish.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
-                                     STR_ARG(protobuf_get_text(request, STR("group"))));
+        permission.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
+                                           STR_ARG(protobuf_get_text(request, STR("group"))));
     }
-    if (wish.kind.p != NULL && wish.election.n == 0) { /* a list: of all, or of those that begin so */
-        wish.election =
+    if (permission.kind.p != NULL &&
+        permission.election.n == 0) { /* a list: of all, or of those that begin so */
+        permission.election =
             arena_format(call->arena, "%.*s*", STR_ARG(protobuf_get_text(request, STR("prefix"))));
     }
-    if (wish.role == AUTH_CANDIDATE) {
-        wish.candidate = protobuf_get_text(request, candidate_field(call->method->id));
+    if (permission.role == AUTH_CANDIDATE) {
+        permission.candidate = protobuf_get_text(request, candidate_field(call->method->id));
     }
-    return wish;
+    return permission;
 }
 
-static enum auth_verdict judge(const struct call *call, enum auth_role *role)
+static enum auth_verdict evaluate_call(const struct api_call *call, enum auth_role *role)
 {
     struct auth_caller caller = caller_of(call->ex);
-    struct auth_wish wish = wish_of(call);
+    struct auth_wish permission = required_permission(call);
     *role = AUTH_NOBODY;
-    return wish.role == AUTH_NOBODY
+    return permission.role == AUTH_NOBODY
                ? AUTH_ALLOWED
-               : auth_judge(call->worker->auth, &caller, &wish, call->worker->bind, role);
+               : auth_judge(call->worker->auth, &caller, &permission, call->worker->bind, role);
 }
 
-static struct str reason_denied(const struct call *call, enum auth_verdict verdict)
+static struct str denied_reason(const struct api_call *call, enum auth_verdict result)
 {
-    if (verdict == AUTH_NOT_AS_THIS) {
+    if (result == AUTH_NOT_AS_THIS) {
         struct str field = candidate_field(call->method->id);
         return arena_format(call->arena,
                             "permission denied: %.*s: must be the caller's own name (auth.bind_candidate)",
                             STR_ARG(field));
     }
-    struct auth_wish wish = wish_of(call);
-    if (wish.kind.p == NULL) {
+    struct auth_wish permission = required_permission(call);
+    if (permission.kind.p == NULL) {
         return arena_format(call->arena, "permission denied: role \"%s\" is required",
-                            auth_role_word(wish.role));
+                            auth_role_word(permission.role));
     }
     char kind[KIND_BYTES_MAX + 1];
     char election[NAME_BYTES_MAX + 1];
-    (void)str_escape(wish.kind, kind, sizeof kind);
-    (void)str_escape(wish.election, election, sizeof election);
+    (void)str_escape(permission.kind, kind, sizeof kind);
+    (void)str_escape(permission.election, election, sizeof election);
     return arena_format(call->arena, "permission denied: role \"%s\" is required for election \"%s/%s\"",
-                        auth_role_word(wish.role), kind, election);
+                        auth_role_word(permission.role), kind, election);
 }
 
-void authorize_identity(const struct call *call, char out[AUTH_SHOWN_BYTES])
+void authorize_identity(const struct api_call *call, char out[AUTH_SHOWN_BYTES])
 {
     struct str names = call->ex->names;
     struct str name;
     if (call->worker->auth != NULL) {
         struct auth_caller caller = caller_of(call->ex);
-        struct auth_wish wish = wish_of(call);
-        auth_show(call->worker->auth, &caller, &wish, out);
+        struct auth_wish permission = required_permission(call);
+        auth_show(call->worker->auth, &caller, &permission, out);
     } else if (names.n > 0 && str_split(&names, '\n', &name)) {
         (void)str_escape(name, out, AUTH_SHOWN_BYTES);
     } else {
@@ -252,33 +254,33 @@ void authorize_identity(const struct call *call, char out[AUTH_SHOWN_BYTES])
     }
 }
 
-static const char *identity_of(const struct call *call)
+static const char *identity_of(const struct api_call *call)
 {
-    char shown[AUTH_SHOWN_BYTES];
-    authorize_identity(call, shown);
-    return arena_str(call->arena, str_of(shown)).p;
+    char identity[AUTH_SHOWN_BYTES];
+    authorize_identity(call, identity);
+    return arena_str(call->arena, str_of(identity)).p;
 }
 
 /* Checks the call against the current rules, and records a denial. */
-static enum err check(const struct call *call, enum auth_role *role, struct str *reason)
+static enum err check_permission(const struct api_call *call, enum auth_role *role, struct str *reason)
 {
-    enum auth_verdict verdict = judge(call, role);
-    if (verdict == AUTH_ALLOWED) {
+    enum auth_verdict result = evaluate_call(call, role);
+    if (result == AUTH_ALLOWED) {
         return EA_OK;
     }
     struct auth_caller caller = caller_of(call->ex);
     bool known = auth_identify(call->worker->auth, &caller);
-    *reason = known ? reason_denied(call, verdict)
+    *reason = known ? denied_reason(call, result)
                     : STR("authentication failed: the caller was removed from auth.tokens_file");
     record_denial(call->worker, call->ex, identity_of(call), *reason);
     return known ? EA_DENIED : EA_UNAUTHENTICATED;
 }
 
-bool authorize_call(struct call *call)
+bool authorize_call(struct api_call *call)
 {
     enum auth_role role = AUTH_NOBODY;
     struct str reason = STR("");
-    enum err err = call->worker->auth != NULL ? check(call, &role, &reason) : EA_OK;
+    enum err err = call->worker->auth != NULL ? check_permission(call, &role, &reason) : EA_OK;
     if (err != EA_OK) {
         call_fail(call, err, reason);
         return false;
@@ -294,38 +296,39 @@ bool authorize_exchange_view(const struct api_worker *worker, const struct excha
 {
     enum auth_role role;
     struct auth_caller caller = caller_of(ex);
-    const struct auth_wish wish = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
-    return worker->auth == NULL || auth_judge(worker->auth, &caller, &wish, false, &role) == AUTH_ALLOWED;
+    const struct auth_wish permission = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
+    return worker->auth == NULL ||
+           auth_judge(worker->auth, &caller, &permission, false, &role) == AUTH_ALLOWED;
 }
 
-bool authorize_view(const struct call *call, struct str kind, struct str election)
+bool authorize_view(const struct api_call *call, struct str kind, struct str election)
 {
     return authorize_exchange_view(call->worker, call->ex, kind, election);
 }
 
-void authorize_audit(const struct call *call, enum err err)
+void authorize_audit(const struct api_call *call, enum err err)
 {
-    struct auth_wish wish = wish_of(call);
+    struct auth_wish permission = required_permission(call);
     log_info("audit", "admin request", LOG_TEXT("caller", call->audit_as),
-             LOG_STR("method", call->method->name), LOG_STR("kind", wish.kind),
-             LOG_STR("election", wish.election), LOG_STR("candidate", wish.candidate),
+             LOG_STR("method", call->method->name), LOG_STR("kind", permission.kind),
+             LOG_STR("election", permission.election), LOG_STR("candidate", permission.candidate),
              LOG_TEXT("result", err_text(err)));
 }
 
 /* --- revocation --- */
 
 /* To its service, an aborted call looks like a broken connection, so a handover still completes. */
-static void recheck(struct call *call)
+static void recheck(struct api_call *call)
 {
     enum auth_role role;
     struct str reason = STR("");
     bool is_handover = call->method->id == METHOD_HANDOVER && call->request != NULL;
-    bool long_lived = call->lasts || call->on_gone != NULL || is_handover;
-    enum err err = long_lived && !call->gone ? check(call, &role, &reason) : EA_OK;
+    bool long_lived = call->holds_stream_quota || call->on_gone != NULL || is_handover;
+    enum err err = long_lived && !call->gone ? check_permission(call, &role, &reason) : EA_OK;
     if (err != EA_OK) {
         call->aborted = true;
         call->protocol->abort(call, err, reason);
-        call_lost(call);
+        call_client_gone(call);
     }
 }
 
@@ -341,7 +344,7 @@ void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind
         list_move(&unchecked, worker->calls.next);
     }
     while (!list_is_empty(&unchecked)) {
-        struct call *call = CONTAINER_OF(unchecked.next, struct call, of_worker);
+        struct api_call *call = CONTAINER_OF(unchecked.next, struct api_call, of_worker);
         list_move(&worker->calls, &call->of_worker);
         recheck(call);
     }

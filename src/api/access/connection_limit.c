@@ -3,10 +3,10 @@
 #include "api/access/quota.h"
 
 /* Those over a limit, of one address. Where tokens count, more of them may turn out to be somebody else's. */
-#define SPARE_OWN        2
-#define SPARE_UNKNOWN    32
-#define SPARE_ALTOGETHER 64
-_Static_assert(SPARE_ALTOGETHER <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
+#define SPARE_PER_ADDRESS           2
+#define SPARE_PER_ADDRESS_WITH_AUTH 32
+#define SPARE_TOTAL                 64
+_Static_assert(SPARE_TOTAL <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
 
 /* http_guest.counted */
 enum { NOT_COUNTED, BY_ADDRESS, BY_CALLER, SPARE };
@@ -16,53 +16,56 @@ static uint32_t limit_of(const atomic_uint_fast32_t *limit)
     return (uint32_t)atomic_load_explicit(limit, memory_order_relaxed);
 }
 
-static enum metrics_limit met(enum quota_verdict verdict)
+static enum metrics_limit limit_reached(enum quota_result result)
 {
-    return verdict == QUOTA_CALLER ? METRICS_LIMIT_CALLER_CONNECTIONS : METRICS_LIMIT_CONNECTIONS;
+    return result == QUOTA_CALLER_LIMIT ? METRICS_LIMIT_CALLER_CONNECTIONS : METRICS_LIMIT_CONNECTIONS;
 }
 
-bool connection_limit_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest)
+bool connection_limit_acquire(struct api_worker *worker, uint64_t caller_key, struct http_caller *connection)
 {
     struct api *api = worker->api;
-    enum quota_verdict verdict =
-        quota_enter(api->quotas, who, limit_of(&api->caller_connections), limit_of(&api->connections));
-    *guest = (struct http_caller){.who = who, .counted = BY_ADDRESS};
-    if (verdict == QUOTA_FINE) {
+    enum quota_result result = quota_acquire_connection(
+        api->quotas, caller_key, limit_of(&api->caller_connections), limit_of(&api->connections));
+    *connection = (struct http_caller){.who = caller_key, .counted = BY_ADDRESS};
+    if (result == QUOTA_OK) {
         return true;
     }
-    guest->over = metrics_limit_names[met(verdict)];
-    guest->counted = SPARE;
-    if (quota_enter_spare(api->quotas, who, worker->auth != NULL ? SPARE_UNKNOWN : SPARE_OWN,
-                          SPARE_ALTOGETHER)) {
+    connection->over = metrics_limit_names[limit_reached(result)];
+    connection->counted = SPARE;
+    if (quota_acquire_spare(api->quotas, caller_key,
+                            worker->auth != NULL ? SPARE_PER_ADDRESS_WITH_AUTH : SPARE_PER_ADDRESS,
+                            SPARE_TOTAL)) {
         return true;
     }
-    (void)atomic_fetch_add_explicit(&api->limited[met(verdict)], 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&api->limited[limit_reached(result)], 1, memory_order_relaxed);
     return false;
 }
 
-void connection_limit_leave(const struct api_worker *worker, const struct http_caller *guest)
+void connection_limit_release(const struct api_worker *worker, const struct http_caller *connection)
 {
-    if (guest->counted == SPARE) {
-        quota_leave_spare(worker->api->quotas, guest->who);
-    } else if (guest->counted != NOT_COUNTED) {
-        quota_leave(worker->api->quotas, guest->who);
+    if (connection->counted == SPARE) {
+        quota_release_spare(worker->api->quotas, connection->who);
+    } else if (connection->counted != NOT_COUNTED) {
+        quota_release_connection(worker->api->quotas, connection->who);
     }
 }
 
-void connection_limit_identify(struct api_worker *worker, struct exchange *ex, uint64_t who)
+void connection_limit_identify(struct api_worker *worker, struct exchange *ex, uint64_t caller_key)
 {
-    struct http_caller *guest = ex->guest;
+    struct http_caller *connection = ex->guest;
     struct api *api = worker->api;
-    if (guest == NULL || guest->counted == NOT_COUNTED || guest->counted == BY_CALLER || guest->who == who) {
+    if (connection == NULL || connection->counted == NOT_COUNTED || connection->counted == BY_CALLER ||
+        connection->who == caller_key) {
         return;
     }
     /* One that is counted has its place among all already. */
-    uint32_t all = guest->counted == SPARE ? limit_of(&api->connections) : 0;
-    enum quota_verdict verdict = quota_enter(api->quotas, who, limit_of(&api->caller_connections), all);
-    if (verdict == QUOTA_FINE) {
-        connection_limit_leave(worker, guest);
-        *guest = (struct http_caller){.who = who, .counted = BY_CALLER};
+    uint32_t total_limit = connection->counted == SPARE ? limit_of(&api->connections) : 0;
+    enum quota_result result =
+        quota_acquire_connection(api->quotas, caller_key, limit_of(&api->caller_connections), total_limit);
+    if (result == QUOTA_OK) {
+        connection_limit_release(worker, connection);
+        *connection = (struct http_caller){.who = caller_key, .counted = BY_CALLER};
     } else {
-        guest->over = metrics_limit_names[met(verdict)];
+        connection->over = metrics_limit_names[limit_reached(result)];
     }
 }

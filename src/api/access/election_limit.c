@@ -6,7 +6,7 @@
 #include "scheduler/scheduler.h"
 
 /* Far from the limit, elections are counted so often. */
-#define COUNT_US INT64_C(50000)
+#define RECOUNT_US INT64_C(50000)
 
 /* --- how many there are --- */
 
@@ -19,72 +19,72 @@ static void add_kind(void *arg, struct str kind, uint64_t elections)
 static bool is_full(struct api *api, struct mono now)
 {
     struct election_limit *limit = &api->election_limit;
-    uint64_t most = atomic_load_explicit(&limit->most, memory_order_relaxed);
-    uint64_t led = atomic_load_explicit(&limit->led, memory_order_relaxed);
-    uint64_t since = atomic_load_explicit(&limit->since, memory_order_relaxed);
-    int64_t age_us = now.us - atomic_load_explicit(&limit->at_us, memory_order_relaxed);
-    if (age_us >= COUNT_US || (led + since >= most && age_us != 0)) {
-        since = 0;
-        led = 0;
-        atomic_store_explicit(&limit->since, 0, memory_order_relaxed);
-        store_count(api->options.store, add_kind, &led);
-        atomic_store_explicit(&limit->led, led, memory_order_relaxed);
-        atomic_store_explicit(&limit->at_us, now.us, memory_order_relaxed);
+    uint64_t max_elections = atomic_load_explicit(&limit->max_elections, memory_order_relaxed);
+    uint64_t counted = atomic_load_explicit(&limit->counted, memory_order_relaxed);
+    uint64_t admitted = atomic_load_explicit(&limit->admitted, memory_order_relaxed);
+    int64_t age_us = now.us - atomic_load_explicit(&limit->counted_at_us, memory_order_relaxed);
+    if (age_us >= RECOUNT_US || (counted + admitted >= max_elections && age_us != 0)) {
+        admitted = 0;
+        counted = 0;
+        atomic_store_explicit(&limit->admitted, 0, memory_order_relaxed);
+        store_count(api->options.store, add_kind, &counted);
+        atomic_store_explicit(&limit->counted, counted, memory_order_relaxed);
+        atomic_store_explicit(&limit->counted_at_us, now.us, memory_order_relaxed);
     }
-    return led + since >= most;
+    return counted + admitted >= max_elections;
 }
 
 bool election_limit_take(struct api *api, struct mono now)
 {
-    if (atomic_load_explicit(&api->election_limit.most, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&api->election_limit.max_elections, memory_order_relaxed) == 0) {
         return true;
     }
     if (is_full(api, now)) {
         return false;
     }
-    (void)atomic_fetch_add_explicit(&api->election_limit.since, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&api->election_limit.admitted, 1, memory_order_relaxed);
     return true;
 }
 
 /* --- whether it is one of them --- */
 
-struct question {
+struct election_lookup {
     struct election_request request;
-    struct call *call;
-    bool left; /* the client does not want it any more */
+    struct api_call *call;
+    bool is_canceled; /* the client does not want it any more */
 };
 
-static void on_end(struct call *call)
+static void on_end(struct api_call *call)
 {
-    ((struct question *)call->state)->left = true;
+    ((struct election_lookup *)call->state)->is_canceled = true;
 }
 
-static void on_message(struct call *call, const ProtobufCMessage *message)
+static void on_message(struct api_call *call, const ProtobufCMessage *message)
 {
     if (((const PB(HoldRequest) *)(const void *)message)->leaving) {
         on_end(call);
     }
 }
 
-static void told(struct election_request *request)
+static void on_lookup_done(struct election_request *request)
 {
-    const struct question *question = request->user;
-    struct call *call = question->call;
+    const struct election_lookup *lookup = request->user;
+    struct api_call *call = lookup->call;
     struct api *api = call->worker->api;
     call->state = NULL;
     call->on_message = NULL;
     call->on_end = NULL;
-    if (call->gone || question->left) {
+    if (call->gone || lookup->is_canceled) {
         call_fail(call, EA_CANCELLED, STR(""));
     } else if (request->err != EA_NOT_FOUND || scheduler_is_waiting(api->scheduler, request) ||
                election_limit_take(api, loop_now(call->worker->loop))) {
         call->method->handle(call);
     } else {
-        call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
+        call_reject(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
     }
 }
 
-bool election_limit_admit(struct call *call)
+bool election_limit_admit(struct api_call *call)
 {
     struct api_worker *worker = call->worker;
     struct api *api = worker->api;
@@ -100,21 +100,21 @@ bool election_limit_admit(struct call *call)
     if (name_check_kind(kind, NULL) != EA_OK || name_check("election", election, NULL) != EA_OK) {
         return true; /* the method says what is wrong */
     }
-    struct question *question = arena_zalloc(call->arena, sizeof *question);
-    question->call = call;
-    question->request = (struct election_request){
+    struct election_lookup *lookup = arena_zalloc(call->arena, sizeof *lookup);
+    lookup->call = call;
+    lookup->request = (struct election_request){
         .op = OP_GET,
         .kind = kind,
         .election = election,
         .start = call->arrived,
         .deadline = mono_min(call->deadline, mono_add_ms(call->arrived, api->options.operation_timeout_ms)),
         .arena = call->arena,
-        .done = told,
-        .user = question,
+        .done = on_lookup_done,
+        .user = lookup,
     };
-    call->state = question;
+    call->state = lookup;
     call->on_message = on_message;
     call->on_end = on_end;
-    store_submit(worker->store, worker->index, &question->request);
+    store_submit(worker->store, worker->index, &lookup->request);
     return false;
 }

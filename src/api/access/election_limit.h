@@ -8,7 +8,7 @@
 
 /* Of a call that was read, and may: whether its method's handler may run now. False: the call was answered, or its handler runs
  * as soon as the store has told. */
-bool election_limit_admit(struct call *call);
+bool election_limit_admit(struct api_call *call);
 
 /* Counts one new election, for a handler that creates it itself. Returns false at the limit. Any thread. */
 bool election_limit_take(struct api *api, struct mono now);

@@ -15,17 +15,17 @@
 enum resource { STREAM, CONNECTION, SPARE, RESOURCES };
 
 /* Two token buckets that each hold one second of calls, stored as the time when they are full again. */
-struct buckets {
+struct quota_buckets {
     atomic_int_least64_t full_ns[2]; /* [1] is for renewals */
 };
 
-struct caller {
+struct quota_caller {
     struct map_node node; /* its hash is the caller's key */
-    struct buckets buckets;
+    struct quota_buckets buckets;
     unsigned held[RESOURCES];
 };
 
-struct shard {
+struct quota_shard {
     uv_mutex_t lock;
     struct map callers;
     uint64_t cursor; /* of the sweep */
@@ -33,10 +33,10 @@ struct shard {
 };
 
 struct quotas {
-    struct buckets buckets;
+    struct quota_buckets buckets;
     atomic_uint_least64_t per_s; /* the rate that `buckets` was filled at */
     atomic_uint held[RESOURCES];
-    struct shard shards[SHARDS];
+    struct quota_shard shards[SHARDS];
 };
 
 struct quotas *quotas_new(void)
@@ -53,15 +53,15 @@ struct quotas *quotas_new(void)
 
 static void drop(struct map_node *node, void *arg)
 {
-    struct shard *shard = arg;
+    struct quota_shard *shard = arg;
     map_remove(&shard->callers, node);
-    mem_free(CONTAINER_OF(node, struct caller, node));
+    mem_free(CONTAINER_OF(node, struct quota_caller, node));
 }
 
 void quotas_free(struct quotas *quotas)
 {
     for (size_t i = 0; i < SHARDS; i++) {
-        struct shard *shard = &quotas->shards[i];
+        struct quota_shard *shard = &quotas->shards[i];
         while (shard->callers.nodes > 0) {
             shard->cursor = map_scan(&shard->callers, shard->cursor, drop, shard);
         }
@@ -73,32 +73,32 @@ void quotas_free(struct quotas *quotas)
 
 static void drop_if_idle(struct map_node *node, void *arg)
 {
-    const struct shard *shard = arg;
-    const struct caller *caller = CONTAINER_OF(node, struct caller, node);
+    const struct quota_shard *shard = arg;
+    const struct quota_caller *caller = CONTAINER_OF(node, struct quota_caller, node);
     if (caller->held[STREAM] + caller->held[CONNECTION] + caller->held[SPARE] == 0 &&
         caller->buckets.full_ns[0] <= shard->now_ns && caller->buckets.full_ns[1] <= shard->now_ns) {
         drop(node, arg);
     }
 }
 
-static struct shard *lock_shard(struct quotas *quotas, uint64_t who)
+static struct quota_shard *lock_shard(struct quotas *quotas, uint64_t caller_key)
 {
-    struct shard *shard = &quotas->shards[(who >> 32) % SHARDS]; /* the map uses the low bits */
+    struct quota_shard *shard = &quotas->shards[(caller_key >> 32) % SHARDS]; /* the map uses the low bits */
     uv_mutex_lock(&shard->lock);
     return shard;
 }
 
-static struct caller *find_or_add(struct shard *shard, uint64_t who)
+static struct quota_caller *find_or_add(struct quota_shard *shard, uint64_t caller_key)
 {
-    struct map_node *node = map_first(&shard->callers, who);
+    struct map_node *node = map_first(&shard->callers, caller_key);
     if (node != NULL) {
-        return CONTAINER_OF(node, struct caller, node);
+        return CONTAINER_OF(node, struct quota_caller, node);
     }
     for (int i = 0; i < SWEEP_BUCKETS && shard->callers.nodes > 0; i++) {
         shard->cursor = map_scan(&shard->callers, shard->cursor, drop_if_idle, shard);
     }
-    struct caller *caller = mem_zalloc(sizeof *caller);
-    map_add(&shard->callers, &caller->node, who);
+    struct quota_caller *caller = mem_zalloc(sizeof *caller);
+    map_add(&shard->callers, &caller->node, caller_key);
     return caller;
 }
 
@@ -118,19 +118,19 @@ static bool bucket_take(atomic_int_least64_t *bucket, uint64_t per_s, struct mon
     return true;
 }
 
-bool quota_take(struct quotas *quotas, uint64_t who, bool extends, uint64_t per_s, struct mono now)
+bool quota_take(struct quotas *quotas, uint64_t caller_key, bool is_renewal, uint64_t per_s, struct mono now)
 {
     if (per_s == 0) {
         return true;
     }
-    struct shard *shard = lock_shard(quotas, who);
+    struct quota_shard *shard = lock_shard(quotas, caller_key);
     shard->now_ns = now.us * 1000;
-    bool taken = bucket_take(&find_or_add(shard, who)->buckets.full_ns[extends], per_s, now);
+    bool taken = bucket_take(&find_or_add(shard, caller_key)->buckets.full_ns[is_renewal], per_s, now);
     uv_mutex_unlock(&shard->lock);
     return taken;
 }
 
-bool quota_take_shared(struct quotas *quotas, bool extends, uint64_t per_s, struct mono now)
+bool quota_take_shared(struct quotas *quotas, bool is_renewal, uint64_t per_s, struct mono now)
 {
     if (per_s == 0) {
         return true;
@@ -140,59 +140,62 @@ bool quota_take_shared(struct quotas *quotas, bool extends, uint64_t per_s, stru
         atomic_store(&quotas->buckets.full_ns[0], 0);
         atomic_store(&quotas->buckets.full_ns[1], 0);
     }
-    return bucket_take(&quotas->buckets.full_ns[extends], per_s, now);
+    return bucket_take(&quotas->buckets.full_ns[is_renewal], per_s, now);
 }
 
-static void give_back(struct quotas *quotas, uint64_t who, enum resource resource)
+static void release(struct quotas *quotas, uint64_t caller_key, enum resource resource)
 {
-    struct shard *shard = lock_shard(quotas, who);
-    find_or_add(shard, who)->held[resource]--;
+    struct quota_shard *shard = lock_shard(quotas, caller_key);
+    find_or_add(shard, caller_key)->held[resource]--;
     uv_mutex_unlock(&shard->lock);
     (void)atomic_fetch_sub_explicit(&quotas->held[resource], 1, memory_order_relaxed);
 }
 
-static enum quota_verdict take(struct quotas *quotas, uint64_t who, enum resource resource, uint32_t most,
-                               uint32_t most_all)
+static enum quota_result acquire(struct quotas *quotas, uint64_t caller_key, enum resource resource,
+                                 uint32_t limit_per_caller, uint32_t total_limit)
 {
-    struct shard *shard = lock_shard(quotas, who);
-    unsigned own = find_or_add(shard, who)->held[resource]++;
+    struct quota_shard *shard = lock_shard(quotas, caller_key);
+    unsigned by_caller = find_or_add(shard, caller_key)->held[resource]++;
     uv_mutex_unlock(&shard->lock);
-    unsigned all = atomic_fetch_add_explicit(&quotas->held[resource], 1, memory_order_relaxed);
-    enum quota_verdict verdict = most != 0 && own >= most           ? QUOTA_CALLER
-                                 : most_all != 0 && all >= most_all ? QUOTA_ALL
-                                                                    : QUOTA_FINE;
-    if (verdict != QUOTA_FINE) {
-        give_back(quotas, who, resource);
+    unsigned total = atomic_fetch_add_explicit(&quotas->held[resource], 1, memory_order_relaxed);
+    enum quota_result result = limit_per_caller != 0 && by_caller >= limit_per_caller ? QUOTA_CALLER_LIMIT
+                               : total_limit != 0 && total >= total_limit             ? QUOTA_TOTAL_LIMIT
+                                                                                      : QUOTA_OK;
+    if (result != QUOTA_OK) {
+        release(quotas, caller_key, resource);
     }
-    return verdict;
+    return result;
 }
 
-enum quota_verdict quota_begin(struct quotas *quotas, uint64_t who, uint32_t most, uint32_t most_all)
+enum quota_result quota_acquire_stream(struct quotas *quotas, uint64_t caller_key, uint32_t limit_per_caller,
+                                       uint32_t total_limit)
 {
-    return take(quotas, who, STREAM, most, most_all);
+    return acquire(quotas, caller_key, STREAM, limit_per_caller, total_limit);
 }
 
-void quota_end(struct quotas *quotas, uint64_t who)
+void quota_release_stream(struct quotas *quotas, uint64_t caller_key)
 {
-    give_back(quotas, who, STREAM);
+    release(quotas, caller_key, STREAM);
 }
 
-enum quota_verdict quota_enter(struct quotas *quotas, uint64_t who, uint32_t most, uint32_t most_all)
+enum quota_result quota_acquire_connection(struct quotas *quotas, uint64_t caller_key,
+                                           uint32_t limit_per_caller, uint32_t total_limit)
 {
-    return take(quotas, who, CONNECTION, most, most_all);
+    return acquire(quotas, caller_key, CONNECTION, limit_per_caller, total_limit);
 }
 
-void quota_leave(struct quotas *quotas, uint64_t who)
+void quota_release_connection(struct quotas *quotas, uint64_t caller_key)
 {
-    give_back(quotas, who, CONNECTION);
+    release(quotas, caller_key, CONNECTION);
 }
 
-bool quota_enter_spare(struct quotas *quotas, uint64_t who, uint32_t most, uint32_t most_all)
+bool quota_acquire_spare(struct quotas *quotas, uint64_t caller_key, uint32_t limit_per_caller,
+                         uint32_t total_limit)
 {
-    return take(quotas, who, SPARE, most, most_all) == QUOTA_FINE;
+    return acquire(quotas, caller_key, SPARE, limit_per_caller, total_limit) == QUOTA_OK;
 }
 
-void quota_leave_spare(struct quotas *quotas, uint64_t who)
+void quota_release_spare(struct quotas *quotas, uint64_t caller_key)
 {
-    give_back(quotas, who, SPARE);
+    release(quotas, caller_key, SPARE);
 }

@@ -4,10 +4,10 @@
 
 #include "base/mem.h"
 
-struct call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex)
+struct api_call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex)
 {
-    struct call *call = arena_alloc(&ex->arena, sizeof *call);
-    *call = (struct call){
+    struct api_call *call = arena_alloc(&ex->arena, sizeof *call);
+    *call = (struct api_call){
         .method = method,
         .worker = worker,
         .ex = ex,
@@ -21,14 +21,14 @@ struct call *call_new(struct api_worker *worker, const struct api_method *method
     return call;
 }
 
-void call_refuse(struct call *call, enum err err, enum metrics_limit limit, const char *what)
+void call_reject(struct api_call *call, enum err err, enum metrics_limit limit, const char *resource)
 {
     (void)atomic_fetch_add_explicit(&call->worker->api->limited[limit], 1, memory_order_relaxed);
     call_fail(call, err,
-              arena_format(call->arena, "too many %s: %s is reached", what, metrics_limit_names[limit]));
+              arena_format(call->arena, "too many %s: %s is reached", resource, metrics_limit_names[limit]));
 }
 
-void call_lost(struct call *call)
+void call_client_gone(struct api_call *call)
 {
     if (call->gone) {
         return;
@@ -40,51 +40,51 @@ void call_lost(struct call *call)
 }
 
 /* Counts the answer, or the first part of it. */
-static void call_answered(const struct call *call, enum err err)
+static void count_response(const struct api_call *call, enum err err)
 {
     struct metrics_worker *metrics = call->worker->metrics;
     int64_t took_us = mono_sub(loop_now(call->ex->loop), call->arrived) - call->waited_us;
     /* These two speak of the store; GetPods asks another server. */
-    bool undecided = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
-    metrics_request_end(metrics, call->method->action, !undecided, took_us);
-    if (undecided) {
+    bool is_store_failure = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
+    metrics_request_end(metrics, call->method->action, !is_store_failure, took_us);
+    if (is_store_failure) {
         metrics_unavailable(metrics);
     }
 }
 
-size_t call_tell(struct call *call, struct str packed, struct str event)
+size_t call_send_event(struct api_call *call, struct str packed, struct str event)
 {
-    if (!call->streams) {
-        call->streams = true;
+    if (!call->is_streaming) {
+        call->is_streaming = true;
         call->ex->lasts = true;
-        call_answered(call, EA_OK);
+        count_response(call, EA_OK);
         metrics_stream(call->worker->metrics, call->method->action, 1);
     }
-    return call->protocol->tell(call, packed, event);
+    return call->protocol->send_event(call, packed, event);
 }
 
-static void drop_first(struct call *call)
+static void free_first_message(struct api_call *call)
 {
-    if (call->first != NULL) {
-        arena_reset(&call->first->arena);
-        mem_free(call->first);
-        call->first = NULL;
+    if (call->first_message != NULL) {
+        arena_reset(&call->first_message->arena);
+        mem_free(call->first_message);
+        call->first_message = NULL;
     }
 }
 
-void call_forget_request(struct call *call, const struct waiter_bid *bid)
+void call_forget_request(struct api_call *call, const struct waiter_candidacy *candidacy)
 {
     call->request = NULL;
-    call->bid = bid;
-    drop_first(call);
+    call->candidacy = candidacy;
+    free_first_message(call);
 }
 
-static void call_count_end(struct call *call, enum err err)
+static void call_count_end(struct api_call *call, enum err err)
 {
-    if (call->streams) {
+    if (call->is_streaming) {
         metrics_stream(call->worker->metrics, call->method->action, -1);
     } else {
-        call_answered(call, err);
+        count_response(call, err);
     }
     if (call->on_complete != NULL) {
         call->on_complete(call, err);
@@ -93,62 +93,63 @@ static void call_count_end(struct call *call, enum err err)
     list_remove(&call->of_worker);
 }
 
-static void call_end(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
+static void call_end(struct api_call *call, enum err err, const ProtobufCMessage *response,
+                     struct str message)
 {
     assert(call->protocol != NULL);
     call_count_end(call, err);
     struct exchange *ex = call->ex;
     call->protocol->send(call, err, response, message);
-    drop_first(call);
+    free_first_message(call);
     exchange_release(ex); /* the call's memory may go with it */
 }
 
-void call_answer(struct call *call, const ProtobufCMessage *response)
+void call_respond(struct api_call *call, const ProtobufCMessage *response)
 {
     assert(response->descriptor == call->method->response);
     call_end(call, EA_OK, response, STR(""));
 }
 
-static void write_aside(uv_work_t *work)
+static void encode_async(uv_work_t *work)
 {
-    struct call_aside *aside = CONTAINER_OF(work, struct call_aside, work);
-    aside->written = aside->call->protocol->write(aside->call->method, aside->response, aside->arena);
+    struct call_async_response *async = CONTAINER_OF(work, struct call_async_response, work);
+    async->encoded = async->call->protocol->encode(async->call->method, async->response, async->arena);
 }
 
-static void on_written(uv_work_t *work, int status)
+static void on_encoded(uv_work_t *work, int status)
 {
-    struct call_aside *aside = CONTAINER_OF(work, struct call_aside, work);
-    struct exchange *ex = aside->call->ex;
+    struct call_async_response *async = CONTAINER_OF(work, struct call_async_response, work);
+    struct exchange *ex = async->call->ex;
     assert(status == 0); /* nobody cancels it */
     loop_enter(ex->loop);
-    call_count_end(aside->call, EA_OK);
-    aside->call->protocol->send_written(aside->call, aside->written);
+    call_count_end(async->call, EA_OK);
+    async->call->protocol->send_encoded(async->call, async->encoded);
     exchange_release(ex);
-    aside->done(aside);
+    async->done(async);
 }
 
-void call_answer_aside(struct call_aside *aside)
+void call_respond_async(struct call_async_response *async)
 {
-    assert(aside->response->descriptor == aside->call->method->response && !aside->call->streams);
-    if (uv_queue_work(loop_uv(aside->call->ex->loop), &aside->work, write_aside, on_written) != 0) {
-        call_answer(aside->call, aside->response);
-        aside->done(aside);
+    assert(async->response->descriptor == async->call->method->response && !async->call->is_streaming);
+    if (uv_queue_work(loop_uv(async->call->ex->loop), &async->work, encode_async, on_encoded) != 0) {
+        call_respond(async->call, async->response);
+        async->done(async);
     }
 }
 
-void call_fail(struct call *call, enum err err, struct str message)
+void call_fail(struct api_call *call, enum err err, struct str message)
 {
     assert(err != EA_OK);
     call_end(call, err, NULL, message);
 }
 
-void call_finish(struct call *call)
+void call_finish(struct api_call *call)
 {
-    assert(call->streams || call->dialog); /* who talks may go before it was told anything */
+    assert(call->is_streaming || call->is_bidi); /* who talks may go before it was told anything */
     call_end(call, EA_OK, NULL, STR(""));
 }
 
-char *call_text(const struct call *call, struct str text)
+char *call_text(const struct api_call *call, struct str text)
 {
     char *copy = arena_alloc(call->arena, text.n + 1);
     if (text.n > 0) {

@@ -9,7 +9,7 @@
 #include "metrics/metrics.h"
 
 struct api_worker;
-struct call;
+struct api_call;
 
 enum method_id {
 #define METHOD(id, ...) METHOD_##id,
@@ -36,13 +36,13 @@ enum {
 
 /* How a response looks in JSON (json_encode.h). Some messages serve several methods, whose answers are not the
  * same. */
-enum api_answer {
-    ANSWER_WHOLE,   /* every field by its name */
-    ANSWER_LEADER,  /* its `value` is called `leader` */
-    ANSWER_TENURE,  /* without `value`, which the status says */
-    ANSWER_NOTHING, /* {} */
-    ANSWER_EVENTS,  /* a stream of responses: server-sent events, each with one as a whole */
-    ANSWER_DIALOG   /* the same; over gRPC the client goes on sending, too: call->on_message */
+enum api_response_format {
+    RESPONSE_WHOLE,   /* every field by its name */
+    RESPONSE_LEADER,  /* its `value` is called `leader` */
+    RESPONSE_TENURE,  /* without `value`, which the status says */
+    RESPONSE_NOTHING, /* {} */
+    RESPONSE_EVENTS,  /* a stream of responses: server-sent events, each with one as a whole */
+    RESPONSE_BIDI     /* the same; over gRPC the client goes on sending, too: call->on_message */
 };
 
 struct api_method {
@@ -52,12 +52,12 @@ struct api_method {
     const ProtobufCMessageDescriptor *response;
     const char *path;       /* NULL: no REST */
     const char *short_path; /* NULL: none */
-    void (*handle)(struct call *call);
+    void (*handle)(struct api_call *call);
     enum method_id id;
     enum http_method verb; /* HTTP_METHOD_OTHER: no REST */
     enum auth_role role;
     enum metrics_action action;
-    enum api_answer answer;
+    enum api_response_format format;
     bool retry;
 };
 

@@ -42,10 +42,10 @@ struct api_worker {
 
 /* limits.elections: see access/election_limit.h. */
 struct election_limit {
-    atomic_uint_fast32_t most; /* 0: no limit */
-    atomic_uint_fast64_t led;  /* elections, when they were counted last */
-    atomic_int_fast64_t at_us;
-    atomic_uint_fast64_t since; /* campaigns let in since then: so many more there may be */
+    atomic_uint_fast32_t max_elections; /* 0: no limit */
+    atomic_uint_fast64_t counted;       /* elections, when they were counted last */
+    atomic_int_fast64_t counted_at_us;
+    atomic_uint_fast64_t admitted; /* campaigns let in since then: so many more there may be */
 };
 
 struct api {

@@ -6,17 +6,17 @@
 #include "core/lease.h"
 #include "http/sse.h"
 
-#define ANSWER_BYTES 1024
+#define EVENT_BYTES 1024
 
-static void tell(struct hold_session *session, PB(HoldResponse) * response)
+static void send_event(struct hold_session *session, PB(HoldResponse) * response)
 {
-    char block[ANSWER_BYTES] __attribute__((aligned(16)));
+    char block[EVENT_BYTES] __attribute__((aligned(16)));
     struct arena arena;
-    struct call *call = session->call;
+    struct api_call *call = session->call;
     response->heartbeat = session->heartbeat;
     arena_init(&arena, block, sizeof block);
-    if (call->dialog) {
-        (void)call_tell(call, protobuf_pack(&response->base, &arena, NULL, 0), STR(""));
+    if (call->is_bidi) {
+        (void)call_send_event(call, protobuf_pack(&response->base, &arena, NULL, 0), STR(""));
     } else {
         struct json_writer json;
         struct buf event = BUF_EMPTY;
@@ -24,42 +24,42 @@ static void tell(struct hold_session *session, PB(HoldResponse) * response)
         json_encode(&json, NULL, &response->base);
         sse_encode(&event,
                    &(struct sse_event){.name = str_of(response->action), .data = json_writer_str(&json)});
-        (void)call_tell(call, STR(""), buf_str(&event));
+        (void)call_send_event(call, STR(""), buf_str(&event));
         buf_fini(&event);
     }
     arena_reset(&arena);
 }
 
-static PB(HoldResponse) own_lease(const struct hold_session *session, const char *action)
+static PB(HoldResponse) lease_event(const struct hold_session *session, const char *action)
 {
     PB(HoldResponse) response = GRPC__ELECTION_AGENT__V1__HOLD_RESPONSE__INIT;
     response.action = (char *)action;
-    response.leader = (char *)session->waiter.bid.candidate.p;
+    response.leader = (char *)session->waiter.candidacy.candidate.p;
     response.token = session->hold.token;
     response.expires_in = hold_left_ms(&session->hold, loop_refresh(session->call->worker->loop));
     return response;
 }
 
-static void tell_with_options(struct hold_session *session, PB(HoldResponse) * response,
+static void send_with_options(struct hold_session *session, PB(HoldResponse) * response,
                               const struct election_options *options)
 {
     response->fail_back_delay = options->fail_back_delay_ms;
     response->min_tenure = options->min_tenure_ms;
     response->lock_delay = options->lock_delay_ms;
-    tell(session, response);
+    send_event(session, response);
 }
 
-static void tell_with_code(struct hold_session *session, const char *action, enum hold_code code,
+static void send_with_code(struct hold_session *session, const char *action, enum hold_code code,
                            int64_t left_ms)
 {
 #define CODE(name, reason) {#name, reason},
     static const char *const texts[][2] = {HOLD_CODES(CODE)};
 #undef CODE
-    PB(HoldResponse) response = own_lease(session, action);
+    PB(HoldResponse) response = lease_event(session, action);
     response.expires_in = left_ms;
     response.code = (char *)texts[code][0];
     response.reason = (char *)texts[code][1];
-    tell(session, &response);
+    send_event(session, &response);
 }
 
 void hold_event_standing(struct hold_session *session, const struct election_lease *leader)
@@ -76,33 +76,33 @@ void hold_event_standing(struct hold_session *session, const struct election_lea
     if (leader->metadata.n > 0) {
         response.metadata = (char *)arena_format(&arena, "%.*s", STR_ARG(leader->metadata)).p;
     }
-    tell_with_options(session, &response, &leader->options);
+    send_with_options(session, &response, &leader->options);
     arena_reset(&arena);
 }
 
 void hold_event_elected(struct hold_session *session, const struct election_options *options)
 {
-    PB(HoldResponse) response = own_lease(session, "elected");
+    PB(HoldResponse) response = lease_event(session, "elected");
     response.metadata = (char *)session->metadata.p;
-    tell_with_options(session, &response, options);
+    send_with_options(session, &response, options);
 }
 
 void hold_event_renewed(struct hold_session *session)
 {
-    PB(HoldResponse) response = own_lease(session, "renewed");
+    PB(HoldResponse) response = lease_event(session, "renewed");
     /* The lease can be younger than the heartbeat that `expires_in` counts from. */
     response.expires_in =
         response.expires_in < session->hold.term_ms ? response.expires_in : session->hold.term_ms;
     session->owes_reply = false;
-    tell(session, &response);
+    send_event(session, &response);
 }
 
 void hold_event_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms)
 {
-    tell_with_code(session, "drain", code, drain_ms);
+    send_with_code(session, "drain", code, drain_ms);
 }
 
 void hold_event_lost(struct hold_session *session, enum hold_code code)
 {
-    tell_with_code(session, "lost", code, 0);
+    send_with_code(session, "lost", code, 0);
 }

@@ -7,16 +7,16 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-static void on_gone(struct call *call)
+static void on_gone(struct api_call *call)
 {
     struct hold_session *session = call->state;
     /* A canceled gRPC stream may only mean that a proxy has lost the client. */
-    bool closed = !call->dialog && call->ex->left;
+    bool closed = !call->is_bidi && call->ex->left;
     bool releases = !call->aborted && (closed || session->fast_release);
     hold_session_stop(session, releases ? ENDING_RELEASE : ENDING_DETACH);
 }
 
-static void on_message(struct call *call, const ProtobufCMessage *message)
+static void on_message(struct api_call *call, const ProtobufCMessage *message)
 {
     struct hold_session *session = call->state;
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)message;
@@ -24,31 +24,33 @@ static void on_message(struct call *call, const ProtobufCMessage *message)
     bool drained = in->drained && token != 0 && (in->drained_token == 0 || in->drained_token == token);
     if (in->leaving || drained) {
         session->heartbeat = in->heartbeat;
-        hold_heard(&session->hold, loop_now(call->worker->loop));
+        hold_note_activity(&session->hold, loop_now(call->worker->loop));
         hold_session_stop(session, in->leaving ? ENDING_RESIGN : ENDING_STEP_DOWN);
     } else if (session->ending == ENDING_NONE) {
         hold_session_heartbeat(session, in->heartbeat);
     }
 }
 
-static enum err check(const struct api *api, const PB(HoldRequest) * in, struct waiter_bid *bid,
-                      struct error *error)
+static enum err validate(const struct api *api, const PB(HoldRequest) * in,
+                         struct waiter_candidacy *candidacy, struct error *error)
 {
     const struct api_options *options = &api->options;
-    bid->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
-    bid->election = str_of(in->election);
-    bid->candidate = str_of(in->candidate);
-    bid->priority = in->priority_given_case == GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY
-                        ? in->priority
-                        : PRIORITY_DEFAULT;
-    enum err err = name_check_kind(bid->kind, error);
-    err = err == EA_OK ? name_check("election", bid->election, error) : err;
-    err = err == EA_OK ? name_check("candidate", bid->candidate, error) : err;
+    candidacy->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    candidacy->election = str_of(in->election);
+    candidacy->candidate = str_of(in->candidate);
+    candidacy->priority =
+        in->priority_given_case == GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY
+            ? in->priority
+            : PRIORITY_DEFAULT;
+    enum err err = name_check_kind(candidacy->kind, error);
+    err = err == EA_OK ? name_check("election", candidacy->election, error) : err;
+    err = err == EA_OK ? name_check("candidate", candidacy->candidate, error) : err;
     err = err == EA_OK ? range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error)
                        : err;
-    err = err == EA_OK ? range_check("priority", bid->priority, 0, PRIORITY_MAX, error) : err;
+    err = err == EA_OK ? range_check("priority", candidacy->priority, 0, PRIORITY_MAX, error) : err;
     if (err == EA_OK) {
-        err = validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &bid->options, error);
+        err =
+            validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &candidacy->options, error);
     }
     err = err == EA_OK ? validate_metadata(in->metadata, error) : err;
     if (err == EA_OK && in->token >= HLC_LIMIT) {
@@ -62,7 +64,7 @@ static enum err check(const struct api *api, const PB(HoldRequest) * in, struct 
 }
 
 /* Copies *text to `to`, terminated; returns what is behind the copy. */
-static char *keep(struct str *text, char *to)
+static char *copy_text(struct str *text, char *to)
 {
     memcpy(to, text->p, text->n);
     to[text->n] = '\0';
@@ -70,31 +72,32 @@ static char *keep(struct str *text, char *to)
     return to + text->n + 1;
 }
 
-static struct hold_session *session_new(struct call *call, struct waiter_bid *bid, struct str metadata)
+static struct hold_session *session_new(struct api_call *call, struct waiter_candidacy *candidacy,
+                                        struct str metadata)
 {
-    size_t n = bid->kind.n + bid->election.n + bid->candidate.n + metadata.n + 4;
+    size_t n = candidacy->kind.n + candidacy->election.n + candidacy->candidate.n + metadata.n + 4;
     struct hold_session *session = arena_zalloc(call->arena, sizeof *session + n);
     session->call = call;
     session->metadata = metadata;
-    char *at = keep(&bid->kind, session->texts);
-    at = keep(&bid->election, at);
-    at = keep(&bid->candidate, at);
-    (void)keep(&session->metadata, at);
+    char *at = copy_text(&candidacy->kind, session->texts);
+    at = copy_text(&candidacy->election, at);
+    at = copy_text(&candidacy->candidate, at);
+    (void)copy_text(&session->metadata, at);
     return session;
 }
 
-void hold_election(struct call *call)
+void hold_election(struct api_call *call)
 {
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)call->request;
     struct error error = ERROR_NONE;
-    struct waiter_bid bid = {.priority = 0};
-    enum err err = check(call->worker->api, in, &bid, &error);
+    struct waiter_candidacy candidacy = {.priority = 0};
+    enum err err = validate(call->worker->api, in, &candidacy, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
-    struct hold_session *session = session_new(call, &bid, str_of(in->metadata));
-    hold_init(&session->hold, in->term, call->dialog, loop_now(call->worker->loop));
+    struct hold_session *session = session_new(call, &candidacy, str_of(in->metadata));
+    hold_init(&session->hold, in->term, call->is_bidi, loop_now(call->worker->loop));
     session->heartbeat = in->heartbeat;
     session->fast_release = in->fast_release;
     call->state = session;
@@ -102,12 +105,12 @@ void hold_election(struct call *call)
     call->on_message = on_message;
     call->on_end = on_gone;
     call->ex->lasts = true;
-    if (!call->dialog) { /* no heartbeats: that events arrive has to do */
-        exchange_set_ack_timeout(call->ex, in->term < CALL_PATIENCE_MS ? in->term : CALL_PATIENCE_MS);
+    if (!call->is_bidi) { /* no heartbeats: that events arrive has to do */
+        exchange_set_ack_timeout(call->ex, in->term < CALL_ACK_TIMEOUT_MS ? in->term : CALL_ACK_TIMEOUT_MS);
     }
     uint64_t token = in->token;
-    call_forget_request(call, &session->waiter.bid);
-    hold_session_begin(session, &bid, token);
+    call_forget_request(call, &session->waiter.candidacy);
+    hold_session_begin(session, &candidacy, token);
 }
 
 void hold_drain(struct api_worker *worker)

@@ -2,10 +2,10 @@
  * The state machine behind one Hold stream. hold.c feeds it the client's messages, and events.c writes its events. The
  * scheduler gets it elected, and api/hold/timing.h times its renewals.
  *
- *     SILENT ◄──► STANDING ──► LEADING ◄── RESUMING
+ *     SILENT ◄──► CAMPAIGNING ──► LEADING ◄── RESUMING
  *                  ▲  ▲          │ └──► DRAINING, CLOSING
  *                  │  └── lost ──┤             │ the client has stopped
- *               YIELDING ◄── RESIGNING ◄── PASSING ──taken──► STANDING
+ *               YIELDING ◄── RESIGNING ◄── PASSING ──taken──► CAMPAIGNING
  *
  * A session can end in any state. A lease belongs to the session that won it: another session with the same name waits.
  */
@@ -17,7 +17,7 @@
 
 enum session_state {
     SESSION_SILENT, /* not in the queue: new, or no heartbeat for a term */
-    SESSION_STANDING,
+    SESSION_CAMPAIGNING,
     SESSION_RESUMING, /* renewing a lease that the client brought from another stream */
     SESSION_LEADING,
     SESSION_DRAINING, /* leading until `deadline`, when a rival takes over */
@@ -59,28 +59,29 @@ enum hold_code {
 
 struct hold_session {
     struct list of_worker; /* in api_lane.holds */
-    struct call *call;
+    struct api_call *call;
     struct sm state;
     enum session_ending ending;
-    struct hold hold;
+    struct hold_timing hold;
     struct waiter waiter;
     struct str metadata;
-    struct session_operation *operation; /* allocated only while STANDING or `busy`, because it is large */
+    struct session_operation
+        *operation; /* allocated only while CAMPAIGNING or `is_busy`, because it is large */
     struct loop_timer timer;
-    struct mono deadline; /* of the state; MONO_NEVER if it has none */
-    struct mono consider; /* when to look for a rival again */
+    struct mono deadline;     /* of the state; MONO_NEVER if it has none */
+    struct mono challenge_at; /* when to look for a rival again */
     struct lease_version
         version;        /* of the session's last grant or renewal: the condition for releasing the lease */
     uint64_t past;      /* the highest fencing token that the client has given up */
     uint64_t heartbeat; /* the number of the last one */
-    uint64_t reported;  /* the fencing token in the last `standing` */
-    uint8_t foreign;    /* consecutive renewals that found the lease renewed by someone else */
-    uint8_t failures;   /* consecutive failed renewals */
-    bool promised;      /* the client may have a lease deadline that did not come from this stream */
-    bool uncertain;     /* a changed version is expected, and is no sign of life */
-    bool busy;          /* a store operation of the session itself is in flight */
-    bool owes_reply;    /* the last heartbeat waits for a renewal */
-    bool passed_again;
+    uint64_t reported_token;   /* the fencing token in the last `standing` */
+    uint8_t foreign_renewals;  /* consecutive renewals that found the lease renewed by someone else */
+    uint8_t failures;          /* consecutive failed renewals */
+    bool has_foreign_deadline; /* the client may have a lease deadline that did not come from this stream */
+    bool expects_new_version;  /* a changed version is expected, and is no sign of life */
+    bool is_busy;              /* a store operation of the session itself is in flight */
+    bool owes_reply;           /* the last heartbeat waits for a renewal */
+    bool has_retried_pass;
     bool fast_release;
     char texts[]; /* the terminated strings of waiter.bid and metadata */
 };
@@ -88,7 +89,8 @@ struct hold_session {
 /* Each of these may end and free the session. */
 
 /* `call`, `hold`, `metadata`, `heartbeat` and `fast_release` are set. `token`: from the request. */
-void hold_session_begin(struct hold_session *session, const struct waiter_bid *bid, uint64_t token);
+void hold_session_begin(struct hold_session *session, const struct waiter_candidacy *candidacy,
+                        uint64_t token);
 void hold_session_heartbeat(struct hold_session *session, uint64_t number);
 void hold_session_stop(struct hold_session *session, enum session_ending ending);
 void hold_session_shutdown(struct hold_session *session);

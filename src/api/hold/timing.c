@@ -5,139 +5,142 @@
 #define US_PER_MS INT64_C(1000)
 
 /* Renewals wait for others, so that many leave together: for a thirtieth of the term, but no longer than this. */
-#define TOGETHER_US (64 * US_PER_MS)
+#define BATCH_MAX_US (64 * US_PER_MS)
 
-static int64_t part_us(const struct hold *hold, int64_t parts)
+static int64_t term_fraction_us(const struct hold_timing *hold, int64_t divisor)
 {
-    return hold->term_ms * US_PER_MS / parts;
+    return hold->term_ms * US_PER_MS / divisor;
 }
 
-static int64_t together_us(const struct hold *hold)
+static int64_t batch_interval_us(const struct hold_timing *hold)
 {
-    return part_us(hold, 30) < TOGETHER_US ? part_us(hold, 30) : TOGETHER_US;
+    return term_fraction_us(hold, 30) < BATCH_MAX_US ? term_fraction_us(hold, 30) : BATCH_MAX_US;
 }
 
-bool hold_is_silent(const struct hold *hold, struct mono now)
+bool hold_is_silent(const struct hold_timing *hold, struct mono now)
 {
-    return hold->watched && !mono_before(now, mono_add_ms(hold->heard, hold->term_ms));
+    return hold->is_monitored && !mono_before(now, mono_add_ms(hold->last_activity, hold->term_ms));
 }
 
 /* A third of the term, up to the next moment at which others renew, too. Who is to finish is renewed for as long as that, and no
  * longer: its tenure ends by itself then, if nobody else goes on with it. And a renewal hides what was extended elsewhere before
  * it: that is over then, too. */
-static void plan(struct hold *hold)
+static void schedule_renewal(struct hold_timing *hold)
 {
     /* Heartbeats trigger their own renewals; the timer only bridges a late one. */
-    bool follows_heartbeats = hold->heartbeats && hold->finish.us == MONO_NEVER.us;
-    int64_t at = hold->start.us + part_us(hold, follows_heartbeats ? 2 : 3);
-    hold->renew.us = at - at % together_us(hold);
-    if (hold->finish.us != MONO_NEVER.us) {
+    bool follows_heartbeats = hold->has_heartbeats && hold->drain_deadline.us == MONO_NEVER.us;
+    int64_t at = hold->start.us + term_fraction_us(hold, follows_heartbeats ? 2 : 3);
+    hold->renew_at.us = at - at % batch_interval_us(hold);
+    if (hold->drain_deadline.us != MONO_NEVER.us) {
         int64_t valid_us = mono_sub(lease_valid_until(hold->start, hold->term_ms), hold->start);
-        struct mono last = mono_add_us(hold->heartbeats ? hold->finish : hold->stopped, -valid_us);
-        hold->renew = mono_before(hold->start, last) ? mono_min(hold->renew, last) : MONO_NEVER;
+        struct mono last =
+            mono_add_us(hold->has_heartbeats ? hold->drain_deadline : hold->stopped_at, -valid_us);
+        hold->renew_at = mono_before(hold->start, last) ? mono_min(hold->renew_at, last) : MONO_NEVER;
     }
 }
 
-void hold_init(struct hold *hold, int32_t term_ms, bool heartbeats, struct mono now)
+void hold_init(struct hold_timing *hold, int32_t term_ms, bool has_heartbeats, struct mono now)
 {
-    *hold = (struct hold){.term_ms = term_ms,
-                          .heartbeats = heartbeats,
-                          .watched = heartbeats,
-                          .heard = now,
-                          .finish = MONO_NEVER};
+    *hold = (struct hold_timing){.term_ms = term_ms,
+                                 .has_heartbeats = has_heartbeats,
+                                 .is_monitored = has_heartbeats,
+                                 .last_activity = now,
+                                 .drain_deadline = MONO_NEVER};
 }
 
-void hold_heard(struct hold *hold, struct mono now)
+void hold_note_activity(struct hold_timing *hold, struct mono now)
 {
-    hold->watched = true;
-    hold->heard = now;
+    hold->is_monitored = true;
+    hold->last_activity = now;
 }
 
-bool hold_heartbeat(struct hold *hold, struct mono now)
+bool hold_heartbeat(struct hold_timing *hold, struct mono now)
 {
-    int64_t age_at_next_us = mono_sub(now, hold->start) + mono_sub(now, hold->heard);
-    hold_heard(hold, now);
-    if (hold->token == 0 || hold->finish.us != MONO_NEVER.us || age_at_next_us <= 2 * part_us(hold, 5)) {
+    int64_t age_at_next_us = mono_sub(now, hold->start) + mono_sub(now, hold->last_activity);
+    hold_note_activity(hold, now);
+    if (hold->token == 0 || hold->drain_deadline.us != MONO_NEVER.us ||
+        age_at_next_us <= 2 * term_fraction_us(hold, 5)) {
         return false;
     }
-    int64_t at = now.us + together_us(hold) - 1;
-    hold->renew = mono_min(hold->renew, (struct mono){at - at % together_us(hold)});
+    int64_t at = now.us + batch_interval_us(hold) - 1;
+    hold->renew_at = mono_min(hold->renew_at, (struct mono){at - at % batch_interval_us(hold)});
     return true;
 }
 
-void hold_elected(struct hold *hold, uint64_t token, struct mono start)
+void hold_elected(struct hold_timing *hold, uint64_t token, struct mono start)
 {
     hold->token = token;
-    hold->heard = hold->heartbeats ? hold->heard : start;
+    hold->last_activity = hold->has_heartbeats ? hold->last_activity : start;
     hold_renewed(hold, start);
 }
 
-void hold_renewed(struct hold *hold, struct mono start)
+void hold_renewed(struct hold_timing *hold, struct mono start)
 {
     hold->start = start;
-    hold->renewing = false;
-    plan(hold);
+    hold->is_renewing = false;
+    schedule_renewal(hold);
 }
 
-void hold_failed(struct hold *hold, struct mono now)
+void hold_failed(struct hold_timing *hold, struct mono now)
 {
-    hold->renewing = false;
-    hold->renew = mono_add_us(now, part_us(hold, 10));
+    hold->is_renewing = false;
+    hold->renew_at = mono_add_us(now, term_fraction_us(hold, 10));
 }
 
-void hold_lost(struct hold *hold)
+void hold_lost(struct hold_timing *hold)
 {
     hold->token = 0;
-    hold->renewing = false;
-    hold->finish = MONO_NEVER;
+    hold->is_renewing = false;
+    hold->drain_deadline = MONO_NEVER;
 }
 
-struct mono hold_finish(struct hold *hold, struct mono by, struct mono now)
+struct mono hold_begin_drain(struct hold_timing *hold, struct mono deadline, struct mono now)
 {
-    hold->finish = by;
-    hold->stopped = mono_max(by, mono_add_ms(hold->heartbeats ? hold->start : now, hold->term_ms));
-    plan(hold);
-    return hold->stopped;
+    hold->drain_deadline = deadline;
+    hold->stopped_at =
+        mono_max(deadline, mono_add_ms(hold->has_heartbeats ? hold->start : now, hold->term_ms));
+    schedule_renewal(hold);
+    return hold->stopped_at;
 }
 
-bool hold_is_over(const struct hold *hold, struct mono now)
+bool hold_is_expired(const struct hold_timing *hold, struct mono now)
 {
     return !mono_before(now, lease_valid_until(hold->start, hold->term_ms));
 }
 
-enum hold_due hold_due(struct hold *hold, struct mono now)
+enum hold_due hold_due(struct hold_timing *hold, struct mono now)
 {
     bool silent = hold_is_silent(hold, now);
     if (hold->token == 0) {
-        return silent && hold->heartbeats ? HOLD_SILENT : HOLD_NOTHING;
+        return silent && hold->has_heartbeats ? HOLD_SILENT : HOLD_NOTHING;
     }
-    if (hold_is_over(hold, now)) {
+    if (hold_is_expired(hold, now)) {
         return HOLD_LOSE;
     }
-    if (hold->renewing || silent || mono_before(now, hold->renew)) {
+    if (hold->is_renewing || silent || mono_before(now, hold->renew_at)) {
         return HOLD_NOTHING;
     }
-    hold->renewing = true;
+    hold->is_renewing = true;
     return HOLD_RENEW;
 }
 
-struct mono hold_next(const struct hold *hold)
+struct mono hold_next_due(const struct hold_timing *hold)
 {
-    struct mono silent = hold->heartbeats || (hold->watched && hold->token != 0)
-                             ? mono_add_ms(hold->heard, hold->term_ms)
+    struct mono silent = hold->has_heartbeats || (hold->is_monitored && hold->token != 0)
+                             ? mono_add_ms(hold->last_activity, hold->term_ms)
                              : MONO_NEVER;
     if (hold->token == 0) {
         return silent;
     }
-    struct mono over = lease_valid_until(hold->start, hold->term_ms);
-    bool renews = !hold->renewing && mono_before(hold->renew, silent);
-    return renews ? mono_min(hold->renew, over) : over;
+    struct mono expires = lease_valid_until(hold->start, hold->term_ms);
+    bool renews = !hold->is_renewing && mono_before(hold->renew_at, silent);
+    return renews ? mono_min(hold->renew_at, expires) : expires;
 }
 
-int64_t hold_left_ms(const struct hold *hold, struct mono now)
+int64_t hold_left_ms(const struct hold_timing *hold, struct mono now)
 {
-    struct mono from = hold->heartbeats ? hold->heard : now;
-    int64_t left_us = mono_sub(mono_min(mono_add_ms(hold->start, hold->term_ms), hold->finish), from);
+    struct mono from = hold->has_heartbeats ? hold->last_activity : now;
+    int64_t left_us = mono_sub(mono_min(mono_add_ms(hold->start, hold->term_ms), hold->drain_deadline), from);
     left_us -= lease_drift_us((left_us + US_PER_MS - 1) / US_PER_MS);
     return left_us > 0 ? left_us / US_PER_MS : 0;
 }

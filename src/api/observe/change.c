@@ -11,8 +11,8 @@
 #include "http/sse.h"
 
 /* An event is smaller, unless its names are very long. */
-#define ROOM_BYTES 2048
-#define ID_BYTES   (20 + 1 + 20 + 1)
+#define BLOCK_BYTES 2048
+#define ID_BYTES    (20 + 1 + 20 + 1)
 
 static char *text_of(struct arena *arena, struct str s)
 {
@@ -29,42 +29,42 @@ static struct str put(char **at, struct str s)
     return copy;
 }
 
-struct change *change_new(const struct change_words *words)
+struct observe_change *change_new(const struct change_fields *fields)
 {
-    char block[ROOM_BYTES] __attribute__((aligned(16)));
+    char block[BLOCK_BYTES] __attribute__((aligned(16)));
     char time[WALL_TEXT_BYTES];
     char id[ID_BYTES] = "";
     struct arena arena;
     struct json_writer json;
     struct buf event = BUF_EMPTY;
     arena_init(&arena, block, sizeof block);
-    wall_format(words->at, time);
-    if (words->id.number != 0) {
-        snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, words->id.token, words->id.number);
+    wall_format(fields->at, time);
+    if (fields->id.number != 0) {
+        snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, fields->id.token, fields->id.number);
     }
     PB(ElectionEvent) message = GRPC__ELECTION_AGENT__V1__ELECTION_EVENT__INIT;
     message.at = time;
-    message.action = (char *)words->action;
-    message.kind = text_of(&arena, words->kind);
-    message.election = text_of(&arena, words->election);
-    message.leader = text_of(&arena, words->leader);
-    message.previous = text_of(&arena, words->previous);
-    message.metadata = text_of(&arena, words->metadata);
-    message.token = words->token;
+    message.action = (char *)fields->action;
+    message.kind = text_of(&arena, fields->kind);
+    message.election = text_of(&arena, fields->election);
+    message.leader = text_of(&arena, fields->leader);
+    message.previous = text_of(&arena, fields->previous);
+    message.metadata = text_of(&arena, fields->metadata);
+    message.token = fields->token;
     message.id = id;
     struct str packed = protobuf_pack(&message.base, &arena, NULL, 0);
     json_writer_init(&json, &arena, NULL, 0);
     json_encode(&json, NULL, &message.base);
     sse_encode(&event, &(struct sse_event){
-                           .id = str_of(id), .name = str_of(words->action), .data = json_writer_str(&json)});
+                           .id = str_of(id), .name = str_of(fields->action), .data = json_writer_str(&json)});
 
-    struct change *change =
-        mem_alloc(sizeof *change + words->kind.n + words->election.n + packed.n + event.n);
+    struct observe_change *change =
+        mem_alloc(sizeof *change + fields->kind.n + fields->election.n + packed.n + event.n);
     char *at = change->bytes;
-    atomic_init(&change->uses, 1);
-    change->id = words->id;
-    change->kind = put(&at, words->kind);
-    change->election = put(&at, words->election);
+    atomic_init(&change->references, 1);
+    change->id = fields->id;
+    change->kind = put(&at, fields->kind);
+    change->election = put(&at, fields->election);
     change->packed = put(&at, packed);
     change->event = put(&at, buf_str(&event));
     buf_fini(&event);
@@ -72,19 +72,19 @@ struct change *change_new(const struct change_words *words)
     return change;
 }
 
-void change_use(struct change *change)
+void change_retain(struct observe_change *change)
 {
-    atomic_fetch_add_explicit(&change->uses, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&change->references, 1, memory_order_relaxed);
 }
 
-void change_drop(struct change *change)
+void change_release(struct observe_change *change)
 {
-    if (atomic_fetch_sub_explicit(&change->uses, 1, memory_order_acq_rel) == 1) {
+    if (atomic_fetch_sub_explicit(&change->references, 1, memory_order_acq_rel) == 1) {
         mem_free(change);
     }
 }
 
-bool change_id_read(struct str text, struct change_id *out)
+bool change_id_parse(struct str text, struct change_id *out)
 {
     struct str token;
     return str_split(&text, '-', &token) && text.p != NULL && str_to_u64(token, &out->token) &&

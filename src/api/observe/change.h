@@ -18,8 +18,8 @@ struct change_id {
     uint64_t number; /* 0: none */
 };
 
-struct change {
-    atomic_uint uses;
+struct observe_change {
+    atomic_uint references;
     struct change_id id;
     struct str kind; /* empty: of no election */
     struct str election;
@@ -28,7 +28,7 @@ struct change {
     char bytes[];
 };
 
-struct change_words {
+struct change_fields {
     const char *action;
     struct wall at;
     struct str kind;
@@ -41,11 +41,11 @@ struct change_words {
 };
 
 /* With one use, the caller's. */
-struct change *change_new(const struct change_words *words);
+struct observe_change *change_new(const struct change_fields *fields);
 
 /* Any thread. The last drop frees it. */
-void change_use(struct change *change);
-void change_drop(struct change *change);
+void change_retain(struct observe_change *change);
+void change_release(struct observe_change *change);
 
 /* False: that is no id of ours. */
-bool change_id_read(struct str text, struct change_id *out);
+bool change_id_parse(struct str text, struct change_id *out);

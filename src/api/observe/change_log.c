@@ -8,10 +8,10 @@
 #include "base/mem.h"
 #include "net/stream.h"
 
-#define DELAY_MS      500
-#define CAUSE_KEPT_MS 5000
-#define CAUSES_MAX    1000
-#define SUMMARY_MS    5000 /* from the first omitted line to the count */
+#define DELAY_MS           500
+#define CAUSE_RETENTION_MS 5000
+#define CAUSES_MAX         1000
+#define SUMMARY_MS         5000 /* from the first omitted line to the count */
 
 /* Rate limits. The one per election keeps a single election from using up the total. */
 #define TOTAL_BURST          500
@@ -20,7 +20,7 @@
 #define ELECTION_INTERVAL_US INT64_C(1000000)
 #define ELECTION_SLOTS       1024 /* elections with the same hash share a limit */
 
-struct line {
+struct change_log_line {
     struct list link;
     uint64_t key;
     struct mono due;
@@ -28,7 +28,7 @@ struct line {
     char bytes[];
 };
 
-struct cause {
+struct change_log_cause {
     struct list link;
     uint64_t key;
     struct mono expires;
@@ -78,18 +78,18 @@ static bool has_budget(struct mono full, struct mono now, int64_t burst, int64_t
 
 /* --- causes; the caller holds the lock --- */
 
-static void drop_cause(struct change_log *log, struct cause *cause)
+static void drop_cause(struct change_log *log, struct change_log_cause *cause)
 {
     list_remove(&cause->link);
     log->n_causes--;
     mem_free(cause);
 }
 
-static void trim_causes(struct change_log *log, struct mono now, size_t most)
+static void trim_causes(struct change_log *log, struct mono now, size_t max_causes)
 {
     for (struct list *at = log->causes.next; at != &log->causes;) {
-        struct cause *cause = CONTAINER_OF(at, struct cause, link);
-        if (log->n_causes <= most && mono_before(now, cause->expires)) {
+        struct change_log_cause *cause = CONTAINER_OF(at, struct change_log_cause, link);
+        if (log->n_causes <= max_causes && mono_before(now, cause->expires)) {
             return;
         }
         at = at->next;
@@ -98,11 +98,11 @@ static void trim_causes(struct change_log *log, struct mono now, size_t most)
 }
 
 /* The target of a handover may campaign for the lease itself, but the handover is the cause. */
-static struct cause *find_cause(const struct change_log *log, const struct line *line)
+static struct change_log_cause *find_cause(const struct change_log *log, const struct change_log_line *line)
 {
-    struct cause *found = NULL;
+    struct change_log_cause *found = NULL;
     for (struct list *at = log->causes.next; at != &log->causes; at = at->next) {
-        struct cause *cause = CONTAINER_OF(at, struct cause, link);
+        struct change_log_cause *cause = CONTAINER_OF(at, struct change_log_cause, link);
         if (cause->key == line->key && (found == NULL || cause->method->id == METHOD_HANDOVER)) {
             found = cause;
         }
@@ -113,7 +113,7 @@ static struct cause *find_cause(const struct change_log *log, const struct line 
 static bool is_pending(const struct change_log *log, uint64_t key)
 {
     for (const struct list *at = log->lines.prev; at != &log->lines; at = at->prev) {
-        if (CONTAINER_OF(at, struct line, link)->key == key) {
+        if (CONTAINER_OF(at, struct change_log_line, link)->key == key) {
             return true;
         }
     }
@@ -122,7 +122,7 @@ static bool is_pending(const struct change_log *log, uint64_t key)
 
 /* --- writing --- */
 
-static void write_line(const struct election_event *event, const struct cause *cause)
+static void write_line(const struct election_event *event, const struct change_log_cause *cause)
 {
     bool starts = starts_lease(event->action);
     const struct log_field fields[] = {
@@ -147,13 +147,13 @@ static struct mono write_due(struct change_log *log, struct mono now)
     uint64_t omitted = 0;
     pthread_mutex_lock(&log->lock);
     for (struct list *at = log->lines.next; at != &log->lines;) {
-        struct line *line = CONTAINER_OF(at, struct line, link);
+        struct change_log_line *line = CONTAINER_OF(at, struct change_log_line, link);
         if (mono_before(now, line->due)) {
             next = line->due;
             break;
         }
-        struct cause cause = {.method = NULL};
-        struct cause *found = find_cause(log, line);
+        struct change_log_cause cause = {.method = NULL};
+        struct change_log_cause *found = find_cause(log, line);
         if (found != NULL) {
             cause = *found;
             drop_cause(log, found);
@@ -207,9 +207,10 @@ static struct str put(char **at, struct str text)
     return copy;
 }
 
-static struct line *line_new(const struct election_event *event, uint64_t election, struct mono now)
+static struct change_log_line *line_new(const struct election_event *event, uint64_t election,
+                                        struct mono now)
 {
-    struct line *line =
+    struct change_log_line *line =
         mem_alloc(sizeof *line + event->kind.n + event->election.n + event->leader.n + event->previous.n);
     char *at = line->bytes;
     line->key = change_key(election, event->leader, starts_lease(event->action) ? event->token : 0);
@@ -228,7 +229,7 @@ void change_log_event(struct change_log *log, const struct election_event *event
         return;
     }
     uint64_t election = election_key(log, event->kind, event->election);
-    struct mono *own_full = &log->election_full[election % ELECTION_SLOTS];
+    struct mono *election_full = &log->election_full[election % ELECTION_SLOTS];
     bool wakes = false;
     pthread_mutex_lock(&log->lock);
     if (log->closed) {
@@ -236,9 +237,9 @@ void change_log_event(struct change_log *log, const struct election_event *event
         return;
     }
     if (has_budget(log->total_full, now, TOTAL_BURST, TOTAL_INTERVAL_US) &&
-        has_budget(*own_full, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
+        has_budget(*election_full, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
         log->total_full = mono_add_us(mono_max(log->total_full, now), TOTAL_INTERVAL_US);
-        *own_full = mono_add_us(mono_max(*own_full, now), ELECTION_INTERVAL_US);
+        *election_full = mono_add_us(mono_max(*election_full, now), ELECTION_INTERVAL_US);
         wakes = list_is_empty(&log->lines);
         list_insert(&log->lines, &line_new(event, election, now)->link);
     } else if (log->omitted++ == 0) {
@@ -252,7 +253,8 @@ void change_log_event(struct change_log *log, const struct election_event *event
     pthread_mutex_unlock(&log->lock);
 }
 
-void change_log_cause(struct change_log *log, const struct call *call, const struct election_request *request)
+void change_log_cause(struct change_log *log, const struct api_call *call,
+                      const struct election_request *request)
 {
     if (!log_enabled(LOG_INFO)) {
         return;
@@ -267,9 +269,9 @@ void change_log_cause(struct change_log *log, const struct call *call, const str
         return;
     }
     const struct exchange *ex = call->ex;
-    struct cause *cause = mem_zalloc(sizeof *cause);
+    struct change_log_cause *cause = mem_zalloc(sizeof *cause);
     cause->key = key;
-    cause->expires = mono_add_ms(now, CAUSE_KEPT_MS);
+    cause->expires = mono_add_ms(now, CAUSE_RETENTION_MS);
     cause->method = call->method;
     authorize_identity(call, cause->caller);
     if (ex->stream != NULL && !ex->gone) {

@@ -9,7 +9,7 @@
 #include "core/request.h"
 #include "net/loop.h"
 
-struct call;
+struct api_call;
 struct change_log;
 
 /* Lines are written on `loop`. */
@@ -23,5 +23,5 @@ void change_log_free(struct change_log *log);
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
 
 /* On the call's lane: its campaign, handover or resignation has changed the leader. */
-void change_log_cause(struct change_log *log, const struct call *call,
+void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request);

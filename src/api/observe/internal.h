@@ -34,7 +34,7 @@ struct topic {
     struct map_node node;
     struct str kind;     /* KIND_ANY: all */
     struct str election; /* empty: all of the kind */
-    struct standings standings;
+    struct leader_cache cache;
     enum topic_state state;
     struct error error; /* TOPIC_FAILED */
     uint64_t since;     /* the number of the last change before it began */
@@ -53,61 +53,62 @@ struct subscribers {
     struct list of_topic;
     struct list busy; /* in observe_worker.busy: it has something to do */
     struct topic *topic;
-    struct change **queue; /* a ring */
+    struct observe_change **queue; /* a ring */
     size_t queue_first;
     size_t queue_n;
-    size_t queue_room;
-    bool deaf; /* nobody is there: changes are not queued */
-    bool lost; /* the queue was full, and has been thrown away */
+    size_t queue_capacity;
+    bool is_idle;        /* nobody is there: changes are not queued */
+    bool has_overflowed; /* the queue was full, and has been thrown away */
 
     /* --- the lane's --- */
     struct observe_worker *worker;
     struct list of_worker;
-    struct list observers;   /* struct observer.of_group: all of them */
-    struct list listening;   /* struct observer.listens: those who hear of changes */
-    struct list asking;      /* struct observer.turn: those who wait for (the rest of) the present state */
-    struct change *change;   /* being told now, */
-    struct list *next;       /* to this one next */
-    struct loop_timer leave; /* nobody is left: it ends when nobody has come back */
+    struct list observers; /* struct observer.of_group: all of them */
+    struct list listening; /* struct observer.listens: those who hear of changes */
+    struct list
+        awaiting_snapshot; /* struct observer.turn: those who wait for (the rest of) the present state */
+    struct observe_change *change; /* being told now, */
+    struct list *next;             /* to this one next */
+    struct loop_timer idle_timer;  /* nobody is left: it ends when nobody has come back */
 };
 
 struct observer {
-    struct call *call;
+    struct api_call *call;
     struct subscribers *group;
     struct list of_group;
-    struct list listens; /* in group.listening */
-    struct list turn;    /* in group.asking or observe_worker.slow */
+    struct list listening_link; /* in group.listening */
+    struct list snapshot_link;  /* in group.asking or observe_worker.slow */
     struct str prefix;
     struct change_id last; /* number 0: the present state is wanted */
     uint64_t cursor;       /* in the present state */
     bool include_vacant;
-    bool filtered;  /* its caller may observe only part of the topic */
-    bool lagged;    /* and has to be told */
-    uint64_t told;  /* a change, in this turn of observe_worker.turns; */
-    size_t waiting; /* so many bytes waited then */
+    bool filtered;                 /* its caller may observe only part of the topic */
+    bool lagged;                   /* and has to be told */
+    uint64_t last_write_iteration; /* a change, in this turn of observe_worker.turns; */
+    size_t backlog_bytes;          /* so many bytes waited then */
 };
 
 struct observe_worker {
     struct observe *observe;
-    struct api_worker *worker;
+    struct api_worker *api_worker;
     /* --- behind the lock --- */
     struct list busy; /* struct subscribers.busy */
     bool posted;
     struct loop_message message;
     /* --- the lane's --- */
     struct loop_task task;
-    uint64_t turns; /* of the task */
-    struct loop_timer look;
-    struct list slow;      /* struct observer.turn: those who do not read */
-    struct list groups;    /* struct subscribers.of_worker */
-    struct change **parts; /* of the present state, on their way to an observer */
+    uint64_t iteration; /* of the task */
+    struct loop_timer slow_timer;
+    struct list slow;              /* struct observer.turn: those who do not read */
+    struct list groups;            /* struct subscribers.of_worker */
+    struct observe_change **parts; /* of the present state, on their way to an observer */
     size_t n_parts;
-    size_t parts_room;
+    size_t parts_capacity;
 };
 
 /* The last tenure that was told to have ended, of those whose elections fall to this place. */
-#define ENDED_TENURES 1024
-struct ended_tenure {
+#define ENDED_LEASES 1024
+struct ended_lease {
     uint64_t election; /* its hash */
     uint64_t token;
     bool expired; /* rather than resigned */
@@ -119,9 +120,9 @@ struct observe {
     atomic_uint topics; /* how many; read without the lock, too */
     struct map map;     /* of topics */
     uint64_t seed;
-    struct change_id last;                 /* the newest change */
-    struct change *recent[RECENT_CHANGES]; /* by number; NULL where a topic started its history */
-    struct ended_tenure ended[ENDED_TENURES];
+    struct change_id last;                         /* the newest change */
+    struct observe_change *recent[RECENT_CHANGES]; /* by number; NULL where a topic started its history */
+    struct ended_lease ended[ENDED_LEASES];
     struct loop_timer outage; /* on lane 0; runs while `store_down` */
     bool store_down;
     bool missed_events; /* all topics are to be read again once the store is available */
@@ -156,14 +157,15 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
 
 /* --- subscribers.c --- */
 
-void subscribers_worker_init(struct observe_worker *worker, struct observe *observe, struct api_worker *api);
+void subscribers_worker_init(struct observe_worker *worker, struct observe *observe,
+                             struct api_worker *api_worker);
 void subscribers_worker_fini(struct observe_worker *worker);
 
 struct subscribers *subscribers_new(struct observe_worker *worker, struct topic *topic);
 void subscribers_free(struct subscribers *group);
 
 /* Behind the lock, any thread: there is something to do; `change` (NULL: none) is queued. */
-void subscribers_wake(struct subscribers *group, struct change *change);
+void subscribers_wake(struct subscribers *group, struct observe_change *change);
 
 /* On the lane's thread. From now on the observer is told, until its call has ended or it is removed. */
 void subscribers_add(struct subscribers *group, struct observer *observer);

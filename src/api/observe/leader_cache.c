@@ -4,51 +4,51 @@
 
 #include "base/mem.h"
 
-void standings_init(struct standings *standings, uint64_t seed)
+void leader_cache_init(struct leader_cache *cache, uint64_t seed)
 {
-    *standings = (struct standings){.seed = seed};
-    map_init(&standings->elections);
+    *cache = (struct leader_cache){.seed = seed};
+    map_init(&cache->elections);
 }
 
-static struct standing *standing_of(struct map_node *node)
+static struct leader_cache_entry *entry_of(struct map_node *node)
 {
-    return CONTAINER_OF(node, struct standing, node);
+    return CONTAINER_OF(node, struct leader_cache_entry, node);
 }
 
-static void forget(struct standings *standings, struct standing *standing)
+static void remove_entry(struct leader_cache *cache, struct leader_cache_entry *entry)
 {
-    standings->led -= standing->led;
-    map_remove(&standings->elections, &standing->node);
-    mem_free(standing);
+    cache->n_leaders -= entry->has_leader;
+    map_remove(&cache->elections, &entry->node);
+    mem_free(entry);
 }
 
-static void forget_visited(struct map_node *node, void *arg)
+static void remove_visited(struct map_node *node, void *arg)
 {
-    forget(arg, standing_of(node));
+    remove_entry(arg, entry_of(node));
 }
 
-void standings_fini(struct standings *standings)
+void leader_cache_fini(struct leader_cache *cache)
 {
-    for (uint64_t cursor = 0; standings->elections.nodes > 0;) {
-        cursor = map_scan(&standings->elections, cursor, forget_visited, standings);
+    for (uint64_t cursor = 0; cache->elections.nodes > 0;) {
+        cursor = map_scan(&cache->elections, cursor, remove_visited, cache);
     }
-    map_fini(&standings->elections);
+    map_fini(&cache->elections);
 }
 
 /* --- an election --- */
 
-static uint64_t hash_of(const struct standings *standings, struct str kind, struct str election)
+static uint64_t hash_of(const struct leader_cache *cache, struct str kind, struct str election)
 {
-    return str_hash(election, str_hash(kind, standings->seed));
+    return str_hash(election, str_hash(kind, cache->seed));
 }
 
-static struct standing *find(const struct standings *standings, struct str kind, struct str election)
+static struct leader_cache_entry *find(const struct leader_cache *cache, struct str kind, struct str election)
 {
-    uint64_t hash = hash_of(standings, kind, election);
-    for (struct map_node *n = map_first(&standings->elections, hash); n != NULL; n = map_next(n, hash)) {
-        struct standing *standing = standing_of(n);
-        if (str_eq(standing->election, election) && str_eq(standing->kind, kind)) {
-            return standing;
+    uint64_t hash = hash_of(cache, kind, election);
+    for (struct map_node *n = map_first(&cache->elections, hash); n != NULL; n = map_next(n, hash)) {
+        struct leader_cache_entry *entry = entry_of(n);
+        if (str_eq(entry->election, election) && str_eq(entry->kind, kind)) {
+            return entry;
         }
     }
     return NULL;
@@ -65,65 +65,66 @@ static struct str put(char **at, struct str s)
 }
 
 /* What is known of the election now, instead of `old` (NULL: nothing was). */
-static void replace(struct standings *standings, struct standing *old, const struct standing *now)
+static void replace(struct leader_cache *cache, struct leader_cache_entry *old,
+                    const struct leader_cache_entry *value)
 {
-    size_t bytes = now->kind.n + now->election.n + now->leader.n + now->metadata.n;
-    struct standing *standing = mem_alloc(sizeof *standing + bytes);
-    char *at = standing->bytes;
-    *standing = *now;
-    standing->kind = put(&at, now->kind);
-    standing->election = put(&at, now->election);
-    standing->leader = put(&at, now->leader);
-    standing->metadata = put(&at, now->metadata);
+    size_t bytes = value->kind.n + value->election.n + value->leader.n + value->metadata.n;
+    struct leader_cache_entry *entry = mem_alloc(sizeof *entry + bytes);
+    char *at = entry->bytes;
+    *entry = *value;
+    entry->kind = put(&at, value->kind);
+    entry->election = put(&at, value->election);
+    entry->leader = put(&at, value->leader);
+    entry->metadata = put(&at, value->metadata);
     if (old != NULL) {
-        forget(standings, old);
+        remove_entry(cache, old);
     }
-    standings->led += standing->led;
-    map_add(&standings->elections, &standing->node, hash_of(standings, standing->kind, standing->election));
+    cache->n_leaders += entry->has_leader;
+    map_add(&cache->elections, &entry->node, hash_of(cache, entry->kind, entry->election));
 }
 
 /* --- reads --- */
 
-void standings_read_begin(struct standings *standings)
+void leader_cache_begin_read(struct leader_cache *cache)
 {
-    standings->reading++;
+    cache->reads_in_flight++;
 }
 
-static void forget_ended(struct map_node *node, void *arg)
+static void remove_if_ended(struct map_node *node, void *arg)
 {
-    if (!standing_of(node)->led) {
-        forget(arg, standing_of(node));
+    if (!entry_of(node)->has_leader) {
+        remove_entry(arg, entry_of(node));
     }
 }
 
-void standings_read_end(struct standings *standings)
+void leader_cache_end_read(struct leader_cache *cache)
 {
-    assert(standings->reading > 0);
-    if (--standings->reading > 0 || standings->led == standings->elections.nodes) {
+    assert(cache->reads_in_flight > 0);
+    if (--cache->reads_in_flight > 0 || cache->n_leaders == cache->elections.nodes) {
         return;
     }
     uint64_t cursor = 0;
     do {
-        cursor = map_scan(&standings->elections, cursor, forget_ended, standings);
+        cursor = map_scan(&cache->elections, cursor, remove_if_ended, cache);
     } while (cursor != 0);
 }
 
-bool standings_row(struct standings *standings, struct str kind, const struct election_leader *row,
-                   struct wall since)
+bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const struct election_leader *row,
+                            struct wall since)
 {
-    assert(standings->reading > 0);
-    struct standing *known = find(standings, kind, row->election);
+    assert(cache->reads_in_flight > 0);
+    struct leader_cache_entry *known = find(cache, kind, row->election);
     if (known != NULL && row->token <= known->token) {
         return false;
     }
-    replace(standings, known,
-            &(struct standing){.kind = kind,
-                               .election = row->election,
-                               .leader = row->leader,
-                               .metadata = row->metadata,
-                               .token = row->token,
-                               .since = since,
-                               .led = true});
+    replace(cache, known,
+            &(struct leader_cache_entry){.kind = kind,
+                                         .election = row->election,
+                                         .leader = row->leader,
+                                         .metadata = row->metadata,
+                                         .token = row->token,
+                                         .since = since,
+                                         .has_leader = true});
     return true;
 }
 
@@ -134,53 +135,53 @@ static bool is_start(enum election_action action)
     return action == ACTION_ELECTED || action == ACTION_HANDED_OVER;
 }
 
-bool standings_change(struct standings *standings, const struct election_event *event)
+bool leader_cache_apply_event(struct leader_cache *cache, const struct election_event *event)
 {
-    struct standing *known = find(standings, event->kind, event->election);
+    struct leader_cache_entry *known = find(cache, event->kind, event->election);
     bool start = is_start(event->action);
     if (known != NULL &&
-        (event->token < known->token || (event->token == known->token && (start || !known->led)))) {
+        (event->token < known->token || (event->token == known->token && (start || !known->has_leader)))) {
         return false;
     }
-    bool led = known != NULL && known->led;
-    if (start || standings->reading > 0) {
-        replace(standings, known,
-                &(struct standing){.kind = event->kind,
-                                   .election = event->election,
-                                   .leader = event->leader,
-                                   .metadata = event->metadata,
-                                   .token = event->token,
-                                   .since = event->at,
-                                   .led = start});
+    bool had_leader = known != NULL && known->has_leader;
+    if (start || cache->reads_in_flight > 0) {
+        replace(cache, known,
+                &(struct leader_cache_entry){.kind = event->kind,
+                                             .election = event->election,
+                                             .leader = event->leader,
+                                             .metadata = event->metadata,
+                                             .token = event->token,
+                                             .since = event->at,
+                                             .has_leader = start});
     } else if (known != NULL) {
-        forget(standings, known);
+        remove_entry(cache, known);
     }
-    return start || led; /* the end of a tenure that was never shown is no news */
+    return start || had_leader; /* the end of a tenure that was never shown is no news */
 }
 
 /* --- showing --- */
 
-bool standings_is_led(const struct standings *standings, struct str kind, struct str election)
+bool leader_cache_has_leader(const struct leader_cache *cache, struct str kind, struct str election)
 {
-    const struct standing *standing = find(standings, kind, election);
-    return standing != NULL && standing->led;
+    const struct leader_cache_entry *entry = find(cache, kind, election);
+    return entry != NULL && entry->has_leader;
 }
 
-struct walk {
-    void (*visit)(void *arg, const struct standing *standing);
+struct leader_cache_visitor {
+    void (*visit)(void *arg, const struct leader_cache_entry *entry);
     void *arg;
 };
 
-static void visit_led(struct map_node *node, void *arg)
+static void visit_if_led(struct map_node *node, void *arg)
 {
-    const struct walk *walk = arg;
-    if (standing_of(node)->led) {
-        walk->visit(walk->arg, standing_of(node));
+    const struct leader_cache_visitor *visitor = arg;
+    if (entry_of(node)->has_leader) {
+        visitor->visit(visitor->arg, entry_of(node));
     }
 }
 
-uint64_t standings_walk(const struct standings *standings, uint64_t cursor,
-                        void (*visit)(void *arg, const struct standing *standing), void *arg)
+uint64_t leader_cache_scan(const struct leader_cache *cache, uint64_t cursor,
+                           void (*visit)(void *arg, const struct leader_cache_entry *entry), void *arg)
 {
-    return map_scan(&standings->elections, cursor, visit_led, &(struct walk){visit, arg});
+    return map_scan(&cache->elections, cursor, visit_if_led, &(struct leader_cache_visitor){visit, arg});
 }

@@ -14,15 +14,15 @@
 #include "base/map.h"
 #include "core/request.h"
 
-struct standings {
+struct leader_cache {
     struct map elections;
-    uint64_t seed;    /* of hashes */
-    unsigned reading; /* reads under way: until they have ended, ended tenures are remembered */
-    size_t led;
+    uint64_t seed;            /* of hashes */
+    unsigned reads_in_flight; /* reads under way: until they have ended, ended tenures are remembered */
+    size_t n_leaders;
 };
 
 /* An election that somebody leads, or one whose last tenure has ended while a read was under way. */
-struct standing {
+struct leader_cache_entry {
     struct map_node node;
     struct str kind;
     struct str election;
@@ -30,29 +30,29 @@ struct standing {
     struct str metadata;
     uint64_t token;
     struct wall since; /* when the tenure began, or was read */
-    bool led;
+    bool has_leader;
     char bytes[]; /* of the names */
 };
 
-void standings_init(struct standings *standings, uint64_t seed);
-void standings_fini(struct standings *standings);
+void leader_cache_init(struct leader_cache *cache, uint64_t seed);
+void leader_cache_fini(struct leader_cache *cache);
 
 /* Between the two, rows may come that are older than changes told meanwhile. */
-void standings_read_begin(struct standings *standings);
-void standings_read_end(struct standings *standings);
+void leader_cache_begin_read(struct leader_cache *cache);
+void leader_cache_end_read(struct leader_cache *cache);
 
 /* A change was told. False: it is no news. */
-bool standings_change(struct standings *standings, const struct election_event *event);
+bool leader_cache_apply_event(struct leader_cache *cache, const struct election_event *event);
 
 /* Between read_begin and read_end: somebody leads. False: it is no news. */
-bool standings_row(struct standings *standings, struct str kind, const struct election_leader *row,
-                   struct wall since);
+bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const struct election_leader *row,
+                            struct wall since);
 
-bool standings_is_led(const struct standings *standings, struct str kind, struct str election);
+bool leader_cache_has_leader(const struct leader_cache *cache, struct str kind, struct str election);
 
 /*
  * Visits the elections that somebody leads, some at a call: cursor 0 starts, the returned one goes on, 0 ends. What is
  * led during the whole walk is visited at least once, whatever changes meanwhile.
  */
-uint64_t standings_walk(const struct standings *standings, uint64_t cursor,
-                        void (*visit)(void *arg, const struct standing *standing), void *arg);
+uint64_t leader_cache_scan(const struct leader_cache *cache, uint64_t cursor,
+                           void (*visit)(void *arg, const struct leader_cache_entry *entry), void *arg);

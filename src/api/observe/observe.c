@@ -19,7 +19,7 @@ static enum err check_store(const struct api *api, struct error *error)
                : EA_OK;
 }
 
-static enum err check(const PB(ObserveRequest) * in, struct error *error)
+static enum err validate(const PB(ObserveRequest) * in, struct error *error)
 {
     struct str prefix = str_of(in->prefix);
     bool any = strcmp(in->kind, KIND_ANY) == 0;
@@ -36,18 +36,18 @@ static enum err check(const PB(ObserveRequest) * in, struct error *error)
     return err;
 }
 
-static void gone(struct call *call)
+static void on_gone(struct api_call *call)
 {
     subscribers_remove(call->state);
     call_fail(call, EA_CANCELLED, STR(""));
 }
 
-void observe_elections(struct call *call)
+void observe_elections(struct api_call *call)
 {
     const PB(ObserveRequest) *in = (const PB(ObserveRequest) *)(const void *)call->request;
     struct api *api = call->worker->api;
     struct error error = ERROR_NONE;
-    enum err err = check(in, &error);
+    enum err err = validate(in, &error);
     if (err == EA_OK && atomic_load(&api->draining)) {
         err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     }
@@ -64,12 +64,12 @@ void observe_elections(struct call *call)
     observer->call = call;
     observer->include_vacant = in->include_vacant;
     observer->prefix = str_of(in->prefix);
-    if (!change_id_read(str_of(in->last_event_id), &observer->last)) {
+    if (!change_id_parse(str_of(in->last_event_id), &observer->last)) {
         observer->last.number = 0; /* somebody else's: the present state tells more */
     }
     call->state = observer;
-    call->on_gone = gone;
-    exchange_set_ack_timeout(call->ex, CALL_PATIENCE_MS);
+    call->on_gone = on_gone;
+    exchange_set_ack_timeout(call->ex, CALL_ACK_TIMEOUT_MS);
     subscribers_add(topic_join(&api->observe->workers[call->worker->index], kind, str_of(in->election)),
                     observer);
 }
@@ -84,7 +84,7 @@ void observe_reauthorize(struct observe *observe, const struct api_worker *worke
     subscribers_reauthorize(&observe->workers[worker->index]);
 }
 
-static void catch_up(struct observe *observe)
+static void refresh_if_missed(struct observe *observe)
 {
     if (observe->missed_events) {
         observe->missed_events = false;
@@ -99,7 +99,7 @@ static void on_outage(struct loop *loop, struct loop_timer *timer)
     observe->store_down = false;
     if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
         topic_fail_unavailable(observe, &error);
-        catch_up(observe);
+        refresh_if_missed(observe);
         observe_store_changed(observe); /* restarts the timer, because more shards may fail */
     }
 }
@@ -110,7 +110,7 @@ void observe_store_changed(struct observe *observe)
     bool down = check_store(observe->api, NULL) != EA_OK;
     if (!down) {
         loop_timer_stop(loop, &observe->outage);
-        catch_up(observe);
+        refresh_if_missed(observe);
     } else if (!observe->store_down) {
         loop_timer_start(loop, &observe->outage, mono_add_ms(loop_now(loop), OUTAGE_GRACE_MS));
     }
@@ -149,11 +149,11 @@ struct observe *observe_new(struct api *api)
 
 bool observe_is_busy(struct observe *observe, const struct api_worker *worker)
 {
-    struct observe_worker *own = &observe->workers[worker->index];
+    struct observe_worker *observe_worker = &observe->workers[worker->index];
     uv_mutex_lock(&observe->lock);
-    bool posted = own->posted;
+    bool posted = observe_worker->posted;
     uv_mutex_unlock(&observe->lock);
-    return posted || own->task.queued;
+    return posted || observe_worker->task.queued;
 }
 
 void observe_free(struct observe *observe)
@@ -163,7 +163,7 @@ void observe_free(struct observe *observe)
     }
     for (size_t i = 0; i < RECENT_CHANGES; i++) {
         if (observe->recent[i] != NULL) {
-            change_drop(observe->recent[i]);
+            change_release(observe->recent[i]);
         }
     }
     loop_timer_stop(observe->api->workers[0].loop, &observe->outage);

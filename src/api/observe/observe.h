@@ -3,7 +3,7 @@
 
 #include "api/call/call.h"
 
-void observe_elections(struct call *call);
+void observe_elections(struct api_call *call);
 /* A leader has changed. Any thread. */
 void observe_event(struct observe *observe, const struct election_event *event);
 /* See api_lagged(). */

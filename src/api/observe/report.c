@@ -36,7 +36,7 @@ void report_attempt(void *user, const struct election_request *request, struct m
     }
 }
 
-void report_result(const struct call *call, const struct election_request *request)
+void report_result(const struct api_call *call, const struct election_request *request)
 {
     struct api *api = call->worker->api;
     bool changed = request->op == OP_HANDOVER || request->op == OP_RESIGN;

@@ -5,7 +5,7 @@
 #include "core/request.h"
 
 /* On the call's lane: the store has completed a request of this call. Renewals and reads are ignored. */
-void report_result(const struct call *call, const struct election_request *request);
+void report_result(const struct api_call *call, const struct election_request *request);
 
 /* scheduler_options.on_attempt: a waiting candidate has campaigned, or has read the leader. */
 void report_attempt(void *user, const struct election_request *request, struct mono now);

@@ -4,8 +4,8 @@
 #include "scheduler/scheduler.h"
 
 /* Parts of the present state in one go, and how much of the standings is looked through for them. */
-#define PARTS_A_STEP 64
-#define LOOKS_A_STEP 4096
+#define PARTS_PER_STEP   64
+#define BUCKETS_PER_STEP 4096
 
 static bool topic_has(const struct topic *topic, struct str kind, struct str election)
 {
@@ -15,64 +15,65 @@ static bool topic_has(const struct topic *topic, struct str kind, struct str ele
     return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, kind);
 }
 
-static void add_part(struct observe_worker *worker, struct change *part)
+static void add_part(struct observe_worker *worker, struct observe_change *part)
 {
-    if (worker->n_parts == worker->parts_room) {
-        worker->parts_room = worker->parts_room == 0 ? PARTS_A_STEP : 2 * worker->parts_room;
-        worker->parts = mem_realloc(worker->parts, worker->parts_room * sizeof(struct change *));
+    if (worker->n_parts == worker->parts_capacity) {
+        worker->parts_capacity = worker->parts_capacity == 0 ? PARTS_PER_STEP : 2 * worker->parts_capacity;
+        worker->parts = mem_realloc(worker->parts, worker->parts_capacity * sizeof(struct observe_change *));
     }
     worker->parts[worker->n_parts++] = part;
 }
 
 /* A word about the stream itself, or about an election that nobody leads. */
-static void add_word(struct observe_worker *worker, const struct topic *topic, const char *action, bool last)
+static void add_marker(struct observe_worker *worker, const struct topic *topic, const char *action,
+                       bool last)
 {
-    add_part(worker, change_new(&(struct change_words){
+    add_part(worker, change_new(&(struct change_fields){
                          .action = action,
-                         .at = loop_wall(worker->worker->loop),
+                         .at = loop_wall(worker->api_worker->loop),
                          .kind = topic->kind,
                          .election = topic->election,
                          .id = last ? worker->observe->last : (struct change_id){0, 0},
                      }));
 }
 
-struct presenting {
+struct snapshot_context {
     struct observe_worker *worker;
     const struct observer *observer;
-    bool alone; /* an election by itself: the first part is the last */
+    bool is_single_election; /* an election by itself: the first part is the last */
 };
 
-static void present_standing(void *arg, const struct standing *standing)
+static void add_leader(void *arg, const struct leader_cache_entry *entry)
 {
-    const struct presenting *presenting = arg;
-    if (!subscribers_wants(presenting->observer, standing->kind, standing->election)) {
+    const struct snapshot_context *context = arg;
+    if (!subscribers_wants(context->observer, entry->kind, entry->election)) {
         return;
     }
-    add_part(presenting->worker,
-             change_new(&(struct change_words){
-                 .action = CHANGE_LEADS,
-                 .at = standing->since,
-                 .kind = standing->kind,
-                 .election = standing->election,
-                 .leader = standing->leader,
-                 .metadata = standing->metadata,
-                 .token = standing->token,
-                 .id = presenting->alone ? presenting->worker->observe->last : (struct change_id){0, 0},
-             }));
+    add_part(context->worker, change_new(&(struct change_fields){
+                                  .action = CHANGE_LEADS,
+                                  .at = entry->since,
+                                  .kind = entry->kind,
+                                  .election = entry->election,
+                                  .leader = entry->leader,
+                                  .metadata = entry->metadata,
+                                  .token = entry->token,
+                                  .id = context->is_single_election ? context->worker->observe->last
+                                                                    : (struct change_id){0, 0},
+                              }));
 }
 
-static void present_if_vacant(void *arg, struct str kind, struct str election)
+static void add_if_vacant(void *arg, struct str kind, struct str election)
 {
-    const struct presenting *presenting = arg;
-    const struct topic *topic = presenting->observer->group->topic;
-    if (topic_has(topic, kind, election) && !standings_is_led(&topic->standings, kind, election) &&
-        subscribers_wants(presenting->observer, kind, election)) {
-        add_part(presenting->worker, change_new(&(struct change_words){
-                                         .action = CHANGE_VACANT,
-                                         .at = loop_wall(presenting->worker->worker->loop),
-                                         .kind = kind,
-                                         .election = election,
-                                     }));
+    const struct snapshot_context *context = arg;
+    const struct topic *topic = context->observer->group->topic;
+    if (topic_has(topic, kind, election) && !leader_cache_has_leader(&topic->cache, kind, election) &&
+        subscribers_wants(context->observer, kind, election)) {
+        add_part(context->worker, change_new(&(struct change_fields){
+                                      .action = CHANGE_VACANT,
+                                      .at = loop_wall(context->worker->api_worker->loop),
+                                      .kind = kind,
+                                      .election = election,
+                                  }));
     }
 }
 
@@ -86,15 +87,15 @@ static bool resume(struct observe_worker *worker, const struct topic *topic, con
         newest.number - seen.number >= RECENT_CHANGES) {
         return false;
     }
-    const struct change *at = observe->recent[seen.number % RECENT_CHANGES];
+    const struct observe_change *at = observe->recent[seen.number % RECENT_CHANGES];
     if (seen.token != (at != NULL ? at->id.token : 0)) {
         return false; /* another agent's, or from before the start */
     }
     for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
-        struct change *change = observe->recent[i % RECENT_CHANGES];
+        struct observe_change *change = observe->recent[i % RECENT_CHANGES];
         if (change != NULL && topic_has(topic, change->kind, change->election) &&
             subscribers_wants(observer, change->kind, change->election)) {
-            change_use(change);
+            change_retain(change);
             add_part(worker, change);
         }
     }
@@ -109,21 +110,21 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
     observer->last.number = 0;
     if (observer->lagged) {
         observer->lagged = false;
-        add_word(worker, topic, CHANGE_LAGGED, false);
+        add_marker(worker, topic, CHANGE_LAGGED, false);
     }
-    struct presenting presenting = {worker, observer, topic->election.n > 0};
+    struct snapshot_context context = {worker, observer, topic->election.n > 0};
     size_t before = worker->n_parts;
-    for (unsigned looks = 0; looks < LOOKS_A_STEP && worker->n_parts < PARTS_A_STEP; looks++) {
-        observer->cursor = standings_walk(&topic->standings, observer->cursor, present_standing, &presenting);
+    for (unsigned buckets = 0; buckets < BUCKETS_PER_STEP && worker->n_parts < PARTS_PER_STEP; buckets++) {
+        observer->cursor = leader_cache_scan(&topic->cache, observer->cursor, add_leader, &context);
         if (observer->cursor == 0) {
-            if (!presenting.alone && observer->include_vacant) {
+            if (!context.is_single_election && observer->include_vacant) {
                 /* Lock order: the scheduler never calls Observe while it holds its own lock. */
-                scheduler_each_waiting(worker->worker->api->scheduler, present_if_vacant, &presenting);
+                scheduler_each_waiting(worker->api_worker->api->scheduler, add_if_vacant, &context);
             }
-            if (!presenting.alone) {
-                add_word(worker, topic, CHANGE_COMPLETE, true);
+            if (!context.is_single_election) {
+                add_marker(worker, topic, CHANGE_COMPLETE, true);
             } else if (worker->n_parts == before) {
-                add_word(worker, topic, CHANGE_VACANT, true);
+                add_marker(worker, topic, CHANGE_VACANT, true);
             }
             return true;
         }

@@ -6,17 +6,17 @@
 #include "base/mem.h"
 
 /* So many writes in one turn of the loop: others wait for it. */
-#define WRITES_A_TURN 64
+#define WRITES_PER_ITERATION 64
 
 /* An observer for whom more is waiting reads too slowly: it misses changes, and is told the present state again when
  * this has gone down to LOW. While it is still being told the present state it may have more. */
-#define WAITING_BYTES         ((size_t)8 * 1024)
-#define WAITING_BYTES_PRESENT ((size_t)64 * 1024)
-#define WAITING_BYTES_LOW     ((size_t)4 * 1024)
-#define LOOK_MS               20
+#define BACKLOG_BYTES          ((size_t)8 * 1024)
+#define BACKLOG_BYTES_SNAPSHOT ((size_t)64 * 1024)
+#define BACKLOG_BYTES_LOW      ((size_t)4 * 1024)
+#define SLOW_POLL_MS           20
 
 /* Who lost a connection comes back, and finds what has changed meanwhile. */
-#define LEAVE_MS 30000
+#define IDLE_MS 30000
 
 static void lock(struct observe_worker *worker)
 {
@@ -33,112 +33,112 @@ static void unlock(struct observe_worker *worker)
 static void queue_clear(struct subscribers *group)
 {
     for (; group->queue_n > 0; group->queue_n--) {
-        change_drop(group->queue[group->queue_first]);
-        group->queue_first = (group->queue_first + 1) % group->queue_room;
+        change_release(group->queue[group->queue_first]);
+        group->queue_first = (group->queue_first + 1) % group->queue_capacity;
     }
     mem_free(group->queue);
     group->queue = NULL;
-    group->queue_room = 0;
+    group->queue_capacity = 0;
     group->queue_first = 0;
 }
 
 static void queue_grow(struct subscribers *group)
 {
-    size_t room = group->queue_room == 0 ? 4 : 2 * group->queue_room;
-    struct change **larger = mem_alloc(room * sizeof(struct change *));
+    size_t capacity = group->queue_capacity == 0 ? 4 : 2 * group->queue_capacity;
+    struct observe_change **larger = mem_alloc(capacity * sizeof(struct observe_change *));
     for (size_t i = 0; i < group->queue_n; i++) {
-        larger[i] = group->queue[(group->queue_first + i) % group->queue_room];
+        larger[i] = group->queue[(group->queue_first + i) % group->queue_capacity];
     }
     mem_free(group->queue);
     group->queue = larger;
-    group->queue_room = room;
+    group->queue_capacity = capacity;
     group->queue_first = 0;
 }
 
-static void queue_add(struct subscribers *group, struct change *change)
+static void queue_add(struct subscribers *group, struct observe_change *change)
 {
-    if (group->deaf || group->lost) {
+    if (group->is_idle || group->has_overflowed) {
         return;
     }
     if (group->queue_n == QUEUED_CHANGES_MAX) {
         queue_clear(group);
-        group->lost = true;
+        group->has_overflowed = true;
         return;
     }
-    if (group->queue_n == group->queue_room) {
+    if (group->queue_n == group->queue_capacity) {
         queue_grow(group);
     }
-    change_use(change);
-    group->queue[(group->queue_first + group->queue_n) % group->queue_room] = change;
+    change_retain(change);
+    group->queue[(group->queue_first + group->queue_n) % group->queue_capacity] = change;
     group->queue_n++;
 }
 
 /* NULL: there is none. */
-static struct change *queue_take(struct subscribers *group)
+static struct observe_change *queue_take(struct subscribers *group)
 {
     if (group->queue_n == 0) {
         return NULL;
     }
-    struct change *change = group->queue[group->queue_first];
-    group->queue_first = (group->queue_first + 1) % group->queue_room;
+    struct observe_change *change = group->queue[group->queue_first];
+    group->queue_first = (group->queue_first + 1) % group->queue_capacity;
     if (--group->queue_n == 0) {
         queue_clear(group);
     }
     return change;
 }
 
-void subscribers_wake(struct subscribers *group, struct change *change)
+void subscribers_wake(struct subscribers *group, struct observe_change *change)
 {
     struct observe_worker *worker = group->worker;
     if (change != NULL) {
         queue_add(group, change);
     }
-    if (group->deaf || !list_is_empty(&group->busy)) {
+    if (group->is_idle || !list_is_empty(&group->busy)) {
         return;
     }
     list_insert(&worker->busy, &group->busy);
     if (!worker->posted) {
         worker->posted = true;
-        loop_post(worker->worker->loop, &worker->message);
+        loop_post(worker->api_worker->loop, &worker->message);
     }
 }
 
 void subscribers_reset(struct subscribers *group)
 {
     queue_clear(group);
-    group->lost = true;
+    group->has_overflowed = true;
     subscribers_wake(group, NULL);
 }
 
 /* --- observers --- */
 
-static struct observer *observer_of_turn(struct list *turn)
+static struct observer *observer_of_snapshot_link(struct list *link)
 {
-    return CONTAINER_OF(turn, struct observer, turn);
+    return CONTAINER_OF(link, struct observer, snapshot_link);
 }
 
 /* It hears no more of changes. */
 static void stop_listening(struct observer *observer)
 {
-    if (observer->group->next == &observer->listens) {
-        observer->group->next = observer->listens.next;
+    if (observer->group->next == &observer->listening_link) {
+        observer->group->next = observer->listening_link.next;
     }
-    list_remove(&observer->listens);
+    list_remove(&observer->listening_link);
 }
 
 /* It goes on when the client has read. */
 static void wait_for_reader(struct observer *observer)
 {
     struct observe_worker *worker = observer->group->worker;
-    struct loop *loop = worker->worker->loop;
+    struct loop *loop = worker->api_worker->loop;
     if (list_is_empty(&worker->slow)) {
-        loop_timer_start(loop, &worker->look, mono_add_ms(loop_now(loop), LOOK_MS));
+        loop_timer_start(loop, &worker->slow_timer, mono_add_ms(loop_now(loop), SLOW_POLL_MS));
     }
-    list_move(&worker->slow, &observer->turn);
+    list_move(&worker->slow, &observer->snapshot_link);
 }
 
 /* It has missed something: when it reads again, it begins with the present state. */
-static void lag(struct observer *observer)
+static void mark_lagged(struct observer *observer)
 {
     stop_listening(observer);
     observer->lagged = true;
@@ -147,21 +147,21 @@ static void lag(struct observer *observer)
     wait_for_reader(observer);
 }
 
-static void look_fire(struct loop *loop, struct loop_timer *timer)
+static void on_slow_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct observe_worker *worker = CONTAINER_OF(timer, struct observe_worker, look);
+    struct observe_worker *worker = CONTAINER_OF(timer, struct observe_worker, slow_timer);
     lock(worker);
     for (struct list *at = worker->slow.next; at != &worker->slow;) {
-        struct observer *observer = observer_of_turn(at);
+        struct observer *observer = observer_of_snapshot_link(at);
         at = at->next;
-        if (call_waiting(observer->call) <= WAITING_BYTES_LOW) {
-            list_move(&observer->group->asking, &observer->turn);
+        if (call_backlog_bytes(observer->call) <= BACKLOG_BYTES_LOW) {
+            list_move(&observer->group->awaiting_snapshot, &observer->snapshot_link);
             subscribers_wake(observer->group, NULL);
         }
     }
     unlock(worker);
     if (!list_is_empty(&worker->slow)) {
-        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LOOK_MS));
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), SLOW_POLL_MS));
     }
 }
 
@@ -175,65 +175,67 @@ bool subscribers_wants(const struct observer *observer, struct str kind, struct 
 
 /* Goes on telling the change; returns the writes that are left: none when somebody has been told so much in this turn that
  * his connection has to send first. */
-static unsigned tell_change(struct subscribers *group, unsigned left)
+static unsigned send_change(struct subscribers *group, unsigned budget)
 {
-    uint64_t turn = group->worker->turns;
-    while (group->next != &group->listening && left > 0) {
-        struct observer *observer = CONTAINER_OF(group->next, struct observer, listens);
-        size_t most = list_is_empty(&observer->turn) ? WAITING_BYTES : WAITING_BYTES_PRESENT;
-        bool is_full = observer->waiting > most;
-        if (is_full && observer->told == turn) {
+    uint64_t iteration = group->worker->iteration;
+    while (group->next != &group->listening && budget > 0) {
+        struct observer *observer = CONTAINER_OF(group->next, struct observer, listening_link);
+        size_t max_bytes = list_is_empty(&observer->snapshot_link) ? BACKLOG_BYTES : BACKLOG_BYTES_SNAPSHOT;
+        bool is_full = observer->backlog_bytes > max_bytes;
+        if (is_full && observer->last_write_iteration == iteration) {
             return 0;
         }
         group->next = group->next->next;
         if (!subscribers_wants(observer, group->change->kind, group->change->election)) {
             continue;
         }
-        if (is_full && call_waiting(observer->call) > most) {
-            lag(observer);
+        if (is_full && call_backlog_bytes(observer->call) > max_bytes) {
+            mark_lagged(observer);
             continue;
         }
-        left--;
-        observer->told = turn;
-        observer->waiting = call_tell(observer->call, group->change->packed, group->change->event);
+        budget--;
+        observer->last_write_iteration = iteration;
+        observer->backlog_bytes =
+            call_send_event(observer->call, group->change->packed, group->change->event);
     }
     if (group->next == &group->listening) {
-        change_drop(group->change);
+        change_release(group->change);
         group->change = NULL;
     }
-    return left;
+    return budget;
 }
 
 /* Tells the parts that snapshot_step() has collected. */
-static unsigned tell_parts(struct observe_worker *worker, struct observer *observer, bool last, unsigned left)
+static unsigned send_parts(struct observe_worker *worker, struct observer *observer, bool last,
+                           unsigned budget)
 {
-    size_t waiting = 0;
-    if (list_is_empty(&observer->listens)) {
-        list_insert(&observer->group->listening, &observer->listens);
+    size_t backlog_bytes = 0;
+    if (list_is_empty(&observer->listening_link)) {
+        list_insert(&observer->group->listening, &observer->listening_link);
     }
     if (worker->n_parts == 0 && last) { /* nothing was missed; the answer begins all the same */
-        (void)call_tell(observer->call, STR(""), STR(""));
+        (void)call_send_event(observer->call, STR(""), STR(""));
     }
     for (size_t i = 0; i < worker->n_parts; i++) {
-        waiting = call_tell(observer->call, worker->parts[i]->packed, worker->parts[i]->event);
-        change_drop(worker->parts[i]);
+        backlog_bytes = call_send_event(observer->call, worker->parts[i]->packed, worker->parts[i]->event);
+        change_release(worker->parts[i]);
     }
-    left = worker->n_parts < left ? left - (unsigned)worker->n_parts : 0;
+    budget = worker->n_parts < budget ? budget - (unsigned)worker->n_parts : 0;
     worker->n_parts = 0;
     if (last) {
-        list_remove(&observer->turn);
-    } else if (waiting > WAITING_BYTES) {
+        list_remove(&observer->snapshot_link);
+    } else if (backlog_bytes > BACKLOG_BYTES) {
         wait_for_reader(observer);
     } else {
-        list_move(&observer->group->asking, &observer->turn);
+        list_move(&observer->group->awaiting_snapshot, &observer->snapshot_link);
     }
-    return left;
+    return budget;
 }
 
 static void lag_all(struct subscribers *group)
 {
     while (!list_is_empty(&group->listening)) {
-        lag(CONTAINER_OF(group->listening.next, struct observer, listens));
+        mark_lagged(CONTAINER_OF(group->listening.next, struct observer, listening_link));
     }
 }
 
@@ -241,39 +243,39 @@ static void fail_all(struct subscribers *group, const struct error *error)
 {
     while (!list_is_empty(&group->observers)) {
         struct observer *observer = CONTAINER_OF(group->observers.next, struct observer, of_group);
-        struct call *call = observer->call;
+        struct api_call *call = observer->call;
         subscribers_remove(observer);
         call_fail(call, error->code, str_of(error->text));
     }
 }
 
 /* One step of a group that has something to do; returns the writes that are left. */
-static unsigned step(struct subscribers *group, unsigned left)
+static unsigned step(struct subscribers *group, unsigned budget)
 {
     struct observe_worker *worker = group->worker;
     const struct topic *topic = group->topic;
     if (group->change != NULL) {
-        return tell_change(group, left);
+        return send_change(group, budget);
     }
     lock(worker);
-    if (group->lost) {
-        group->lost = false;
+    if (group->has_overflowed) {
+        group->has_overflowed = false;
         unlock(worker);
         lag_all(group);
-        return left;
+        return budget;
     }
-    if (topic->stale && topic->state == TOPIC_READY && !group->deaf) {
+    if (topic->stale && topic->state == TOPIC_READY && !group->is_idle) {
         unlock(worker);
         topic_refresh(worker, group->topic);
-        return left;
+        return budget;
     }
     group->change = queue_take(group);
     group->next = group->listening.next;
     bool failed = topic->state == TOPIC_FAILED;
     struct observer *observer = NULL;
     bool last = false;
-    if (group->change == NULL && topic->state == TOPIC_READY && !list_is_empty(&group->asking)) {
-        observer = observer_of_turn(group->asking.next);
+    if (group->change == NULL && topic->state == TOPIC_READY && !list_is_empty(&group->awaiting_snapshot)) {
+        observer = observer_of_snapshot_link(group->awaiting_snapshot.next);
         last = snapshot_step(worker, topic, observer);
     }
     if (group->change == NULL && observer == NULL) {
@@ -285,9 +287,9 @@ static unsigned step(struct subscribers *group, unsigned left)
     if (failed) {
         fail_all(group, &topic->error);
     } else if (observer != NULL) {
-        left = tell_parts(worker, observer, last, left);
+        budget = send_parts(worker, observer, last, budget);
     }
-    return left;
+    return budget;
 }
 
 static struct subscribers *first_busy(struct observe_worker *worker)
@@ -302,9 +304,9 @@ static void run(struct loop *loop, struct loop_task *task)
 {
     struct observe_worker *worker = CONTAINER_OF(task, struct observe_worker, task);
     struct subscribers *group = first_busy(worker);
-    worker->turns++;
-    for (unsigned left = WRITES_A_TURN; group != NULL && left > 0; group = first_busy(worker)) {
-        left = step(group, left);
+    worker->iteration++;
+    for (unsigned budget = WRITES_PER_ITERATION; group != NULL && budget > 0; group = first_busy(worker)) {
+        budget = step(group, budget);
     }
     if (group != NULL) {
         loop_at_end(loop, LOOP_STAGE_FREE, task); /* when connections have sent what they were told */
@@ -339,8 +341,8 @@ void subscribers_reauthorize(struct observe_worker *worker)
             struct observer *observer = CONTAINER_OF(at, struct observer, of_group);
             bool was_filtered = observer->filtered;
             observer->filtered = needs_filter(observer);
-            if ((was_filtered || observer->filtered) && !list_is_empty(&observer->listens)) {
-                lag(observer);
+            if ((was_filtered || observer->filtered) && !list_is_empty(&observer->listening_link)) {
+                mark_lagged(observer);
             }
         }
     }
@@ -351,12 +353,12 @@ void subscribers_add(struct subscribers *group, struct observer *observer)
     struct observe_worker *worker = group->worker;
     observer->group = group;
     observer->filtered = needs_filter(observer);
-    list_init(&observer->listens);
+    list_init(&observer->listening_link);
     list_insert(&group->observers, &observer->of_group);
-    list_insert(&group->asking, &observer->turn);
-    loop_timer_stop(worker->worker->loop, &group->leave);
+    list_insert(&group->awaiting_snapshot, &observer->snapshot_link);
+    loop_timer_stop(worker->api_worker->loop, &group->idle_timer);
     lock(worker);
-    group->deaf = false;
+    group->is_idle = false;
     subscribers_wake(group, NULL);
     unlock(worker);
 }
@@ -365,22 +367,22 @@ void subscribers_remove(struct observer *observer)
 {
     struct subscribers *group = observer->group;
     struct observe_worker *worker = group->worker;
-    struct loop *loop = worker->worker->loop;
+    struct loop *loop = worker->api_worker->loop;
     stop_listening(observer);
-    list_remove(&observer->turn);
+    list_remove(&observer->snapshot_link);
     list_remove(&observer->of_group);
     if (list_is_empty(&group->observers)) {
         lock(worker);
-        group->deaf = true;
+        group->is_idle = true;
         queue_clear(group);
         unlock(worker);
-        loop_timer_start(loop, &group->leave, mono_add_ms(loop_now(loop), LEAVE_MS));
+        loop_timer_start(loop, &group->idle_timer, mono_add_ms(loop_now(loop), IDLE_MS));
     }
 }
 
-static void leave_fire(struct loop *loop, struct loop_timer *timer)
+static void on_idle_timer(struct loop *loop, struct loop_timer *timer)
 {
-    topic_leave(CONTAINER_OF(timer, struct subscribers, leave));
+    topic_leave(CONTAINER_OF(timer, struct subscribers, idle_timer));
 }
 
 /* --- life --- */
@@ -390,12 +392,12 @@ struct subscribers *subscribers_new(struct observe_worker *worker, struct topic 
     struct subscribers *group = mem_zalloc(sizeof *group);
     group->worker = worker;
     group->topic = topic;
-    group->deaf = true;
-    group->leave.fire = leave_fire;
+    group->is_idle = true;
+    group->idle_timer.fire = on_idle_timer;
     list_init(&group->busy);
     list_init(&group->observers);
     list_init(&group->listening);
-    list_init(&group->asking);
+    list_init(&group->awaiting_snapshot);
     list_insert(&worker->groups, &group->of_worker);
     list_insert(&topic->groups, &group->of_topic);
     return group;
@@ -404,9 +406,9 @@ struct subscribers *subscribers_new(struct observe_worker *worker, struct topic 
 void subscribers_free(struct subscribers *group)
 {
     assert(list_is_empty(&group->observers));
-    loop_timer_stop(group->worker->worker->loop, &group->leave);
+    loop_timer_stop(group->worker->api_worker->loop, &group->idle_timer);
     if (group->change != NULL) {
-        change_drop(group->change);
+        change_release(group->change);
     }
     queue_clear(group);
     list_remove(&group->busy);
@@ -415,12 +417,13 @@ void subscribers_free(struct subscribers *group)
     mem_free(group);
 }
 
-void subscribers_worker_init(struct observe_worker *worker, struct observe *observe, struct api_worker *api)
+void subscribers_worker_init(struct observe_worker *worker, struct observe *observe,
+                             struct api_worker *api_worker)
 {
-    *worker = (struct observe_worker){.observe = observe, .worker = api};
+    *worker = (struct observe_worker){.observe = observe, .api_worker = api_worker};
     worker->message.deliver = deliver;
     worker->task.run = run;
-    worker->look.fire = look_fire;
+    worker->slow_timer.fire = on_slow_timer;
     list_init(&worker->busy);
     list_init(&worker->slow);
     list_init(&worker->groups);
@@ -432,7 +435,7 @@ void subscribers_worker_fini(struct observe_worker *worker)
     while (!list_is_empty(&worker->groups)) {
         topic_leave(CONTAINER_OF(worker->groups.next, struct subscribers, of_worker));
     }
-    loop_timer_stop(worker->worker->loop, &worker->look);
+    loop_timer_stop(worker->api_worker->loop, &worker->slow_timer);
     mem_free(worker->parts);
 }
 

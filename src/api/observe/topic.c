@@ -37,12 +37,12 @@ static struct topic *find(const struct observe *observe, struct str kind, struct
 }
 
 /* Takes the next change number, and returns its empty slot among the recent changes. */
-static struct change **advance(struct observe *observe, uint64_t token)
+static struct observe_change **next_change_slot(struct observe *observe, uint64_t token)
 {
     observe->last = (struct change_id){token, observe->last.number + 1};
-    struct change **slot = &observe->recent[observe->last.number % RECENT_CHANGES];
+    struct observe_change **slot = &observe->recent[observe->last.number % RECENT_CHANGES];
     if (*slot != NULL) {
-        change_drop(*slot);
+        change_release(*slot);
         *slot = NULL;
     }
     return slot;
@@ -51,7 +51,7 @@ static struct change **advance(struct observe *observe, uint64_t token)
 /* The topic may have changed unnoticed until now, so no stream may resume from an earlier ID. */
 static void start_history(struct observe *observe, struct topic *topic)
 {
-    (void)advance(observe, 0);
+    (void)next_change_slot(observe, 0);
     topic->since = observe->last.number;
 }
 
@@ -66,7 +66,7 @@ static struct topic *add(struct observe *observe, struct str kind, struct str el
     topic->election = str_from(topic->bytes + kind.n, election.n);
     start_history(observe, topic);
     list_init(&topic->groups);
-    standings_init(&topic->standings, observe->seed);
+    leader_cache_init(&topic->cache, observe->seed);
     map_add(&observe->map, &topic->node, hash_of(observe, kind, election));
     atomic_fetch_add_explicit(&observe->topics, 1, memory_order_relaxed);
     return topic;
@@ -82,16 +82,16 @@ static void retire(struct observe *observe, struct topic *topic)
     }
 }
 
-static void settle(struct observe *observe, struct topic *topic)
+static void free_if_unused(struct observe *observe, struct topic *topic)
 {
     if (topic->reads == 0 && list_is_empty(&topic->groups)) {
         retire(observe, topic);
-        standings_fini(&topic->standings);
+        leader_cache_fini(&topic->cache);
         mem_free(topic);
     }
 }
 
-static void wake_all(struct topic *topic, struct change *change)
+static void wake_all(struct topic *topic, struct observe_change *change)
 {
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
         subscribers_wake(CONTAINER_OF(at, struct subscribers, of_topic), change);
@@ -106,14 +106,14 @@ static void fail(struct observe *observe, struct topic *topic, const struct erro
     wake_all(topic, NULL);
 }
 
-struct failure {
+struct topic_failure {
     struct observe *observe;
     const struct error *error;
 };
 
 static void fail_visited(struct map_node *node, void *arg)
 {
-    const struct failure *failure = arg;
+    const struct topic_failure *failure = arg;
     struct topic *topic = CONTAINER_OF(node, struct topic, node);
     if (!store_shard_is_up(failure->observe->api->options.store, 0, topic->kind, topic->election)) {
         fail(failure->observe, topic, failure->error);
@@ -125,7 +125,7 @@ void topic_fail_unavailable(struct observe *observe, const struct error *error)
     uint64_t cursor = 0;
     lock(observe);
     do {
-        cursor = map_scan(&observe->map, cursor, fail_visited, &(struct failure){observe, error});
+        cursor = map_scan(&observe->map, cursor, fail_visited, &(struct topic_failure){observe, error});
     } while (cursor != 0);
     unlock(observe);
 }
@@ -166,10 +166,10 @@ void topic_invalidate_all(struct observe *observe)
 void topic_invalidate(struct observe *observe, struct str kind, struct str election)
 {
     uint64_t hash = hash_of(observe, kind, election);
-    struct ended_tenure *ended = &observe->ended[hash % ENDED_TENURES];
+    struct ended_lease *ended = &observe->ended[hash % ENDED_LEASES];
     lock(observe);
     if (ended->election == hash) {
-        *ended = (struct ended_tenure){.election = 0};
+        *ended = (struct ended_lease){.election = 0};
     }
     mark_election_stale(observe, kind, election);
     unlock(observe);
@@ -177,10 +177,10 @@ void topic_invalidate(struct observe *observe, struct str kind, struct str elect
 
 /* --- changes; behind the lock --- */
 
-static struct change *remember(struct observe *observe, const struct election_event *event)
+static struct observe_change *record_change(struct observe *observe, const struct election_event *event)
 {
-    struct change **slot = advance(observe, event->token);
-    *slot = change_new(&(struct change_words){
+    struct observe_change **slot = next_change_slot(observe, event->token);
+    *slot = change_new(&(struct change_fields){
         .action = election_action_name(event->action),
         .at = event->at,
         .kind = event->kind,
@@ -195,30 +195,30 @@ static struct change *remember(struct observe *observe, const struct election_ev
 }
 
 /* *change is written for the first topic to which it is news. */
-static void tell_topic(struct observe *observe, struct str kind, struct str election,
-                       const struct election_event *event, struct change **change)
+static void apply_to_topic(struct observe *observe, struct str kind, struct str election,
+                           const struct election_event *event, struct observe_change **change)
 {
     struct topic *topic = find(observe, kind, election);
-    if (topic == NULL || !standings_change(&topic->standings, event)) {
+    if (topic == NULL || !leader_cache_apply_event(&topic->cache, event)) {
         return;
     }
     if (*change == NULL) {
-        *change = remember(observe, event);
+        *change = record_change(observe, event);
     }
     wake_all(topic, *change);
 }
 
 /* What was decided on several threads, or heard from several servers, may come late: nobody is told that a tenure begins which has
  * ended. */
-static bool is_over(struct observe *observe, const struct election_event *event)
+static bool is_late_start(struct observe *observe, const struct election_event *event)
 {
     uint64_t hash = str_hash(event->election, str_hash(event->kind, observe->seed));
-    struct ended_tenure *ended = &observe->ended[hash % ENDED_TENURES];
+    struct ended_lease *ended = &observe->ended[hash % ENDED_LEASES];
     bool known = ended->election == hash && event->token <= ended->token;
     bool begins = event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER;
     bool same = known && event->token == ended->token;
     if (!begins && (!known || same)) {
-        *ended = (struct ended_tenure){hash, event->token, event->action == ACTION_EXPIRED};
+        *ended = (struct ended_lease){hash, event->token, event->action == ACTION_EXPIRED};
     } else if (same && ended->expired) {
         /* Either this event is late, or the lease was renewed while the agent was stalled. Only a read can tell. */
         ended->expired = false;
@@ -229,15 +229,15 @@ static bool is_over(struct observe *observe, const struct election_event *event)
 
 void observe_event(struct observe *observe, const struct election_event *event)
 {
-    struct change *change = NULL;
+    struct observe_change *change = NULL;
     if (atomic_load_explicit(&observe->topics, memory_order_relaxed) == 0) {
         return;
     }
     lock(observe);
-    if (!is_over(observe, event)) {
-        tell_topic(observe, event->kind, event->election, event, &change);
-        tell_topic(observe, event->kind, STR(""), event, &change);
-        tell_topic(observe, STR(KIND_ANY), STR(""), event, &change);
+    if (!is_late_start(observe, event)) {
+        apply_to_topic(observe, event->kind, event->election, event, &change);
+        apply_to_topic(observe, event->kind, STR(""), event, &change);
+        apply_to_topic(observe, STR(KIND_ANY), STR(""), event, &change);
     }
     unlock(observe);
 }
@@ -245,7 +245,7 @@ void observe_event(struct observe *observe, const struct election_event *event)
 /* --- asking the store --- */
 
 /* A topic's present state on its way: one election, or page after page of the kinds. */
-struct reading {
+struct topic_read {
     struct election_request request;
     struct arena arena;
     struct loop_task next;
@@ -258,38 +258,38 @@ struct reading {
 };
 
 /* Behind the lock, which it opens. */
-static void read_over(struct reading *reading)
+static void finish_read(struct topic_read *read)
 {
-    struct observe *observe = reading->worker->observe;
-    struct topic *topic = reading->topic;
-    standings_read_end(&topic->standings);
+    struct observe *observe = read->worker->observe;
+    struct topic *topic = read->topic;
+    leader_cache_end_read(&topic->cache);
     topic->reads--;
     wake_all(topic, NULL);
-    settle(observe, topic);
+    free_if_unused(observe, topic);
     unlock(observe);
-    buf_fini(&reading->kinds);
-    arena_reset(&reading->arena);
-    mem_free(reading);
+    buf_fini(&read->kinds);
+    arena_reset(&read->arena);
+    mem_free(read);
 }
 
-static void read_failed(struct reading *reading)
+static void read_failed(struct topic_read *read)
 {
-    const struct election_request *request = &reading->request;
-    struct topic *topic = reading->topic;
+    const struct election_request *request = &read->request;
+    struct topic *topic = read->topic;
     struct str reason = request->reason.n > 0 ? request->reason : str_of(err_text(request->err));
-    lock(reading->worker->observe);
+    lock(read->worker->observe);
     if (topic->state == TOPIC_READING) {
         struct error error;
         (void)error_set(&error, request->err, "store unavailable: %.*s", STR_ARG(reason));
-        fail(reading->worker->observe, topic, &error);
+        fail(read->worker->observe, topic, &error);
     }
-    read_over(reading);
+    finish_read(read);
 }
 
-static void submit(struct reading *reading)
+static void submit(struct topic_read *read)
 {
-    struct api_worker *worker = reading->worker->worker;
-    struct election_request *request = &reading->request;
+    struct api_worker *worker = read->worker->api_worker;
+    struct election_request *request = &read->request;
     request->start = loop_now(worker->loop);
     request->deadline = mono_add_ms(request->start, worker->api->options.operation_timeout_ms);
     request->reason = STR("");
@@ -298,111 +298,111 @@ static void submit(struct reading *reading)
 
 static void submit_next(struct loop *loop, struct loop_task *task)
 {
-    struct reading *reading = CONTAINER_OF(task, struct reading, next);
-    if (atomic_load(&reading->worker->worker->api->draining)) { /* the store may be closed by now */
-        reading->request.err = EA_UNAVAILABLE;
-        reading->request.reason = str_of(err_text(EA_LEAVING));
-        read_failed(reading);
+    struct topic_read *read = CONTAINER_OF(task, struct topic_read, next);
+    if (atomic_load(&read->worker->api_worker->api->draining)) { /* the store may be closed by now */
+        read->request.err = EA_UNAVAILABLE;
+        read->request.reason = str_of(err_text(EA_LEAVING));
+        read_failed(read);
     } else {
-        submit(reading);
+        submit(read);
     }
 }
 
-static bool next_kind(struct reading *reading)
+static bool next_kind(struct topic_read *read)
 {
-    if (reading->kinds.n == reading->kinds_at) {
+    if (read->kinds.n == read->kinds_at) {
         return false;
     }
-    struct str rest = str_from(reading->kinds.p + reading->kinds_at, reading->kinds.n - reading->kinds_at);
+    struct str rest = str_from(read->kinds.p + read->kinds_at, read->kinds.n - read->kinds_at);
     struct str kind = {NULL, 0};
     (void)str_split(&rest, '\n', &kind); /* each ends in one */
-    memcpy(reading->kind, kind.p, kind.n);
-    reading->request.kind = str_from(reading->kind, kind.n);
-    reading->request.after = STR("");
-    reading->kinds_at += kind.n + 1;
+    memcpy(read->kind, kind.p, kind.n);
+    read->request.kind = str_from(read->kind, kind.n);
+    read->request.after = STR("");
+    read->kinds_at += kind.n + 1;
     return true;
 }
 
 /* The next page, or the next kind's first. False: that was all. */
-static bool next_page(struct reading *reading)
+static bool next_page(struct topic_read *read)
 {
-    struct election_request *request = &reading->request;
+    struct election_request *request = &read->request;
     if (!election_op_is_paged(request->op)) {
         return false;
     }
     if (!request->list.more || request->list.n == 0) {
         request->op = OP_LIST;
-        return next_kind(reading);
+        return next_kind(read);
     }
     struct str last = request->list.leaders[request->list.n - 1].election;
-    memcpy(reading->after, last.p, last.n);
-    request->after = str_from(reading->after, last.n);
+    memcpy(read->after, last.p, last.n);
+    request->after = str_from(read->after, last.n);
     return true;
 }
 
 /* Behind the lock. */
-static void take_row(struct reading *reading, const struct election_leader *row, struct wall since)
+static void apply_row(struct topic_read *read, const struct election_leader *row, struct wall since)
 {
-    if (reading->request.op == OP_KINDS) {
-        buf_format(&reading->kinds, "%.*s\n", STR_ARG(row->election));
+    if (read->request.op == OP_KINDS) {
+        buf_format(&read->kinds, "%.*s\n", STR_ARG(row->election));
     } else if (row->leader.n > 0) {
-        (void)standings_row(&reading->topic->standings, reading->request.kind, row, since);
+        (void)leader_cache_apply_row(&read->topic->cache, read->request.kind, row, since);
     }
 }
 
 static void read_done(struct election_request *request)
 {
-    struct reading *reading = request->user;
-    struct observe *observe = reading->worker->observe;
-    struct wall now = loop_wall(reading->worker->worker->loop);
+    struct topic_read *read = request->user;
+    struct observe *observe = read->worker->observe;
+    struct wall now = loop_wall(read->worker->api_worker->loop);
     if (request->err != EA_OK && request->err != EA_NOT_FOUND) {
-        read_failed(reading);
+        read_failed(read);
         return;
     }
     lock(observe);
     if (election_op_is_paged(request->op)) {
         for (size_t i = 0; i < request->list.n; i++) {
-            take_row(reading, &request->list.leaders[i], now);
+            apply_row(read, &request->list.leaders[i], now);
         }
     } else if (request->err == EA_OK) {
         struct election_leader row = {request->election, request->lease.leader, request->lease.token,
                                       request->lease.metadata};
-        take_row(reading, &row, request->lease.elected_at);
+        apply_row(read, &row, request->lease.elected_at);
     }
-    bool failed = reading->topic->state == TOPIC_FAILED;
-    if (failed || !next_page(reading)) {
-        reading->topic->state = failed ? TOPIC_FAILED : TOPIC_READY;
-        read_over(reading);
+    bool failed = read->topic->state == TOPIC_FAILED;
+    if (failed || !next_page(read)) {
+        read->topic->state = failed ? TOPIC_FAILED : TOPIC_READY;
+        finish_read(read);
         return;
     }
     unlock(observe);
-    arena_reset(&reading->arena);
-    loop_at_start(reading->worker->worker->loop, &reading->next);
+    arena_reset(&read->arena);
+    loop_at_start(read->worker->api_worker->loop, &read->next);
 }
 
 /* topic->reads counts it already. */
 static void read_begin(struct observe_worker *worker, struct topic *topic)
 {
-    struct store *store = worker->worker->store;
-    struct reading *reading = mem_zalloc(sizeof *reading);
-    reading->worker = worker;
-    reading->topic = topic;
-    reading->next.run = submit_next;
-    arena_init(&reading->arena, NULL, 0);
-    reading->request = (struct election_request){
+    struct store *store = worker->api_worker->store;
+    struct topic_read *read = mem_zalloc(sizeof *read);
+    read->worker = worker;
+    read->topic = topic;
+    read->next.run = submit_next;
+    arena_init(&read->arena, NULL, 0);
+    read->request = (struct election_request){
         .op = topic->election.n > 0 ? OP_INFO : OP_LIST,
         .kind = topic->kind,
         .election = topic->election,
         .page_size = PAGE_ROWS,
-        .arena = &reading->arena,
+        .arena = &read->arena,
         .done = read_done,
-        .user = reading,
+        .user = read,
     };
     store_subscribe(store, STORE_EVENTS | STORE_MESSAGES); /* what changes from here on is told */
     if (str_eq(topic->kind, STR(KIND_ANY))) {
-        reading->request.op = OP_KINDS;
+        read->request.op = OP_KINDS;
     }
-    submit(reading);
+    submit(read);
 }
 
 void topic_refresh(struct observe_worker *worker, struct topic *topic)
@@ -417,9 +417,9 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
     topic->state = TOPIC_READING;
     start_history(observe, topic);
     topic->reads++;
-    standings_fini(&topic->standings);
-    standings_init(&topic->standings, observe->seed);
-    standings_read_begin(&topic->standings);
+    leader_cache_fini(&topic->cache);
+    leader_cache_init(&topic->cache, observe->seed);
+    leader_cache_begin_read(&topic->cache);
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
         subscribers_reset(CONTAINER_OF(at, struct subscribers, of_topic));
     }
@@ -449,7 +449,7 @@ struct subscribers *topic_join(struct observe_worker *worker, struct str kind, s
     if (fresh) {
         topic = add(observe, kind, election);
         topic->reads++;
-        standings_read_begin(&topic->standings);
+        leader_cache_begin_read(&topic->cache);
     }
     struct subscribers *group = subscribers_on(topic, worker);
     if (group == NULL) {
@@ -468,6 +468,6 @@ void topic_leave(struct subscribers *group)
     struct topic *topic = group->topic;
     lock(observe);
     subscribers_free(group);
-    settle(observe, topic);
+    free_if_unused(observe, topic);
     unlock(observe);
 }

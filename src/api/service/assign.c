@@ -22,7 +22,7 @@
 #include "base/mem.h"
 
 struct assign_call {
-    struct call *call;
+    struct api_call *call;
     const PB(AssignRequest) * in;
     struct str kind;
     struct str group_name;
@@ -50,7 +50,7 @@ struct assign_call {
 
 static void stop_waiting(struct assign_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     if (state->waiting_since.us != MONO_NEVER.us) {
         group_stop_waiting(&state->waiter);
         call->waited_us += mono_sub(loop_now(call->worker->loop), state->waiting_since);
@@ -93,7 +93,7 @@ static void respond(struct assign_call *state)
     out.n_assigned = state->n_assigned;
     out.version = state->version;
     release(state);
-    call_answer(state->call, &out.base);
+    call_respond(state->call, &out.base);
 }
 
 /* --- Store requests for the slot --- */
@@ -101,7 +101,7 @@ static void respond(struct assign_call *state)
 static void submit(struct assign_call *state, enum election_op op,
                    void (*done)(struct election_request *request))
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     struct api_worker *worker = call->worker;
     struct mono now = loop_now(worker->loop);
     stop_waiting(state);
@@ -149,7 +149,7 @@ static void resign_and_fail(struct assign_call *state, enum err err, struct str 
 }
 
 /* A slot that the client knows stays, because the client may be failing over to another agent. */
-static void on_gone(struct call *call)
+static void on_gone(struct api_call *call)
 {
     struct assign_call *state = call->state;
     if (state->is_new_lease) {
@@ -161,7 +161,7 @@ static void on_gone(struct call *call)
 
 static void wait_for_round(struct assign_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     if (call->gone) {
         on_gone(call);
         return;
@@ -173,7 +173,7 @@ static void wait_for_round(struct assign_call *state)
 
 static void hold_slot(struct assign_call *state, const struct election_lease *lease)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     state->waiter.token = lease->token;
     state->lease_version = lease->version;
     state->timed_out = state->in->wait == 0;
@@ -205,7 +205,7 @@ static void on_campaigned(struct election_request *request)
 
 static void campaign_for_vacant_slot(struct assign_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     int slot = group_pick_slot(state->group, state->first_untried_slot);
     if (slot < 0) {
         fail(state, EA_EXHAUSTED,
@@ -213,7 +213,7 @@ static void campaign_for_vacant_slot(struct assign_call *state)
                           SLOTS_MAX, STR_ARG(state->group_name)));
     } else if (!state->counted && !election_limit_take(call->worker->api, loop_now(call->worker->loop))) {
         release(state);
-        call_refuse(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
+        call_reject(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
     } else {
         state->counted = true;
         state->waiter.slot = slot;
@@ -312,7 +312,7 @@ static bool store_is_down(struct store *store)
 static void on_round(struct group_waiter *waiter, const struct group_round *round)
 {
     struct assign_call *state = CONTAINER_OF(waiter, struct assign_call, waiter);
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     if (round->err == EA_LEAVING) {
         fail(state, EA_LEAVING, str_of(err_text(EA_LEAVING)));
     } else if (readiness_state(call->worker->api) != READINESS_ACTIVE) {
@@ -378,7 +378,7 @@ static enum err validate(struct assign_call *state, struct error *error)
     return err == EA_OK ? validate_slot(state, error) : err;
 }
 
-void assign_shards(struct call *call)
+void assign_shards(struct api_call *call)
 {
     const PB(AssignRequest) *in = (const PB(AssignRequest) *)(const void *)call->request;
     struct assign_call *state = arena_alloc(call->arena, sizeof *state);
@@ -402,7 +402,7 @@ void assign_shards(struct call *call)
         call_fail(call, err, str_of(error.text));
         return;
     }
-    if (control_refuses(call)) {
+    if (control_reject_if_inactive(call)) {
         return;
     }
     state->group = group_open(call->worker, state->kind, state->group_name, in->term);

@@ -21,20 +21,20 @@ static struct str failure_text(const struct election_request *request)
 
 static void on_done(struct election_request *request)
 {
-    struct call *call = request->user;
+    struct api_call *call = request->user;
     if (request->err != EA_OK) {
         call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
     } else if (request->op == OP_GET_CHECKPOINT) {
         PB(Checkpoint) checkpoint = GRPC__ELECTION_AGENT__V1__CHECKPOINT__INIT;
         checkpoint.value = call_text(call, request->info.checkpoint);
-        call_answer(call, &checkpoint.base);
+        call_respond(call, &checkpoint.base);
     } else {
         PB(Empty) empty = GRPC__ELECTION_AGENT__V1__EMPTY__INIT;
-        call_answer(call, &empty.base);
+        call_respond(call, &empty.base);
     }
 }
 
-static struct election_request *request_new(struct call *call, enum election_op op, const char *kind,
+static struct election_request *request_new(struct api_call *call, enum election_op op, const char *kind,
                                             const char *election)
 {
     struct election_request *request = arena_alloc(call->arena, sizeof *request);
@@ -69,19 +69,19 @@ static enum err check_checkpoint(const struct election_request *request, struct 
 
 static void submit(struct election_request *request)
 {
-    struct call *call = request->user;
+    struct api_call *call = request->user;
     struct error error = ERROR_NONE;
     bool by_leader = request->op == OP_SET_CHECKPOINT;
     if (name_check_kind(request->kind, &error) != EA_OK ||
         name_check("election", request->election, &error) != EA_OK ||
         (by_leader && check_checkpoint(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
-    } else if (!by_leader || !control_refuses(call)) {
+    } else if (!by_leader || !control_reject_if_inactive(call)) {
         store_submit(call->worker->store, call->worker->index, request);
     }
 }
 
-void attributes_set_options(struct call *call)
+void attributes_set_options(struct api_call *call)
 {
     const PB(SetElectionOptionsRequest) *in = (const void *)call->request;
     struct election_request *request = request_new(call, OP_SET_OPTIONS, in->kind, in->election);
@@ -94,7 +94,7 @@ void attributes_set_options(struct call *call)
     submit(request);
 }
 
-void attributes_set_checkpoint(struct call *call)
+void attributes_set_checkpoint(struct api_call *call)
 {
     const PB(SetCheckpointRequest) *in = (const void *)call->request;
     struct election_request *request = request_new(call, OP_SET_CHECKPOINT, in->kind, in->election);
@@ -104,7 +104,7 @@ void attributes_set_checkpoint(struct call *call)
     submit(request);
 }
 
-void attributes_get_checkpoint(struct call *call)
+void attributes_get_checkpoint(struct api_call *call)
 {
     const PB(GetCheckpointRequest) *in = (const void *)call->request;
     submit(request_new(call, OP_GET_CHECKPOINT, in->kind, in->election));

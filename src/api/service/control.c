@@ -10,14 +10,14 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define FIRST_MS 20 /* the next try, until it was read once */
+#define STARTUP_RETRY_MS 20 /* the next try, until it was read once */
 
 /* A SetStatus on its way to lane 0 and back. */
-struct order {
+struct control_update {
     struct loop_message message;
     struct control *control;
-    struct order *next;
-    struct call *call;
+    struct control_update *next;
+    struct api_call *call;
     struct loop *loop; /* the call's */
     enum readiness_state state;
     enum err err;
@@ -28,16 +28,16 @@ struct control {
     struct api *api;
     struct loop *loop; /* of lane 0, which owns this struct */
     struct standby_state_request standby_state;
-    bool asking;
-    bool began; /* somebody may wait for readiness */
-    struct order *first;
-    struct order **end;
+    bool is_busy;
+    bool is_started; /* somebody may wait for readiness */
+    struct control_update *first;
+    struct control_update **end;
     struct loop_timer timer;
 };
 
-static const char *const words[] = {[READINESS_ACTIVE] = "active", [READINESS_STANDBY] = "standby"};
+static const char *const state_names[] = {[READINESS_ACTIVE] = "active", [READINESS_STANDBY] = "standby"};
 
-static void become(struct control *control, enum readiness_state state)
+static void set_state(struct control *control, enum readiness_state state)
 {
     enum readiness_state before = readiness_state(control->api);
     if (state == before) {
@@ -49,96 +49,96 @@ static void become(struct control *control, enum readiness_state state)
     } else if (before == READINESS_STANDBY) {
         log_info("agent", "agent is active; campaigns and renewals are accepted");
     }
-    if (control->began) {
+    if (control->is_started) {
         readiness_changed(control->api);
     }
 }
 
 /* --- the memo --- */
 
-static void go_on(struct control *control);
+static void schedule_next(struct control *control);
 
-static void give_back(struct loop *loop, struct loop_message *message)
+static void on_update_done(struct loop *loop, struct loop_message *message)
 {
-    struct order *order = CONTAINER_OF(message, struct order, message);
+    struct control_update *update = CONTAINER_OF(message, struct control_update, message);
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
-    if (order->err == EA_OK) {
-        call_answer(order->call, &value.base);
+    if (update->err == EA_OK) {
+        call_respond(update->call, &value.base);
     } else {
-        call_fail(order->call, order->err, str_of(order->reason));
+        call_fail(update->call, update->err, str_of(update->reason));
     }
-    mem_free(order);
+    mem_free(update);
 }
 
 static void on_standby_state(struct standby_state_request *standby_state)
 {
     struct control *control = standby_state->user;
-    struct order *order = standby_state->write ? control->first : NULL;
-    bool standby = strcmp(standby_state->text, words[READINESS_STANDBY]) == 0;
-    bool said = standby || strcmp(standby_state->text, words[READINESS_ACTIVE]) == 0;
-    control->asking = false;
+    struct control_update *update = standby_state->write ? control->first : NULL;
+    bool standby = strcmp(standby_state->text, state_names[READINESS_STANDBY]) == 0;
+    bool is_stored = standby || strcmp(standby_state->text, state_names[READINESS_ACTIVE]) == 0;
+    control->is_busy = false;
     if (standby_state->err == EA_OK) {
-        standby = said ? standby : control->api->options.standby;
-        become(control, standby ? READINESS_STANDBY : READINESS_ACTIVE);
+        standby = is_stored ? standby : control->api->options.standby;
+        set_state(control, standby ? READINESS_STANDBY : READINESS_ACTIVE);
     }
-    if (order != NULL) {
-        control->first = order->next;
+    if (update != NULL) {
+        control->first = update->next;
         control->end = control->first == NULL ? &control->first : control->end;
-        order->err = standby_state->err;
-        memcpy(order->reason, standby_state->reason, sizeof order->reason);
-        order->message.deliver = give_back;
-        loop_post(order->loop, &order->message);
+        update->err = standby_state->err;
+        memcpy(update->reason, standby_state->reason, sizeof update->reason);
+        update->message.deliver = on_update_done;
+        loop_post(update->loop, &update->message);
     }
-    go_on(control);
+    schedule_next(control);
 }
 
-static void ask(struct control *control, const struct order *order)
+static void submit(struct control *control, const struct control_update *update)
 {
     struct store *store = control->api->options.store;
     control->standby_state = (struct standby_state_request){
         .name = control->api->options.name,
-        .write = order != NULL,
+        .write = update != NULL,
         .done = on_standby_state,
         .user = control,
     };
-    if (order != NULL) {
+    if (update != NULL) {
         (void)snprintf(control->standby_state.text, sizeof control->standby_state.text, "%s",
-                       words[order->state]);
+                       state_names[update->state]);
     }
-    control->asking = true;
+    control->is_busy = true;
     store_sync_standby_state(store, &control->standby_state);
 }
 
-static void go_on(struct control *control)
+static void schedule_next(struct control *control)
 {
     bool known = readiness_state(control->api) != READINESS_UNKNOWN;
     if (control->first != NULL) {
-        ask(control, control->first);
+        submit(control, control->first);
     } else if (!known || control->standby_state.again_ms > 0) {
         loop_timer_start(
             control->loop, &control->timer,
-            mono_add_ms(loop_now(control->loop), known ? control->standby_state.again_ms : FIRST_MS));
+            mono_add_ms(loop_now(control->loop), known ? control->standby_state.again_ms : STARTUP_RETRY_MS));
     }
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct control *control = CONTAINER_OF(timer, struct control, timer);
-    if (!control->asking) {
-        ask(control, NULL);
+    if (!control->is_busy) {
+        submit(control, NULL);
     }
 }
 
-static void take(struct loop *loop, struct loop_message *message)
+static void on_update(struct loop *loop, struct loop_message *message)
 {
-    struct order *order = CONTAINER_OF(message, struct order, message);
-    struct control *control = order->control;
-    order->next = NULL;
-    *control->end = order;
-    control->end = &order->next;
-    if (!control->asking) {
-        go_on(control);
+    struct control_update *update = CONTAINER_OF(message, struct control_update, message);
+    struct control *control = update->control;
+    update->next = NULL;
+    *control->end = update;
+    control->end = &update->next;
+    if (!control->is_busy) {
+        schedule_next(control);
     }
 }
 
@@ -150,18 +150,18 @@ struct control *control_new(struct api *api)
     control->api = api;
     control->loop = api->workers[0].loop;
     control->end = &control->first;
-    control->timer.fire = fire;
-    ask(control, NULL);
-    control->began = true;
+    control->timer.fire = on_timer;
+    submit(control, NULL);
+    control->is_started = true;
     return control;
 }
 
 void control_free(struct control *control)
 {
     while (control->first != NULL) {
-        struct order *order = control->first;
-        control->first = order->next;
-        mem_free(order);
+        struct control_update *update = control->first;
+        control->first = update->next;
+        mem_free(update);
     }
     loop_timer_stop(control->loop, &control->timer);
     mem_free(control);
@@ -169,7 +169,7 @@ void control_free(struct control *control)
 
 /* --- calls --- */
 
-bool control_refuses(struct call *call)
+bool control_reject_if_inactive(struct api_call *call)
 {
     enum readiness_state state = readiness_state(call->worker->api);
     if (state == READINESS_ACTIVE) {
@@ -182,21 +182,21 @@ bool control_refuses(struct call *call)
         return true;
     }
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
-    PB(BoolValue) no = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
+    PB(BoolValue) rejected = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     if (call->method->response == lost.base.descriptor) {
         const PB(CampaignRequest) *request = (const PB(CampaignRequest) *)(const void *)call->request;
         lost.kind = request->kind[0] != '\0' ? request->kind : (char *)KIND_DEFAULT;
         lost.blocked = (char *)election_block_name(BLOCK_STANDBY);
-        call_answer(call, &lost.base);
-    } else if (!call->by_path && call->method->response == no.base.descriptor) {
-        call_answer(call, &no.base);
+        call_respond(call, &lost.base);
+    } else if (!call->is_rest && call->method->response == rejected.base.descriptor) {
+        call_respond(call, &rejected.base);
     } else {
         call_fail(call, EA_STANDBY, STR(CONTROL_STANDBY_MESSAGE));
     }
     return true;
 }
 
-void control_get_status(struct call *call)
+void control_get_status(struct api_call *call)
 {
     struct store_status store;
     store_status(call->worker->store, &store);
@@ -204,16 +204,16 @@ void control_get_status(struct call *call)
     bool serves = store.state == STORE_UP && state != READINESS_UNKNOWN;
     PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
     /* protobuf-c does not write to what it packs. */
-    status.state = (char *)(serves ? words[state] : "unavailable");
+    status.state = (char *)(serves ? state_names[state] : "unavailable");
     status.mode = (char *)"normal";
     status.store_id = store.id;
-    call_answer(call, &status.base);
+    call_respond(call, &status.base);
 }
 
-static enum err check(const PB(AgentStatus) * status, enum readiness_state *state, struct error *error)
+static enum err validate(const PB(AgentStatus) * status, enum readiness_state *state, struct error *error)
 {
-    bool standby = strcmp(status->state, words[READINESS_STANDBY]) == 0;
-    if (!standby && strcmp(status->state, words[READINESS_ACTIVE]) != 0) {
+    bool standby = strcmp(status->state, state_names[READINESS_STANDBY]) == 0;
+    if (!standby && strcmp(status->state, state_names[READINESS_ACTIVE]) != 0) {
         return error_set(error, EA_INVALID, "state: must be active or standby");
     }
     if (status->mode[0] != '\0' && strcmp(status->mode, "normal") != 0) {
@@ -226,20 +226,20 @@ static enum err check(const PB(AgentStatus) * status, enum readiness_state *stat
     return EA_OK;
 }
 
-void control_set_status(struct call *call)
+void control_set_status(struct api_call *call)
 {
     struct api *api = call->worker->api;
     struct error error = ERROR_NONE;
     enum readiness_state state = READINESS_UNKNOWN;
-    if (check((const PB(AgentStatus) *)(const void *)call->request, &state, &error) != EA_OK) {
+    if (validate((const PB(AgentStatus) *)(const void *)call->request, &state, &error) != EA_OK) {
         call_fail(call, error.code, str_of(error.text));
         return;
     }
-    struct order *order = mem_zalloc(sizeof *order);
-    order->message.deliver = take;
-    order->control = api->control;
-    order->call = call;
-    order->loop = call->worker->loop;
-    order->state = state;
-    loop_post(api->control->loop, &order->message);
+    struct control_update *update = mem_zalloc(sizeof *update);
+    update->message.deliver = on_update;
+    update->control = api->control;
+    update->call = call;
+    update->loop = call->worker->loop;
+    update->state = state;
+    loop_post(api->control->loop, &update->message);
 }

@@ -11,11 +11,11 @@
 #define CONTROL_STANDBY_MESSAGE \
     "agent in standby: it stands by and does not change leases; use an active agent"
 
-struct call;
+struct api_call;
 
 struct control *
 control_new(struct api *api); /* begins to read; the loops do not run yet, and the lanes are there */
 void control_free(struct control *control);
 
 /* True: the call was answered, since the agent decides nothing. For what elects, extends and ends. */
-bool control_refuses(struct call *call);
+bool control_reject_if_inactive(struct api_call *call);

@@ -21,24 +21,24 @@
 #include "scheduler/succession.h"
 
 /* What is left of the validity that a grant gives, at this very moment. */
-static int64_t validity_left_ms(const struct election_call *state)
+static int64_t granted_left_ms(const struct election_call *state)
 {
     const struct election_request *request = &state->request;
     struct mono until = lease_valid_until(request->start, request->term_ms);
-    if (state->allowed.us != MONO_NEVER.us) { /* the election moves then */
-        until = mono_min(until, lease_valid_before(request->start, state->allowed));
+    if (state->max_deadline.us != MONO_NEVER.us) { /* the election moves then */
+        until = mono_min(until, lease_valid_before(request->start, state->max_deadline));
     }
     return lease_left_ms(until, loop_refresh(state->call->ex->loop));
 }
 
 /* What is left of a lease, for those who look at it. */
-static int64_t lease_shown_ms(const struct election_call *state)
+static int64_t stored_left_ms(const struct election_call *state)
 {
     return lease_left_ms(state->request.lease.expires, loop_refresh(state->call->ex->loop));
 }
 
 /* A grant that comes too late is none (promise 3). */
-static void fail_late(struct call *call)
+static void fail_late(struct api_call *call)
 {
     call_fail(
         call, EA_UNAVAILABLE,
@@ -48,14 +48,14 @@ static void fail_late(struct call *call)
 /* --- failures --- */
 
 /* A client's name in words: quoted, and safe to print. */
-static const char *quoted(const struct call *call, struct str name)
+static const char *quoted(const struct api_call *call, struct str name)
 {
     char text[4 * NAME_BYTES_MAX + 1];
     size_t n = str_escape(name, text, sizeof text);
     return arena_format(call->arena, "\"%.*s\"", (int)n, text).p;
 }
 
-static struct str held_message(const struct call *call, const struct election_request *request)
+static struct str held_message(const struct api_call *call, const struct election_request *request)
 {
     const char *leader = quoted(call, request->lease.leader);
     if (request->op == OP_HANDOVER) {
@@ -85,7 +85,7 @@ static struct str missing_message(const struct election_request *request)
     }
 }
 
-struct str election_store_error(const struct call *call, const struct election_request *request)
+struct str election_store_error(const struct api_call *call, const struct election_request *request)
 {
     if (request->reason.n == 0) {
         return request->err == EA_FULL ? STR("the store is full") : str_of(err_text(request->err));
@@ -96,7 +96,7 @@ struct str election_store_error(const struct call *call, const struct election_r
 
 static void fail(struct election_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     const struct election_request *request = &state->request;
     switch (request->err) {
     case EA_HELD:
@@ -114,12 +114,12 @@ static void fail(struct election_call *state)
 
 /* --- answers --- */
 
-static void answer_campaigned(struct election_call *state)
+static void respond_campaign(struct election_call *state)
 {
     struct election_request *request = &state->request;
     PB(CampaignResult) result = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
     result.elected = request->elected;
-    result.expires_in = request->elected ? validity_left_ms(state) : lease_shown_ms(state);
+    result.expires_in = request->elected ? granted_left_ms(state) : stored_left_ms(state);
     if (request->elected && result.expires_in == 0) {
         fail_late(state->call);
         return;
@@ -133,11 +133,11 @@ static void answer_campaigned(struct election_call *state)
     result.lock_delay = request->lease.options.lock_delay_ms;
     result.blocked = (char *)election_block_name(request->blocked);
     result.blocked_for = lease_left_ms(request->blocked_until, loop_now(state->call->ex->loop));
-    call_answer(state->call, &result.base);
+    call_respond(state->call, &result.base);
 }
 
 /* Extended, or handed over. */
-static void answer_granted(struct election_call *state)
+static void respond_granted(struct election_call *state)
 {
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
@@ -145,29 +145,29 @@ static void answer_granted(struct election_call *state)
     if (state->successor.n > 0) {
         value.successor = call_text(state->call, state->successor);
     }
-    bool is_seen =
+    bool is_claimed_by_target =
         state->request.op == OP_HANDOVER && state->request.renewed; /* its candidate took it itself */
-    value.expires_in = is_seen ? lease_shown_ms(state) : validity_left_ms(state);
-    if (value.expires_in == 0 && !is_seen) {
+    value.expires_in = is_claimed_by_target ? stored_left_ms(state) : granted_left_ms(state);
+    if (value.expires_in == 0 && !is_claimed_by_target) {
         fail_late(state->call);
         return;
     }
-    call_answer(state->call, &value.base);
+    call_respond(state->call, &value.base);
 }
 
-static void answer_resigned(struct election_call *state)
+static void respond_resigned(struct election_call *state)
 {
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
-    call_answer(state->call, &value.base);
+    call_respond(state->call, &value.base);
 }
 
-static void answer_got(struct election_call *state)
+static void respond_leader(struct election_call *state)
 {
     PB(StringValue) value = GRPC__ELECTION_AGENT__V1__STRING_VALUE__INIT;
     /* A store that reads from many nodes at once may not know it: 0 then. */
     bool known = state->request.lease.expires.us != 0;
-    value.expires_in = lease_shown_ms(state);
+    value.expires_in = stored_left_ms(state);
     if (value.expires_in == 0 && known) { /* nobody is shown as leader past the end of the term */
         call_fail(state->call, EA_NOT_FOUND, missing_message(&state->request));
         return;
@@ -175,11 +175,11 @@ static void answer_got(struct election_call *state)
     value.value = call_text(state->call, state->request.lease.leader);
     value.metadata = call_text(state->call, state->request.lease.metadata);
     value.token = state->request.lease.token;
-    call_answer(state->call, &value.base);
+    call_respond(state->call, &value.base);
 }
 
 /* An election that the store does not know still exists if a candidate is waiting or something blocks it. */
-static void answer_info(struct election_request *request)
+static void on_info(struct election_request *request)
 {
     struct election_call *state = request->user;
     const struct api_worker *worker = state->call->worker;
@@ -195,27 +195,27 @@ static void answer_info(struct election_request *request)
         fail(state);
         return;
     }
-    info_answer_election(state, lease_shown_ms(state));
+    info_respond_election(state, stored_left_ms(state));
 }
 
-static void answer(struct election_call *state)
+static void respond(struct election_call *state)
 {
     switch (state->request.op) {
     case OP_CAMPAIGN:
-        answer_campaigned(state);
+        respond_campaign(state);
         break;
     case OP_RENEW:
     case OP_HANDOVER:
-        answer_granted(state);
+        respond_granted(state);
         break;
     case OP_RESIGN:
-        answer_resigned(state);
+        respond_resigned(state);
         break;
     case OP_GET:
-        answer_got(state);
+        respond_leader(state);
         break;
     case OP_LIST:
-        info_answer_list(state);
+        info_respond_list(state);
         break;
     default:
         assert(false);
@@ -233,7 +233,7 @@ static void submit(struct election_call *state, struct mono start)
     store_submit(worker->store, worker->index, &state->request);
 }
 
-static void retry_fire(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct election_call *state = CONTAINER_OF(timer, struct election_call, retry);
     state->call->on_gone = NULL;
@@ -241,7 +241,7 @@ static void retry_fire(struct loop *loop, struct loop_timer *timer)
     submit(state, loop_now(loop));
 }
 
-static void retry_gone(struct call *call)
+static void on_gone_before_retry(struct api_call *call)
 {
     struct election_call *state = call->state;
     loop_timer_stop(call->ex->loop, &state->retry);
@@ -251,15 +251,15 @@ static void retry_gone(struct call *call)
 /* Another attempt, if the request asked for one and somebody is there to hear of it. */
 static bool retry(struct election_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     if (state->request.err != EA_UNAVAILABLE || state->retries == 0 || call->gone) {
         return false;
     }
     state->retries--;
     call->waited_us += (int64_t)state->retry_interval_ms * 1000;
     state->request.reason = STR("");
-    state->retry.fire = retry_fire;
-    call->on_gone = retry_gone;
+    state->retry.fire = on_retry_timer;
+    call->on_gone = on_gone_before_retry;
     loop_timer_start(call->ex->loop, &state->retry,
                      mono_add_ms(loop_now(call->ex->loop), state->retry_interval_ms));
     return true;
@@ -288,9 +288,9 @@ static void on_options(struct election_request *read)
     struct election_call *state = read->user;
     if (read->err == EA_OK) {
         state->successor =
-            succession_successor(scheduler_worker_of(state), &state->request, &read->lease.options);
+            succession_find_successor(scheduler_worker_of(state), &state->request, &read->lease.options);
     }
-    answer_granted(state);
+    respond_granted(state);
 }
 
 /* If a better candidate is waiting, completes a renewal with `successor`. Renewals do not return the current options on every
@@ -300,7 +300,8 @@ static bool find_successor(struct election_call *state)
     const struct election_request *request = &state->request;
     const struct api_worker *worker = state->call->worker;
     if (!state->preemptible ||
-        succession_successor(scheduler_worker_of(state), request, &(struct election_options){0}).n == 0) {
+        succession_find_successor(scheduler_worker_of(state), request, &(struct election_options){0}).n ==
+            0) {
         return false;
     }
     struct mono now = loop_now(worker->loop);
@@ -320,7 +321,7 @@ static bool find_successor(struct election_call *state)
     return true;
 }
 
-static void decided(struct election_request *request)
+static void on_result(struct election_request *request)
 {
     struct election_call *state = request->user;
     if (request->op != OP_RENEW) {
@@ -330,16 +331,17 @@ static void decided(struct election_request *request)
         if (reveals_lease(request)) {
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
-        bool is_seen = state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
-        if (request->op == OP_HANDOVER && !is_seen) {
+        bool is_claimed_by_target =
+            state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
+        if (request->op == OP_HANDOVER && !is_claimed_by_target) {
             succession_handed_over(scheduler_worker_of(state), request);
         }
         if (request->op == OP_RENEW ||
             request->renewed) { /* a leader without a stream: it may have to stop */
             store_subscribe(state->call->worker->store, STORE_MESSAGES);
         }
-        if (!(is_grant(request) ? path_alias_check(state, answer) : find_successor(state))) {
-            answer(state);
+        if (!(is_grant(request) ? path_alias_check(state, respond) : find_successor(state))) {
+            respond(state);
         }
     } else if (!retry(state)) {
         fail(state);
@@ -347,85 +349,85 @@ static void decided(struct election_request *request)
 }
 
 /* The election moves, and its leader has to stop: nobody else extends or takes it meanwhile. */
-static void refuse_moving(struct election_call *state)
+static void reject_during_handover(struct election_call *state)
 {
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
     if (state->request.op == OP_CAMPAIGN) {
         lost.kind = call_text(state->call, state->request.kind);
-        call_answer(state->call, &lost.base);
+        call_respond(state->call, &lost.base);
     } else {
         call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
     }
 }
 
 /* A handler: checks what the client sent, and asks the store. */
-static void run(struct call *call, enum election_op op,
-                enum err (*check)(struct election_call *state, struct error *error))
+static void run(struct api_call *call, enum election_op op,
+                enum err (*validate)(struct election_call *state, struct error *error))
 {
     struct election_call *state = arena_zalloc(call->arena, sizeof *state);
     state->call = call;
     state->request.op = op;
     state->request.arena = call->arena;
-    state->request.done = op == OP_INFO ? answer_info : decided;
+    state->request.done = op == OP_INFO ? on_info : on_result;
     state->request.user = state;
     call->state = state;
     struct error error = ERROR_NONE;
-    enum err err = check(state, &error);
+    enum err err = validate(state, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
-    bool decides = op == OP_CAMPAIGN || op == OP_RENEW || op == OP_RESIGN || op == OP_HANDOVER;
-    if (decides && control_refuses(call)) {
+    bool changes_lease = op == OP_CAMPAIGN || op == OP_RENEW || op == OP_RESIGN || op == OP_HANDOVER;
+    if (changes_lease && control_reject_if_inactive(call)) {
         return;
     }
     struct scheduler *scheduler = call->worker->api->scheduler;
-    state->allowed = MONO_NEVER;
+    state->max_deadline = MONO_NEVER;
     if (state->wait_ms == 0 && (op == OP_CAMPAIGN || op == OP_RENEW)) {
-        state->allowed = scheduler_allow(scheduler, &state->request, call->arrived);
+        state->max_deadline = scheduler_allow(scheduler, &state->request, call->arrived);
     }
-    if (!mono_before(call->arrived, state->allowed)) {
-        refuse_moving(state);
+    if (!mono_before(call->arrived, state->max_deadline)) {
+        reject_during_handover(state);
     } else if (state->wait_ms > 0 ||
                (op == OP_HANDOVER &&
                 (state->drain_ms > 0 || scheduler_is_waiting(scheduler, &state->request)))) {
-        wait_begin(state, decided);
+        wait_begin(state, on_result);
     } else {
         submit(state, call->arrived);
     }
 }
 
-void election_campaign(struct call *call)
+void election_campaign(struct api_call *call)
 {
     run(call, OP_CAMPAIGN, validate_campaign);
 }
 
-void election_extend(struct call *call)
+void election_renew(struct api_call *call)
 {
-    run(call, OP_RENEW, validate_extend);
+    run(call, OP_RENEW, validate_renew);
 }
 
-void election_resign(struct call *call)
+void election_resign(struct api_call *call)
 {
     run(call, OP_RESIGN, validate_resign);
 }
 
-void election_handover(struct call *call)
+void election_handover(struct api_call *call)
 {
     run(call, OP_HANDOVER, validate_handover);
 }
 
-void election_get_leader(struct call *call)
+void election_get_leader(struct api_call *call)
 {
     run(call, OP_GET, validate_get_leader);
 }
 
-void election_list_leaders(struct call *call)
+void election_list_leaders(struct api_call *call)
 {
     run(call, OP_LIST, validate_list_leaders);
 }
 
-void election_get(struct call *call)
+void election_get(struct api_call *call)
 {
     run(call, OP_INFO, validate_get);
 }

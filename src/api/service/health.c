@@ -18,9 +18,9 @@ enum serving {
 };
 
 /* A service that has a status: while the agent lives, or while it is ready. */
-static const struct service {
+static const struct health_service {
     const char *name;
-    bool lives;
+    bool is_liveness;
 } services[] = {
     {"", false},
     {"readiness", false},
@@ -29,7 +29,7 @@ static const struct service {
     {"grpc.election_agent.v1.Control", true},
 };
 
-static const struct service *service_find(const char *name)
+static const struct health_service *service_find(const char *name)
 {
     for (size_t i = 0; i < sizeof services / sizeof services[0]; i++) {
         if (strcmp(services[i].name, name) == 0) {
@@ -40,13 +40,13 @@ static const struct service *service_find(const char *name)
 }
 
 /* NULL: a service that nobody knows. */
-static enum serving serving_now(const struct service *service, const struct api_worker *worker)
+static enum serving serving_now(const struct health_service *service, const struct api_worker *worker)
 {
     char reason[API_REASON_BYTES];
     if (service == NULL) {
         return SERVICE_UNKNOWN;
     }
-    return service->lives || readiness_check(worker->api, reason) == EA_OK ? SERVING : NOT_SERVING;
+    return service->is_liveness || readiness_check(worker->api, reason) == EA_OK ? SERVING : NOT_SERVING;
 }
 
 static check_response response_of(enum serving serving)
@@ -56,16 +56,16 @@ static check_response response_of(enum serving serving)
     return response;
 }
 
-void health_check(struct call *call)
+void health_check(struct api_call *call)
 {
     const check_request *request = (const check_request *)(const void *)call->request;
-    const struct service *service = service_find(request->service);
+    const struct health_service *service = service_find(request->service);
     if (service == NULL) {
         call_fail(call, EA_NOT_FOUND, STR("no such service"));
         return;
     }
     check_response response = response_of(serving_now(service, call->worker));
-    call_answer(call, &response.base);
+    call_respond(call, &response.base);
 }
 
 /* --- Watch --- */
@@ -75,33 +75,33 @@ struct health_watch {
     struct list of_worker;
     struct api_worker *worker;
     struct grpc_call *grpc;
-    const struct service *service;
-    enum serving told;
-    bool behind; /* the client does not read: wait for on_writable */
+    const struct health_service *service;
+    enum serving last_sent;
+    bool is_backlogged; /* the client does not read: wait for on_writable */
 };
 
-static void watch_tell(struct health_watch *watch, enum serving serving)
+static void watch_send(struct health_watch *watch, enum serving serving)
 {
     check_response response = response_of(serving);
-    char room[16];
-    watch->told = serving;
-    struct str message = protobuf_pack(&response.base, &watch->grpc->ex->arena, room, sizeof room);
-    watch->behind = grpc_send(watch->grpc, message) > EXCHANGE_HIGH_BYTES;
+    char buffer[16];
+    watch->last_sent = serving;
+    struct str message = protobuf_pack(&response.base, &watch->grpc->ex->arena, buffer, sizeof buffer);
+    watch->is_backlogged = grpc_send(watch->grpc, message) > EXCHANGE_HIGH_BYTES;
 }
 
 /* Sends the status if it is news. */
 static void watch_update(struct health_watch *watch)
 {
     enum serving serving = serving_now(watch->service, watch->worker);
-    if (serving != watch->told && !watch->behind) {
-        watch_tell(watch, serving);
+    if (serving != watch->last_sent && !watch->is_backlogged) {
+        watch_send(watch, serving);
     }
 }
 
 static void watch_writable(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
-    watch->behind = false;
+    watch->is_backlogged = false;
     watch_update(watch);
 }
 
@@ -144,7 +144,7 @@ void health_watch(struct grpc_call *grpc, struct str message)
     watch->worker = worker;
     watch->grpc = grpc;
     watch->service = service_find(((check_request *)(void *)request)->service);
-    watch_tell(watch, serving_now(watch->service, worker));
+    watch_send(watch, serving_now(watch->service, worker));
     if (atomic_load(&worker->api->draining)) {
         watch_finish(grpc);
         return;

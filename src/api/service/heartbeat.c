@@ -11,26 +11,26 @@
 #define LIVE_MAX_MS 60000
 
 /* A server that does not answer keeps nobody waiting for longer. */
-#define PATIENCE_MS 250
+#define RESPONSE_TIMEOUT_MS 250
 
-struct live {
+struct heartbeat_row {
     char name[NAME_BYTES_MAX + 1];
     int32_t priority;
     int64_t age_us;
 };
 
 /* A call, until the last server has told: longer than the call itself, perhaps. */
-struct heartbeat {
-    struct call *call; /* NULL: it was answered */
+struct heartbeat_call {
+    struct api_call *call; /* NULL: it was answered */
     struct loop_timer timer;
-    struct live *live;
+    struct heartbeat_row *live;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
-static void answer(struct heartbeat *heartbeat)
+static void respond(struct heartbeat_call *heartbeat)
 {
-    struct call *call = heartbeat->call;
+    struct api_call *call = heartbeat->call;
     if (call == NULL) {
         return;
     }
@@ -47,18 +47,18 @@ static void answer(struct heartbeat *heartbeat)
         rows[i].age = heartbeat->live[i].age_us / 1000;
         out.candidates[i] = &rows[i];
     }
-    call_answer(call, &out.base);
+    call_respond(call, &out.base);
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    answer(CONTAINER_OF(timer, struct heartbeat, timer));
+    respond(CONTAINER_OF(timer, struct heartbeat_call, timer));
 }
 
 /* Several servers tell of the same one: who heard of it last is right. */
-static void seen(void *user, struct str candidate, int32_t priority, int64_t age_us)
+static void on_candidate(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
-    struct heartbeat *heartbeat = user;
+    struct heartbeat_call *heartbeat = user;
     size_t i = 0;
     while (i < heartbeat->n && !str_eq(str_of(heartbeat->live[i].name), candidate)) {
         i++;
@@ -67,9 +67,9 @@ static void seen(void *user, struct str candidate, int32_t priority, int64_t age
         (i < heartbeat->n && heartbeat->live[i].age_us <= age_us)) {
         return;
     }
-    if (i == heartbeat->room) {
-        heartbeat->room = heartbeat->room == 0 ? 4 : heartbeat->room * 2;
-        heartbeat->live = mem_realloc(heartbeat->live, heartbeat->room * sizeof heartbeat->live[0]);
+    if (i == heartbeat->capacity) {
+        heartbeat->capacity = heartbeat->capacity == 0 ? 4 : heartbeat->capacity * 2;
+        heartbeat->live = mem_realloc(heartbeat->live, heartbeat->capacity * sizeof heartbeat->live[0]);
     }
     assert(heartbeat->live != NULL);
     heartbeat->n += i == heartbeat->n;
@@ -79,47 +79,47 @@ static void seen(void *user, struct str candidate, int32_t priority, int64_t age
     heartbeat->live[i].age_us = age_us;
 }
 
-static void done(void *user)
+static void on_done(void *user)
 {
-    struct heartbeat *heartbeat = user;
-    answer(heartbeat);
+    struct heartbeat_call *heartbeat = user;
+    respond(heartbeat);
     mem_free(heartbeat->live);
     mem_free(heartbeat);
 }
 
-static enum err check(struct election_heartbeat *sign, const PB(BeatRequest) * in, struct error *error)
+static enum err validate(struct election_heartbeat *request, const PB(BeatRequest) * in, struct error *error)
 {
-    sign->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
-    sign->election = str_of(in->election);
-    sign->candidate = str_of(in->candidate);
-    sign->priority =
+    request->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    request->election = str_of(in->election);
+    request->candidate = str_of(in->candidate);
+    request->priority =
         in->priority_given_case == GRPC__ELECTION_AGENT__V1__BEAT_REQUEST__PRIORITY_GIVEN_PRIORITY
             ? in->priority
             : PRIORITY_DEFAULT;
-    sign->stands = !in->absent;
-    sign->live_us = (int64_t)in->live * 1000;
-    enum err err = name_check_kind(sign->kind, error);
-    err = err == EA_OK ? name_check("election", sign->election, error) : err;
-    err = err == EA_OK ? name_check("candidate", sign->candidate, error) : err;
-    err = err == EA_OK ? range_check("priority", sign->priority, 0, PRIORITY_MAX, error) : err;
+    request->stands = !in->absent;
+    request->live_us = (int64_t)in->live * 1000;
+    enum err err = name_check_kind(request->kind, error);
+    err = err == EA_OK ? name_check("election", request->election, error) : err;
+    err = err == EA_OK ? name_check("candidate", request->candidate, error) : err;
+    err = err == EA_OK ? range_check("priority", request->priority, 0, PRIORITY_MAX, error) : err;
     return err == EA_OK ? range_check_ms("live", in->live, 1, LIVE_MAX_MS, error) : err;
 }
 
-void heartbeat_election(struct call *call)
+void heartbeat_election(struct api_call *call)
 {
-    struct election_heartbeat sign = {.seen = seen, .done = done};
+    struct election_heartbeat request = {.seen = on_candidate, .done = on_done};
     struct error error = ERROR_NONE;
-    enum err err = check(&sign, (const PB(BeatRequest) *)(const void *)call->request, &error);
+    enum err err = validate(&request, (const PB(BeatRequest) *)(const void *)call->request, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
     }
     struct api_worker *worker = call->worker;
-    struct heartbeat *heartbeat = mem_zalloc(sizeof *heartbeat);
+    struct heartbeat_call *heartbeat = mem_zalloc(sizeof *heartbeat);
     struct mono now = loop_now(worker->loop);
     heartbeat->call = call;
     heartbeat->timer.fire = on_timer;
-    sign.user = heartbeat;
-    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(now, PATIENCE_MS));
-    store_heartbeat(worker->store, worker->index, &sign);
+    request.user = heartbeat;
+    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(now, RESPONSE_TIMEOUT_MS));
+    store_heartbeat(worker->store, worker->index, &request);
 }

@@ -4,7 +4,7 @@
 #include "api/service/election.h"
 #include "core/lease.h"
 
-static char *time_text(const struct call *call, struct wall t)
+static char *time_text(const struct api_call *call, struct wall t)
 {
     char *text = arena_alloc(call->arena, WALL_TEXT_BYTES);
     wall_format(t, text);
@@ -12,7 +12,7 @@ static char *time_text(const struct call *call, struct wall t)
 }
 
 /* n messages of `bytes` each, and the array of pointers to them that protobuf-c wants. */
-static void *repeated(const struct call *call, size_t n, size_t bytes, void ***pointers)
+static void *repeated(const struct api_call *call, size_t n, size_t bytes, void ***pointers)
 {
     *pointers = arena_alloc(call->arena, n * sizeof **pointers);
     char *messages = arena_alloc(call->arena, n * bytes);
@@ -22,7 +22,8 @@ static void *repeated(const struct call *call, size_t n, size_t bytes, void ***p
     return messages;
 }
 
-static void add_candidates(const struct call *call, PB(ElectionInfo) * out, const struct election_info *info)
+static void add_candidates(const struct api_call *call, PB(ElectionInfo) * out,
+                           const struct election_info *info)
 {
     PB(Candidate) *candidates =
         repeated(call, info->n_candidates, sizeof *candidates, (void ***)(void *)&out->candidates);
@@ -37,7 +38,7 @@ static void add_candidates(const struct call *call, PB(ElectionInfo) * out, cons
     }
 }
 
-static void add_events(const struct call *call, PB(ElectionInfo) * out, const struct election_info *info)
+static void add_events(const struct api_call *call, PB(ElectionInfo) * out, const struct election_info *info)
 {
     PB(ElectionEvent) *events =
         repeated(call, info->n_events, sizeof *events, (void ***)(void *)&out->events);
@@ -55,22 +56,22 @@ static void add_events(const struct call *call, PB(ElectionInfo) * out, const st
     }
 }
 
-void info_answer_election(struct election_call *state, int64_t left_ms)
+void info_respond_election(struct election_call *state, int64_t left_ms)
 {
-    const struct call *call = state->call;
+    const struct api_call *call = state->call;
     const struct election_request *request = &state->request;
-    const struct election_lease *tenure = &request->lease;
+    const struct election_lease *lease = &request->lease;
     PB(ElectionInfo) out = GRPC__ELECTION_AGENT__V1__ELECTION_INFO__INIT;
     out.kind = call_text(call, request->kind);
     out.election = call_text(call, request->election);
-    if (tenure->leader.n > 0 && left_ms > 0) { /* nobody is shown as leader past the end of the term */
-        out.leader = call_text(call, tenure->leader);
-        out.token = tenure->token;
-        out.metadata = call_text(call, tenure->metadata);
+    if (lease->leader.n > 0 && left_ms > 0) { /* nobody is shown as leader past the end of the term */
+        out.leader = call_text(call, lease->leader);
+        out.token = lease->token;
+        out.metadata = call_text(call, lease->metadata);
         out.expires_in = left_ms;
-        out.term = tenure->term_ms;
-        out.elected_at = time_text(call, tenure->elected_at);
-        out.renewed_at = time_text(call, tenure->renewed_at);
+        out.term = lease->term_ms;
+        out.elected_at = time_text(call, lease->elected_at);
+        out.renewed_at = time_text(call, lease->renewed_at);
     }
     out.fail_back_delay = request->info.options.fail_back_delay_ms;
     out.min_tenure = request->info.options.min_tenure_ms;
@@ -79,12 +80,12 @@ void info_answer_election(struct election_call *state, int64_t left_ms)
     out.blocked_for = lease_left_ms(request->blocked_until, loop_now(call->worker->loop));
     add_candidates(call, &out, &request->info);
     add_events(call, &out, &request->info);
-    call_answer(state->call, &out.base);
+    call_respond(state->call, &out.base);
 }
 
-void info_answer_list(struct election_call *state)
+void info_respond_list(struct election_call *state)
 {
-    const struct call *call = state->call;
+    const struct api_call *call = state->call;
     const struct election_list *list = &state->request.list;
     PB(Leaders) out = GRPC__ELECTION_AGENT__V1__LEADERS__INIT;
     PB(Leader) *leaders = repeated(call, list->n, sizeof *leaders, (void ***)(void *)&out.leaders);
@@ -99,5 +100,5 @@ void info_answer_list(struct election_call *state)
     if (list->more && list->n > 0) {
         out.next_page_token = (char *)page_token_of(list->leaders[list->n - 1].election, call->arena).p;
     }
-    call_answer(state->call, &out.base);
+    call_respond(state->call, &out.base);
 }

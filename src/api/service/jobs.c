@@ -11,8 +11,8 @@
 #define READ_SIZE 500
 
 /* Lives in the call's arena. */
-struct listing {
-    struct call *call;
+struct job_listing {
+    struct api_call *call;
     struct election_request request;
     struct arena scratch; /* of one read, so that skipped checkpoints do not accumulate */
     struct loop_task next;
@@ -21,7 +21,7 @@ struct listing {
     PB(Jobs) jobs;
 };
 
-static char *time_text(const struct call *call, struct wall at)
+static char *time_text(const struct api_call *call, struct wall at)
 {
     char text[WALL_TEXT_BYTES] = "";
     if (at.us != 0) {
@@ -31,7 +31,7 @@ static char *time_text(const struct call *call, struct wall at)
 }
 
 static PB(Job) *
-    new_job(const struct call *call, const struct election_leader *row, const struct job_record *record)
+    new_job(const struct api_call *call, const struct election_leader *row, const struct job_record *record)
 {
     struct wall now = loop_wall(call->worker->loop);
     PB(Job) *job = arena_alloc(call->arena, sizeof *job);
@@ -61,9 +61,9 @@ static PB(Job) *
 }
 
 /* Returns whether the page is complete. The page token must not name an election that the caller may not observe. */
-static bool add_jobs(struct listing *listing, const struct election_list *list)
+static bool add_jobs(struct job_listing *listing, const struct election_list *list)
 {
-    struct call *call = listing->call;
+    struct api_call *call = listing->call;
     struct job_record record;
     for (size_t i = 0; i < list->n; i++) {
         const struct election_leader *row = &list->leaders[i];
@@ -81,7 +81,7 @@ static bool add_jobs(struct listing *listing, const struct election_list *list)
     return !list->more;
 }
 
-static void read_page(struct listing *listing)
+static void read_page(struct job_listing *listing)
 {
     struct api_worker *worker = listing->call->worker;
     struct election_request *request = &listing->request;
@@ -93,8 +93,8 @@ static void read_page(struct listing *listing)
 
 static void take_page(struct loop *loop, struct loop_task *task)
 {
-    struct listing *listing = CONTAINER_OF(task, struct listing, next);
-    struct call *call = listing->call;
+    struct job_listing *listing = CONTAINER_OF(task, struct job_listing, next);
+    struct api_call *call = listing->call;
     struct election_request *request = &listing->request;
     if (request->err != EA_OK) {
         struct str message = election_store_error(call, request);
@@ -102,7 +102,7 @@ static void take_page(struct loop *loop, struct loop_task *task)
         call_fail(call, request->err, message);
     } else if (add_jobs(listing, &request->list) || call->gone) {
         arena_reset(&listing->scratch);
-        call_answer(call, &listing->jobs.base);
+        call_respond(call, &listing->jobs.base);
     } else {
         request->after = checkpoint_page_cursor(&request->list.leaders[request->list.n - 1], call->arena);
         arena_reset(&listing->scratch);
@@ -113,12 +113,12 @@ static void take_page(struct loop *loop, struct loop_task *task)
 /* Continues in the next loop iteration, so that a long list does not delay renewals. */
 static void on_page(struct election_request *request)
 {
-    struct listing *listing = request->user;
+    struct job_listing *listing = request->user;
     request->reason = arena_str(&listing->scratch, request->reason);
     loop_at_start(listing->call->worker->loop, &listing->next);
 }
 
-void jobs_list(struct call *call)
+void jobs_list(struct api_call *call)
 {
     const PB(ListJobsRequest) *in = (const void *)call->request;
     struct error error = ERROR_NONE;
@@ -131,7 +131,7 @@ void jobs_list(struct call *call)
         call_fail(call, EA_INVALID, STR("page_token: must be the next_page_token of a previous response"));
         return;
     }
-    struct listing *listing = arena_zalloc(call->arena, sizeof *listing);
+    struct job_listing *listing = arena_zalloc(call->arena, sizeof *listing);
     listing->call = call;
     listing->next.run = take_page;
     listing->page_size = in->page_size > 0 ? (size_t)in->page_size : PAGE_SIZE_DEFAULT;

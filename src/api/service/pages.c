@@ -12,7 +12,7 @@ static bool contains(struct str text, struct str part)
 }
 
 /* What is so now only. */
-static void page_answer(struct exchange *ex, struct str type, struct str body)
+static void respond_uncached(struct exchange *ex, struct str type, struct str body)
 {
     const struct http_field fields[] = {{STR("content-type"), type}, REST_NO_STORE};
     exchange_respond(ex, 200, fields, ARRAY_LENGTH(fields), body);
@@ -20,7 +20,7 @@ static void page_answer(struct exchange *ex, struct str type, struct str body)
 
 void pages_livez(struct exchange *ex, struct api_worker *worker)
 {
-    page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
+    respond_uncached(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
 }
 
 void pages_readyz(struct exchange *ex, struct api_worker *worker)
@@ -28,7 +28,7 @@ void pages_readyz(struct exchange *ex, struct api_worker *worker)
     char reason[API_REASON_BYTES];
     enum err err = readiness_check(worker->api, reason);
     if (err == EA_OK) {
-        page_answer(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
+        respond_uncached(ex, REST_JSON_TYPE, STR("{\"status\":\"ok\"}\n"));
     } else {
         rest_fail(ex, 503, err, str_of(reason));
     }
@@ -64,7 +64,8 @@ void pages_metrics(struct exchange *ex, struct api_worker *worker)
     bool openmetrics = contains(ex->header[HTTP_ACCEPT], STR("application/openmetrics-text"));
     struct buf text = BUF_EMPTY;
     metrics_render(options->metrics, &gauges, openmetrics, &text);
-    page_answer(ex, openmetrics ? STR(METRICS_OPENMETRICS_TYPE) : STR(METRICS_TEXT_TYPE), buf_str(&text));
+    respond_uncached(ex, openmetrics ? STR(METRICS_OPENMETRICS_TYPE) : STR(METRICS_TEXT_TYPE),
+                     buf_str(&text));
     buf_fini(&text);
 }
 

@@ -3,7 +3,7 @@
  * travel there and back as messages.
  *
  *   lane of the call: pods_get() ──message──► first lane: kube_pods_find()
- *                     call_answer() ◄──message── on_found(): the response, in the question's own arena
+ *                     call_respond() ◄──message── on_found(): the response, in the question's own arena
  */
 #include <assert.h>
 #include <sched.h>
@@ -16,19 +16,19 @@
 #include "kube/pods/pods.h"
 
 /* The answer of so many is written on another thread: some 1 us each would keep elections waiting. */
-#define LONG_PODS 500
+#define ASYNC_PODS_MIN 500
 
 struct pods_call {
     struct loop_message message;
     bool posted; /* the message is under way, or another thread writes the answer */
-    struct call *call;
+    struct api_call *call;
     struct api_worker *worker;
     struct pods_call *next; /* of the lane */
     struct pods_call **link;
     struct kube_pods_query query;
     struct arena arena;
     PB(Pods) response;
-    struct call_aside aside;
+    struct call_async_response async;
     struct error error;
     enum err err;
 };
@@ -36,25 +36,26 @@ struct pods_call {
 /* --- what clients may send --- */
 
 /* As in DNS: what namespaces (labels) and objects (with dots) are named by. */
-static enum err check_name(const char *field, const char *text, size_t most, bool dots, struct error *error)
+static enum err check_name(const char *field, const char *text, size_t max_bytes, bool dots,
+                           struct error *error)
 {
     struct str name = str_of(text);
-    bool edge = true; /* nothing, or a dot, is behind */
-    bool good = name.n > 0 && name.n <= most;
-    for (size_t i = 0; i < name.n && good; i++) {
+    bool at_label_start = true; /* nothing, or a dot, is behind */
+    bool is_valid = name.n > 0 && name.n <= max_bytes;
+    for (size_t i = 0; i < name.n && is_valid; i++) {
         char c = name.p[i];
         bool alnum = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
-        good = alnum || (!edge && (c == '-' || (dots && c == '.' && name.p[i - 1] != '-')));
-        edge = !alnum && c != '-';
+        is_valid = alnum || (!at_label_start && (c == '-' || (dots && c == '.' && name.p[i - 1] != '-')));
+        at_label_start = !alnum && c != '-';
     }
-    if (good && !edge && name.p[name.n - 1] != '-') {
+    if (is_valid && !at_label_start && name.p[name.n - 1] != '-') {
         return EA_OK;
     }
     return error_set(error, EA_INVALID, "%s: must be 1 to %zu characters of a-z 0-9 -%s, as in a DNS name",
-                     field, most, dots ? " ." : "");
+                     field, max_bytes, dots ? " ." : "");
 }
 
-static enum err check(const PB(GetPodsRequest) * request, struct error *error)
+static enum err validate(const PB(GetPodsRequest) * request, struct error *error)
 {
     enum err err = check_name("namespace", request->namespace_, 63, false, error);
     if (err != EA_OK) {
@@ -69,7 +70,7 @@ static enum err check(const PB(GetPodsRequest) * request, struct error *error)
 /* What was found is JSON's, so it is terminated; on the first lane it is there until a short answer is written. */
 static char *copy(struct pods_call *pods, struct str text)
 {
-    if (pods->worker->index == 0 && pods->query.n_pods < LONG_PODS && text.p != NULL) {
+    if (pods->worker->index == 0 && pods->query.n_pods < ASYNC_PODS_MIN && text.p != NULL) {
         return (char *)text.p;
     }
     return (char *)arena_str(&pods->arena, text).p;
@@ -109,7 +110,7 @@ static void fill(struct pods_call *pods, struct pod_parts *parts, const struct k
     parts->replica_set.maxreplicas = from->max_replicas;
 }
 
-static void respond(struct pods_call *pods)
+static void build_response(struct pods_call *pods)
 {
     const struct kube_pods_query *query = &pods->query;
     struct pod_parts *parts = arena_alloc(&pods->arena, (query->n_pods + 1) * sizeof *parts);
@@ -125,7 +126,7 @@ static void respond(struct pods_call *pods)
 
 /* What the client learns: that the agent itself is not let in by the API server is no question of the client's
  * credentials. */
-static enum err outward(enum err err)
+static enum err client_error(enum err err)
 {
     switch (err) {
     case EA_OK:
@@ -158,33 +159,35 @@ static void free_call(struct pods_call *pods)
     mem_free(pods);
 }
 
-static void on_answered(struct call_aside *aside)
+static void on_responded(struct call_async_response *async)
 {
-    free_call(CONTAINER_OF(aside, struct pods_call, aside));
+    free_call(CONTAINER_OF(async, struct pods_call, async));
 }
 
-static void answer(struct pods_call *pods)
+static void respond(struct pods_call *pods)
 {
-    if (pods->err == EA_OK && pods->response.n_items >= LONG_PODS) {
+    if (pods->err == EA_OK && pods->response.n_items >= ASYNC_PODS_MIN) {
         pods->posted = true;
-        pods->aside = (struct call_aside){
-            .call = pods->call, .response = &pods->response.base, .arena = &pods->arena, .done = on_answered};
-        call_answer_aside(&pods->aside);
+        pods->async = (struct call_async_response){.call = pods->call,
+                                                   .response = &pods->response.base,
+                                                   .arena = &pods->arena,
+                                                   .done = on_responded};
+        call_respond_async(&pods->async);
         return;
     }
     if (pods->err == EA_OK) {
-        call_answer(pods->call, &pods->response.base);
+        call_respond(pods->call, &pods->response.base);
     } else {
         call_fail(pods->call, pods->err, str_of(pods->error.text));
     }
     free_call(pods);
 }
 
-static void on_answer(struct loop *loop, struct loop_message *message)
+static void on_result_message(struct loop *loop, struct loop_message *message)
 {
     struct pods_call *pods = CONTAINER_OF(message, struct pods_call, message);
     pods->posted = false;
-    answer(pods);
+    respond(pods);
 }
 
 static void post(struct pods_call *pods, struct loop *to,
@@ -198,26 +201,26 @@ static void post(struct pods_call *pods, struct loop *to,
 static void on_found(struct kube_pods_query *query)
 {
     struct pods_call *pods = CONTAINER_OF(query, struct pods_call, query);
-    pods->err = outward(query->err);
+    pods->err = client_error(query->err);
     pods->error = query->error;
     if (pods->err == EA_OK) {
-        respond(pods);
+        build_response(pods);
     }
     if (pods->worker->index == 0) {
-        answer(pods);
+        respond(pods);
     } else {
-        post(pods, pods->worker->loop, on_answer);
+        post(pods, pods->worker->loop, on_result_message);
     }
 }
 
-static void on_question(struct loop *loop, struct loop_message *message)
+static void on_query_message(struct loop *loop, struct loop_message *message)
 {
     struct pods_call *pods = CONTAINER_OF(message, struct pods_call, message);
     pods->posted = false;
     kube_pods_find(&pods->query);
 }
 
-void pods_get(struct call *call)
+void pods_get(struct api_call *call)
 {
     struct api_worker *worker = call->worker;
     const struct api_options *options = &worker->api->options;
@@ -228,7 +231,7 @@ void pods_get(struct call *call)
                   STR("Kubernetes is not enabled in this agent; set kube.enable to true"));
         return;
     }
-    enum err err = check(request, &error);
+    enum err err = validate(request, &error);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
         return;
@@ -253,7 +256,7 @@ void pods_get(struct call *call)
     if (worker->index == 0) {
         kube_pods_find(&pods->query);
     } else {
-        post(pods, options->loops[0], on_question);
+        post(pods, options->loops[0], on_query_message);
     }
 }
 
@@ -271,7 +274,7 @@ static bool any_posted(const struct api *api)
     return false;
 }
 
-void pods_end(struct api *api)
+void pods_cancel_all(struct api *api)
 {
     /* A message belongs to its loop until it is delivered, and an answer to the thread that writes it. */
     while (any_posted(api)) {

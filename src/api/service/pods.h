@@ -4,4 +4,4 @@
 #include "api/call/worker.h"
 
 /* On the main thread, when the loops have stopped: answers what is still waiting for the API server. */
-void pods_end(struct api *api);
+void pods_cancel_all(struct api *api);

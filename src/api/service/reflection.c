@@ -53,8 +53,8 @@ static const struct embedded_file *file_by_symbol(const char *name)
 
 /* --- answers --- */
 
-static void answer_error(reflection_response *response, struct arena *arena, enum grpc_status code,
-                         const char *text)
+static void set_error(reflection_response *response, struct arena *arena, enum grpc_status code,
+                      const char *text)
 {
     REFLECTION(ErrorResponse) *error = arena_alloc(arena, sizeof *error);
     grpc__reflection__v1__error_response__init(error);
@@ -65,81 +65,81 @@ static void answer_error(reflection_response *response, struct arena *arena, enu
     response->error_response = error;
 }
 
-static void answer_file(reflection_response *response, struct arena *arena, const struct embedded_file *file)
+static void set_file(reflection_response *response, struct arena *arena, const struct embedded_file *file)
 {
     if (file == NULL) {
-        answer_error(response, arena, GRPC_NOT_FOUND, "no such file or symbol");
+        set_error(response, arena, GRPC_NOT_FOUND, "no such file or symbol");
         return;
     }
-    REFLECTION(FileDescriptorResponse) *answer = arena_alloc(arena, sizeof *answer);
-    grpc__reflection__v1__file_descriptor_response__init(answer);
-    answer->n_file_descriptor_proto = 1;
-    answer->file_descriptor_proto = arena_alloc(arena, sizeof *answer->file_descriptor_proto);
-    answer->file_descriptor_proto[0] = (ProtobufCBinaryData){.len = file->n, .data = (uint8_t *)file->bytes};
+    REFLECTION(FileDescriptorResponse) *body = arena_alloc(arena, sizeof *body);
+    grpc__reflection__v1__file_descriptor_response__init(body);
+    body->n_file_descriptor_proto = 1;
+    body->file_descriptor_proto = arena_alloc(arena, sizeof *body->file_descriptor_proto);
+    body->file_descriptor_proto[0] = (ProtobufCBinaryData){.len = file->n, .data = (uint8_t *)file->bytes};
     response->message_response_case =
         GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_FILE_DESCRIPTOR_RESPONSE;
-    response->file_descriptor_response = answer;
+    response->file_descriptor_response = body;
 }
 
 /* Our messages have no extensions: known types have an empty list. */
-static void answer_extensions(reflection_response *response, struct arena *arena, char *type)
+static void set_extensions(reflection_response *response, struct arena *arena, char *type)
 {
     const struct embedded_file *file = file_by_symbol(type);
     if (file == NULL || symbol_find(file, type)->kind != SYMBOL_MESSAGE) {
-        answer_error(response, arena, GRPC_NOT_FOUND, "no such message");
+        set_error(response, arena, GRPC_NOT_FOUND, "no such message");
         return;
     }
-    REFLECTION(ExtensionNumberResponse) *answer = arena_alloc(arena, sizeof *answer);
-    grpc__reflection__v1__extension_number_response__init(answer);
-    answer->base_type_name = type;
+    REFLECTION(ExtensionNumberResponse) *body = arena_alloc(arena, sizeof *body);
+    grpc__reflection__v1__extension_number_response__init(body);
+    body->base_type_name = type;
     response->message_response_case =
         GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_ALL_EXTENSION_NUMBERS_RESPONSE;
-    response->all_extension_numbers_response = answer;
+    response->all_extension_numbers_response = body;
 }
 
 #define SERVICES_MAX 16
 
-static void answer_services(reflection_response *response, struct arena *arena)
+static void set_services(reflection_response *response, struct arena *arena)
 {
-    REFLECTION(ListServiceResponse) *answer = arena_alloc(arena, sizeof *answer);
-    grpc__reflection__v1__list_service_response__init(answer);
-    answer->service = arena_alloc(arena, SERVICES_MAX * sizeof(void *));
+    REFLECTION(ListServiceResponse) *body = arena_alloc(arena, sizeof *body);
+    grpc__reflection__v1__list_service_response__init(body);
+    body->service = arena_alloc(arena, SERVICES_MAX * sizeof(void *));
     for (size_t i = 0; i < embedded_n_files; i++) {
         for (size_t j = 0; j < embedded_files[i].n_symbols; j++) {
             const struct embedded_symbol *symbol = &embedded_files[i].symbols[j];
-            if (symbol->kind == SYMBOL_SERVICE && answer->n_service < SERVICES_MAX) {
+            if (symbol->kind == SYMBOL_SERVICE && body->n_service < SERVICES_MAX) {
                 REFLECTION(ServiceResponse) *service = arena_alloc(arena, sizeof *service);
                 grpc__reflection__v1__service_response__init(service);
                 service->name = (char *)symbol->name;
-                answer->service[answer->n_service++] = service;
+                body->service[body->n_service++] = service;
             }
         }
     }
     response->message_response_case =
         GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_LIST_SERVICES_RESPONSE;
-    response->list_services_response = answer;
+    response->list_services_response = body;
 }
 
-static void answer_request(reflection_response *response, struct arena *arena, reflection_request *request)
+static void build_response(reflection_response *response, struct arena *arena, reflection_request *request)
 {
     switch (request->message_request_case) {
     case GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_BY_FILENAME:
-        answer_file(response, arena, file_by_name(request->file_by_filename));
+        set_file(response, arena, file_by_name(request->file_by_filename));
         break;
     case GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_CONTAINING_SYMBOL:
-        answer_file(response, arena, file_by_symbol(request->file_containing_symbol));
+        set_file(response, arena, file_by_symbol(request->file_containing_symbol));
         break;
     case GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_CONTAINING_EXTENSION:
-        answer_error(response, arena, GRPC_NOT_FOUND, "no message has extensions");
+        set_error(response, arena, GRPC_NOT_FOUND, "no message has extensions");
         break;
     case GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_ALL_EXTENSION_NUMBERS_OF_TYPE:
-        answer_extensions(response, arena, request->all_extension_numbers_of_type);
+        set_extensions(response, arena, request->all_extension_numbers_of_type);
         break;
     case GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_LIST_SERVICES:
-        answer_services(response, arena);
+        set_services(response, arena);
         break;
     default:
-        answer_error(response, arena, GRPC_INVALID_ARGUMENT, "unsupported reflection request");
+        set_error(response, arena, GRPC_INVALID_ARGUMENT, "unsupported reflection request");
         break;
     }
 }
@@ -147,8 +147,8 @@ static void answer_request(reflection_response *response, struct arena *arena, r
 /* --- the stream --- */
 
 /* Answers one request out of `arena`, and says what waits for the client then. EA_INVALID: not a request. */
-static enum err answer_message(struct grpc_call *grpc, struct str message, struct arena *arena,
-                               size_t *backlog, struct error *error)
+static enum err respond(struct grpc_call *grpc, struct str message, struct arena *arena, size_t *backlog,
+                        struct error *error)
 {
     ProtobufCMessage *request = NULL;
     enum err err = protobuf_unpack(&grpc__reflection__v1__server_reflection_request__descriptor, message,
@@ -159,7 +159,7 @@ static enum err answer_message(struct grpc_call *grpc, struct str message, struc
     reflection_response response = GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__INIT;
     response.original_request = (reflection_request *)(void *)request;
     response.valid_host = response.original_request->host;
-    answer_request(&response, arena, response.original_request);
+    build_response(&response, arena, response.original_request);
     *backlog = grpc_send(grpc, protobuf_pack(&response.base, arena, NULL, 0));
     return EA_OK;
 }
@@ -169,11 +169,11 @@ static void on_message(struct grpc_call *grpc, struct str message)
     struct reflection *stream = grpc->user;
     /* A stream may live long: the memory of each answer ends with it, not with the stream. */
     struct arena arena;
-    char room[1024] __attribute__((aligned(16)));
-    arena_init(&arena, room, sizeof room);
+    char buffer[1024] __attribute__((aligned(16)));
+    arena_init(&arena, buffer, sizeof buffer);
     size_t backlog = 0;
     struct error error = ERROR_NONE;
-    enum err err = answer_message(grpc, message, &arena, &backlog, &error);
+    enum err err = respond(grpc, message, &arena, &backlog, &error);
     arena_reset(&arena);
     if (err != EA_OK) {
         grpc_finish(grpc, GRPC_INVALID_ARGUMENT, str_of(error.text));

@@ -14,8 +14,8 @@
 
 static enum err check_kind(struct election_call *state, const char *kind, struct error *error)
 {
-    struct str meant = str_of(kind);
-    state->request.kind = meant.n > 0 ? meant : STR(KIND_DEFAULT);
+    struct str given = str_of(kind);
+    state->request.kind = given.n > 0 ? given : STR(KIND_DEFAULT);
     return name_check_kind(state->request.kind, error);
 }
 
@@ -126,7 +126,7 @@ enum err validate_campaign(struct election_call *state, struct error *error)
     return err == EA_OK ? check_metadata(state, in->metadata, error) : err;
 }
 
-enum err validate_extend(struct election_call *state, struct error *error)
+enum err validate_renew(struct election_call *state, struct error *error)
 {
     const PB(ExtendElectedTermRequest) *in = REQUEST(ExtendElectedTermRequest);
     enum err err = check_election(state, in->kind, in->election, error);

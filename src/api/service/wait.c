@@ -5,62 +5,62 @@
 #include "scheduler/waiter.h"
 
 /* The store is being asked when the time is over: its answer is as good as any. */
-#define ASKED_MS 5
+#define IN_FLIGHT_RETRY_MS 5
 
 /* A leader that has had its time, and all of its term, has had enough: its agent cannot be told. */
-#define LATE_MS 2000
+#define HANDOVER_GRACE_MS 2000
 
 /* A handover reads the leader every second. A longer gap means that the agent was paused or the store was unreachable. */
 #define GAP_MS   1500
 #define GAPS_MAX 3
 
-enum leaving { STAYS, TIME_OVER, CLIENT_GONE, AGENT_GOES, HELD };
+enum wait_end_reason { END_NONE, END_TIMEOUT, END_CLIENT_GONE, END_SHUTDOWN, END_CONDITION_FAILED };
 
-struct waiting {
+struct waiting_call {
     struct waiter waiter;
     struct waiter_work work;
     struct list of_worker; /* api_worker.waiting */
     struct election_call *state;
-    void (*decided)(struct election_request *request);
-    struct loop_timer until;
-    enum leaving leaving;
-    bool may_campaign;  /* at the end of its time: nobody is before it */
-    uint64_t token;     /* a handover: of the tenure that it began with; 0: that is not known yet */
-    struct mono looked; /* a handover: when it last read the leader */
+    void (*on_decided)(struct election_request *request);
+    struct loop_timer timeout;
+    enum wait_end_reason end_reason;
+    bool may_campaign;     /* at the end of its time: nobody is before it */
+    uint64_t token;        /* a handover: of the tenure that it began with; 0: that is not known yet */
+    struct mono last_read; /* a handover: when it last read the leader */
     unsigned gaps;
-    bool resumed;   /* it was given more time after a gap */
-    uint64_t named; /* the one that it is asked for; 0: any */
+    bool was_extended;       /* it was given more time after a gap */
+    uint64_t required_token; /* the one that it is asked for; 0: any */
     struct mono
-        patient; /* a handover: until then it waits also for what an agent has extended that did not know of it */
+        handover_deadline; /* a handover: until then it waits also for what an agent has extended that did not know of it */
 };
 
-static struct waiting *waiting_of(struct waiter *waiter)
+static struct waiting_call *waiting_of(struct waiter *waiter)
 {
-    return CONTAINER_OF(waiter, struct waiting, waiter);
+    return CONTAINER_OF(waiter, struct waiting_call, waiter);
 }
 
 /* It waits no more; the call goes on as one that never did. Its latency counts from `since`. */
-static struct election_call *end(struct waiting *waiting, struct mono since)
+static struct election_call *end_wait(struct waiting_call *waiting, struct mono since)
 {
     struct election_call *state = waiting->state;
-    struct call *call = state->call;
-    loop_timer_stop(call->worker->loop, &waiting->until);
+    struct api_call *call = state->call;
+    loop_timer_stop(call->worker->loop, &waiting->timeout);
     list_remove(&waiting->of_worker);
     call->on_gone = NULL;
     call->waited_us = mono_sub(since, call->arrived);
-    state->request.done = waiting->decided;
+    state->request.done = waiting->on_decided;
     state->request.user = state;
     return state;
 }
 
-static void decided(struct waiter *waiter)
+static void on_finished(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(waiter);
-    waiting->decided(&end(waiting, waiter->request->start)->request);
+    struct waiting_call *waiting = waiting_of(waiter);
+    waiting->on_decided(&end_wait(waiting, waiter->request->start)->request);
 }
 
-static void ask_last(struct election_call *state, enum election_op op,
-                     void (*done)(struct election_request *request))
+static void submit(struct election_call *state, enum election_op op,
+                   void (*done)(struct election_request *request))
 {
     struct api_worker *worker = state->call->worker;
     state->request.op = op;
@@ -71,91 +71,91 @@ static void ask_last(struct election_call *state, enum election_op op,
 }
 
 /* Its time was over before its turn had come. */
-static void looked(struct election_request *request)
+static void on_final_read(struct election_request *request)
 {
     struct election_call *state = request->user;
     request->op = OP_CAMPAIGN;
     const struct api_worker *worker = state->call->worker;
     if (request->err == EA_OK && str_eq(request->lease.leader, request->candidate) && !state->exclusive &&
         scheduler_allow(worker->api->scheduler, request, loop_now(worker->loop)).us == MONO_NEVER.us) {
-        ask_last(state, OP_CAMPAIGN, state->waiting->decided); /* it leads already, and passes nobody */
+        submit(state, OP_CAMPAIGN, state->waiting->on_decided); /* it leads already, and passes nobody */
         return;
     }
     if (request->err == EA_NOT_FOUND) { /* those before it are about to lead */
         election_request_clear(request, EA_OK, STR(""));
     }
     request->elected = false;
-    state->waiting->decided(request);
+    state->waiting->on_decided(request);
 }
 
 /* A handover came to nothing: with who leads. */
-static void told_leader(struct election_request *request)
+static void on_handover_failed(struct election_request *request)
 {
-    struct waiting *waiting = ((struct election_call *)request->user)->waiting;
+    struct waiting_call *waiting = ((struct election_call *)request->user)->waiting;
     request->op = OP_HANDOVER;
     request->err = request->err == EA_OK || request->err == EA_NOT_FOUND ? EA_HELD : request->err;
-    waiting->decided(request);
+    waiting->on_decided(request);
 }
 
-static void left(struct waiter *waiter)
+static void on_left(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(waiter);
-    struct election_call *state = end(waiting, loop_now(waiting->state->call->worker->loop));
-    switch (waiting->leaving) {
-    case CLIENT_GONE:
+    struct waiting_call *waiting = waiting_of(waiter);
+    struct election_call *state = end_wait(waiting, loop_now(waiting->state->call->worker->loop));
+    switch (waiting->end_reason) {
+    case END_CLIENT_GONE:
         call_fail(state->call, EA_CANCELLED, STR(""));
         break;
-    case AGENT_GOES:
+    case END_SHUTDOWN:
         call_fail(state->call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         break;
-    case STAYS:
-    case TIME_OVER: /* a last campaign tells who leads now */
-        if (control_refuses(state->call)) {
+    case END_NONE:
+    case END_TIMEOUT: /* a last campaign tells who leads now */
+        if (control_reject_if_inactive(state->call)) {
             break;
         }
-        if (waiter->hands_over) {
-            ask_last(state, OP_GET, told_leader);
+        if (waiter->is_handover) {
+            submit(state, OP_GET, on_handover_failed);
         } else if (waiting->may_campaign) {
-            ask_last(state, OP_CAMPAIGN, waiting->decided);
+            submit(state, OP_CAMPAIGN, waiting->on_decided);
         } else {
-            ask_last(state, OP_GET, looked);
+            submit(state, OP_GET, on_final_read);
         }
         break;
-    case HELD:
+    case END_CONDITION_FAILED:
         state->request.op = OP_HANDOVER;
         state->request.err = EA_HELD;
-        waiting->decided(&state->request);
+        waiting->on_decided(&state->request);
         break;
     }
 }
 
-static void leave(struct waiting *waiting, enum leaving reason)
+static void leave(struct waiting_call *waiting, enum wait_end_reason reason)
 {
-    if (waiting->leaving == STAYS) {
-        waiting->leaving = reason;
+    if (waiting->end_reason == END_NONE) {
+        waiting->end_reason = reason;
         waiter_leave(&waiting->waiter);
     }
 }
 
-static void until_fire(struct loop *loop, struct loop_timer *timer)
+static void on_timeout(struct loop *loop, struct loop_timer *timer)
 {
-    struct waiting *waiting = CONTAINER_OF(timer, struct waiting, until);
+    struct waiting_call *waiting = CONTAINER_OF(timer, struct waiting_call, timeout);
     if (!waiter_is(&waiting->waiter, WAITER_QUEUED)) {
-        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), ASKED_MS));
-    } else if (waiting->looked.us != 0 && !waiting->resumed &&
-               mono_before(mono_add_ms(waiting->looked, GAP_MS), loop_now(loop))) {
-        waiting->resumed = true; /* do not give up on stale information */
-        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LATE_MS));
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), IN_FLIGHT_RETRY_MS));
+    } else if (waiting->last_read.us != 0 && !waiting->was_extended &&
+               mono_before(mono_add_ms(waiting->last_read, GAP_MS), loop_now(loop))) {
+        waiting->was_extended = true; /* do not give up on stale information */
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HANDOVER_GRACE_MS));
     } else {
         waiting->may_campaign = !waiting->state->exclusive && waiter_may_campaign(&waiting->waiter);
-        leave(waiting, TIME_OVER);
+        leave(waiting, END_TIMEOUT);
     }
 }
 
-static void gone(struct call *call)
+static void on_gone(struct api_call *call)
 {
     struct election_call *state = call->state;
-    leave(state->waiting, CLIENT_GONE);
+    leave(state->waiting, END_CLIENT_GONE);
 }
 
 static bool meets_conditions(const struct election_request *request, uint64_t token)
@@ -165,69 +165,69 @@ static bool meets_conditions(const struct election_request *request, uint64_t to
 }
 
 /* A handover looks who leads: whom it is asked to replace, at first. */
-static void look(struct waiter *waiter)
+static void on_handover_read(struct waiter *waiter)
 {
-    struct waiting *waiting = waiting_of(waiter);
+    struct waiting_call *waiting = waiting_of(waiter);
     const struct election_request *request = waiter->request;
-    const struct election_lease *tenure = &request->lease;
-    bool is_bound = request->from.n > 0 || waiting->named != 0;
+    const struct election_lease *lease = &request->lease;
+    bool is_conditional = request->from.n > 0 || waiting->required_token != 0;
     bool is_first = waiting->token == 0;
-    bool goes_on = tenure->token == waiting->token || tenure->token == 0;
-    if (is_bound && !(is_first ? meets_conditions(request, waiting->named) : goes_on)) {
-        waiting->leaving = HELD;
-        waiter->leaving = true;
+    bool is_same_lease = lease->token == waiting->token || lease->token == 0;
+    if (is_conditional && !(is_first ? meets_conditions(request, waiting->required_token) : is_same_lease)) {
+        waiting->end_reason = END_CONDITION_FAILED;
+        waiter->is_leaving = true;
         return;
     }
     struct mono now = loop_now(waiting->state->call->worker->loop);
-    struct mono enough = mono_add_ms(mono_max(now, tenure->expires), LATE_MS);
+    struct mono after_expiry = mono_add_ms(mono_max(now, lease->expires), HANDOVER_GRACE_MS);
     if (is_first) {
-        waiting->token = tenure->token;
+        waiting->token = lease->token;
     }
     /* During a gap, other agents stop enforcing the handover and the leader may have renewed. */
-    if (waiting->patient.us == 0 ||
-        (mono_before(mono_add_ms(waiting->looked, GAP_MS), now) && waiting->gaps++ < GAPS_MAX)) {
-        waiting->patient = mono_add_ms(enough, waiter->drain_ms);
+    if (waiting->handover_deadline.us == 0 ||
+        (mono_before(mono_add_ms(waiting->last_read, GAP_MS), now) && waiting->gaps++ < GAPS_MAX)) {
+        waiting->handover_deadline = mono_add_ms(after_expiry, waiter->drain_ms);
     }
-    waiting->looked = now;
-    if (mono_before(now, waiting->patient)) {
-        loop_timer_start(waiting->state->call->worker->loop, &waiting->until,
-                         mono_max(waiting->patient, enough));
+    waiting->last_read = now;
+    if (mono_before(now, waiting->handover_deadline)) {
+        loop_timer_start(waiting->state->call->worker->loop, &waiting->timeout,
+                         mono_max(waiting->handover_deadline, after_expiry));
     }
 }
 
 static const struct waiter_callbacks campaign_callbacks = {
-    .elected = decided, .failed = decided, .left = left};
+    .elected = on_finished, .failed = on_finished, .left = on_left};
 static const struct waiter_callbacks handover_callbacks = {
-    .elected = decided, .lost = look, .failed = decided, .left = left};
+    .elected = on_finished, .lost = on_handover_read, .failed = on_finished, .left = on_left};
 
 static void enqueue(struct election_call *state)
 {
-    struct call *call = state->call;
+    struct api_call *call = state->call;
     struct api_worker *worker = call->worker;
     if (atomic_load(&worker->api->draining)) {
         call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         return;
     }
-    struct waiting *waiting = state->waiting;
-    const struct waiter_bid bid = waiter_bid_of(&state->request);
+    struct waiting_call *waiting = state->waiting;
+    const struct waiter_candidacy candidacy = waiter_candidacy_of(&state->request);
     bool hands_over = state->request.op == OP_HANDOVER;
     waiter_init(&waiting->waiter, scheduler_worker(worker->api->scheduler, worker->index),
-                hands_over ? &handover_callbacks : &campaign_callbacks, &bid);
+                hands_over ? &handover_callbacks : &campaign_callbacks, &candidacy);
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
-    waiting->waiter.exclusive = hands_over || state->exclusive;
+    waiting->waiter.is_exclusive = hands_over || state->exclusive;
     call->ex->lasts = true;
     list_insert(&worker->waiting, &waiting->of_worker);
-    waiting->until.fire = until_fire;
+    waiting->timeout.fire = on_timeout;
     if (hands_over) { /* what was begun goes on without the one who asked for it */
-        waiting->waiter.hands_over = true;
+        waiting->waiter.is_handover = true;
         waiting->waiter.drain_ms = state->drain_ms;
-        waiting->named = state->request.token;
-        loop_timer_start(worker->loop, &waiting->until, /* unless the store says who leads */
+        waiting->required_token = state->request.token;
+        loop_timer_start(worker->loop, &waiting->timeout, /* unless the store says who leads */
                          mono_add_ms(call->arrived, worker->api->options.operation_timeout_ms));
     } else {
-        call->on_gone = gone;
-        loop_timer_start(worker->loop, &waiting->until, mono_add_ms(call->arrived, state->wait_ms));
+        call->on_gone = on_gone;
+        loop_timer_start(worker->loop, &waiting->timeout, mono_add_ms(call->arrived, state->wait_ms));
     }
     waiter_begin(&waiting->waiter, state->waited_ms);
 }
@@ -240,7 +240,7 @@ static void on_conditions_read(struct election_request *request)
         election_request_clear(request, EA_OK, STR(""));
         enqueue(state);
     } else {
-        told_leader(request);
+        on_handover_failed(request);
     }
 }
 
@@ -249,11 +249,11 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
     struct election_request *request = &state->request;
     state->waiting = arena_zalloc(state->call->arena, sizeof *state->waiting);
     state->waiting->state = state;
-    state->waiting->decided = on_decided;
+    state->waiting->on_decided = on_decided;
     /* A queued handover immediately drains the leader and blocks its renewals, so its conditions are checked first. */
     if (request->op == OP_HANDOVER && (request->from.n > 0 || request->token != 0)) {
         request->user = state;
-        ask_last(state, OP_GET, on_conditions_read);
+        submit(state, OP_GET, on_conditions_read);
     } else {
         enqueue(state);
     }
@@ -262,8 +262,8 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
 void wait_drain(struct api_worker *worker)
 {
     for (struct list *at = worker->waiting.next; at != &worker->waiting;) {
-        struct waiting *waiting = CONTAINER_OF(at, struct waiting, of_worker);
+        struct waiting_call *waiting = CONTAINER_OF(at, struct waiting_call, of_worker);
         at = at->next;
-        leave(waiting, AGENT_GOES);
+        leave(waiting, END_SHUTDOWN);
     }
 }

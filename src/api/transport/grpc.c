@@ -5,11 +5,12 @@
 #include "base/mem.h"
 
 /* Most answers are smaller: a leader's name and a kind at their longest, a token, and a time. */
-#define ANSWER_BYTES 384
+#define RESPONSE_BYTES 384
 
-static void send_answer(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
+static void send_response(struct api_call *call, enum err err, const ProtobufCMessage *response,
+                          struct str message)
 {
-    struct grpc_call *grpc = call->carrier;
+    struct grpc_call *grpc = call->transport_state;
     if (grpc->ended) {
         return; /* the client is gone, or its deadline was answered */
     }
@@ -21,67 +22,67 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
         grpc_finish(grpc, GRPC_OK, STR(""));
         return;
     }
-    char room[ANSWER_BYTES];
-    grpc_answer(grpc, protobuf_pack(response, call->arena, room, sizeof room));
+    char buffer[RESPONSE_BYTES];
+    grpc_answer(grpc, protobuf_pack(response, call->arena, buffer, sizeof buffer));
 }
 
-static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
-                              struct arena *arena)
+static struct str encode_response(const struct api_method *method, const ProtobufCMessage *response,
+                                  struct arena *arena)
 {
     (void)method;
     return protobuf_pack(response, arena, NULL, 0);
 }
 
-static void send_written(struct call *call, struct str written)
+static void send_encoded(struct api_call *call, struct str encoded)
 {
-    struct grpc_call *grpc = call->carrier;
+    struct grpc_call *grpc = call->transport_state;
     if (!grpc->ended) {
-        grpc_answer(grpc, written);
+        grpc_answer(grpc, encoded);
     }
 }
 
-static size_t tell(struct call *call, struct str packed, struct str event)
+static size_t send_event(struct api_call *call, struct str packed, struct str event)
 {
-    return packed.n > 0 ? grpc_send(call->carrier, packed) : 0;
+    return packed.n > 0 ? grpc_send(call->transport_state, packed) : 0;
 }
 
-static void abort_call(struct call *call, enum err err, struct str message)
+static void abort_call(struct api_call *call, enum err err, struct str message)
 {
-    send_answer(call, err, NULL, message);
+    send_response(call, err, NULL, message);
 }
 
-static void lost(struct grpc_call *grpc)
+static void on_client_gone(struct grpc_call *grpc)
 {
-    struct call *call = grpc->user;
-    if (call->dialog && !call->begun) {
+    struct api_call *call = grpc->user;
+    if (call->is_bidi && !call->has_first_message) {
         call_fail(call, EA_CANCELLED, STR("")); /* no service owns the call yet */
     } else {
-        call_lost(call);
+        call_client_gone(call);
     }
 }
 
 static const struct call_protocol protocol = {
-    .send = send_answer,
-    .write = write_aside,
-    .send_written = send_written,
-    .tell = tell,
+    .send = send_response,
+    .encode = encode_response,
+    .send_encoded = send_encoded,
+    .send_event = send_event,
     .abort = abort_call,
 };
 
-static struct call *begin(const struct api_method *method, struct grpc_call *grpc)
+static struct api_call *begin_call(const struct api_method *method, struct grpc_call *grpc)
 {
-    struct call *call = call_new(grpc->server_user, method, grpc->ex);
+    struct api_call *call = call_new(grpc->server_user, method, grpc->ex);
     call->deadline = grpc->deadline;
     call->protocol = &protocol;
-    call->carrier = grpc;
+    call->transport_state = grpc;
     grpc->user = call;
-    grpc->on_cancel = lost;
+    grpc->on_cancel = on_client_gone;
     return admit_call(call) ? call : NULL;
 }
 
 static void bind_unary(const struct api_method *method, struct grpc_call *grpc, struct str message)
 {
-    struct call *call = begin(method, grpc);
+    struct api_call *call = begin_call(method, grpc);
     if (call == NULL) {
         return;
     }
@@ -98,15 +99,16 @@ static void bind_unary(const struct api_method *method, struct grpc_call *grpc, 
 
 /* --- dialogs --- */
 
-static void on_first(struct grpc_call *grpc, struct str message)
+static void on_first_message(struct grpc_call *grpc, struct str message)
 {
-    struct call *call = grpc->user;
+    struct api_call *call = grpc->user;
     struct error error = ERROR_NONE;
     ProtobufCMessage *request = NULL;
-    call->begun = true;
-    call->first = mem_alloc(sizeof *call->first);
-    arena_init(&call->first->arena, call->first->block, sizeof call->first->block);
-    enum err err = protobuf_unpack(call->method->request, message, &call->first->arena, &request, &error);
+    call->has_first_message = true;
+    call->first_message = mem_alloc(sizeof *call->first_message);
+    arena_init(&call->first_message->arena, call->first_message->block, sizeof call->first_message->block);
+    enum err err =
+        protobuf_unpack(call->method->request, message, &call->first_message->arena, &request, &error);
     grpc_consumed(grpc, message.n);
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
@@ -118,11 +120,11 @@ static void on_first(struct grpc_call *grpc, struct str message)
 
 static void on_message(struct grpc_call *grpc, struct str message)
 {
-    struct call *call = grpc->user;
+    struct api_call *call = grpc->user;
     ProtobufCMessage *request = NULL;
     struct call_message memory; /* thousands may come on one stream */
-    if (!call->begun) {
-        on_first(grpc, message);
+    if (!call->has_first_message) {
+        on_first_message(grpc, message);
         return;
     }
     arena_init(&memory.arena, memory.block, sizeof memory.block);
@@ -136,19 +138,19 @@ static void on_message(struct grpc_call *grpc, struct str message)
 
 static void on_client_end(struct grpc_call *grpc)
 {
-    struct call *call = grpc->user;
-    if (!call->begun) {
+    struct api_call *call = grpc->user;
+    if (!call->has_first_message) {
         call_fail(call, EA_INVALID, STR("the stream ended before its first message"));
     } else if (call->on_end != NULL) {
         call->on_end(call);
     }
 }
 
-static void bind_dialog(const struct api_method *method, struct grpc_call *grpc)
+static void bind_bidi(const struct api_method *method, struct grpc_call *grpc)
 {
-    struct call *call = begin(method, grpc);
+    struct api_call *call = begin_call(method, grpc);
     if (call != NULL) {
-        call->dialog = true;
+        call->is_bidi = true;
         grpc->on_message = on_message;
         grpc->on_client_end = on_client_end;
     }
@@ -156,8 +158,8 @@ static void bind_dialog(const struct api_method *method, struct grpc_call *grpc)
 
 void grpc_bind(const struct api_method *method, struct grpc_call *grpc, struct str message)
 {
-    if (method->answer == ANSWER_DIALOG) {
-        bind_dialog(method, grpc);
+    if (method->format == RESPONSE_BIDI) {
+        bind_bidi(method, grpc);
     } else {
         bind_unary(method, grpc, message);
     }

@@ -15,7 +15,7 @@
 #include "http/router.h"
 
 /* Most answers are smaller; longer ones move to the arena. */
-#define ANSWER_BYTES 512
+#define RESPONSE_BYTES 512
 
 /* What a path leads to: a method, or a page. */
 struct rest_route {
@@ -24,14 +24,14 @@ struct rest_route {
     /* The request's field that each parameter of the path sets. */
     const ProtobufCFieldDescriptor *params[ROUTE_PARAMS_MAX];
     uint64_t from_path; /* fields that the path says: a bit for each */
-    bool kind_left_out; /* it is `default` */
+    bool omits_kind;    /* it is `default` */
 };
 
 struct rest {
     struct router *router;
-    struct rest_route brief_events;   /* GET /election/{election}/events */
-    struct rest_route brief_hold;     /* POST /election/{election}/hold */
-    const struct rest_route *in_full; /* GET /elections/{kind}/{election} */
+    struct rest_route short_events;        /* GET /election/{election}/events */
+    struct rest_route short_hold;          /* POST /election/{election}/hold */
+    const struct rest_route *get_election; /* GET /elections/{kind}/{election} */
     size_t n_routes;
     struct rest_route routes[2 * METHOD_COUNT + API_PAGES];
 };
@@ -43,10 +43,10 @@ static bool next_param(const char **pattern, struct str *name)
     if (open == NULL) {
         return false;
     }
-    const char *shut = strchr(open, '}');
-    assert(shut != NULL);
-    *name = str_from(open + 1, (size_t)(shut - open) - 1);
-    *pattern = shut + 1;
+    const char *close_brace = strchr(open, '}');
+    assert(close_brace != NULL);
+    *name = str_from(open + 1, (size_t)(close_brace - open) - 1);
+    *pattern = close_brace + 1;
     return true;
 }
 
@@ -76,16 +76,16 @@ static void add_method(struct rest *rest, const struct api_method *method)
 {
     struct rest_route *route = add_route(rest, method->verb, method->path);
     if (method->id == METHOD_GET_ELECTION) {
-        rest->in_full = route;
+        rest->get_election = route;
     }
     route->method = method;
     route->from_path = fields_of(method->path, method->request, route->params);
     if (method->short_path != NULL) {
-        struct rest_route *brief = add_route(rest, method->verb, method->short_path);
-        brief->method = method;
-        fields_of(method->short_path, method->request, brief->params);
-        brief->from_path = route->from_path;
-        brief->kind_left_out = true;
+        struct rest_route *short_route = add_route(rest, method->verb, method->short_path);
+        short_route->method = method;
+        fields_of(method->short_path, method->request, short_route->params);
+        short_route->from_path = route->from_path;
+        short_route->omits_kind = true;
     }
 }
 
@@ -93,12 +93,12 @@ static void add_method(struct rest *rest, const struct api_method *method)
  * A stream's path without {kind} looks like that of an election called "events" or "hold" of some kind. "events" is the
  * stream's where the client says that it wants one; "hold" is, unless it says that it wants JSON.
  */
-static void add_brief(struct rest_route *route, const struct api_method *method)
+static void init_short_route(struct rest_route *route, const struct api_method *method)
 {
     route->method = method;
     route->from_path = fields_of(method->path, method->request, route->params);
     fields_of("/{election}", method->request, route->params);
-    route->kind_left_out = true;
+    route->omits_kind = true;
 }
 
 struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struct api_page pages[API_PAGES],
@@ -111,8 +111,8 @@ struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struc
             add_method(rest, &methods[i]);
         }
     }
-    add_brief(&rest->brief_events, &methods[METHOD_OBSERVE]);
-    add_brief(&rest->brief_hold, &methods[METHOD_HOLD]);
+    init_short_route(&rest->short_events, &methods[METHOD_OBSERVE]);
+    init_short_route(&rest->short_hold, &methods[METHOD_HOLD]);
     for (size_t i = 0; i < API_PAGES; i++) {
         const struct api_page *page = &pages[i];
         if (strcmp(page->path, "/metrics") == 0 ? metrics : !admin || page->admin) {
@@ -130,32 +130,32 @@ void rest_free(struct rest *rest)
 
 /* --- answers --- */
 
-static void answer_text(struct exchange *ex, int status, struct str json)
+static void respond_text(struct exchange *ex, int status, struct str json)
 {
     const struct http_field fields[] = {{STR("content-type"), REST_JSON_TYPE}, REST_NO_STORE};
     exchange_respond(ex, status, fields, ARRAY_LENGTH(fields), json);
 }
 
-static void answer_json(struct exchange *ex, int status, struct json_writer *json)
+static void respond_json(struct exchange *ex, int status, struct json_writer *json)
 {
     json_writer_end_line(json);
-    answer_text(ex, status, json_writer_str(json));
+    respond_text(ex, status, json_writer_str(json));
 }
 
 void rest_fail(struct exchange *ex, int status, enum err err, struct str message)
 {
-    char room[ANSWER_BYTES];
+    char buffer[RESPONSE_BYTES];
     struct json_writer json;
-    json_writer_init(&json, &ex->arena, room, sizeof room);
+    json_writer_init(&json, &ex->arena, buffer, sizeof buffer);
     json_writer_object(&json, NULL);
     json_writer_text(&json, "code", str_of(err_name(err)));
     json_writer_text(&json, "message", message);
     json_writer_end(&json);
-    answer_json(ex, status, &json);
+    respond_json(ex, status, &json);
 }
 
 /* Which methods a path has: to OPTIONS, and to a method that it has not. */
-static void answer_allow(struct exchange *ex, int status, struct str allow)
+static void respond_allow(struct exchange *ex, int status, struct str allow)
 {
     static const char body[] = "{\"code\":\"BAD_METHOD\",\"message\":\"method not allowed; the Allow header "
                                "lists those that are\"}\n";
@@ -167,53 +167,55 @@ static void answer_allow(struct exchange *ex, int status, struct str allow)
     }
 }
 
-static void write_response(struct json_writer *json, enum api_answer answer, const ProtobufCMessage *response)
+static void write_response(struct json_writer *json, enum api_response_format format,
+                           const ProtobufCMessage *response)
 {
-    switch (answer) {
-    case ANSWER_WHOLE:
-    case ANSWER_EVENTS:
-    case ANSWER_DIALOG:
+    switch (format) {
+    case RESPONSE_WHOLE:
+    case RESPONSE_EVENTS:
+    case RESPONSE_BIDI:
         json_encode(json, NULL, response);
         break;
-    case ANSWER_LEADER:
+    case RESPONSE_LEADER:
         json_encode_value(json, response, "leader");
         break;
-    case ANSWER_TENURE:
+    case RESPONSE_TENURE:
         json_encode_value(json, response, NULL);
         break;
-    case ANSWER_NOTHING:
+    case RESPONSE_NOTHING:
         json_writer_object(json, NULL);
         json_writer_end(json);
         break;
     }
 }
 
-static struct str write_aside(const struct api_method *method, const ProtobufCMessage *response,
-                              struct arena *arena)
+static struct str encode_response(const struct api_method *method, const ProtobufCMessage *response,
+                                  struct arena *arena)
 {
     struct json_writer json;
     json_writer_init(&json, arena, NULL, 0);
-    write_response(&json, method->answer, response);
+    write_response(&json, method->format, response);
     json_writer_end_line(&json);
     return json_writer_str(&json);
 }
 
-static void send_written(struct call *call, struct str written)
+static void send_encoded(struct api_call *call, struct str encoded)
 {
-    answer_text(call->ex, 200, written);
+    respond_text(call->ex, 200, encoded);
 }
 
-static void send_answer(struct call *call, enum err err, const ProtobufCMessage *response, struct str message)
+static void send_response(struct api_call *call, enum err err, const ProtobufCMessage *response,
+                          struct str message)
 {
-    char room[ANSWER_BYTES];
+    char buffer[RESPONSE_BYTES];
     struct json_writer json;
-    if (call->streams) {
+    if (call->is_streaming) {
         sse_call_end(call, err, message);
         return;
     }
-    json_writer_init(&json, call->arena, room, sizeof room);
+    json_writer_init(&json, call->arena, buffer, sizeof buffer);
     if (err == EA_OK) {
-        write_response(&json, call->method->answer, response);
+        write_response(&json, call->method->format, response);
     } else {
         json_writer_object(&json, NULL);
         if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
@@ -226,17 +228,17 @@ static void send_answer(struct call *call, enum err err, const ProtobufCMessage 
     /* Existing clients expect 400 from a standby agent for these two methods. */
     bool is_400 =
         err == EA_STANDBY && (call->method->id == METHOD_EXTEND || call->method->id == METHOD_HANDOVER);
-    answer_json(call->ex, is_400 ? 400 : err_http(err), &json);
+    respond_json(call->ex, is_400 ? 400 : err_http(err), &json);
 }
 
-static void abort_call(struct call *call, enum err err, struct str message)
+static void abort_call(struct api_call *call, enum err err, struct str message)
 {
-    send_answer(call, err, NULL, message);
+    send_response(call, err, NULL, message);
 }
 
-static void lost(struct exchange *ex)
+static void on_client_gone(struct exchange *ex)
 {
-    call_lost(ex->user);
+    call_client_gone(ex->user);
 }
 
 /* --- requests --- */
@@ -244,7 +246,7 @@ static void lost(struct exchange *ex)
 static enum err read_path(ProtobufCMessage *request, const struct rest_route *route,
                           const struct route_match *match, struct arena *arena, struct error *error)
 {
-    if (route->kind_left_out) {
+    if (route->omits_kind) {
         const ProtobufCFieldDescriptor *kind = protobuf_field(request->descriptor, STR("kind"));
         enum err err = protobuf_set_text(request, kind, STR(KIND_DEFAULT), arena, error);
         if (err != EA_OK) {
@@ -260,32 +262,33 @@ static enum err read_path(ProtobufCMessage *request, const struct rest_route *ro
     return EA_OK;
 }
 
-static enum err read_request(struct call *call, const struct rest_route *route,
+static enum err read_request(struct api_call *call, const struct rest_route *route,
                              const struct route_match *match, struct error *error)
 {
     const struct exchange *ex = call->ex;
     ProtobufCMessage *request = protobuf_new(call->method->request, call->arena);
     call->request = request;
     enum err err = read_path(request, route, match, call->arena, error);
-    uint64_t said = route->from_path;
+    uint64_t fields_set = route->from_path;
     if (err == EA_OK) {
-        err = json_decode_query(request, ex->query, &said, call->arena, error);
+        err = json_decode_query(request, ex->query, &fields_set, call->arena, error);
     }
     /* Some proxies drop the body of a DELETE: then the query has the fields. */
-    bool whole = call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && said != route->from_path);
-    if (err == EA_OK && !whole) {
-        err = json_decode(request, ex->body, &said, call->arena, error);
+    bool is_complete =
+        call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && fields_set != route->from_path);
+    if (err == EA_OK && !is_complete) {
+        err = json_decode(request, ex->body, &fields_set, call->arena, error);
     }
-    return err == EA_OK && call->method->answer == ANSWER_EVENTS
+    return err == EA_OK && call->method->format == RESPONSE_EVENTS
                ? sse_call_read(request, ex, call->arena, error)
                : err;
 }
 
 static const struct call_protocol protocol = {
-    .send = send_answer,
-    .write = write_aside,
-    .send_written = send_written,
-    .tell = sse_call_send,
+    .send = send_response,
+    .encode = encode_response,
+    .send_encoded = send_encoded,
+    .send_event = sse_call_send,
     .abort = abort_call,
 };
 
@@ -297,15 +300,15 @@ static void run_method(const struct rest_route *route, const struct route_match 
         rest_fail(ex, 415, EA_INVALID, STR("the body must not be compressed (content-encoding)"));
         return;
     }
-    if (route->method->answer == ANSWER_EVENTS && ex->method == HTTP_METHOD_HEAD) {
+    if (route->method->format == RESPONSE_EVENTS && ex->method == HTTP_METHOD_HEAD) {
         sse_call_head(ex); /* a stream that nobody hears would not end */
         return;
     }
-    struct call *call = call_new(worker, route->method, ex);
+    struct api_call *call = call_new(worker, route->method, ex);
     call->protocol = &protocol;
-    call->by_path = true;
+    call->is_rest = true;
     ex->user = call;
-    ex->on_gone = lost;
+    ex->on_gone = on_client_gone;
     if (!admit_call(call)) {
         return;
     }
@@ -324,29 +327,29 @@ static bool wants_json(const struct exchange *ex)
     return accept.n > 0 && memmem(accept.p, accept.n, "application/json", 16) != NULL;
 }
 
-/* The route that is meant, where an election is called "events" or "hold". See add_brief(); and /elections/{kind}/events is
+/* The route that is meant, where an election is called "events" or "hold". See init_short_route(); and /elections/{kind}/events is
  * a stream unless the client wants JSON. */
-static const struct rest_route *meant(const struct rest *rest, struct route_match *match,
-                                      const struct exchange *ex)
+static const struct rest_route *disambiguate_route(const struct rest *rest, struct route_match *match,
+                                                   const struct exchange *ex)
 {
     const struct rest_route *route = &rest->routes[match->route];
     if (route->method == NULL) {
         return route;
     }
     if (route->method->id == METHOD_GET_LEADER && match->n_params == 2 &&
-        str_eq(match->params[1], STR("events")) && sse_call_wanted(ex)) {
+        str_eq(match->params[1], STR("events")) && sse_call_is_requested(ex)) {
         match->n_params = 1;
-        return &rest->brief_events;
+        return &rest->short_events;
     }
     if (route->method->id == METHOD_CAMPAIGN && match->n_params == 2 &&
-        str_eq(match->params[1], STR("hold")) && (sse_call_wanted(ex) || !wants_json(ex))) {
+        str_eq(match->params[1], STR("hold")) && (sse_call_is_requested(ex) || !wants_json(ex))) {
         match->n_params = 1;
-        return &rest->brief_hold;
+        return &rest->short_hold;
     }
-    if (route->method->id == METHOD_OBSERVE && match->n_params == 1 && !sse_call_wanted(ex) &&
+    if (route->method->id == METHOD_OBSERVE && match->n_params == 1 && !sse_call_is_requested(ex) &&
         wants_json(ex)) {
         match->params[match->n_params++] = STR("events");
-        return rest->in_full;
+        return rest->get_election;
     }
     return route;
 }
@@ -386,7 +389,7 @@ static bool is_allowed(const struct rest *rest, const struct rest_route *route, 
 void rest_request(const struct rest *rest, struct exchange *ex, struct api_worker *worker)
 {
     if (ex->method == HTTP_METHOD_OPTIONS && str_eq(ex->path, STR("*"))) {
-        answer_allow(ex, 204, STR("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
+        respond_allow(ex, 204, STR("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"));
         return;
     }
     struct route_match match = {.route = -1};
@@ -396,14 +399,14 @@ void rest_request(const struct rest *rest, struct exchange *ex, struct api_worke
         return;
     }
     if (ex->method == HTTP_METHOD_OPTIONS && match.allow != NULL) {
-        answer_allow(ex, 204, str_of(match.allow));
+        respond_allow(ex, 204, str_of(match.allow));
     } else if (err == EA_BAD_METHOD) {
-        answer_allow(ex, 405, str_of(match.allow));
+        respond_allow(ex, 405, str_of(match.allow));
     } else if (err == EA_UNKNOWN_METHOD) {
         fail_unknown(rest, ex, worker);
     } else if (err != EA_OK) {
         rest_fail(ex, err_http(err), err, str_of(error.text));
     } else {
-        run_route(meant(rest, &match, ex), &match, ex, worker);
+        run_route(disambiguate_route(rest, &match, ex), &match, ex, worker);
     }
 }

@@ -6,14 +6,14 @@
 #include "http/sse.h"
 
 /* Proxies close what is silent for a minute, some for less. */
-#define AWAKE_MS 15000
+#define KEEPALIVE_MS 15000
 
 /* Proxies written in Go cut off an answer that begins while they still look whether the request's body goes on, over HTTP/1.1
  * (https://go.dev/issue/40747): so it begins a moment later. What it tells is as old by then as on a slow network, which who holds
  * over HTTP has to reckon with. */
-#define BODY_MS 10
+#define START_DELAY_MS 10
 
-bool sse_call_wanted(const struct exchange *ex)
+bool sse_call_is_requested(const struct exchange *ex)
 {
     const struct str type = STR("text/event-stream");
     struct str accept = ex->header[HTTP_ACCEPT];
@@ -35,60 +35,60 @@ enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, str
 }
 
 struct sse_call {
-    struct loop_timer awake;
-    struct call *call;
-    bool begun;
-    struct buf early; /* what was told before */
+    struct loop_timer keepalive;
+    struct api_call *call;
+    bool has_started;
+    struct buf pending; /* what was told before */
 };
 
-static void begin(struct sse_call *events)
+static void start_response(struct sse_call *events)
 {
     struct exchange *ex = events->call->ex;
-    events->begun = true;
+    events->has_started = true;
     sse_start(ex);
-    if (events->early.n > 0) {
-        (void)exchange_write(ex, buf_str(&events->early));
-        buf_fini(&events->early);
+    if (events->pending.n > 0) {
+        (void)exchange_write(ex, buf_str(&events->pending));
+        buf_fini(&events->pending);
     }
 }
 
-static void keep_awake(struct loop *loop, struct loop_timer *timer)
+static void on_keepalive(struct loop *loop, struct loop_timer *timer)
 {
-    struct sse_call *events = CONTAINER_OF(timer, struct sse_call, awake);
-    if (events->begun) {
+    struct sse_call *events = CONTAINER_OF(timer, struct sse_call, keepalive);
+    if (events->has_started) {
         (void)sse_keep_awake(events->call->ex);
     } else {
-        begin(events);
+        start_response(events);
     }
-    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), AWAKE_MS));
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), KEEPALIVE_MS));
 }
 
-size_t sse_call_send(struct call *call, struct str packed, struct str event)
+size_t sse_call_send(struct api_call *call, struct str packed, struct str event)
 {
-    struct sse_call *events = call->carrier;
+    struct sse_call *events = call->transport_state;
     struct exchange *ex = call->ex;
     if (events == NULL) {
         bool has_body = ex->version == 1 && ex->method == HTTP_METHOD_POST;
         events = arena_zalloc(call->arena, sizeof *events);
         events->call = call;
-        events->awake.fire = keep_awake;
-        events->early = BUF_EMPTY;
-        call->carrier = events;
-        loop_timer_start(ex->loop, &events->awake,
-                         mono_add_ms(loop_now(ex->loop), has_body ? BODY_MS : AWAKE_MS));
+        events->keepalive.fire = on_keepalive;
+        events->pending = BUF_EMPTY;
+        call->transport_state = events;
+        loop_timer_start(ex->loop, &events->keepalive,
+                         mono_add_ms(loop_now(ex->loop), has_body ? START_DELAY_MS : KEEPALIVE_MS));
         if (!has_body) {
-            begin(events);
+            start_response(events);
         }
     }
-    if (events->begun) {
+    if (events->has_started) {
         return exchange_write(ex, event);
     }
-    buf_add(&events->early, event.p, event.n);
-    return events->early.n;
+    buf_add(&events->pending, event.p, event.n);
+    return events->pending.n;
 }
 
 /* The event has all fields of the stream's other events, so that existing clients can parse it. */
-static void send_error(struct call *call, enum err err, struct str message)
+static void send_error(struct api_call *call, enum err err, struct str message)
 {
     ProtobufCMessage *event = protobuf_new(call->method->response, call->arena);
     if (protobuf_set_text(event, protobuf_field(event->descriptor, STR("action")), STR("error"), call->arena,
@@ -105,12 +105,12 @@ static void send_error(struct call *call, enum err err, struct str message)
     (void)sse_send(call->ex, &(struct sse_event){.name = STR("error"), .data = json_writer_str(&json)});
 }
 
-void sse_call_end(struct call *call, enum err err, struct str message)
+void sse_call_end(struct api_call *call, enum err err, struct str message)
 {
-    struct sse_call *events = call->carrier;
-    loop_timer_stop(call->ex->loop, &events->awake);
-    if (!events->begun) {
-        begin(events);
+    struct sse_call *events = call->transport_state;
+    loop_timer_stop(call->ex->loop, &events->keepalive);
+    if (!events->has_started) {
+        start_response(events);
     }
     if (err != EA_OK && err != EA_CANCELLED) {
         send_error(call, err, message);

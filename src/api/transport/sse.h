@@ -4,7 +4,7 @@
 #include "api/call/call.h"
 
 /* Whether the client asks for server-sent events: browsers' EventSource does. */
-bool sse_call_wanted(const struct exchange *ex);
+bool sse_call_is_requested(const struct exchange *ex);
 
 /* Answers HEAD: what the answer to GET begins with. */
 void sse_call_head(struct exchange *ex);
@@ -14,7 +14,7 @@ enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, str
                        struct error *error) EA_MUST_CHECK;
 
 /* call_protocol.tell of a REST call. The first begins the answer; from then on the connection is kept awake. */
-size_t sse_call_send(struct call *call, struct str packed, struct str event);
+size_t sse_call_send(struct api_call *call, struct str packed, struct str event);
 
 /* The end of an answer that sse_call_send() has begun. A failure is sent as a last event. */
-void sse_call_end(struct call *call, enum err err, struct str message);
+void sse_call_end(struct api_call *call, enum err err, struct str message);

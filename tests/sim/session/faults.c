@@ -13,50 +13,50 @@ enum mutation faults_now;
     type __real_##name(__VA_ARGS__); \
     type __wrap_##name(__VA_ARGS__);
 
-REAL(void, line_join, struct lines *lines, struct line_place *place, struct str kind, struct str election,
-     int32_t priority)
-REAL(struct line_place *, line_leave, struct lines *lines, struct line_place *place)
-REAL(enum hold_due, hold_due, struct hold *hold, struct mono now)
-REAL(struct mono, hold_finish, struct hold *hold, struct mono by, struct mono now)
-REAL(int64_t, hold_left_ms, const struct hold *hold, struct mono now)
+REAL(void, wait_queue_join, struct wait_queues *lines, struct queue_entry *place, struct str kind,
+     struct str election, int32_t priority)
+REAL(struct queue_entry *, wait_queue_leave, struct wait_queues *lines, struct queue_entry *place)
+REAL(enum hold_due, hold_due, struct hold_timing *hold, struct mono now)
+REAL(struct mono, hold_begin_drain, struct hold_timing *hold, struct mono by, struct mono now)
+REAL(int64_t, hold_left_ms, const struct hold_timing *hold, struct mono now)
 REAL(struct mono, preemption_time, const struct election_options *strategy, const struct seniority *leader,
      const struct seniority *rival)
 
-void __wrap_line_join(struct lines *lines, struct line_place *place, struct str kind, struct str election,
-                      int32_t priority)
+void __wrap_wait_queue_join(struct wait_queues *lines, struct queue_entry *place, struct str kind,
+                            struct str election, int32_t priority)
 {
-    __real_line_join(lines, place, kind, election,
-                     faults_now == MUTATION_fault_priority_ignored ? 1 : priority);
+    __real_wait_queue_join(lines, place, kind, election,
+                           faults_now == MUTATION_fault_priority_ignored ? 1 : priority);
     if (faults_now == MUTATION_fault_last_comes_first) {
-        struct list *first = &place->line->places;
+        struct list *first = &place->queue->entries;
         list_remove(&place->link);
         list_insert(first->next, &place->link);
     }
 }
 
-struct line_place *__wrap_line_leave(struct lines *lines, struct line_place *place)
+struct queue_entry *__wrap_wait_queue_leave(struct wait_queues *lines, struct queue_entry *place)
 {
-    struct line_place *next = __real_line_leave(lines, place);
+    struct queue_entry *next = __real_wait_queue_leave(lines, place);
     return faults_now == MUTATION_fault_next_not_told ? NULL : next;
 }
 
-enum hold_due __wrap_hold_due(struct hold *hold, struct mono now)
+enum hold_due __wrap_hold_due(struct hold_timing *hold, struct mono now)
 {
     if (faults_now == MUTATION_fault_silent_leader_stays) {
-        hold->heard = now;
+        hold->last_activity = now;
     }
     return __real_hold_due(hold, now);
 }
 
-struct mono __wrap_hold_finish(struct hold *hold, struct mono by, struct mono now)
+struct mono __wrap_hold_begin_drain(struct hold_timing *hold, struct mono by, struct mono now)
 {
-    struct mono stopped = __real_hold_finish(hold, by, now);
+    struct mono stopped = __real_hold_begin_drain(hold, by, now);
     return faults_now == MUTATION_fault_finish_early ? by : stopped;
 }
 
-int64_t __wrap_hold_left_ms(const struct hold *hold, struct mono now)
+int64_t __wrap_hold_left_ms(const struct hold_timing *hold, struct mono now)
 {
-    struct hold copy = *hold;
+    struct hold_timing copy = *hold;
     if (faults_now == MUTATION_fault_validity_from_now) {
         copy.start = now;
     }

@@ -1,6 +1,6 @@
 # Candidates that wait, hold and hand over, at the product's API on virtual time. A failing seed prints how to run it again.
 ssim_faults = []
-foreach name : ['hold_due', 'hold_finish', 'hold_left_ms', 'line_join', 'line_leave', 'preemption_time']
+foreach name : ['hold_due', 'hold_begin_drain', 'hold_left_ms', 'wait_queue_join', 'wait_queue_leave', 'preemption_time']
   ssim_faults += '-Wl,--wrap=' + name
 endforeach
 ssim_exe = executable(

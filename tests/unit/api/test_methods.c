@@ -293,17 +293,17 @@ static void answer_fits(yaml_document_t *document, yaml_node_t *operation, const
     yaml_node_t *good = need(document, need(document, operation, "responses", name), "200", name);
     yaml_node_t *schema =
         schema_of(document, good,
-                  method->answer == ANSWER_EVENTS || method->answer == ANSWER_DIALOG ? "text/event-stream"
-                                                                                     : "application/json",
+                  method->format == RESPONSE_EVENTS || method->format == RESPONSE_BIDI ? "text/event-stream"
+                                                                                       : "application/json",
                   name);
-    if (method->answer == ANSWER_NOTHING) {
+    if (method->format == RESPONSE_NOTHING) {
         assert_null(yaml_get(document, schema, "properties"));
         return;
     }
     schema_fits(document, schema, method->response,
-                method->answer == ANSWER_LEADER   ? "leader"
-                : method->answer == ANSWER_TENURE ? NULL
-                                                  : "value",
+                method->format == RESPONSE_LEADER   ? "leader"
+                : method->format == RESPONSE_TENURE ? NULL
+                                                    : "value",
                 0);
 }
 

@@ -172,8 +172,9 @@ static struct election_request leader_sends(enum election_op op, int32_t lock_de
 static bool successor_is(const char *name, struct election_options options)
 {
     struct election_request renewal = leader_sends(OP_RENEW, 0);
-    return str_eq(succession_successor(scheduler_worker(world.agents[0].scheduler, 0), &renewal, &options),
-                  str_of(name));
+    return str_eq(
+        succession_find_successor(scheduler_worker(world.agents[0].scheduler, 0), &renewal, &options),
+        str_of(name));
 }
 
 static void on_elected(struct waiter *waiter)
@@ -195,11 +196,11 @@ static struct candidate *begin(unsigned agent, const char *name, int32_t priorit
     struct candidate *candidate = &world.candidates[world.n_candidates++];
     struct waiter *waiter = &candidate->waiter;
     candidate->request = request_of(name, priority);
-    struct waiter_bid bid = waiter_bid_of(&candidate->request);
+    struct waiter_candidacy bid = waiter_candidacy_of(&candidate->request);
     waiter_init(waiter, scheduler_worker(world.agents[agent].scheduler, 0), &callbacks, &bid);
     waiter->request = &candidate->request;
     waiter->work = &candidate->work;
-    waiter->exclusive = waiter->hands_over = drain_ms > 0;
+    waiter->is_exclusive = waiter->is_handover = drain_ms > 0;
     waiter->drain_ms = drain_ms;
     waiter_begin(waiter, 0);
     run_ms(100);

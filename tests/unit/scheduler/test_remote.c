@@ -10,7 +10,7 @@
 
 #include "scheduler/remote.h"
 
-static void put(struct remotes *table, enum peer_message_type what, const char *election,
+static void put(struct remote_table *table, enum peer_message_type what, const char *election,
                 const char *candidate, int32_t priority, uint64_t token)
 {
     struct peer_message message = {.what = what,
@@ -24,15 +24,15 @@ static void put(struct remotes *table, enum peer_message_type what, const char *
 
 static void entries_are_ordered_updated_and_superseded(void **state)
 {
-    struct remotes table;
+    struct remote_table table;
     remote_init(&table, 1);
     put(&table, PEER_WAITING, "e", "b", 9, 5);
     put(&table, PEER_STEP_DOWN, "e", "a", 1, 5);
     put(&table, PEER_WAITING, "e", "a", 1, 5); /* does not cancel the MOVE */
     put(&table, PEER_WAITING, "e", "b", 9, 6);
-    const struct remote *first = remote_first(&table, STR("k"), STR("e"));
-    assert_true(str_eq(first->candidate, STR("a")) && first->claimed.us != 0);
-    assert_true(remote_next(first)->token == 6 && remote_next(first)->claimed.us == 0);
+    const struct remote_candidate *first = remote_first(&table, STR("k"), STR("e"));
+    assert_true(str_eq(first->candidate, STR("a")) && first->challenged_at.us != 0);
+    assert_true(remote_next(first)->token == 6 && remote_next(first)->challenged_at.us == 0);
     assert_true(remote_remove(&table, STR("k"), STR("e"), STR(""), 6));
     assert_false(remote_remove(&table, STR("k"), STR("e"), STR("a"), 0));
     assert_true(remote_remove(&table, STR("k"), STR("e"), STR("b"), 0));
@@ -42,7 +42,7 @@ static void entries_are_ordered_updated_and_superseded(void **state)
 
 static void a_full_table_drops_the_oldest_entry(void **state)
 {
-    struct remotes table;
+    struct remote_table table;
     char name[16];
     remote_init(&table, 1);
     for (int i = 0; i <= 16384; i++) {

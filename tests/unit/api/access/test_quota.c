@@ -30,32 +30,32 @@ static void each_caller_has_its_own_calls_and_its_extensions_apart(void **state)
 static void what_lasts_is_counted_until_it_ends(void **state)
 {
     struct quotas *quotas = quotas_new();
-    assert_int_equal(quota_begin(quotas, 1, 2, 3), QUOTA_FINE);
-    assert_int_equal(quota_begin(quotas, 1, 2, 3), QUOTA_FINE);
-    assert_int_equal(quota_begin(quotas, 1, 2, 3), QUOTA_CALLER);
-    assert_int_equal(quota_begin(quotas, 2, 2, 3), QUOTA_FINE);
-    assert_int_equal(quota_begin(quotas, 2, 2, 3), QUOTA_ALL);
-    quota_end(quotas, 1);
-    assert_int_equal(quota_begin(quotas, 2, 2, 3), QUOTA_FINE);
-    assert_int_equal(quota_begin(quotas, 2, 0, 0), QUOTA_FINE);
+    assert_int_equal(quota_acquire_stream(quotas, 1, 2, 3), QUOTA_OK);
+    assert_int_equal(quota_acquire_stream(quotas, 1, 2, 3), QUOTA_OK);
+    assert_int_equal(quota_acquire_stream(quotas, 1, 2, 3), QUOTA_CALLER_LIMIT);
+    assert_int_equal(quota_acquire_stream(quotas, 2, 2, 3), QUOTA_OK);
+    assert_int_equal(quota_acquire_stream(quotas, 2, 2, 3), QUOTA_TOTAL_LIMIT);
+    quota_release_stream(quotas, 1);
+    assert_int_equal(quota_acquire_stream(quotas, 2, 2, 3), QUOTA_OK);
+    assert_int_equal(quota_acquire_stream(quotas, 2, 0, 0), QUOTA_OK);
     quotas_free(quotas);
 }
 
 static void connections_over_a_limit_have_a_few_places_of_their_own(void **state)
 {
     struct quotas *quotas = quotas_new();
-    assert_int_equal(quota_enter(quotas, 1, 1, 2), QUOTA_FINE);
-    assert_int_equal(quota_enter(quotas, 1, 1, 2), QUOTA_CALLER);
-    assert_int_equal(quota_enter(quotas, 2, 1, 2), QUOTA_FINE);
-    assert_int_equal(quota_enter(quotas, 3, 1, 2), QUOTA_ALL);
-    assert_true(quota_enter_spare(quotas, 1, 1, 2));
-    assert_false(quota_enter_spare(quotas, 1, 1, 2));
-    assert_true(quota_enter_spare(quotas, 3, 1, 2));
-    assert_false(quota_enter_spare(quotas, 4, 1, 2));
-    quota_leave_spare(quotas, 1);
-    assert_true(quota_enter_spare(quotas, 4, 1, 2));
-    quota_leave(quotas, 1);
-    assert_int_equal(quota_enter(quotas, 3, 1, 2), QUOTA_FINE);
+    assert_int_equal(quota_acquire_connection(quotas, 1, 1, 2), QUOTA_OK);
+    assert_int_equal(quota_acquire_connection(quotas, 1, 1, 2), QUOTA_CALLER_LIMIT);
+    assert_int_equal(quota_acquire_connection(quotas, 2, 1, 2), QUOTA_OK);
+    assert_int_equal(quota_acquire_connection(quotas, 3, 1, 2), QUOTA_TOTAL_LIMIT);
+    assert_true(quota_acquire_spare(quotas, 1, 1, 2));
+    assert_false(quota_acquire_spare(quotas, 1, 1, 2));
+    assert_true(quota_acquire_spare(quotas, 3, 1, 2));
+    assert_false(quota_acquire_spare(quotas, 4, 1, 2));
+    quota_release_spare(quotas, 1);
+    assert_true(quota_acquire_spare(quotas, 4, 1, 2));
+    quota_release_connection(quotas, 1);
+    assert_int_equal(quota_acquire_connection(quotas, 3, 1, 2), QUOTA_OK);
     quotas_free(quotas);
 }
 
@@ -136,7 +136,8 @@ static void many_callers_neither_share_nor_lose_their_quotas(void **state)
     for (int round = 0; round < 2; round++) {
         for (uint64_t i = 0; i < 20000; i++) {
             uint64_t who = i * UINT64_C(0x9e3779b97f4a7c15);
-            assert_int_equal(quota_begin(quotas, who, 1, 0), round == 0 ? QUOTA_FINE : QUOTA_CALLER);
+            assert_int_equal(quota_acquire_stream(quotas, who, 1, 0),
+                             round == 0 ? QUOTA_OK : QUOTA_CALLER_LIMIT);
             assert_int_equal(quota_take(quotas, who + 1, false, 1, start), round == 0);
         }
     }
