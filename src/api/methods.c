@@ -6,7 +6,7 @@
 #include "api/transport/grpc.h"
 #include "base/mem.h"
 
-#define HTTP_GRPC_ONLY HTTP_METHOD_OTHER
+#define HTTP_METHOD_GRPC_ONLY HTTP_METHOD_OTHER
 
 #define STREAM(...)
 #define PAGE(...)
