@@ -19,12 +19,12 @@
 #include "base/mem.h"
 #include "scheduler/scheduler.h"
 
-/* --- readiness --- */
+/* --- Readiness and store events --- */
 
 static void readiness_deliver(struct loop *loop, struct loop_message *message)
 {
     struct api_worker *worker = CONTAINER_OF(message, struct api_worker, readiness);
-    /* First this, then look: a change after the look posts again. */
+    /* Clear the flag before reading the state, so that a later change posts the message again. */
     atomic_store(&worker->readiness_posted, false);
     health_notify(worker);
     groups_check_readiness(worker->api->groups, worker);
@@ -81,14 +81,17 @@ void api_said(struct api *api, struct str text)
     scheduler_message(api->scheduler, text);
 }
 
-/* --- life --- */
+/* --- Settings and lifecycle --- */
 
 void api_set_rate(struct api *api, uint64_t rate)
 {
     atomic_store_explicit(&api->rate, rate, memory_order_relaxed);
 }
 
-/* A message of its own each time: the last one may still be under way. */
+/*
+ * Carries new rules to a worker. Each reload allocates its own, because the previous one may not have been
+ * delivered yet.
+ */
 struct auth_message {
     struct loop_message message;
     struct api_worker *worker;
@@ -190,7 +193,10 @@ void api_end_pods(struct api *api)
     pods_cancel_all(api);
 }
 
-/* What was posted to a loop that has stopped since is delivered now, while there is somebody to take it. */
+/*
+ * Runs the stopped loops until all messages to the API's modules are delivered, so that the modules can be
+ * freed.
+ */
 static void deliver_pending_messages(struct api *api)
 {
     for (unsigned i = 0; i < api->options.n_workers; i++) {
@@ -226,7 +232,7 @@ struct api_worker *api_worker(struct api *api, unsigned worker)
     return &api->workers[worker];
 }
 
-/* --- the handlers --- */
+/* --- HTTP handlers --- */
 
 static enum http_intake on_head(struct exchange *ex, void *user)
 {

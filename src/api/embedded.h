@@ -1,4 +1,7 @@
-/* What embed.py puts into the program at build time: our protos' descriptors, and the API description. */
+/*
+ * Constant data that embed.py compiles into the program: the protobuf descriptors, the OpenAPI description
+ * and the status page. Any thread may read it.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -8,14 +11,14 @@
 enum embedded_kind { SYMBOL_MESSAGE, SYMBOL_SERVICE, SYMBOL_OTHER };
 
 struct embedded_symbol {
-    const char *name; /* in full, without a leading dot */
+    const char *name; /* Fully qualified, without a leading dot. */
     enum embedded_kind kind;
 };
 
-/* A .proto file. None imports another. */
+/* A .proto file. None of these files imports another. */
 struct embedded_file {
     const char *name;
-    const unsigned char *bytes; /* a serialized FileDescriptorProto */
+    const unsigned char *bytes; /* A serialized FileDescriptorProto. */
     size_t n;
     const struct embedded_symbol *symbols;
     size_t n_symbols;
@@ -24,15 +27,15 @@ struct embedded_file {
 extern const struct embedded_file embedded_files[];
 extern const size_t embedded_n_files;
 
-/* api/openapi.yaml */
+/* The contents of api/openapi.yaml. */
 extern const unsigned char embedded_openapi[];
 extern const size_t embedded_openapi_bytes;
 
-/* The status page: the files of web/. */
+/* A file of the status page, from the web/ directory. */
 struct embedded_web {
     struct str name;
-    struct str type; /* content-type */
-    struct str etag; /* another for other bytes */
+    struct str type; /* The Content-Type header. */
+    struct str etag; /* The ETag header, which changes with the contents. */
     struct str bytes;
 };
 

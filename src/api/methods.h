@@ -1,4 +1,4 @@
-/* The rows of methods.def as immutable tables. */
+/* The rows of methods.def as constant tables, which any thread may read. */
 #pragma once
 
 #include "api/call/method.h"
@@ -6,6 +6,6 @@
 extern const struct api_method api_methods[METHOD_COUNT];
 extern const struct api_page api_pages[API_PAGES];
 
-/* What gRPC serves; `id` of a unary method is its method_id. */
+/* All gRPC methods. The `id` is the enum method_id of a METHOD row, and METHOD_COUNT for a STREAM row. */
 extern const struct grpc_method *const api_grpc_methods[];
 extern const size_t api_n_grpc_methods;

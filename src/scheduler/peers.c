@@ -1,8 +1,8 @@
 #include "scheduler/peers.h"
 
-/* Allowance for the transit time of plea.alive_ms. */
+/* Allowance for the time that a message spends in transit, which its `alive_ms` does not include. */
 #define TRANSIT_MS 50
-/* A new subscription may miss replies for this long. */
+/* A new subscription may miss replies for this long, so announcements are repeated until then. */
 #define SUBSCRIBE_MS 1000
 
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
@@ -46,7 +46,9 @@ static uint64_t hash_handover(const struct scheduler *scheduler, const struct pe
     return str_hash(message->candidate, str_hash(message->election, str_hash(message->kind, seed)));
 }
 
-/* Whether this agent handed the lease to the candidate while the candidate was waiting. */
+/*
+ * Returns whether this agent handed the lease to the message's candidate after that candidate began to wait.
+ */
 static bool was_handed_over(const struct scheduler *scheduler, const struct peer_message *message,
                             struct mono now)
 {
@@ -85,11 +87,15 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
     }
 }
 
-/* Turns the MOVE into a WAIT if the leader's agent does not need it. False: there is nothing to send. */
+/*
+ * Returns whether the waiter's PEER_STEP_DOWN should be sent. Changes it to PEER_WAITING if the leader's
+ * agent does not have to act on it. The caller holds the lock.
+ */
 static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
                                  struct mono now)
 {
-    if (waiter->is_handover) { /* even a local leader can renew at any agent */
+    /* Announce a drain even if the leader is local, because the leader can renew at any agent. */
+    if (waiter->is_handover) {
         return waiter->drain_ms > 0;
     }
     if (!wait_queue_is_first(&waiter->entry)) {
@@ -118,7 +124,10 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     struct peer_message step_down = announcement_of(waiter, PEER_STEP_DOWN, lease->token, now);
     struct peer_message query = step_down;
     bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
-    /* The first waiter also asks on behalf of those behind it, which do not poll the store. */
+    /*
+     * A lease under the name of a local waiter may have been handed over to that waiter. The first waiter
+     * checks this for the whole queue, because the others do not poll the store.
+     */
     bool checks_namesakes = wait_queue_is_first(&waiter->entry) || str_eq(step_down.candidate, lease->leader);
     struct waiter *namesake =
         checks_namesakes && !waiter->is_handover ? queue_find(waiter, lease->leader) : NULL;
@@ -145,7 +154,10 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
 
 void peers_retract(const struct waiter *waiter, bool elected)
 {
-    /* Other agents learn of an election from the store. The token is ignored, but must be valid. */
+    /*
+     * An elected waiter needs no message, because other agents get the store's event. Receivers ignore the
+     * token, but it must be nonzero to parse.
+     */
     if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
         struct peer_message message = peers_message_of(
             &waiter->candidacy, waiter->is_handover ? PEER_HANDOVER_DONE : PEER_WITHDRAWN, 1);
@@ -153,9 +165,9 @@ void peers_retract(const struct waiter *waiter, bool elected)
     }
 }
 
-/* --- Receiving, with the lock held. An agent also receives its own messages. --- */
+/* --- Receiving. The handlers run with the lock held. An agent also receives its own messages. --- */
 
-/* Records a MOVE or WAIT. False: it came from this agent. */
+/* Records the candidate of a PEER_STEP_DOWN or PEER_WAITING. Returns false if this agent sent the message. */
 static bool record_announcement(struct scheduler *scheduler, const struct peer_message *message,
                                 struct mono now)
 {
@@ -164,7 +176,10 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     const struct waiter *local = queue_find(first, message->candidate);
     (void)remote_remove(table, message->kind, message->election, STR(""),
                         message->named ? UINT64_MAX : message->token);
-    /* A namesake that outranks every waiter here is at another agent. */
+    /*
+     * Messages do not identify their sender. One that names a local waiter is this agent's own, unless its
+     * priority is better than that of every local waiter.
+     */
     bool is_echo = local != NULL && local->work->announced_token >= message->token &&
                    first->entry.priority <= message->priority;
     if (message->named ? first != NULL && first->is_handover : is_echo) {
@@ -173,13 +188,17 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     remote_put(table, message, now);
     if (!message->named && first != NULL && !first->is_handover &&
         first->candidacy.priority < message->priority) {
-        first->work->must_announce = true; /* the sender may not know that it is not next */
+        /* The sender may not know that a preferred candidate waits here. */
+        first->work->must_announce = true;
         queue_wake(first);
     }
     return true;
 }
 
-/* Returns whether to reply: with TAKE if the lease is the candidate's, or with WHO if the leader need not step down. */
+/*
+ * Returns true if `reply` should be sent. It is PEER_TAKE_OVER if the lease was handed over to the sender, or
+ * PEER_LEADER_PRIORITY if the sender does not outrank the leader.
+ */
 static bool on_step_down(struct scheduler *scheduler, const struct peer_message *message, struct mono now,
                          struct peer_message *reply)
 {
@@ -230,7 +249,7 @@ static void on_take_over(struct scheduler *scheduler, const struct peer_message 
     }
 }
 
-/* A tenure goes on with the stream of that number. */
+/* The client has resumed its lease on another stream. Notifies its older streams at this agent. */
 static void on_stream_moved(struct scheduler *scheduler, const struct peer_message *message)
 {
     struct waiter *leader = queue_first(&scheduler->leaders, message->kind, message->election);
@@ -248,7 +267,7 @@ static void on_retraction(struct scheduler *scheduler, struct remote_table *tabl
     struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
     if (remote_remove(table, message->kind, message->election, message->candidate, 0) && first != NULL &&
         message->what == PEER_HANDOVER_DONE) {
-        queue_wake(first); /* the handover may have failed */
+        queue_wake(first); /* The handover may have failed, so the waiter checks the election again. */
     }
 }
 

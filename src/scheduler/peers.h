@@ -1,29 +1,36 @@
 /*
- * Messages between agents that share a store (core/peer_message.h). Private to src/scheduler.
+ * Sends and receives the peer messages (core/peer_message.h) with which agents on one store coordinate
+ * preemption and handover. DESIGN.md describes each message. Private to src/scheduler.
  *
- *     the candidate's agent             the leader's agent
- *     ── MOVE: it is waiting ─────────► drains the leader, or replies WHO with the leader's priority
- *     ◄─ TAKE: the leader has stopped ──
+ *     the candidate's agent                the leader's agent
+ *     ── PEER_STEP_DOWN ─────────────────► asks the leader to stop, or replies PEER_LEADER_PRIORITY
+ *     ◄─ PEER_TAKE_OVER ────────────────── the leader has stopped
  *     takes the lease in the store, under a new fencing token
  *
- * The first waiter of a queue that has no reason to send MOVE sends WAIT, so that all agents know who is next. GONE retracts
- * both. A handover repeats MOVE until it sends DONE; without drain it only sends TAKE. A waiter that missed the TAKE sees a
- * leader with its own name, and sends MOVE to ask whether the lease is meant for it.
+ * Call these functions on the thread of the given worker or waiter, without holding the scheduler's lock. A
+ * message and its strings belong to the caller, and are needed only during the call.
  */
 #pragma once
 
 #include "scheduler/queue.h"
 
-/* Call these on the given lane, without the lock. */
+/* Returns a message about this candidacy. `token` is the fencing token of the lease that it refers to. */
 
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
                                      uint64_t token);
 void peers_send(const struct scheduler_worker *worker, const struct peer_message *message);
 void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
-/* The waiter has seen that lease. */
+/*
+ * Call after the waiter has read the current lease. Tells other agents that the waiter is waiting or wants
+ * the leader to step down. If the lease has the name of a local waiter, also checks whether it was handed
+ * over to that waiter.
+ */
 void peers_announce(struct waiter *waiter, const struct election_lease *lease);
-/* The waiter has left its queue. */
+/* Call after the waiter has left its queue. Tells other agents to forget its announcement. */
 void peers_retract(const struct waiter *waiter, bool elected);
-/* Sends a PEER_TAKE_OVER for a completed handover, and remembers it for a target that asks later. */
+/*
+ * Sends the PEER_TAKE_OVER of a completed handover, and records it so that it can be repeated for a target
+ * that missed it.
+ */
 void peers_send_handover(const struct scheduler_worker *worker, const struct peer_message *message);

@@ -2,8 +2,10 @@
 
 #include "base/mem.h"
 
-/* How long a vacancy is left to a better waiter at another agent, and to the target of a handover whose agent has gone silent.
- * The second covers the interval at which a handover repeats its announcement. */
+/*
+ * How long a vacancy is left to a preferred waiter at another agent, and to the target of a handover whose
+ * agent has gone silent. The second value exceeds the interval at which a handover repeats its announcement.
+ */
 #define YIELD_MS          250
 #define YIELD_HANDOVER_MS 1500
 
@@ -36,7 +38,9 @@ struct waiter *queue_handover_target(struct waiter *handover)
     return target != NULL ? target : handover;
 }
 
-/* Who was named by a handover makes no place for those who stood then. */
+/*
+ * A leader that was elected by a handover is not preempted by the candidates that were already waiting then.
+ */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since)
 {
     return leader->is_shutting_down || (priority < leader->candidacy.priority &&
@@ -120,7 +124,9 @@ void queue_join(struct waiter *waiter)
     uv_mutex_unlock(&scheduler->lock);
 }
 
-/* Nobody takes what was left to it: its leader looks for another. */
+/*
+ * The waiter leaves without taking the lease that was offered to it. The leader must find another successor.
+ */
 static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 {
     struct waiter *leader =
@@ -173,10 +179,12 @@ void queue_set_successor(struct waiter *waiter, uint64_t token)
     uv_mutex_unlock(&scheduler->lock);
 }
 
-/* --- Turns --- */
+/* --- Choosing the next store operation --- */
 
-/* The target of a handover campaigns for itself if it waits here. That also completes a handover whose agent has gone silent.
- * Returns whether the turn went to another waiter. */
+/*
+ * Lets the target of a handover campaign for itself if it waits at this agent. This also completes a handover
+ * whose agent has gone silent. Returns true if a waiter other than `first` will campaign.
+ */
 static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
 {
     const struct remote_candidate *handover =
@@ -196,7 +204,7 @@ static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first
     return target != first;
 }
 
-/* The candidate at another agent that should fill a vacancy before this waiter. */
+/* Returns the candidate at another agent that should fill a vacancy before this waiter, or NULL. */
 static struct remote_candidate *find_preferred_remote(const struct waiter *waiter)
 {
     const struct scheduler *scheduler = scheduler_of(waiter);
@@ -219,7 +227,10 @@ struct mono queue_yields_until(const struct waiter *waiter)
     return remote != NULL ? remote->reserved_until : (struct mono){0};
 }
 
-/* Behind the lock: another agent hands the election over to somebody else. */
+/*
+ * Returns whether another agent is handing the election over to a different candidate. The caller holds the
+ * lock.
+ */
 static bool is_blocked_by_handover(const struct scheduler *scheduler, const struct waiter *waiter)
 {
     return !waiter->is_handover &&
@@ -302,7 +313,7 @@ struct queue_status queue_get_status(struct waiter *waiter)
     return status;
 }
 
-/* Behind the lock: who has come first of those that name options; NULL: nobody does. */
+/* Returns the earliest arrival among the waiters that specify options, or NULL. The caller holds the lock. */
 static const struct waiter *first_with_options(const struct waiter *first)
 {
     const struct waiter *found = NULL;
@@ -313,13 +324,16 @@ static const struct waiter *first_with_options(const struct waiter *first)
     return found;
 }
 
-/* Only the first may campaign. */
+/* Only the first waiter may campaign, so it proposes the options for the whole queue. */
 bool queue_propose_options(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct election_request *request = waiter->request;
     const struct waiter *source = NULL;
-    /* Options that an operator clears later must stay cleared. */
+    /*
+     * Do not propose options once the election has had some: if an operator clears them, they must stay
+     * cleared.
+     */
     waiter->work->proposed_options |= election_options_are_set(&request->lease.options);
     if (waiter->work->proposed_options || waiter->is_handover) {
         return false;
@@ -354,7 +368,8 @@ void queue_abandon(struct waiter *waiter)
 void queue_remove_abandoned(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    if (waiter->work->abandoned.queue != NULL) { /* only its own lane changes that */
+    /* Safe to read without the lock, because only this thread changes it. */
+    if (waiter->work->abandoned.queue != NULL) {
         uv_mutex_lock(&scheduler->lock);
         (void)wait_queue_leave(&scheduler->abandoned, &waiter->work->abandoned);
         atomic_fetch_sub_explicit(&scheduler->n_entries, 1, memory_order_relaxed);

@@ -1,8 +1,9 @@
 /*
- * The wait queues and the scheduler's other shared state. Private to src/scheduler.
+ * The wait queues and the other state that the scheduler's files share. Private to src/scheduler.
  *
- * One lock protects it, because the candidates of an election are spread over all lanes. Changes reach a waiter as a wake-up
- * on its own lane.
+ * One lock protects this state, because the candidates of an election are spread over all worker threads. A
+ * change reaches a waiter as a wake-up on its own worker thread. The queues link waiters, but do not own
+ * them.
  */
 #pragma once
 
@@ -18,15 +19,15 @@ struct scheduler_worker {
     struct store *store;
     unsigned index;
     struct loop_message message;
-    struct mono since;     /* when its first waiter arrived */
-    unsigned in_flight;    /* store operations in flight */
-    struct list throttled; /* waiters held back by the limit on `in_flight` */
+    struct mono since;     /* When this worker's first waiter arrived. */
+    unsigned in_flight;    /* Store operations that this worker's waiters have in flight. */
+    struct list throttled; /* Waiters that wait for `in_flight` to fall below its limit. */
     struct loop_task resume_task;
-    struct loop_timer health_timer; /* checks the store while there are waiters */
-    unsigned down_checks;           /* consecutive checks that found it down */
-    /* Protected by the lock: */
+    struct loop_timer health_timer; /* Checks the store's status while there are waiters. */
+    unsigned down_checks;           /* Consecutive health checks that found the store down. */
+    /* The lock protects the remaining fields. */
     struct list waiters;
-    struct list wakeups; /* waiters with a pending wake-up */
+    struct list wakeups; /* Waiters with a pending wake-up. */
     bool posted;
 };
 
@@ -35,18 +36,20 @@ struct scheduler_worker {
 struct scheduler {
     struct scheduler_options options;
     uv_mutex_t lock;
-    /* These counters let requests skip the lock. */
-    atomic_size_t n_entries; /* entries in `queues`, `leaders` and `abandoned` */
-    atomic_size_t n_guarded; /* local handovers, and leaders that drain or track renewals */
+    /* The two counters are read without the lock, so that most requests do not have to take it. */
+    atomic_size_t n_entries; /* Total number of entries in `queues`, `leaders` and `abandoned`. */
+    /* Local handovers, plus leaders that are draining or track renewals. See scheduler_allow(). */
+    atomic_size_t n_guarded;
     struct wait_queues queues;
     struct wait_queues leaders;
-    struct wait_queues abandoned; /* waiters whose client left during a store operation */
+    struct wait_queues abandoned; /* Waiters whose client left during a store operation. */
     struct remote_table remote_waiters;
     struct remote_table remote_handovers;
     struct {
         uint64_t hash;
         struct mono at;
-    } recent_handovers[RECENT_HANDOVERS_MAX]; /* recent handovers that their target may still claim */
+        /* A ring of completed handovers whose target may still claim the lease. */
+    } recent_handovers[RECENT_HANDOVERS_MAX];
     size_t n_handovers;
     struct scheduler_worker workers[];
 };
@@ -56,35 +59,51 @@ static inline struct scheduler *scheduler_of(const struct waiter *waiter)
     return waiter->worker->scheduler;
 }
 
-/* --- The caller holds the lock. Lookups return NULL if there is no match. --- */
+/* --- The caller of these functions holds the lock. Lookups return NULL if there is no match. --- */
 
 struct waiter *queue_first(const struct wait_queues *queues, struct str kind, struct str election);
 struct waiter *queue_next(const struct waiter *waiter);
-/* The first waiter of that candidate, starting at `from`. Handovers do not match. */
+/* Returns the first waiter of that candidate at or after `from`. Handovers are skipped. */
 struct waiter *queue_find(struct waiter *from, struct str candidate);
-/* The waiter of a handover's target, if it has one here; otherwise the argument. */
+/*
+ * Returns the waiter of the handover's target if the target waits at this agent, and otherwise the handover
+ * itself.
+ */
 struct waiter *queue_handover_target(struct waiter *handover);
-/* The first local waiter that should replace the leader. */
+/* Returns the first local waiter or handover that should replace the leader. */
 struct waiter *queue_find_challenger(const struct scheduler *scheduler, const struct waiter *leader);
+/* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
-/* Until when the first waiter leaves a vacancy to candidates at other agents. MONO_NEVER: until it has seen the vacancy. */
+/*
+ * Returns the time until which the waiter leaves a vacancy to a preferred candidate at another agent. It is 0
+ * if there is no such candidate, and MONO_NEVER if no vacancy has been seen yet.
+ */
 struct mono queue_yields_until(const struct waiter *waiter);
 
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
+/*
+ * Wakes `successor` to take over the lease with that token, provided that the lease still has `version`, if
+ * that is set.
+ */
 void queue_offer(struct scheduler *scheduler, struct waiter *successor, uint64_t token, bool is_handover,
                  struct lease_version version);
-/* Cancels the offers of that lease to everyone but `candidate`. */
+/* Cancels the offers of that lease to all local waiters except `candidate`. */
 void queue_withdraw_offers(struct scheduler *scheduler, const struct waiter_candidacy *candidacy,
                            uint64_t token, struct str candidate);
 
-/* --- These take the lock. Call them on the waiter's lane. --- */
+/* --- These functions take the lock. Call them on the waiter's worker thread. --- */
 
 void queue_join(struct waiter *waiter);
 void queue_leave(struct waiter *waiter);
+/* Records the lease that replaced the waiter's own, so that the waiter does not preempt its successor. */
 void queue_set_successor(struct waiter *waiter, uint64_t token);
 
-/* The next store operation: take an offered lease, campaign, or only read. Consumes `saw_vacancy` and `offered_token`. */
+/*
+ * A waiter's next store operation: take the lease `offered_token` if that is set, otherwise campaign if
+ * `should_campaign` is set, otherwise read the leader. queue_next_action() clears the waiter's pending offer
+ * and vacancy.
+ */
 struct queue_action {
     bool should_campaign;
     bool is_handover;
@@ -94,24 +113,36 @@ struct queue_action {
 struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent);
 
 struct queue_status {
-    bool is_first;  /* it is first, and needs a timer */
-    bool was_woken; /* it was woken during its store operation */
+    bool is_first;  /* The waiter is first in its queue, so it must poll the store. */
+    bool was_woken; /* An offer or a vacancy arrived during its store operation. */
 };
 struct queue_status queue_get_status(struct waiter *waiter);
 
-/* The waiter found no leader. If it leaves the vacancy to another agent, returns until when; otherwise MONO_NEVER. */
+/*
+ * Call when the waiter has found the election vacant. Returns the time until which it must leave the vacancy
+ * to a candidate at another agent, or MONO_NEVER if it does not yield.
+ */
 struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent);
-/* The waiter found that lock_delay keeps the election vacant until then. */
+/*
+ * Call when lock_delay keeps the election vacant until `until`. A preferred candidate at another agent then
+ * gets the first chance after that time.
+ */
 void queue_note_lock_delay(struct waiter *waiter, struct mono until);
-/* A handover without drain: its target takes that lease now. */
+/* Carries out a handover without drain: offers the lease to the target immediately. */
 void queue_force_handover(struct waiter *handover, uint64_t token);
-/* Whether the waiter should campaign just to store options, because the election has none and a local waiter specifies some. */
+/*
+ * Returns whether the waiter should campaign only to store options, because the election has none and a local
+ * waiter specifies some. If so, copies them to its request.
+ */
 bool queue_propose_options(struct waiter *waiter);
 
-/* Adds the waiter to scheduler.gone, and removes it. */
+/* These add the waiter to scheduler.abandoned, and remove it again. */
 void queue_abandon(struct waiter *waiter);
 void queue_remove_abandoned(struct waiter *waiter);
-/* Whether a lease that it won after its client left may be resigned: see scheduler_keep_grant(). */
+/*
+ * Returns whether a lease that the waiter won after its client left may be resigned. See
+ * scheduler_keep_grant().
+ */
 bool queue_may_resign_grant(struct waiter *waiter, uint64_t token);
 
 void waiter_worker_init(struct scheduler_worker *worker);

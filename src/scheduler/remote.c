@@ -3,8 +3,10 @@
 #include "base/mem.h"
 
 #define ENTRIES_MAX 16384
-/* A handover is announced every second. After LIVE_MS of silence its agent is paused or dead, and the leader may renew again.
- * Its target still gets the first chance at a vacancy until RETENTION_MS. */
+/*
+ * A handover is announced every second. After LIVE_MS of silence its agent is assumed to be paused or dead,
+ * and the leader may renew again. The target still gets the first chance at a vacancy until RETENTION_MS.
+ */
 #define LIVE_MS      2500
 #define RETENTION_MS 60000
 
@@ -54,8 +56,9 @@ struct remote_candidate *remote_next(const struct remote_candidate *remote)
 void remote_put(struct remote_table *table, const struct peer_message *message, struct mono now)
 {
     struct remote_candidate *old = remote_first(table, message->kind, message->election);
+    /* Find the entry to replace. A handover replaces any other, because an election has one at a time. */
     while (old != NULL && !message->named && !str_eq(old->candidate, message->candidate)) {
-        old = remote_next(old); /* an election has one handover at a time */
+        old = remote_next(old);
     }
     if (old != NULL && message->what == PEER_WAITING && old->token >= message->token &&
         old->entry.priority == message->priority) {

@@ -5,11 +5,11 @@
 #include "base/mem.h"
 #include "scheduler/peers.h"
 
-#define LISTED_WAITERS_MAX 64 /* local waiters in the result of an OP_INFO */
+#define LISTED_WAITERS_MAX 64 /* Maximum number of local waiters in the result of an OP_INFO. */
 
 /* --- Inputs from the store --- */
 
-/* Tells those whose tenure that ended, or who were replaced. */
+/* Notifies the local leaders whose lease the event has ended or replaced. */
 static void notify_leaders(struct scheduler *scheduler, const struct election_event *event, bool has_ended)
 {
     struct waiter *at = queue_first(&scheduler->leaders, event->kind, event->election);
@@ -53,7 +53,10 @@ void scheduler_message(struct scheduler *scheduler, struct str text)
 
 /* --- Requests that bypass the queue --- */
 
-/* Runs before the request reaches the store, which may merge it with the stream's own renewal into one lease version. */
+/*
+ * Records that a leader with a Hold stream has also sent a renewal or campaign of its own. This must happen
+ * before the request reaches the store, which may merge it with the stream's renewal into one lease version.
+ */
 static void note_renewal(struct waiter *leader, const struct election_request *request)
 {
     for (; leader != NULL; leader = queue_find(queue_next(leader), request->candidate)) {
@@ -84,7 +87,8 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
     note_renewal(leader, request);
     if (leader != NULL && leader->drain_deadline.us != 0) {
         until = leader->drain_deadline;
-    } else if (has_local_handover) { /* who holds a stream is just being told how long it has */
+    } else if (has_local_handover) {
+        /* A leader with a Hold stream is about to get the drain event, and may renew until the drain ends. */
         until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
     } else if (has_remote_handover && leader == NULL) {
         until = now;
@@ -94,8 +98,9 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 }
 
 /*
- * A lease won for a client that has left is resigned, unless another call has reported it. If the resignation is already in flight,
- * or the other call is at another agent, that call has changed the lease's version and the store rejects the resignation.
+ * A lease won for a client that has left is resigned, unless another call has reported it to the candidate.
+ * If the resignation is already in flight, or the other call is at another agent, that call has changed the
+ * lease's version and the store rejects the resignation.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
@@ -111,7 +116,7 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
             work->reported_token = token;
         }
     }
-    /* Its old call may have been left, and not know it yet. */
+    /* Also mark queued waiters, whose client may have left without the agent having noticed yet. */
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
         at->work->reported_token =
@@ -134,7 +139,7 @@ bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_req
     return at != NULL;
 }
 
-/* Its row, or a new one behind the others. */
+/* Returns the row of that candidate, appending one if there is none. */
 static struct election_candidate *find_or_add_row(struct election_info *info, struct str name)
 {
     for (size_t i = 0; i < info->n_candidates; i++) {
@@ -161,7 +166,10 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
     }
     uv_mutex_lock(&scheduler->lock);
     const struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
-    /* A hold-off lasts longer for a candidate with a long term, which the store may not know of. */
+    /*
+     * A hold-off lasts longer for a candidate with a long term. The store may not know that term, so report
+     * the end that the waiter was given.
+     */
     if (at != NULL && request->lease.leader.n == 0 &&
         mono_before(mono_max(now, request->blocked_until), at->work->hold_off_until)) {
         election_request_block(request, BLOCK_HOLD_OFF, at->work->hold_off_until);
@@ -235,7 +243,7 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
         mem_zalloc(sizeof *scheduler + options->n_workers * sizeof scheduler->workers[0]);
     uint64_t seed = rng_next(loop_rng(options->loops[0]));
     if (uv_mutex_init(&scheduler->lock) != 0) {
-        abort(); /* out of memory */
+        abort(); /* Out of memory. */
     }
     scheduler->options = *options;
     wait_queues_init(&scheduler->queues, seed);

@@ -1,8 +1,10 @@
 /*
- * The scheduler decides who leads next. It queues the candidates that wait at this agent (waiter.h), asks leaders to step
- * down (succession.h), and coordinates both with other agents on the same store. Only the store grants leases.
+ * The scheduler decides which candidate leads next. It queues the candidates that wait at this agent
+ * (waiter.h), asks leaders to step down (succession.h), and coordinates both with other agents on the same
+ * store. Only the store grants leases. See DESIGN.md.
  *
- * Functions that take a `struct scheduler` may be called on any thread, unless noted.
+ * The API owns one scheduler. Functions that take a `struct scheduler` may be called on any thread, unless
+ * noted.
  */
 #pragma once
 
@@ -18,8 +20,8 @@ struct scheduler_options {
     struct loop *const *loops;
     unsigned n_workers;
     int64_t operation_timeout_ms;
-    bool (*is_active)(void *user); /* false on a standby agent, which elects nobody */
-    /* A waiting candidate has campaigned or read the leader. Called on its lane. May be NULL. */
+    bool (*is_active)(void *user); /* Returns false on a standby agent, which elects no leaders. */
+    /* Optional. Called on a waiter's worker thread after it has campaigned or read the leader. */
     void (*on_attempt)(void *user, const struct election_request *request, struct mono now);
     void *user;
 };
@@ -27,21 +29,30 @@ struct scheduler_options {
 struct scheduler *scheduler_new(const struct scheduler_options *options);
 void scheduler_free(struct scheduler *scheduler);
 struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned index);
-/* Whether that lane's loop must run again before scheduler_free(). */
+/* Returns whether that worker's loop must run again before scheduler_free(). */
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
 
-/* Inputs from the store: a leader change, and (on lane 0) a message from an agent. */
+/* Inputs from the store: a leader change, and a peer message. Pass messages on worker 0. */
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event);
 void scheduler_message(struct scheduler *scheduler, struct str text);
 
-/* Call before submitting a client's campaign or renewal. Returns the latest lease deadline that the client may be given:
- * MONO_NEVER, unless it is being drained or a handover to another candidate is in progress. */
+/*
+ * Call before submitting a client's campaign or renewal. Returns the latest lease deadline that the client
+ * may be given. That is MONO_NEVER unless the client is being drained or a handover to another candidate is
+ * in progress.
+ */
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now);
-/* Call before reporting an existing lease (request->tenure) to its holder. Abandoned calls of that candidate then keep it. */
+/*
+ * Call before reporting an existing lease (request->lease) to its holder. If an abandoned call of that
+ * candidate won the lease, this stops that call from resigning it.
+ */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
 
-/* Whether request->candidate waits at this agent or, if that is empty, whether anyone does. */
+/*
+ * Returns whether request->candidate waits at this agent or, if that name is empty, whether any candidate
+ * does.
+ */
 bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request);
 /* Adds the local waiters, and a hold-off that blocks them, to the result of an OP_INFO. */
 void scheduler_add_waiters(struct scheduler *scheduler, struct election_request *request, struct mono now,
@@ -50,5 +61,4 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
 void scheduler_each_waiting(struct scheduler *scheduler,
                             void (*visit)(void *user, struct str kind, struct str election), void *user);
 
-/* For tests: describes the first violated invariant, or returns NULL. No lane may be running. */
 const char *scheduler_check(const struct scheduler *scheduler);

@@ -2,11 +2,14 @@
 
 #include "scheduler/peers.h"
 
-/* A rival at another agent that has been silent for longer is polled before a leader steps down for it. */
+/*
+ * A challenger at another agent is polled before a leader steps down for it, unless it was announced within
+ * CONFIRMED_MS. It is ignored after more than POLLS_MAX polls without a reply.
+ */
 #define CONFIRMED_MS 1000
 #define POLLS_MAX    5
 
-/* --- Rivals; the lock is held --- */
+/* --- Challengers. The caller holds the lock. --- */
 
 static bool is_challenger(const struct remote_candidate *remote, const struct waiter *leader)
 {
@@ -15,7 +18,10 @@ static bool is_challenger(const struct remote_candidate *remote, const struct wa
            (remote->is_handover || queue_outranks(leader, remote->entry.priority, remote->since));
 }
 
-/* The rival at another agent, if it goes before the `local` one: handovers first, then by priority. */
+/*
+ * Returns the challenger at another agent if it takes precedence over `local`, and otherwise NULL. Handovers
+ * come first, then the best priority.
+ */
 static struct remote_candidate *find_remote_challenger(const struct waiter *leader,
                                                        const struct waiter *local)
 {
@@ -35,7 +41,10 @@ static struct remote_candidate *find_remote_challenger(const struct waiter *lead
     return at != NULL && (local == NULL || at->entry.priority < local->candidacy.priority) ? at : NULL;
 }
 
-/* Returns the rival's name, or empty. A remote rival is `is_confirmed` if it was announced within `confirmed_ms`. */
+/*
+ * Returns the challenger's name, or an empty string. One at another agent is confirmed if it was announced
+ * within `confirmed_ms`.
+ */
 static struct str find_challenger(const struct waiter *leader, int64_t confirmed_ms,
                                   struct succession_challenger *out)
 {
@@ -63,7 +72,7 @@ static struct str find_challenger(const struct waiter *leader, int64_t confirmed
     return STR("");
 }
 
-/* --- Leaders with a stream --- */
+/* --- Leaders with a Hold stream --- */
 
 void succession_lead(struct waiter *waiter, uint64_t token)
 {
@@ -174,8 +183,8 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
         queue_withdraw_offers(scheduler, &waiter->candidacy, waiter->token, buf_str(&name));
         message.named = remote->is_handover;
         message.what = is_retry && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
-    } else if (is_found && successor->is_handover && !is_retry &&
-               store_is_shared(waiter->worker->store)) { /* it may stand elsewhere */
+        /* The target does not wait here, but it may wait at another agent. */
+    } else if (is_found && successor->is_handover && !is_retry && store_is_shared(waiter->worker->store)) {
         buf_add_str(&name, successor->candidacy.candidate);
         message.named = true;
     } else if (is_found) {
@@ -190,7 +199,7 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
     return is_found;
 }
 
-/* --- Leaders without a stream --- */
+/* --- Leaders that renew by request --- */
 
 struct str succession_find_successor(struct scheduler_worker *worker, const struct election_request *request,
                                      const struct election_options *options)

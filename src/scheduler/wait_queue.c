@@ -62,7 +62,7 @@ void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, stru
     entry->queue = queue;
     entry->priority = priority;
     entry->arrival = ++queues->arrivals;
-    /* Mostly all have the same priority: from the end it is one look. */
+    /* Search from the end: priorities are usually equal, so one comparison is enough. */
     struct list *at = &queue->entries;
     while (at->prev != &queue->entries && entry_of(at->prev)->priority > priority) {
         at = at->prev;

@@ -1,7 +1,8 @@
 /*
- * The line before an election: who waits for it inside one agent, in the order of their turns. A lower priority number
- * goes first; of equal ones, who came first. Only the first of a line campaigns, so that nobody passes those before
- * him. Deciding code; one thread at a time.
+ * The candidates waiting for each election at this agent, ordered by priority (lowest number first) and then
+ * by arrival. Only the first candidate of a queue campaigns, so that no other can overtake it.
+ *
+ * Queues are allocated and freed as needed; the caller owns the entries. Pure logic, and not thread-safe.
  */
 #pragma once
 
@@ -12,7 +13,7 @@
 #include "base/map.h"
 
 struct wait_queues {
-    struct map map; /* struct wait_queue */
+    struct map map; /* Maps (kind, election) to its struct wait_queue. */
     uint64_t seed;
     uint64_t arrivals;
 };
@@ -22,32 +23,35 @@ struct wait_queue {
     struct list entries;
     uint16_t kind_bytes;
     uint16_t election_bytes;
-    char names[]; /* kind, then election */
+    char names[]; /* The kind, followed by the election. */
 };
 
-/* The caller's memory, while it is in a line. */
+/* The caller's memory. It must stay valid while it is in a queue. */
 struct queue_entry {
     struct list link;
-    struct wait_queue *queue; /* NULL: in none */
+    struct wait_queue *queue; /* NULL if the entry is not in a queue. */
     int32_t priority;
     uint64_t arrival;
 };
 
-/* Free: nobody may be in a line. */
+/* All queues must be empty before wait_queues_fini(). */
 void wait_queues_init(struct wait_queues *queues, uint64_t seed);
 void wait_queues_fini(struct wait_queues *queues);
 
-/* At the place that its priority gives it. */
+/* Inserts the entry after all entries with the same or a better priority. */
 void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
                      struct str election, int32_t priority);
 
-/* Returns who has become the first by that; NULL: nobody. */
+/*
+ * Removes the entry. If it was first, returns the new first entry; otherwise, or if none is left, returns
+ * NULL.
+ */
 struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_entry *entry);
 
-/* NULL: nobody waits for this election. */
+/* Returns NULL if no candidate waits for this election. */
 struct queue_entry *wait_queue_first(const struct wait_queues *queues, struct str kind, struct str election);
 
-/* NULL: it is the last. */
+/* Returns NULL if the entry is the last of its queue. */
 struct queue_entry *wait_queue_next(const struct queue_entry *entry);
 
 static inline bool wait_queue_is_first(const struct queue_entry *entry)

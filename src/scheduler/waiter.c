@@ -5,24 +5,32 @@
 #include "base/mem.h"
 #include "scheduler/peers.h"
 
-/* The store cannot decide, or does not say until when the leader leads. */
+/* Delay before the next attempt if the store is unavailable or does not report when the lease expires. */
 #define RETRY_MS 1000
-/* So long the first of a line relies on being told; and after the first has come for as long not at all, since a shared store
- * may not have begun to tell. What ends before it does is noticed by looking soon, and then ever more seldom. */
+/*
+ * The first waiter of a queue relies on store events, and also polls every POLL_MAX_MS. A new subscription
+ * may miss events, so a worker polls more often for the first POLL_MAX_MS after its first waiter arrives: the
+ * interval grows from POLL_MIN_MS to RETRY_MS.
+ */
 #define POLL_MAX_MS 10000
 #define POLL_MIN_MS 10
-/* An expired tenure is over everywhere that much later: servers count in milliseconds. */
+/* Wait this long past a lease's expiry before polling, because servers round times to milliseconds. */
 #define EXPIRY_MARGIN_MS 2
 
-/* So many of a lane ask the store at once. When thousands come together, because their agent died or an hour struck, what
- * is more would only make all answers late, those to leaders among them. */
+/*
+ * Limit on the store operations that one worker's waiters have in flight. Thousands of waiters can arrive
+ * together, for example when another agent fails. Without a limit they would delay the renewals of leaders.
+ */
 #define IN_FLIGHT_MAX 64
 
 /* Waiters fail once the store has been down for 3 s, so that their clients can fail over to another agent. */
 #define HEALTH_MS     500
 #define OUTAGE_CHECKS 7
 
-/* Waiters that one health check reports to other agents (store_note_candidate()). With more, each is reported less often. */
+/*
+ * Maximum number of waiters that one health check records with store_note_candidate(). If there are more,
+ * each is recorded less often.
+ */
 #define REPORTS_MAX 100
 
 static const struct sm_state states[WAITER_STATES] = {
@@ -37,7 +45,7 @@ static const struct sm_state states[WAITER_STATES] = {
     [WAITER_LEADING] = {"leading", SM_TO(WAITER_IDLE), false},
 };
 
-/* --- the end --- */
+/* --- Ending a wait --- */
 
 static void end_wait(struct waiter *waiter, void (*callback)(struct waiter *waiter))
 {
@@ -50,10 +58,10 @@ static void end_wait(struct waiter *waiter, void (*callback)(struct waiter *wait
         loop_timer_stop(waiter->worker->loop, &waiter->worker->health_timer);
     }
     sm_move(&waiter->state, WAITER_IDLE);
-    callback(waiter); /* may free it */
+    callback(waiter); /* The callback may free the waiter. */
 }
 
-/* --- asking the store --- */
+/* --- Store operations --- */
 
 static void on_result(struct election_request *request);
 
@@ -75,14 +83,14 @@ static void submit(struct waiter *waiter, enum election_op op, void (*done)(stru
     store_submit(worker->store, worker->index, request);
 }
 
-/* A standby elects nobody: who waits there looks on. */
+/* A standby agent elects no leaders, so its waiters only read the election. */
 static bool is_active(const struct waiter *waiter)
 {
     const struct scheduler_options *options = &scheduler_of(waiter)->options;
     return options->is_active(options->user);
 }
 
-/* The store has answered one: others may ask. */
+/* Call when a store operation completes. Lets a throttled waiter proceed. */
 static void release_slot(const struct waiter *waiter)
 {
     struct scheduler_worker *worker = waiter->worker;
@@ -92,7 +100,10 @@ static void release_slot(const struct waiter *waiter)
     }
 }
 
-/* Takes what was left to it, campaigns if it may, else looks who leads. */
+/*
+ * Submits the waiter's next store operation: take an offered lease, campaign if allowed, or else read the
+ * leader.
+ */
 static void submit_next(struct waiter *waiter)
 {
     struct scheduler_worker *worker = waiter->worker;
@@ -127,12 +138,12 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     submit_next(CONTAINER_OF(timer, struct waiter_work, timer)->waiter);
 }
 
-/* Until it is called, or the leader's time is over. */
+/* Sleeps until a wake-up arrives. The first waiter of a queue also wakes at `until`. */
 static void sleep_until(struct waiter *waiter, struct mono until)
 {
     sm_move(&waiter->state, WAITER_QUEUED);
     struct queue_status status = queue_get_status(waiter);
-    if (status.was_woken) { /* told while the store was asked */
+    if (status.was_woken) {
         submit_next(waiter);
     } else if (status.is_first) {
         loop_timer_start(waiter->worker->loop, &waiter->work->timer, until);
@@ -144,7 +155,7 @@ static struct mono time_after(const struct waiter *waiter, int64_t ms)
     return mono_add_ms(loop_now(waiter->worker->loop), ms);
 }
 
-/* --- what came of it --- */
+/* --- Results --- */
 
 static void on_resigned(struct election_request *request)
 {
@@ -153,8 +164,11 @@ static void on_resigned(struct election_request *request)
     end_wait(waiter, waiter->callbacks->left);
 }
 
-/* Resigns a lease whose client has left. A lease that the candidate already had, or that was handed over to it, stays: the candidate
- * may be working under it, or under the token that it replaced, through another call. */
+/*
+ * Resigns a lease that was won for a client that has left. A lease that the candidate already had, or that
+ * was handed over to it, is kept: through another call, the candidate may be working under that lease or
+ * under the one that it replaced.
+ */
 static void resign_unwanted_grant(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
@@ -164,7 +178,10 @@ static void resign_unwanted_grant(struct waiter *waiter)
         return;
     }
     request->token = request->lease.token;
-    request->version = request->lease.version; /* another agent may have told the candidate that it leads */
+    /*
+     * The version makes the resignation fail if another agent has since confirmed the lease to the candidate.
+     */
+    request->version = request->lease.version;
     submit(waiter, OP_RESIGN, on_resigned);
 }
 
@@ -172,7 +189,8 @@ static void on_settle(struct loop *loop, struct loop_task *task)
 {
     struct waiter *waiter = CONTAINER_OF(task, struct waiter_work, task)->waiter;
     if (waiter->work->settle_passes++ == 0) {
-        loop_at_end(loop, LOOP_STAGE_STORE, task); /* when everything that has come by now is read */
+        /* Run again after this loop iteration has read its input, which may show that the client has left. */
+        loop_at_end(loop, LOOP_STAGE_STORE, task);
     } else if (waiter->is_leaving) {
         resign_unwanted_grant(waiter);
     } else {
@@ -183,7 +201,8 @@ static void on_settle(struct loop *loop, struct loop_task *task)
 static void on_won(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
-    request->lease.leader = request->candidate; /* the store's own text ends with its callback */
+    /* The store's copy of the name is valid only during its callback. */
+    request->lease.leader = request->candidate;
     request->renewed = request->op == OP_GET || (request->op == OP_CAMPAIGN && request->renewed);
     request->elected = true;
     request->op = waiter->is_handover ? OP_HANDOVER : OP_CAMPAIGN;
@@ -228,7 +247,8 @@ static void on_leader_seen(struct waiter *waiter)
         peers_announce(waiter, &waiter->request->lease);
     }
     bool is_locked = waiter->request->lease.leader.n == 0 && expires.us != 0;
-    if (is_locked) { /* by lock_delay, which an operator may shorten */
+    /* lock_delay keeps the election vacant. Keep polling, because an operator may shorten the delay. */
+    if (is_locked) {
         queue_note_lock_delay(waiter, expires);
     }
     sleep_until(waiter, mono_min(until, time_after(waiter, waiter->is_handover || is_locked
@@ -238,7 +258,7 @@ static void on_leader_seen(struct waiter *waiter)
 
 static void on_vacancy_seen(struct waiter *waiter)
 {
-    if (waiter->is_handover) { /* which may have conditions */
+    if (waiter->is_handover) { /* The caller checks whether the handover's conditions still hold. */
         waiter->callbacks->lost(waiter);
     }
     if (waiter->is_leaving) {
@@ -249,7 +269,10 @@ static void on_vacancy_seen(struct waiter *waiter)
                 mono_min(queue_note_vacancy(waiter, is_active(waiter)), time_after(waiter, RETRY_MS)));
 }
 
-/* A leader that campaigns again renews its lease out of turn, unless it has been asked to step down. */
+/*
+ * A leader that campaigns again may renew its lease without being first in the queue, unless it has been
+ * asked to step down.
+ */
 static bool may_renew(const struct waiter *waiter)
 {
     return !waiter->is_exclusive && is_active(waiter) &&
@@ -292,12 +315,13 @@ static void on_result(struct election_request *request)
     } else if (waiter->is_leaving) {
         end_wait(waiter, waiter->callbacks->left);
     } else if (is_own_lease && !campaigned && may_renew(waiter)) {
-        submit(waiter, OP_CAMPAIGN, on_result); /* it leads already, and passes nobody */
+        /* The candidate already leads, so this renewal overtakes no other waiter. */
+        submit(waiter, OP_CAMPAIGN, on_result);
     } else if (request->err == EA_OK) {
         on_leader_seen(waiter);
     } else if (request->err == EA_HELD && took_over) {
         sm_move(&waiter->state, WAITER_QUEUED);
-        submit_next(waiter); /* somebody was quicker */
+        submit_next(waiter); /* The offered lease has changed or ended, so choose another operation. */
     } else if (request->err == EA_NOT_FOUND && !campaigned) {
         on_vacancy_seen(waiter);
     } else if (request->err == EA_UNAVAILABLE && !has_outage(waiter)) {
@@ -307,7 +331,7 @@ static void on_result(struct election_request *request)
     }
 }
 
-/* --- the lane --- */
+/* --- Per-worker tasks --- */
 
 /* Delivers one notice at a time, because a callback may free the waiter. */
 static void deliver_wakeups(struct loop *loop, struct loop_message *message)
@@ -333,7 +357,10 @@ static void deliver_wakeups(struct loop *loop, struct loop_message *message)
     uv_mutex_unlock(&worker->scheduler->lock);
 }
 
-/* A reported waiter moves to the end of the list, so that all get their turn. */
+/*
+ * Records the waiting candidates in the store. A recorded waiter moves to the end of the list, so that the
+ * limit does not starve any.
+ */
 static void report_candidates(struct scheduler_worker *worker)
 {
     struct mono now = loop_now(worker->loop);
@@ -362,7 +389,10 @@ static void check_health(struct loop *loop, struct loop_timer *timer)
     if (status.state == STORE_UP && store_is_shared(worker->store)) {
         report_candidates(worker);
     }
-    /* Only this lane changes its list. A waiter with an operation in flight fails when that does. */
+    /*
+     * Fail the waiters during a store outage. No lock is needed, because only this thread changes its list. A
+     * waiter with an operation in flight fails when that operation does.
+     */
     for (struct list *at = worker->waiters.next;
          at != &worker->waiters && worker->down_checks >= OUTAGE_CHECKS;) {
         struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
@@ -384,7 +414,7 @@ void waiter_worker_init(struct scheduler_worker *worker)
     list_init(&worker->throttled);
 }
 
-/* --- coming and going --- */
+/* --- Beginning and leaving --- */
 
 void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
                  const struct waiter_callbacks *callbacks, const struct waiter_candidacy *candidacy)
@@ -426,7 +456,7 @@ void waiter_leave(struct waiter *waiter)
         end_wait(waiter, waiter->callbacks->left);
     } else {
         queue_abandon(waiter);
-        queue_leave(waiter); /* the next one need not wait for the answer */
+        queue_leave(waiter); /* The next waiter can proceed without waiting for this operation's result. */
     }
 }
 

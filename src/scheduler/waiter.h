@@ -1,12 +1,16 @@
 /*
  * A waiter campaigns until it is elected. It represents a campaign with `wait`, a Hold stream or a handover.
+ * The caller owns its memory, and calls all functions on the waiter's worker thread.
  *
- * The waiters of one election form a queue across all lanes. Only the first one campaigns: when the store reports the end
- * of a lease, or when the lease should have expired.
+ * The waiters of one election form a queue across all workers. Only the first one campaigns, when the store
+ * reports the end of a lease or when the lease should have expired.
  *
  *     IDLE ──► QUEUED ◄──► REQUESTING ──elected──► SETTLING ──client has left──► RETURNING
  *      ▲ ▲───────┴─────────────┴──────────────────────┴──────────────────────────────┘
  *      └──► LEADING (succession.h)
+ *
+ * REQUESTING has a store operation in flight. SETTLING reads pending input to detect a client that has left,
+ * and RETURNING resigns the lease that such a client has won.
  */
 #pragma once
 
@@ -26,10 +30,10 @@ enum waiter_state {
 
 /* Notifications for a LEADING waiter, in the order of delivery. */
 enum waiter_notice {
-    WAITER_LEASE_CHANGED, /* the store reported that the lease may have ended */
-    WAITER_MOVED,         /* the client continues on another stream */
-    WAITER_CHALLENGED, /* succession_find_challenger() has changed, or the successor did not take the lease */
-    WAITER_RENEWED,    /* the client sent its own renewal to this agent; needs `tracks_renewals` */
+    WAITER_LEASE_CHANGED, /* The store reported that the lease may have ended. */
+    WAITER_MOVED,         /* The client has resumed its lease on another stream. */
+    WAITER_CHALLENGED,    /* The challenger has changed, or the successor did not take the lease. */
+    WAITER_RENEWED,       /* The client sent its own renewal to this agent. Requires `tracks_renewals`. */
 };
 
 struct waiter_candidacy {
@@ -37,7 +41,7 @@ struct waiter_candidacy {
     struct str election;
     struct str candidate;
     int32_t priority;
-    struct election_options options; /* all 0: none */
+    struct election_options options; /* All zero if the candidate specifies no options. */
 };
 
 static inline struct waiter_candidacy waiter_candidacy_of(const struct election_request *request)
@@ -53,81 +57,95 @@ static inline struct waiter_candidacy waiter_candidacy_of(const struct election_
 
 struct waiter;
 
-/* Called on the waiter's lane. The result of the last store operation is in waiter->request. */
+/* Called on the waiter's worker thread. The result of the last store operation is in waiter->request. */
 struct waiter_callbacks {
     void (*elected)(struct waiter *waiter);
-    void (*lost)(struct waiter *waiter);   /* another candidate leads, and waiting continues; may be NULL */
-    void (*failed)(struct waiter *waiter); /* a permanent error or a store outage */
-    void (*left)(struct waiter *waiter);   /* waiter_leave() has completed */
+    void (*lost)(struct waiter *waiter);   /* Optional. Another candidate leads, and the wait continues. */
+    void (*failed)(struct waiter *waiter); /* The wait has ended with a permanent error or a store outage. */
+    void (*left)(struct waiter *waiter);   /* waiter_leave() has completed. */
     void (*notify)(struct waiter *waiter, enum waiter_notice notice);
 };
 
-/* State that a leader does not need. The caller only provides the memory. */
+/*
+ * State that is needed only while waiting, so that a leader can free it. The caller provides the memory but
+ * does not use the fields.
+ */
 struct waiter_work {
     struct waiter *waiter;
-    struct list throttled; /* in scheduler_worker.queue */
+    struct list throttled; /* Link in scheduler_worker.throttled. */
     struct loop_timer timer;
     struct loop_task task;
-    struct mono report_at; /* when to report it to other agents next */
+    /* When to record the candidate in the store again, for GetElection at other agents. */
+    struct mono report_at;
     unsigned settle_passes;
     bool proposed_options;
-    bool takes_handover; /* its last operation claims a lease that was handed over to it by name */
+    /* The last operation claims a lease that an explicit handover assigned to this candidate. */
+    bool takes_handover;
 
-    /* Protected by the scheduler's lock: */
-    struct list of_worker;                /* in scheduler_worker.waiters */
-    struct queue_entry abandoned;         /* in scheduler.gone */
-    uint64_t reported_token;              /* a lease that was reported to another call of this candidate */
-    uint64_t announced_token;             /* the lease during which other agents last heard of this waiter */
-    bool must_announce;                   /* announce it again */
-    struct lease_version offered_version; /* the condition of waiter.offer */
-    struct mono hold_off_until; /* the end of the hold-off that has rejected its requests; 0: none has */
+    /* The scheduler's lock protects the remaining fields. */
+    struct list of_worker;        /* Link in scheduler_worker.waiters. */
+    struct queue_entry abandoned; /* Entry in scheduler.abandoned. */
+    uint64_t reported_token;      /* A lease that another call has reported to this candidate. */
+    /* The lease that was current when this waiter was last announced to other agents. */
+    uint64_t announced_token;
+    bool must_announce;                   /* Announce the waiter again, even if the lease is the same. */
+    struct lease_version offered_version; /* The version that the offered lease must still have. */
+    struct mono hold_off_until;           /* The end of the hold-off that rejected its requests, or 0. */
 };
 
-/* The caller's memory. It may be freed while IDLE, including in `elected`, `failed` and `left`. */
+/*
+ * The caller's memory. It may be freed while IDLE, including in the callbacks `elected`, `failed` and `left`.
+ */
 struct waiter {
-    /* Set by the caller, after waiter_init(): */
-    struct election_request *request; /* the campaign; not needed while IDLE or LEADING, like the next two */
+    /* --- Set by the caller after waiter_init() --- */
+    /* The campaign. Like `work` and `scratch`, it is not needed while IDLE or LEADING. */
+    struct election_request *request;
     struct waiter_work *work;
-    struct arena *scratch; /* reset before each store operation; may be NULL */
-    bool is_exclusive;     /* an existing lease under this name belongs to another process */
-    bool tracks_renewals;  /* see succession_client_renewed() */
-    bool is_handover;      /* goes first, and is `elected` once its candidate leads by any means */
-    int32_t drain_ms;      /* is_handover: the time that the leader gets to stop */
+    struct arena *scratch; /* Optional. Reset before each store operation. */
+    bool is_exclusive; /* Treat an existing lease under this name as another process's, and keep waiting. */
+    bool tracks_renewals; /* See succession_client_renewed(). */
+    /* A handover goes to the front of the queue. It gets `elected` once its candidate leads by any means. */
+    bool is_handover;
+    int32_t drain_ms; /* For a handover, how long the leader may take to stop. */
 
     struct scheduler_worker *worker;
     const struct waiter_callbacks *callbacks;
     struct sm state;
-    bool is_leaving; /* `lost` may set it instead of calling waiter_leave() */
+    bool is_leaving; /* The `lost` callback may set this instead of calling waiter_leave(). */
 
-    /* Protected by the scheduler's lock. Leases are identified by fencing token; 0 is none. */
+    /* The scheduler's lock protects the remaining fields. Each `*_token` is a lease's fencing token, or 0. */
     struct waiter_candidacy candidacy;
-    struct queue_entry entry;    /* in scheduler.lines or scheduler.leaders */
-    struct list wakeups;         /* in scheduler_lane.called */
-    struct mono since;           /* start of the candidacy or leadership */
-    uint64_t offered_token;      /* a lease that its holder has passed to this waiter */
-    uint64_t successor_token;    /* a lease that it stepped down for, and does not preempt */
-    uint64_t unchallenged_token; /* a lease whose holder it does not outrank */
-    bool has_stepped_down;       /* `successor_token` will be the next lease that it sees */
-    bool saw_vacancy;            /* the election was reported vacant */
-    bool is_handover_target;     /* the target of a handover: it may campaign out of turn */
-    bool won_by_handover; /* elected by a handover: candidates that were waiting then do not preempt it */
+    struct queue_entry entry; /* Entry in scheduler.queues or scheduler.leaders. */
+    struct list wakeups;      /* Link in scheduler_worker.wakeups. */
+    struct mono since;        /* When the candidacy or leadership began. */
+    uint64_t offered_token;   /* A lease that its holder has offered to this waiter. */
+    /* The lease that this waiter stepped down for, and therefore does not preempt. */
+    uint64_t successor_token;
+    uint64_t unchallenged_token; /* A lease whose holder this waiter is known not to outrank. */
+    bool has_stepped_down;       /* The next lease that it reads becomes `successor_token`. */
+    bool saw_vacancy;            /* The election was reported vacant since its last store operation began. */
+    bool is_handover_target;     /* If set, the waiter may campaign without being first in the queue. */
+    bool won_by_handover; /* If set, the candidates that were waiting at its election do not preempt it. */
 
-    /* The same, while LEADING: */
-    bool is_shutting_down; /* the agent is shutting down, so any waiter outranks it */
+    /* These fields apply while LEADING. */
+    bool is_shutting_down; /* The agent is shutting down, so any waiter outranks this leader. */
     bool client_renewed;
-    uint8_t notices;   /* pending; one bit per enum waiter_notice */
-    int32_t stream_id; /* distinguishes the streams of one lease */
+    uint8_t notices;   /* Pending notices, one bit per enum waiter_notice. */
+    int32_t stream_id; /* A random number that distinguishes the streams of one lease. */
     uint64_t token;
-    struct mono drain_deadline; /* the drain deadline; 0: not draining */
+    struct mono drain_deadline; /* 0 if the leader is not draining. */
 };
 
 void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
                  const struct waiter_callbacks *callbacks, const struct waiter_candidacy *candidacy);
-/* `waited_ms`: how long the candidate has already waited in earlier calls. */
+/* Joins the queue. `waited_ms` is how long the candidate has already waited in earlier calls. */
 void waiter_begin(struct waiter *waiter, int64_t waited_ms);
-/* Stops waiting, and resigns a lease that is granted meanwhile. `left` follows, possibly within the call. */
+/*
+ * Stops waiting, and resigns a lease that is granted meanwhile. The `left` callback follows, possibly before
+ * this returns.
+ */
 void waiter_leave(struct waiter *waiter);
-/* Whether a campaign now would not overtake anyone. */
+/* Returns whether the waiter can campaign now without overtaking another candidate. */
 bool waiter_may_campaign(struct waiter *waiter);
 
 static inline bool waiter_is(const struct waiter *waiter, enum waiter_state state)

@@ -6,8 +6,11 @@
 #include "api/codec/pb.h"
 #include "base/mem.h"
 
-/* Refusals cost as much as answers: a caller that floods gets them late, and its connection is not read meanwhile. Not all
- * equally late: it would come back in waves, which others have to wait for. */
+/*
+ * A rejection costs as much CPU time as a response. Rejections of a flooding caller are therefore delayed,
+ * and its connection is not read meanwhile. Jitter keeps its retries from arriving in bursts that delay other
+ * callers.
+ */
 #define REJECT_DELAY_MS  100
 #define REJECT_JITTER_MS 50
 
@@ -21,8 +24,8 @@ static void reject_now(struct loop *loop, struct loop_timer *timer)
 {
     struct delayed_rejection *rejection = CONTAINER_OF(timer, struct delayed_rejection, timer);
     if (rejection->limit == METRICS_LIMIT_CONNECTIONS) {
-        call_reject(rejection->call, EA_LEAVING, rejection->limit,
-                    "connections"); /* another agent may have room */
+        /* EA_LEAVING makes the client try another agent, which may have capacity. */
+        call_reject(rejection->call, EA_LEAVING, rejection->limit, "connections");
     } else {
         call_reject(rejection->call, EA_EXHAUSTED, rejection->limit,
                     rejection->limit == METRICS_LIMIT_CALLER_RATE ? "requests from one caller"
@@ -37,7 +40,8 @@ static void reject_after_delay(struct api_call *call, enum metrics_limit limit)
     rejection->call = call;
     rejection->limit = limit;
     if (call->method->format == RESPONSE_BIDI) {
-        reject_now(call->worker->loop, &rejection->timer); /* its client goes on talking */
+        /* Reject a bidirectional stream immediately, because its client keeps sending messages. */
+        reject_now(call->worker->loop, &rejection->timer);
     } else {
         struct loop *loop = call->worker->loop;
         int64_t delay_ms = REJECT_DELAY_MS + (int64_t)rng_below(loop_rng(loop), REJECT_JITTER_MS);
@@ -64,7 +68,7 @@ bool admit_call(struct api_call *call)
                                      : METRICS_LIMIT_CALLER_CONNECTIONS);
         return false;
     }
-    /* First the caller's own: whoever is refused there uses up nothing of what is everybody's. */
+    /* Check the caller's own rate first, so that its rejected requests do not use up the shared rate. */
     if (!quota_take(api->quotas, call->caller_key, is_renewal, caller_per_s, call->arrived)) {
         reject_after_delay(call, METRICS_LIMIT_CALLER_RATE);
         return false;
@@ -91,7 +95,7 @@ static bool is_long_lived(const struct api_call *call)
     }
 }
 
-/* Whether a call that was read will last, and may. False: it was answered. */
+/* Counts a long-lived call against the stream limits. Returns false if it has rejected the call. */
 static bool acquire_stream_quota(struct api_call *call)
 {
     struct api *api = call->worker->api;

@@ -12,9 +12,9 @@
 #include "net/stream.h"
 #include "scheduler/waiter.h"
 
-/* --- rejections --- */
+/* --- Rejections --- */
 
-/* `caller` is empty if it is not authenticated. */
+/* Counts and logs a denied request. `caller` is empty if the caller is not authenticated. */
 static void record_denial(struct api_worker *worker, const struct exchange *ex, const char *caller,
                           struct str reason)
 {
@@ -35,7 +35,10 @@ static void reject(struct api_worker *worker, struct exchange *ex, enum err err,
     static const struct http_field fields[] = {
         {STR_INIT("content-type"), STR_INIT("application/json; charset=utf-8")},
         {STR_INIT("cache-control"), STR_INIT("no-store")},
-        /* With Basic in a field of its own, a browser's password dialog would cover the sign-in form. */
+        /*
+         * Both schemes share one field. If Basic had its own, a browser's password dialog would cover the
+         * status page's sign-in form.
+         */
         {STR_INIT("www-authenticate"),
          STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
     };
@@ -55,14 +58,14 @@ static void reject(struct api_worker *worker, struct exchange *ex, enum err err,
     }
 }
 
-/* --- cross-site requests --- */
+/* --- Cross-site requests --- */
 
 static bool is_cross_origin(const struct exchange *ex)
 {
     struct str origin = ex->header[HTTP_ORIGIN];
     struct str site = ex->header[HTTP_SEC_FETCH_SITE];
     if (origin.n == 0) {
-        return false; /* not a browser */
+        return false; /* Only browsers send Origin. */
     }
     if (site.n > 0) {
         return !str_eq(site, STR("same-origin")) && !str_eq(site, STR("none"));
@@ -84,9 +87,11 @@ bool authorize_origin(struct api_worker *worker, struct exchange *ex)
     return false;
 }
 
-/* --- authentication --- */
+/* --- Authentication --- */
 
-/* The caller as it stands in the exchange: its fixed part, and behind it the names. */
+/*
+ * Reads the caller that store_caller() saved in the exchange: the struct, followed by its certificate names.
+ */
 static struct auth_caller caller_of(const struct exchange *ex)
 {
     struct auth_caller caller = {.has_token = false};
@@ -159,9 +164,9 @@ uint64_t authorize_caller_key(const struct exchange *ex)
     return caller.names.n > 0 ? str_hash(caller.names, 0) : ex->peer;
 }
 
-/* --- authorization --- */
+/* --- Authorization --- */
 
-/* The field that says under which name a candidate acts. */
+/* Returns the name of the request field that holds the candidate on whose behalf the caller acts. */
 static struct str candidate_field(enum method_id method)
 {
     return method == METHOD_HANDOVER ? STR("from")
@@ -179,7 +184,8 @@ static struct auth_wish required_permission(const struct api_call *call)
         return (struct auth_wish){call->method->role, candidacy->kind, candidacy->election,
                                   candidacy->candidate};
     }
-    if (call->method->id == METHOD_SET_STATUS) { /* standby stops every election */
+    /* Standby affects every election, so the caller needs the role for all of them. */
+    if (call->method->id == METHOD_SET_STATUS) {
         return (struct auth_wish){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
     }
     struct auth_wish permission = {
@@ -188,17 +194,19 @@ static struct auth_wish required_permission(const struct api_call *call)
         .election = protobuf_get_text(request, STR("election")),
     };
     if (call->method->id == METHOD_OBSERVE && str_eq(permission.kind, STR("*"))) {
-        return (struct auth_wish){.role = permission.role}; /* its events are filtered by authorize_view() */
+        /* No election is required, because authorize_view() filters the events. */
+        return (struct auth_wish){.role = permission.role};
     }
     if (permission.kind.p != NULL && permission.kind.n == 0) {
         permission.kind = STR(KIND_DEFAULT);
     }
-    if (call->method->id == METHOD_ASSIGN) { /* the agent chooses the slot, so the caller needs all of them */
+    /* The agent chooses the member's slot, so the caller needs permission for all slots of the group. */
+    if (call->method->id == METHOD_ASSIGN) {
         permission.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
                                            STR_ARG(protobuf_get_text(request, STR("group"))));
     }
-    if (permission.kind.p != NULL &&
-        permission.election.n == 0) { /* a list: of all, or of those that begin so */
+    /* A request without an election is a list. It covers all names that start with its prefix. */
+    if (permission.kind.p != NULL && permission.election.n == 0) {
         permission.election =
             arena_format(call->arena, "%.*s*", STR_ARG(protobuf_get_text(request, STR("prefix"))));
     }
@@ -315,9 +323,12 @@ void authorize_audit(const struct api_call *call, enum err err)
              LOG_TEXT("result", err_text(err)));
 }
 
-/* --- revocation --- */
+/* --- Revocation --- */
 
-/* To its service, an aborted call looks like a broken connection, so a handover still completes. */
+/*
+ * Aborts a long-lived call that the new rules do not allow. Its service sees this as a broken connection, so
+ * a handover in progress still completes.
+ */
 static void recheck(struct api_call *call)
 {
     enum auth_role role;

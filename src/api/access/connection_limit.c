@@ -2,13 +2,16 @@
 
 #include "api/access/quota.h"
 
-/* Those over a limit, of one address. Where tokens count, more of them may turn out to be somebody else's. */
+/*
+ * Limits on spare connections, which are those accepted over a connection limit. With authentication, an
+ * address gets more, because its connections may belong to different callers.
+ */
 #define SPARE_PER_ADDRESS           2
 #define SPARE_PER_ADDRESS_WITH_AUTH 32
 #define SPARE_TOTAL                 64
 _Static_assert(SPARE_TOTAL <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
 
-/* http_guest.counted */
+/* How a connection is counted. Stored in the `counted` field of its record. */
 enum { NOT_COUNTED, BY_ADDRESS, BY_CALLER, SPARE };
 
 static uint32_t limit_of(const atomic_uint_fast32_t *limit)
@@ -58,7 +61,7 @@ void connection_limit_identify(struct api_worker *worker, struct exchange *ex, u
         connection->who == caller_key) {
         return;
     }
-    /* One that is counted has its place among all already. */
+    /* A connection that is not spare is already part of the total, so only the caller's limit applies. */
     uint32_t total_limit = connection->counted == SPARE ? limit_of(&api->connections) : 0;
     enum quota_result result =
         quota_acquire_connection(api->quotas, caller_key, limit_of(&api->caller_connections), total_limit);

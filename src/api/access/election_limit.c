@@ -5,17 +5,20 @@
 #include "core/names.h"
 #include "scheduler/scheduler.h"
 
-/* Far from the limit, elections are counted so often. */
+/* How often elections are counted while their number is below the limit. */
 #define RECOUNT_US INT64_C(50000)
 
-/* --- how many there are --- */
+/* --- Counting elections --- */
 
 static void add_kind(void *arg, struct str kind, uint64_t elections)
 {
     *(uint64_t *)arg += elections;
 }
 
-/* Where it matters they are counted once a turn, and each campaign let in since then may have made one more. */
+/*
+ * Assumes that each request admitted since the last count has created an election. If that estimate reaches
+ * the limit, counts again, at most once per loop iteration.
+ */
 static bool is_full(struct api *api, struct mono now)
 {
     struct election_limit *limit = &api->election_limit;
@@ -46,12 +49,12 @@ bool election_limit_take(struct api *api, struct mono now)
     return true;
 }
 
-/* --- whether it is one of them --- */
+/* --- Checking whether an election exists --- */
 
 struct election_lookup {
     struct election_request request;
     struct api_call *call;
-    bool is_canceled; /* the client does not want it any more */
+    bool is_canceled; /* The client ended its stream during the lookup. */
 };
 
 static void on_end(struct api_call *call)
@@ -98,7 +101,7 @@ bool election_limit_admit(struct api_call *call)
     struct str election = protobuf_get_text(call->request, STR("election"));
     kind = kind.n == 0 ? STR(KIND_DEFAULT) : kind;
     if (name_check_kind(kind, NULL) != EA_OK || name_check("election", election, NULL) != EA_OK) {
-        return true; /* the method says what is wrong */
+        return true; /* The handler reports the invalid name. */
     }
     struct election_lookup *lookup = arena_zalloc(call->arena, sizeof *lookup);
     lookup->call = call;

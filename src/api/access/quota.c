@@ -9,18 +9,21 @@
 #include "base/mem.h"
 
 #define SHARDS        64
-#define SWEEP_BUCKETS 4 /* checked for idle callers whenever a caller is added */
+#define SWEEP_BUCKETS 4 /* Map buckets that are checked for idle callers whenever a caller is added. */
 #define SECOND_NS     INT64_C(1000000000)
 
 enum resource { STREAM, CONNECTION, SPARE, RESOURCES };
 
-/* Two token buckets that each hold one second of calls, stored as the time when they are full again. */
+/*
+ * Two token buckets, each of which holds one second's worth of calls. A bucket is stored as the time when it
+ * will be full again.
+ */
 struct quota_buckets {
-    atomic_int_least64_t full_ns[2]; /* [1] is for renewals */
+    atomic_int_least64_t full_ns[2]; /* Index 1 is for renewals, and index 0 for all other calls. */
 };
 
 struct quota_caller {
-    struct map_node node; /* its hash is the caller's key */
+    struct map_node node; /* The node's hash is the caller's key. */
     struct quota_buckets buckets;
     unsigned held[RESOURCES];
 };
@@ -28,13 +31,13 @@ struct quota_caller {
 struct quota_shard {
     uv_mutex_t lock;
     struct map callers;
-    uint64_t cursor; /* of the sweep */
-    int64_t now_ns;  /* time of the latest rate-limited call */
+    uint64_t cursor; /* Where the next sweep for idle callers continues. */
+    int64_t now_ns;  /* Time of the latest call that was counted against a rate. */
 };
 
 struct quotas {
     struct quota_buckets buckets;
-    atomic_uint_least64_t per_s; /* the rate that `buckets` was filled at */
+    atomic_uint_least64_t per_s; /* The rate that `buckets` was last used with. */
     atomic_uint held[RESOURCES];
     struct quota_shard shards[SHARDS];
 };
@@ -44,7 +47,7 @@ struct quotas *quotas_new(void)
     struct quotas *quotas = mem_zalloc(sizeof *quotas);
     for (size_t i = 0; i < SHARDS; i++) {
         if (uv_mutex_init(&quotas->shards[i].lock) != 0) {
-            abort(); /* out of memory */
+            abort(); /* Out of memory. */
         }
         map_init(&quotas->shards[i].callers);
     }
@@ -83,7 +86,8 @@ static void drop_if_idle(struct map_node *node, void *arg)
 
 static struct quota_shard *lock_shard(struct quotas *quotas, uint64_t caller_key)
 {
-    struct quota_shard *shard = &quotas->shards[(caller_key >> 32) % SHARDS]; /* the map uses the low bits */
+    /* Use the high bits of the key, because the map uses the low bits. */
+    struct quota_shard *shard = &quotas->shards[(caller_key >> 32) % SHARDS];
     uv_mutex_lock(&shard->lock);
     return shard;
 }

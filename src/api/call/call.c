@@ -39,12 +39,15 @@ void call_client_gone(struct api_call *call)
     }
 }
 
-/* Counts the answer, or the first part of it. */
+/* Records the metrics of a response, or of the first message of a stream. */
 static void count_response(const struct api_call *call, enum err err)
 {
     struct metrics_worker *metrics = call->worker->metrics;
     int64_t took_us = mono_sub(loop_now(call->ex->loop), call->arrived) - call->waited_us;
-    /* These two speak of the store; GetPods asks another server. */
+    /*
+     * These metrics describe the store. EA_UNAVAILABLE from GetPods refers to the Kubernetes API server
+     * instead.
+     */
     bool is_store_failure = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
     metrics_request_end(metrics, call->method->action, !is_store_failure, took_us);
     if (is_store_failure) {
@@ -101,7 +104,7 @@ static void call_end(struct api_call *call, enum err err, const ProtobufCMessage
     struct exchange *ex = call->ex;
     call->protocol->send(call, err, response, message);
     free_first_message(call);
-    exchange_release(ex); /* the call's memory may go with it */
+    exchange_release(ex); /* This may free the call. */
 }
 
 void call_respond(struct api_call *call, const ProtobufCMessage *response)
@@ -120,7 +123,7 @@ static void on_encoded(uv_work_t *work, int status)
 {
     struct call_async_response *async = CONTAINER_OF(work, struct call_async_response, work);
     struct exchange *ex = async->call->ex;
-    assert(status == 0); /* nobody cancels it */
+    assert(status == 0); /* The work is never canceled. */
     loop_enter(ex->loop);
     call_count_end(async->call, EA_OK);
     async->call->protocol->send_encoded(async->call, async->encoded);
@@ -145,7 +148,8 @@ void call_fail(struct api_call *call, enum err err, struct str message)
 
 void call_finish(struct api_call *call)
 {
-    assert(call->is_streaming || call->is_bidi); /* who talks may go before it was told anything */
+    /* The client of a bidirectional stream may leave before any event was sent. */
+    assert(call->is_streaming || call->is_bidi);
     call_end(call, EA_OK, NULL, STR(""));
 }
 

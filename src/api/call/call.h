@@ -1,8 +1,9 @@
 /*
- * A call is one request and its response, independent of the protocol. Services see nothing else.
+ * A call is one request and its response, independent of the protocol. Services use only this interface.
  *
- * A call and its request live in the exchange's arena. It must be completed exactly once, on the lane's
- * thread, during its handler or later. If the client has disconnected by then, the response is dropped.
+ * A call and its request live in the arena of the HTTP exchange. A call must be completed exactly once, on
+ * its worker thread, during its handler or later. If the client has disconnected by then, the response is
+ * dropped.
  */
 #pragma once
 
@@ -16,80 +17,91 @@
 struct api_call;
 struct waiter_candidacy;
 
-/* What a protocol (rest.c, grpc.c) does for a call. */
+/* The operations that a transport (rest.c, grpc.c) implements for a call. */
 struct call_protocol {
-    /* Encodes; response and message live during the call. */
+    /* Encodes and sends the response or error. `response` and `message` are valid only until this returns. */
     void (*send)(struct api_call *call, enum err err, const ProtobufCMessage *response, struct str message);
-    /* The same of a response in two parts, for call_respond_async(). The first runs on another thread. */
+    /* The two halves of `send`, for call_respond_async(). `encode` runs on another thread. */
     struct str (*encode)(const struct api_method *method, const ProtobufCMessage *response,
                          struct arena *arena);
     void (*send_encoded)(struct api_call *call, struct str encoded);
-    /* Streams: one message, see call_send_event(). */
+    /* Sends one message of a stream. See call_send_event(). */
     size_t (*send_event)(struct api_call *call, struct str packed, struct str event);
     /* Ends the response with an error while a service still owns the call. Later output is dropped. */
     void (*abort)(struct api_call *call, enum err err, struct str message);
 };
 
-/* A message by itself, which may be let go before its call ends. */
+/* Memory for one decoded message, which can be freed before its call ends. */
 struct call_message {
     struct arena arena;
     _Alignas(16) char block[512];
 };
 
 struct api_call {
-    struct list of_worker; /* api_lane.calls */
+    struct list of_worker; /* Link in api_worker.calls. */
     const struct api_method *method;
     struct api_worker *worker;
     struct exchange *ex;
-    struct arena *arena;                /* the exchange's */
-    const ProtobufCMessage *request;    /* of the type method->request; NULL: not read yet, or forgotten */
-    struct call_message *first_message; /* a dialog's: its memory; NULL: there is none */
-    const struct waiter_candidacy *candidacy; /* what a forgotten request was for */
-    struct mono arrived;                      /* validity counts from here */
-    struct mono deadline;                     /* the client's; MONO_NEVER if it named none */
-    int64_t waited_us;                        /* spent waiting on purpose, which is not latency */
-    uint64_t caller_key;                      /* the caller, for its limits */
-    bool gone;                                /* the client is */
-    bool aborted;            /* gone because the agent ended the call; the client may still be running */
-    bool holds_stream_quota; /* it is counted as such: see quota.h */
-    bool is_rest;            /* kind and election came by the path of a URL */
-    bool is_streaming;       /* something was told */
-    bool is_bidi;            /* over gRPC: on_message is called */
-    bool has_first_message;  /* a dialog: its first message has come */
+    struct arena *arena; /* The arena of the exchange. */
+    /* Has the type method->request. NULL before decoding and after call_forget_request(). */
+    const ProtobufCMessage *request;
+    struct call_message *first_message; /* Holds the request of a bidirectional stream; otherwise NULL. */
+    /* Set by call_forget_request(), so that the call can be authorized again. */
+    const struct waiter_candidacy *candidacy;
+    struct mono arrived;  /* A granted lease's deadline is measured from this time. */
+    struct mono deadline; /* The client's deadline, or MONO_NEVER. */
+    int64_t waited_us;    /* Time spent waiting on purpose. It is excluded from the latency metric. */
+    uint64_t caller_key;  /* Identifies the caller for its quotas. */
+    bool gone;            /* The client has disconnected or canceled the call. */
+    bool aborted; /* `gone` is set because the agent ended the call. The client may still be running. */
+    bool holds_stream_quota; /* The call counts against the stream limits (access/quota.h). */
+    bool is_rest;
+    bool is_streaming;      /* call_send_event() has begun the response. */
+    bool is_bidi;           /* A bidirectional gRPC stream, which uses `on_message` and `on_end`. */
+    bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
-    /* --- set by access/ --- */
-    const char *audit_as; /* the admin's identity if the call is audited, else NULL */
-    void (*on_complete)(struct api_call *call, enum err err); /* runs just before the call ends */
+    /* --- Set by the access layer --- */
+    const char *audit_as; /* The administrator's identity if the call is audited, otherwise NULL. */
+    void (*on_complete)(struct api_call *call, enum err err); /* Runs just before the call ends. */
 
-    /* --- the service's --- */
+    /* --- Set by the service --- */
     void *state;
-    /* The client is gone. Called at most once, never after the answer. The call must still be answered. NULL:
-     * not wanted. */
+    /*
+     * Optional. Called at most once when the client disconnects or cancels, and never after the call is
+     * complete. The service must still complete the call.
+     */
     void (*on_gone)(struct api_call *call);
 
-    /* RESPONSE_BIDI over gRPC: a message behind the first, valid during the call; and the client ends its side. */
+    /*
+     * For a bidirectional stream. `on_message` receives each message after the first, which is valid only
+     * until it returns. `on_end` is called when the client closes its side.
+     */
     void (*on_message)(struct api_call *call, const ProtobufCMessage *message);
     void (*on_end)(struct api_call *call);
 
-    /* --- the protocol's --- */
+    /* --- Set by the transport --- */
     const struct call_protocol *protocol;
     void *transport_state;
 };
 
-/* Zeroed but for what is known of the exchange; counted as in flight from here. */
+/* Allocates a call in the exchange's arena, and counts it as in flight. */
 struct api_call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex);
 
-/* The carrier has lost the client. */
+/* The transport calls this when the client has disconnected or canceled. */
 void call_client_gone(struct api_call *call);
 
-/* The call goes on for long, and needs nothing of its request any more but for whom it stands. `candidacy` lives as long as the call. */
+/*
+ * Frees the request of a long-lived call. Only `candidacy` is kept, to authorize the call again after a
+ * reload. It must stay valid until the call ends.
+ */
 void call_forget_request(struct api_call *call, const struct waiter_candidacy *candidacy);
 
 /*
- * A method that answers with a stream (RESPONSE_EVENTS) tells as many messages as it likes before call_fail() ends the
- * call; it ends it, too, when the client is gone. Whoever has the same message for many writes it once, in both its
- * forms: as protobuf, and as a server-sent event. Empty ones only begin the answer. Returns the bytes that wait for the
- * client.
+ * Sends one message of a streaming response, and returns the number of bytes that are still unsent. The
+ * caller passes the message as protobuf (`packed`) and as a server-sent event (`event`), so that it can
+ * encode it once for many calls. Empty arguments only begin the response.
+ *
+ * The service ends the stream with call_finish() or call_fail(), even if the client is gone.
  */
 size_t call_send_event(struct api_call *call, struct str packed, struct str event);
 static inline size_t call_backlog_bytes(struct api_call *call)
@@ -97,30 +109,33 @@ static inline size_t call_backlog_bytes(struct api_call *call)
     return call->ex->started ? exchange_write(call->ex, STR("")) : 0;
 }
 
-/* A client of a stream over HTTP/1.1 that confirms nothing for so long is gone, without a word. (HTTP/2 has PINGs.) */
+/*
+ * An HTTP/1.1 stream is closed if the client's TCP stack acknowledges nothing for this long. HTTP/2 uses PING
+ * frames instead.
+ */
 #define CALL_ACK_TIMEOUT_MS 30000
 
-/* The two answers. The call must not be touched afterwards. */
+/* These complete the call with a response or an error. The call must not be used afterward. */
 void call_respond(struct api_call *call, const ProtobufCMessage *response);
 void call_fail(struct api_call *call, enum err err, struct str message);
 /*
- * As call_respond(), for an answer so long that writing it would keep others on this loop waiting: another thread writes
- * it. Until `done`, response and arena are that thread's.
+ * Like call_respond(), but encodes on another thread, for a response so large that it would stall the loop.
+ * `response` and `arena` must not be used until `done` is called.
  */
 struct call_async_response {
     struct api_call *call;
     const ProtobufCMessage *response;
-    struct arena *arena;                             /* for what is written */
-    void (*done)(struct call_async_response *async); /* the call was answered */
+    struct arena *arena;                             /* Holds the encoded response. */
+    void (*done)(struct call_async_response *async); /* Called after the call is complete. */
 
     uv_work_t work;
     struct str encoded;
 };
 void call_respond_async(struct call_async_response *async);
-/* Fails it because of a limit, counts that, and says which: "too many <what>: <setting> is reached". */
+/* Fails the call with "too many <resource>: <setting> is reached", and counts the rejection. */
 void call_reject(struct api_call *call, enum err err, enum metrics_limit limit, const char *resource);
-/* Ends a stream that was told something: all is well. */
+/* Ends a streaming call successfully. */
 void call_finish(struct api_call *call);
 
-/* A terminated copy, as protobuf-c wants its strings. */
+/* Returns a null-terminated copy in the call's arena, as protobuf-c requires for strings. */
 char *call_text(const struct api_call *call, struct str text);

@@ -1,4 +1,4 @@
-/* The types that describe a row of methods.def. */
+/* The types that describe a row of methods.def. The tables are constant, so any thread may read them. */
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>
@@ -22,7 +22,7 @@ enum method_id {
     METHOD_COUNT
 };
 
-/* How many pages there are. */
+/* API_PAGES is the number of PAGE rows. */
 enum {
 #define METHOD(...)
 #define STREAM(...)
@@ -34,15 +34,17 @@ enum {
 #undef PAGE
 };
 
-/* How a response looks in JSON (json_encode.h). Some messages serve several methods, whose answers are not the
- * same. */
+/*
+ * How a method's response is encoded as JSON (json_encode.h). This depends on the method, because some
+ * methods share a protobuf message but have different JSON responses.
+ */
 enum api_response_format {
-    RESPONSE_WHOLE,   /* every field by its name */
-    RESPONSE_LEADER,  /* its `value` is called `leader` */
-    RESPONSE_TENURE,  /* without `value`, which the status says */
-    RESPONSE_NOTHING, /* {} */
-    RESPONSE_EVENTS,  /* a stream of responses: server-sent events, each with one as a whole */
-    RESPONSE_BIDI     /* the same; over gRPC the client goes on sending, too: call->on_message */
+    RESPONSE_WHOLE,   /* All fields, under their own names. */
+    RESPONSE_LEADER,  /* The field `value` is renamed to `leader`. */
+    RESPONSE_TENURE,  /* The field `value` is omitted, because the HTTP status conveys it. */
+    RESPONSE_NOTHING, /* An empty object. */
+    RESPONSE_EVENTS,  /* A stream of server-sent events, each with one whole message. */
+    RESPONSE_BIDI     /* Like RESPONSE_EVENTS. Over gRPC, the client also keeps sending messages. */
 };
 
 struct api_method {
@@ -50,11 +52,11 @@ struct api_method {
     struct str name;
     const ProtobufCMessageDescriptor *request;
     const ProtobufCMessageDescriptor *response;
-    const char *path;       /* NULL: no REST */
-    const char *short_path; /* NULL: none */
+    const char *path;       /* NULL if the method is available only over gRPC. */
+    const char *short_path; /* A second REST path for the method, or NULL. */
     void (*handle)(struct api_call *call);
     enum method_id id;
-    enum http_method verb; /* HTTP_METHOD_OTHER: no REST */
+    enum http_method verb; /* HTTP_METHOD_OTHER if the method is available only over gRPC. */
     enum auth_role role;
     enum metrics_action action;
     enum api_response_format format;

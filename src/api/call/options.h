@@ -1,4 +1,4 @@
-/* The settings of the API, fixed when it is created. */
+/* The settings of the API. api_new() copies them, and any thread may then read the copy. */
 #pragma once
 
 #include "metrics/metrics.h"
@@ -12,32 +12,42 @@ struct change_log;
 struct kube;
 struct kube_cache;
 
-/* redis.operation_timeout's default: every attempt is answered within it (docs/guarantees.md, promise 6). */
+/*
+ * Default for the time within which every store operation completes or fails (guarantee 6 in
+ * docs/guarantees.md).
+ */
 #define API_OPERATION_TIMEOUT_MS 3000
 
-/* GetPods: a list of thousands of pods takes its time. Less than shutdown_timeout, within which calls end. */
+/*
+ * Timeout of GetPods. It allows for listing thousands of pods, and is less than shutdown_timeout, within
+ * which all calls must end.
+ */
 #define API_KUBE_TIMEOUT_MS 10000
 
 struct api_options {
-    struct store *store; /* open; outlives the api */
-    const char *name;    /* of the agent: those of one name serve or stand by together; outlives the api */
-    bool standby;        /* default_state: it stands by unless it was told otherwise */
-    struct metrics *metrics;       /* with n_workers lanes; outlives the api */
-    struct change_log *change_log; /* outlives the api; NULL: leader changes are not logged */
-    struct loop **loops;           /* the lanes' loops, in the store's order; the array is copied */
+    struct store *store; /* Must be open, and outlive the API. */
+    const char *name; /* Agents with the same name are active or in standby together. Must outlive the API. */
+    bool standby;     /* The default_state setting. It applies until SetStatus stores a state. */
+    struct metrics *metrics;       /* Must have `n_workers` workers, and outlive the API. */
+    struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */
+    struct loop **loops; /* The workers' loops, in the same order as the store's. The array is copied. */
     unsigned n_workers;
-    int64_t min_term_ms;           /* lease.min_term */
-    int64_t max_term_ms;           /* lease.max_term */
-    int64_t operation_timeout_ms;  /* 0: API_OPERATION_TIMEOUT_MS */
-    uint64_t rate;                 /* limits.rate: calls per second; 0: no limit */
-    struct auth *auth;             /* who may ask; NULL: everybody. Held by the api. */
-    bool bind;                     /* auth.bind_candidate */
-    bool client_cert_required;     /* on the main port, so the admin port requires one too */
-    struct kube *kube;             /* on the first lane's loop; NULL: Kubernetes is not enabled */
-    struct kube_cache *kube_cache; /* NULL: every GetPods asks the API server */
-    bool metrics_page; /* whether api_handler serves GET /metrics; api_admin_handler always does */
-    /* At a scrape, on the lane that was asked: fills what only main knows (connections, elections, the
-     * store's node). NULL: nothing to add. */
+    int64_t min_term_ms;          /* The lease.min_term setting. */
+    int64_t max_term_ms;          /* The lease.max_term setting. */
+    int64_t operation_timeout_ms; /* 0 selects API_OPERATION_TIMEOUT_MS. */
+    uint64_t rate;                /* The limits.rate setting, in calls per second. 0 means no limit. */
+    /* Authorization rules, or NULL to allow everything. The API takes its own references. */
+    struct auth *auth;
+    bool bind; /* The auth.bind_candidate setting. */
+    /* The main port requires a client certificate, so API calls on the admin port do too. */
+    bool client_cert_required;
+    struct kube *kube;             /* Runs on the loop of worker 0. NULL if Kubernetes is not enabled. */
+    struct kube_cache *kube_cache; /* If NULL, every GetPods call queries the API server. */
+    bool metrics_page; /* Whether api_handler serves GET /metrics. api_admin_handler always does. */
+    /*
+     * Optional. Called for each scrape, on the worker that serves it, to add the gauges that the API does not
+     * track, such as connections and store nodes.
+     */
     void (*gather)(void *user, struct metrics_gauges *gauges);
     void *user;
 };
@@ -45,5 +55,5 @@ struct api_options {
 /* Size of the text that explains why the agent is not ready. */
 #define API_REASON_BYTES (STORE_REASON_BYTES + 40)
 
-/* So many may be there beyond limits.connections, for a moment. */
+/* How many connections may briefly be open beyond limits.connections. */
 #define API_SPARE_CONNECTIONS 64

@@ -1,4 +1,7 @@
-/* Whether the agent is ready for requests, and whether it is active or in standby. Thread-safe. */
+/*
+ * Whether the agent is ready for requests, and whether it is active or in standby. The state is kept in
+ * struct api. Thread-safe.
+ */
 #pragma once
 
 #include "api/call/worker.h"
@@ -7,8 +10,11 @@ enum readiness_state { READINESS_UNKNOWN, READINESS_ACTIVE, READINESS_STANDBY };
 
 enum readiness_state readiness_state(const struct api *api);
 
-/* EA_OK if the agent is ready. Otherwise EA_LEAVING or EA_UNAVAILABLE, with the cause in `reason`. */
+/*
+ * Returns EA_OK if the agent is ready. Otherwise returns EA_LEAVING or EA_UNAVAILABLE, with the cause in
+ * `reason`.
+ */
 enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
 
-/* Notifies every lane that readiness may have changed. */
+/* Notifies every worker that readiness may have changed. */
 void readiness_changed(struct api *api);

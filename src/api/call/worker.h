@@ -1,6 +1,6 @@
 /*
- * The state of the API: one `struct api` per process, and one lane per event loop, which only that loop's
- * thread may use.
+ * The state of the API: one `struct api` per process, which owns one `struct api_worker` per event loop. Only
+ * that loop's thread may use a worker, except for its atomic fields.
  */
 #pragma once
 
@@ -27,46 +27,49 @@ struct api_worker {
     struct metrics_worker *metrics;
     unsigned index;
     struct grpc_server *grpc;
-    struct auth *auth; /* who may ask; NULL: everybody */
-    bool bind;         /* auth.bind_candidate */
+    struct auth *auth; /* Authorization rules, or NULL to allow everything. */
+    bool bind;         /* The auth.bind_candidate setting. */
     atomic_uint_fast64_t denied;
-    struct list calls;      /* that are not answered yet */
-    struct list watches;    /* streams of Health.Watch */
-    struct pods_call *pods; /* calls that wait for the API server */
-    struct list waiting;    /* campaigns that wait for their election */
-    struct list holds;      /* streams of Hold */
-    /* One message is enough for any number of changes: it is posted by whoever finds it unposted. */
+    struct list calls;      /* All calls that are not complete yet. */
+    struct list watches;    /* Open Health.Watch streams. */
+    struct pods_call *pods; /* GetPods calls that wait for the Kubernetes API server. */
+    struct list waiting;    /* Campaigns and handovers that wait in the scheduler. */
+    struct list holds;      /* Open Hold streams. */
+    /*
+     * Notifies this worker that readiness may have changed. One pending message covers any number of changes.
+     */
     struct loop_message readiness;
     atomic_bool readiness_posted;
 };
 
-/* limits.elections: see access/election_limit.h. */
+/* The state for limits.elections. See access/election_limit.h. */
 struct election_limit {
-    atomic_uint_fast32_t max_elections; /* 0: no limit */
-    atomic_uint_fast64_t counted;       /* elections, when they were counted last */
+    atomic_uint_fast32_t max_elections; /* 0 means no limit. */
+    atomic_uint_fast64_t counted;       /* The number of elections at the last count. */
     atomic_int_fast64_t counted_at_us;
-    atomic_uint_fast64_t admitted; /* campaigns let in since then: so many more there may be */
+    /* Requests admitted since the last count. Each may have created an election. */
+    atomic_uint_fast64_t admitted;
 };
 
 struct api {
-    struct api_options options; /* `loops` is the api's own */
-    struct rest *rest;          /* immutable */
-    struct rest *admin;         /* the admin handler's; immutable */
+    struct api_options options; /* `options.loops` is a copy that the API owns. */
+    struct rest *rest;          /* Routes of the main port. Immutable. */
+    struct rest *admin;         /* Routes of the admin port. Immutable. */
     struct observe *observe;
     struct scheduler *scheduler;
     struct groups *groups;
     struct control *control;
     atomic_bool draining;
-    atomic_int state; /* see readiness.h */
+    atomic_int state; /* An enum readiness_state. */
     struct log_limit denials;
-    atomic_uint_fast64_t rate; /* calls per second; 0: no limit */
+    atomic_uint_fast64_t rate; /* Calls per second, or 0 for no limit. */
     struct quotas *quotas;
-    atomic_uint_fast32_t caller_rate; /* 0: no limit, as for the next two */
+    atomic_uint_fast32_t caller_rate; /* For this limit and the following ones, 0 means no limit. */
     atomic_uint_fast32_t caller_streams;
     atomic_uint_fast32_t streams;
     atomic_uint_fast32_t connections;
     atomic_uint_fast32_t caller_connections;
     struct election_limit election_limit;
-    atomic_uint_fast64_t limited[METRICS_LIMITS]; /* calls that met a limit */
+    atomic_uint_fast64_t limited[METRICS_LIMITS]; /* Rejections, counted per limit. */
     struct api_worker workers[];
 };

@@ -90,7 +90,10 @@ void hold_event_elected(struct hold_session *session, const struct election_opti
 void hold_event_renewed(struct hold_session *session)
 {
     PB(HoldResponse) response = lease_event(session, "renewed");
-    /* The lease can be younger than the heartbeat that `expires_in` counts from. */
+    /*
+     * The lease may have been renewed after the heartbeat that `expires_in` counts from. Never report more
+     * than one term.
+     */
     response.expires_in =
         response.expires_in < session->hold.term_ms ? response.expires_in : session->hold.term_ms;
     session->owes_reply = false;

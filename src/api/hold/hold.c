@@ -10,7 +10,10 @@
 static void on_gone(struct api_call *call)
 {
     struct hold_session *session = call->state;
-    /* A canceled gRPC stream may only mean that a proxy has lost the client. */
+    /*
+     * Without fast_release, only a closed HTTP request shows that the client has stopped. A canceled gRPC
+     * stream may just mean that a proxy has lost the client.
+     */
     bool closed = !call->is_bidi && call->ex->left;
     bool releases = !call->aborted && (closed || session->fast_release);
     hold_session_stop(session, releases ? ENDING_RELEASE : ENDING_DETACH);
@@ -63,7 +66,7 @@ static enum err validate(const struct api *api, const PB(HoldRequest) * in,
     return err;
 }
 
-/* Copies *text to `to`, terminated; returns what is behind the copy. */
+/* Copies *text to `to` with a null terminator, and points *text at the copy. Returns the next free byte. */
 static char *copy_text(struct str *text, char *to)
 {
     memcpy(to, text->p, text->n);
@@ -105,7 +108,8 @@ void hold_election(struct api_call *call)
     call->on_message = on_message;
     call->on_end = on_gone;
     call->ex->lasts = true;
-    if (!call->is_bidi) { /* no heartbeats: that events arrive has to do */
+    /* An HTTP client sends no heartbeats, so TCP acknowledgments of its events must show that it is alive. */
+    if (!call->is_bidi) {
         exchange_set_ack_timeout(call->ex, in->term < CALL_ACK_TIMEOUT_MS ? in->term : CALL_ACK_TIMEOUT_MS);
     }
     uint64_t token = in->token;

@@ -7,11 +7,11 @@
 #include "base/mem.h"
 #include "scheduler/succession.h"
 
-#define PASS_MS     250  /* for a successor to take the lease */
-#define POLL_MS     250  /* for another agent to confirm a rival */
-#define YIELD_MS    1000 /* for others to campaign before a leader that has stepped down */
-#define SHUTDOWN_MS 2000 /* for a leader to finish or move when the agent shuts down */
-#define OPTIONS_MS  2000 /* between reads of the options while they delay a rival */
+#define PASS_MS     250  /* Time for a successor to take the lease. */
+#define POLL_MS     250  /* Time for another agent to confirm a challenger. */
+#define YIELD_MS    1000 /* Time for others to campaign before a leader that has stepped down does. */
+#define SHUTDOWN_MS 2000 /* Time for a leader to finish or move to another agent during a shutdown. */
+#define OPTIONS_MS  2000 /* Interval between reads of the election's options while they delay a preemption. */
 
 #define TO(state)  SM_TO(SESSION_##state)
 #define TO_STOPPED (TO(CAMPAIGNING) | TO(RESIGNING))
@@ -62,7 +62,8 @@ static void arm_timer(struct hold_session *session)
     if (session->hold.token != 0 || (is_in(session, TO(CAMPAIGNING)) && !session->waiter.is_leaving)) {
         at = mono_min(at, hold_next_due(&session->hold));
     }
-    if (at.us == MONO_NEVER.us || session->is_busy) { /* the store's result arms it again */
+    /* If a store operation is in flight, its completion starts the timer again. */
+    if (at.us == MONO_NEVER.us || session->is_busy) {
         loop_timer_stop(loop, &session->timer);
     } else {
         loop_timer_start(loop, &session->timer, mono_max(at, mono_add_ms(loop_now(loop), 1)));
@@ -76,7 +77,7 @@ static struct election_request *begin_operation(struct hold_session *session)
     const struct waiter_candidacy *candidacy = &session->waiter.candidacy;
     struct session_operation *operation = mem_alloc(sizeof *operation);
     session->operation = operation;
-    arena_init_exact(&operation->arena, NULL, 0); /* few results need any */
+    arena_init_exact(&operation->arena, NULL, 0); /* No initial block, because few results need memory. */
     operation->request = (struct election_request){
         .kind = candidacy->kind,
         .election = candidacy->election,
@@ -114,11 +115,11 @@ static void submit(struct hold_session *session, enum election_op op, uint64_t t
     request->deadline = mono_add_ms(request->start, options->operation_timeout_ms);
     if (op == OP_RESIGN) {
         request->version = session->version;
-    } else if (op == OP_GET) { /* it must not hold up a renewal for long */
+    } else if (op == OP_GET) { /* Use a short timeout, because the next renewal must wait for this read. */
         request->deadline = mono_min(request->deadline, mono_add_ms(request->start, request->term_ms / 6));
     } else if (is_in(session, TO(DRAINING)) && !session->call->is_bidi && !session->has_foreign_deadline) {
-        int64_t term_ms =
-            (int64_t)request->term_ms + PASS_MS + PASS_MS; /* the lease must outlast the drain to be passed */
+        /* Extend the term, so that the lease outlasts the drain and both attempts to pass it. */
+        int64_t term_ms = (int64_t)request->term_ms + PASS_MS + PASS_MS;
         request->term_ms = (int32_t)(term_ms < options->max_term_ms ? term_ms : options->max_term_ms);
     }
     request->done = done;
@@ -191,7 +192,10 @@ static void return_to_queue(struct hold_session *session, bool yields)
     }
 }
 
-/* An HTTP client whose token is no longer valid gets `standing` without `lost`. */
+/*
+ * Sends `lost`, and forgets the lease. An HTTP client that fails to resume a lease gets no `lost`, only the
+ * `standing` that follows.
+ */
 static void report_lost(struct hold_session *session, enum hold_code code)
 {
     if (!is_in(session, TO(RESUMING)) || session->call->is_bidi) {
@@ -202,13 +206,16 @@ static void report_lost(struct hold_session *session, enum hold_code code)
     hold_lost(&session->hold);
 }
 
-/* Leaves the lease alone: it has ended, or expires unless the client renews it elsewhere. */
+/*
+ * Ends the leadership without resigning. The lease has already ended, or will expire unless the client renews
+ * it elsewhere.
+ */
 static void lose_lease(struct hold_session *session, enum hold_code code)
 {
     bool is_expired = hold_is_expired(&session->hold, now_of(session));
     if (is_expired && is_in(session, TO(DRAINING)) && session->call->is_bidi) {
-        code =
-            HOLD_CODE_DRAIN_TIMEOUT; /* also if a late loop reads the store's result before its own timer */
+        /* Report the timeout even if a delayed loop handles the store's result before the drain timer. */
+        code = HOLD_CODE_DRAIN_TIMEOUT;
     } else if (is_expired && hold_is_silent(&session->hold, now_of(session))) {
         code = HOLD_CODE_HEARTBEAT_TIMEOUT;
         /* An HTTP client cannot signal that it has recovered, and must not be elected again. */
@@ -226,7 +233,10 @@ static void on_resigned(struct election_request *request)
     return_to_queue(session, true);
 }
 
-/* The session stays registered meanwhile, so that scheduler_allow() keeps limiting the client's own renewals. */
+/*
+ * The session stays registered as the leader during the resignation, so that scheduler_allow() keeps limiting
+ * the client's own renewals.
+ */
 static void resign(struct hold_session *session, uint64_t token)
 {
     enter(session, SESSION_RESIGNING, MONO_NEVER);
@@ -253,13 +263,19 @@ static void release_lease(struct hold_session *session, enum hold_code code)
     }
 }
 
-/* A renewal that the session has not noticed yet changes the version, and the store then rejects the release. */
+/*
+ * Returns whether the client may have renewed the lease through another call. A renewal that the session has
+ * not noticed yet is also safe: it changes the lease's version, so the store rejects the release.
+ */
 static bool may_lead_elsewhere(struct hold_session *session)
 {
     return session->has_foreign_deadline || succession_client_renewed(&session->waiter);
 }
 
-/* The next step of a session that holds a lease and has no operation in flight. */
+/*
+ * Acts on the client's `ending`, if there is one. The session must hold a lease and have no operation in
+ * flight.
+ */
 static void proceed(struct hold_session *session)
 {
     enum session_ending ending = session->ending;
@@ -278,7 +294,7 @@ static void proceed(struct hold_session *session)
     }
 }
 
-/* --- Rivals --- */
+/* --- Challengers --- */
 
 static void begin_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms)
 {
@@ -290,8 +306,10 @@ static void begin_drain(struct hold_session *session, enum hold_code code, int64
 
 static void on_options(struct election_request *request);
 
-/* Drains the leader if a rival is due, then proceeds. `options`: just read; NULL: they are read if they matter, because an
- * operator can change them at any agent. */
+/*
+ * Drains the leader if a challenger is due to replace it. `options` are the election's options if they were
+ * just read. If NULL, they are read when needed, because an operator can change them at any agent.
+ */
 static void check_challenger(struct hold_session *session, const struct election_options *options)
 {
     struct mono now = now_of(session);
@@ -337,8 +355,11 @@ static void on_options(struct election_request *request)
 
 /* --- Renewals --- */
 
-/* Detects renewals by the client at other agents. They count as heartbeats once there were two in a row: a single one may come
- * from the client's previous stream, or from a process with the same name. */
+/*
+ * Detects renewals that the client sent to other agents, by a changed lease version. They count as heartbeats
+ * after two in a row, because a single one may come from the client's previous stream or from a process with
+ * the same name.
+ */
 static void note_version(struct hold_session *session, const struct election_lease *lease)
 {
     bool changed = !lease_version_is(lease->replaced, session->version);
@@ -351,8 +372,10 @@ static void note_version(struct hold_session *session, const struct election_lea
     }
 }
 
-/* Whether to end the stream so that the client moves its lease to an agent that still has the store. HTTP clients are left alone:
- * a program learns of the outage from its own renewals, and curl cannot move. */
+/*
+ * Returns whether to end the stream, so that the client moves its lease to an agent that can reach the store.
+ * HTTP streams stay open: a program learns of the outage from its own renewals, and curl cannot fail over.
+ */
 static bool should_fail_over(const struct hold_session *session)
 {
     struct store *store = session->call->worker->store;
@@ -405,7 +428,7 @@ static void renew(struct hold_session *session)
     submit(session, OP_RENEW, session->hold.token, on_renewed);
 }
 
-/* --- Time --- */
+/* --- Timeouts --- */
 
 static void on_deadline(struct hold_session *session)
 {
@@ -437,7 +460,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
     enum hold_due due = hold_due(&session->hold, now);
     if (due == HOLD_RENEW && readiness_state(session->call->worker->api) == READINESS_STANDBY) {
-        hold_failed(&session->hold, now); /* a standby agent lets the lease expire */
+        hold_failed(&session->hold, now); /* A standby agent does not renew, so the lease expires. */
         arm_timer(session);
     } else if (due == HOLD_RENEW) {
         renew(session);
@@ -468,8 +491,8 @@ static void on_elected(struct waiter *waiter)
     enter(session, SESSION_LEADING, MONO_NEVER);
     end_operation(session);
     session->version = lease.version;
-    session->has_foreign_deadline =
-        lease.version.by == 0 && lease.version.at != 0; /* the store reported the grant to others too */
+    /* A version without `by` means that the store also reported this grant to other callers. */
+    session->has_foreign_deadline = lease.version.by == 0 && lease.version.at != 0;
     session->expects_new_version = false;
     session->foreign_renewals = 0;
     session->failures = 0;
@@ -516,19 +539,21 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
             return_to_queue(session, false);
         } else if (notice == WAITER_CHALLENGED &&
                    !succession_pass(waiter, session->has_retried_pass, session->version)) {
-            resign(session, waiter->token); /* the successor has left */
+            resign(session, waiter->token); /* The successor has left, and there is no other challenger. */
         }
     } else if (notice == WAITER_LEASE_CHANGED && !session->is_busy) {
-        renew(session); /* only the store knows */
+        renew(session); /* The event may be stale. A renewal shows whether the lease has really ended. */
     } else if (notice == WAITER_CHALLENGED && !session->is_busy) {
         check_challenger(session, NULL);
     } else if (notice == WAITER_CHALLENGED) {
         session->challenge_at = now_of(session);
-    } else if (notice == WAITER_MOVED && leads_over_http) { /* a gRPC client ends the old stream itself */
+    } else if (notice == WAITER_MOVED && leads_over_http) {
+        /* Only HTTP streams are ended here. A gRPC client ends its old stream itself. */
         hold_session_stop(session, ENDING_MOVED);
     } else if (notice == WAITER_RENEWED && leads_over_http) {
         hold_note_activity(&session->hold, now_of(session));
-        session->expects_new_version = true; /* counted: the new version is not another heartbeat */
+        /* This renewal is now counted, so the version that it creates must not count again. */
+        session->expects_new_version = true;
         arm_timer(session);
     }
 }
@@ -549,7 +574,11 @@ void hold_session_begin(struct hold_session *session, const struct waiter_candid
     session->timer.fire = on_timer;
     list_insert(&worker->holds, &session->of_worker);
     if (token == 0 || session->fast_release) {
-        session->past = token; /* the previous agent may be resigning it right now */
+        /*
+         * With fast_release, the previous agent may be resigning that lease right now, so it must not be
+         * resumed.
+         */
+        session->past = token;
         start_campaign(session);
         return;
     }

@@ -1,13 +1,15 @@
 /*
- * The state machine behind one Hold stream. hold.c feeds it the client's messages, and events.c writes its events. The
- * scheduler gets it elected, and api/hold/timing.h times its renewals.
+ * The state machine behind one Hold stream. hold.c feeds it the client's messages, and events.c writes its
+ * events. The scheduler gets it elected, and timing.h times its renewals. A session lives in its call's
+ * arena, and is used only on the call's worker thread.
  *
  *     SILENT ◄──► CAMPAIGNING ──► LEADING ◄── RESUMING
- *                  ▲  ▲          │ └──► DRAINING, CLOSING
- *                  │  └── lost ──┤             │ the client has stopped
- *               YIELDING ◄── RESIGNING ◄── PASSING ──taken──► CAMPAIGNING
+ *                  ▲  ▲             │ └──► DRAINING, CLOSING
+ *                  │  └─── lost ────┤             │ the client has stopped
+ *               YIELDING ◄──── RESIGNING ◄──── PASSING ──taken──► CAMPAIGNING
  *
- * A session can end in any state. A lease belongs to the session that won it: another session with the same name waits.
+ * A session can end in any state. A lease belongs to the session that won it: another session with the same
+ * candidate name waits.
  */
 #pragma once
 
@@ -16,29 +18,36 @@
 #include "scheduler/waiter.h"
 
 enum session_state {
-    SESSION_SILENT, /* not in the queue: new, or no heartbeat for a term */
+    SESSION_SILENT, /* Not in the wait queue, because it is new or has had no heartbeat for a term. */
     SESSION_CAMPAIGNING,
-    SESSION_RESUMING, /* renewing a lease that the client brought from another stream */
+    SESSION_RESUMING, /* Renewing a lease that the client won on another stream. */
     SESSION_LEADING,
-    SESSION_DRAINING, /* leading until `deadline`, when a rival takes over */
-    SESSION_CLOSING,  /* leading until `deadline`, when the agent shuts down */
-    SESSION_PASSING,  /* the successor has until `deadline` to take the lease */
+    SESSION_DRAINING, /* Leading until `deadline`, when a challenger takes over. */
+    SESSION_CLOSING,  /* Leading until `deadline`, when the agent shuts down. */
+    SESSION_PASSING,  /* The successor has until `deadline` to take the lease. */
     SESSION_RESIGNING,
-    SESSION_YIELDING, /* lets others campaign first until `deadline` */
+    SESSION_YIELDING, /* Waiting until `deadline`, so that other candidates can campaign first. */
     SESSION_STATES
 };
 
-/* How the client has ended its leadership. It takes effect when no store operation is in flight. */
+/* How the client has ended its leadership. The session acts on it once no store operation is in flight. */
 enum session_ending {
     ENDING_NONE,
-    ENDING_STEP_DOWN, /* it has stopped, and remains a candidate */
-    ENDING_RESIGN,    /* it has stopped, and leaves */
-    ENDING_RELEASE, /* it has disconnected, which implies that it has stopped unless it has a deadline from elsewhere */
-    ENDING_DETACH, /* it may still be leading: the lease is left alone */
-    ENDING_MOVED,  /* the same, on a newer stream */
+    ENDING_STEP_DOWN, /* The client has stopped its work, and remains a candidate. */
+    ENDING_RESIGN,    /* The client has stopped its work, and leaves the election. */
+    /*
+     * The client has disconnected. It counts as stopped, unless it may have a lease deadline from another
+     * call.
+     */
+    ENDING_RELEASE,
+    ENDING_DETACH, /* The client may still be leading, so the lease is left alone. */
+    ENDING_MOVED,  /* Like ENDING_DETACH, because the client continues on a newer stream. */
 };
 
-/* The `code` and `reason` of `drain` and `lost`. Clients that predate `code` match the reason of SHUTDOWN. */
+/*
+ * The `code` and `reason` fields of the events `drain` and `lost`. Do not reword the reason of SHUTDOWN:
+ * clients that predate `code` match it.
+ */
 #define HOLD_CODES(CODE)                                            \
     CODE(PREEMPTED, "a preferred candidate is waiting")             \
     CODE(HANDOVER, "a handover was requested")                      \
@@ -58,46 +67,54 @@ enum hold_code {
 };
 
 struct hold_session {
-    struct list of_worker; /* in api_lane.holds */
+    struct list of_worker; /* Link in api_worker.holds. */
     struct api_call *call;
     struct sm state;
     enum session_ending ending;
     struct hold_timing hold;
     struct waiter waiter;
     struct str metadata;
-    struct session_operation
-        *operation; /* allocated only while CAMPAIGNING or `is_busy`, because it is large */
+    /* Allocated only while CAMPAIGNING or `is_busy`, because it is large. */
+    struct session_operation *operation;
     struct loop_timer timer;
-    struct mono deadline;     /* of the state; MONO_NEVER if it has none */
-    struct mono challenge_at; /* when to look for a rival again */
-    struct lease_version
-        version;        /* of the session's last grant or renewal: the condition for releasing the lease */
-    uint64_t past;      /* the highest fencing token that the client has given up */
-    uint64_t heartbeat; /* the number of the last one */
-    uint64_t reported_token;   /* the fencing token in the last `standing` */
-    uint8_t foreign_renewals;  /* consecutive renewals that found the lease renewed by someone else */
-    uint8_t failures;          /* consecutive failed renewals */
-    bool has_foreign_deadline; /* the client may have a lease deadline that did not come from this stream */
-    bool expects_new_version;  /* a changed version is expected, and is no sign of life */
-    bool is_busy;              /* a store operation of the session itself is in flight */
-    bool owes_reply;           /* the last heartbeat waits for a renewal */
+    struct mono deadline;     /* When the current state times out, or MONO_NEVER. */
+    struct mono challenge_at; /* When to check for a challenger again. */
+    /*
+     * The lease version from the session's last grant or renewal. The lease is released only if it still has
+     * this version.
+     */
+    struct lease_version version;
+    uint64_t past;           /* The highest fencing token that the client has given up. */
+    uint64_t heartbeat;      /* The number of the client's last heartbeat, which events echo. */
+    uint64_t reported_token; /* The fencing token in the last `standing` event. */
+    /* Consecutive renewals that found that another caller had also renewed the lease. */
+    uint8_t foreign_renewals;
+    uint8_t failures;          /* Consecutive renewals that failed because the store was unavailable. */
+    bool has_foreign_deadline; /* The client may have a lease deadline that did not come from this stream. */
+    /* The next version change has a known cause, so it does not count as client activity. */
+    bool expects_new_version;
+    bool is_busy;    /* A store operation of the session itself, not of its waiter, is in flight. */
+    bool owes_reply; /* The reply to the last heartbeat is delayed until a renewal completes. */
     bool has_retried_pass;
     bool fast_release;
-    char texts[]; /* the terminated strings of waiter.bid and metadata */
+    char texts[]; /* Holds the null-terminated strings of waiter.candidacy and `metadata`. */
 };
 
-/* Each of these may end and free the session. */
+/* Each of the next four functions may end and free the session. */
 
-/* `call`, `hold`, `metadata`, `heartbeat` and `fast_release` are set. `token`: from the request. */
+/*
+ * The caller has set `call`, `hold`, `metadata`, `heartbeat` and `fast_release`. `token` is the fencing token
+ * of a lease to resume, or 0.
+ */
 void hold_session_begin(struct hold_session *session, const struct waiter_candidacy *candidacy,
                         uint64_t token);
 void hold_session_heartbeat(struct hold_session *session, uint64_t number);
 void hold_session_stop(struct hold_session *session, enum session_ending ending);
 void hold_session_shutdown(struct hold_session *session);
 
-/* For tests: describes the first violated invariant, or returns NULL. */
 const char *hold_session_check(const struct hold_session *session);
 
+/* These send the event of the same name to the client (events.c). */
 void hold_event_standing(struct hold_session *session, const struct election_lease *leader);
 void hold_event_elected(struct hold_session *session, const struct election_options *options);
 void hold_event_renewed(struct hold_session *session);

@@ -4,7 +4,10 @@
 
 #define US_PER_MS INT64_C(1000)
 
-/* Renewals wait for others, so that many leave together: for a thirtieth of the term, but no longer than this. */
+/*
+ * Renewal times are rounded to a common interval, so that many reach the store in one batch. The interval is
+ * a thirtieth of the term, but at most this long.
+ */
 #define BATCH_MAX_US (64 * US_PER_MS)
 
 static int64_t term_fraction_us(const struct hold_timing *hold, int64_t divisor)
@@ -22,12 +25,18 @@ bool hold_is_silent(const struct hold_timing *hold, struct mono now)
     return hold->is_monitored && !mono_before(now, mono_add_ms(hold->last_activity, hold->term_ms));
 }
 
-/* A third of the term, up to the next moment at which others renew, too. Who is to finish is renewed for as long as that, and no
- * longer: its tenure ends by itself then, if nobody else goes on with it. And a renewal hides what was extended elsewhere before
- * it: that is over then, too. */
+/*
+ * Schedules the next renewal a third of the term after the last one, rounded down to the batch interval.
+ * During a drain, the last renewal is timed so that the lease lasts until the drain ends and then expires,
+ * unless a successor takes it. That renewal also outlasts any earlier one that the client made at another
+ * agent.
+ */
 static void schedule_renewal(struct hold_timing *hold)
 {
-    /* Heartbeats trigger their own renewals; the timer only bridges a late one. */
+    /*
+     * Heartbeats trigger their own renewals. The timer then only covers for a late heartbeat, at half the
+     * term.
+     */
     bool follows_heartbeats = hold->has_heartbeats && hold->drain_deadline.us == MONO_NEVER.us;
     int64_t at = hold->start.us + term_fraction_us(hold, follows_heartbeats ? 2 : 3);
     hold->renew_at.us = at - at % batch_interval_us(hold);

@@ -1,13 +1,15 @@
 /*
- * A client that leads by holding a stream: when its tenure is renewed for it, for how long it may believe in it, and when
- * it has lost it. Deciding code: what it says has to be carried out by others.
+ * The timing of a Hold stream: when the agent renews the client's lease, which deadline it reports, and when
+ * the lease is lost. Pure logic; the session owns the struct, calls these functions on its thread and carries
+ * out the results.
  *
- *     STANDS ──elected──► LEADS ──► lost: another leads, nobody could renew in time, or the client was silent
- *        ▲                              │
- *        └──────────────────────────────┘
+ *     campaigning ──elected──► leading ──► lost: replaced, not renewed in time, or the client was silent
+ *          ▲                                 │
+ *          └─────────────────────────────────┘
  *
- * A client that sends heartbeats counts its validity from when it sent the last one, on its own clock: whatever was late
- * on the way, it stops in time. One that sends none is there as long as its connection is.
+ * A gRPC client sends heartbeats. It measures its lease deadline on its own clock from the time it sent the
+ * last one, so it stops in time regardless of network delays. An HTTP client sends none, and counts as alive
+ * while its connection is open.
  */
 #pragma once
 
@@ -18,53 +20,62 @@
 
 struct hold_timing {
     int32_t term_ms;
-    bool has_heartbeats; /* its client sends heartbeats */
-    bool is_monitored;   /* it is renewed only while its client shows signs of life */
+    bool has_heartbeats;
+    bool is_monitored; /* The lease is renewed only while the client shows activity. */
     bool is_renewing;
-    struct mono last_activity;  /* the last one was received */
-    uint64_t token;             /* 0: it stands */
-    struct mono start;          /* the present term counts from here */
-    struct mono renew_at;       /* when to renew next */
-    struct mono drain_deadline; /* it was told to stop by then; MONO_NEVER: it was not */
-    struct mono stopped_at;     /* with `drain_deadline`: it has for certain */
+    struct mono last_activity; /* When the client's last heartbeat or renewal was received. */
+    uint64_t token;            /* The lease's fencing token, or 0 while campaigning. */
+    struct mono start;         /* When the request for the last grant or renewal was submitted. */
+    struct mono renew_at;
+    struct mono drain_deadline; /* The client was asked to stop by then. MONO_NEVER if it is not draining. */
+    struct mono stopped_at;     /* While draining, the time by which the client has certainly stopped. */
 };
 
 enum hold_due {
     HOLD_NOTHING,
-    HOLD_RENEW,  /* hold_renewed() or hold_failed() follows */
-    HOLD_LOSE,   /* its validity is over */
-    HOLD_SILENT, /* it stands, and may be no more: it must not be elected */
+    HOLD_RENEW,  /* Renew the lease, then call hold_renewed() or hold_failed(). */
+    HOLD_LOSE,   /* The lease deadline has passed. */
+    HOLD_SILENT, /* The candidate has sent no heartbeat for a term, and must not be elected. */
 };
 
 void hold_init(struct hold_timing *hold, int32_t term_ms, bool has_heartbeats, struct mono now);
 
-/* The client showed a sign of life. From now on, a term without one stops the renewals. */
+/* Records activity of the client. From now on, a term without activity stops the renewals. */
 void hold_note_activity(struct hold_timing *hold, struct mono now);
-/* The same for a heartbeat. Returns true, and schedules a renewal for the reply to wait for, if the lease would otherwise be
- * more than two fifths used by the next heartbeat. */
+/*
+ * Records a heartbeat. If more than two fifths of the term would have elapsed by the next heartbeat,
+ * schedules a renewal and returns true. The reply should then wait for that renewal.
+ */
 bool hold_heartbeat(struct hold_timing *hold, struct mono now);
 bool hold_is_silent(const struct hold_timing *hold, struct mono now);
 
-/* The store elected it, or goes on with a tenure of it, asked at `start`. */
+/* Records a grant or a resumed lease. `start` is when the request was submitted to the store. */
 void hold_elected(struct hold_timing *hold, uint64_t token, struct mono start);
 void hold_renewed(struct hold_timing *hold, struct mono start);
-/* The store could not renew now. */
+/* Records a failed renewal, and schedules a retry. */
 void hold_failed(struct hold_timing *hold, struct mono now);
 void hold_lost(struct hold_timing *hold);
 
-/* The client is told to stop by then, and not to believe in more. Returns when it has stopped for certain, even if it does
- * not hear that: what it was told before is over then. (One without heartbeats may have extended by itself until now.) One with
- * heartbeats is renewed until `deadline` and no longer, another one until that moment. */
+/*
+ * Begins a drain: the client is asked to stop by `deadline`, and gets no later lease deadline. Returns the
+ * time by which it has certainly stopped, even if it misses the event, because all its earlier deadlines have
+ * passed. A client without heartbeats may have renewed on its own until `now`.
+ *
+ * The lease is kept valid until `deadline` for a client with heartbeats, and otherwise until the returned
+ * time.
+ */
 struct mono hold_begin_drain(struct hold_timing *hold, struct mono deadline, struct mono now);
 
-/* Its validity is over, whether that was noticed or not. */
+/* Returns whether the lease deadline has passed. */
 bool hold_is_expired(const struct hold_timing *hold, struct mono now);
 
-/* What has to be done; a renewal is begun by asking. */
+/* Returns the action that is due now. HOLD_RENEW also marks a renewal as in flight. */
 enum hold_due hold_due(struct hold_timing *hold, struct mono now);
-struct mono hold_next_due(
-    const struct hold_timing *hold); /* when to ask again; MONO_NEVER: not before something happens */
+/* Returns when to call hold_due() again, or MONO_NEVER if only a new input can make an action due. */
+struct mono hold_next_due(const struct hold_timing *hold);
 
-/* For how long the client may believe in its leadership, in ms, counted from its last heartbeat, or from `now` if it
- * sends none. */
+/*
+ * Returns how long the client may consider itself the leader, in milliseconds. This is measured from its last
+ * heartbeat, or from `now` if it sends none.
+ */
 int64_t hold_left_ms(const struct hold_timing *hold, struct mono now);

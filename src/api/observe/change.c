@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "http/sse.h"
 
-/* An event is smaller, unless its names are very long. */
+/* Size of the stack buffer for encoding an event. Only events with very long names need more. */
 #define BLOCK_BYTES 2048
 #define ID_BYTES    (20 + 1 + 20 + 1)
 

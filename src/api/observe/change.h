@@ -1,4 +1,7 @@
-/* An Observe event, encoded once for all observers. Immutable and reference-counted. */
+/*
+ * An Observe event, encoded once for all observers. It is immutable and reference-counted, so any thread may
+ * use it.
+ */
 #pragma once
 
 #include <stdatomic.h>
@@ -6,25 +9,25 @@
 #include "base/str.h"
 #include "core/event.h"
 
-/* What an observer is told besides the changes (enum election_action): the `action` of an ElectionEvent. */
-#define CHANGE_LEADS    "leads"    /* the present state: who leads an election */
-#define CHANGE_VACANT   "vacant"   /* the present state of one election: nobody leads */
-#define CHANGE_COMPLETE "complete" /* the present state of several elections was told */
-#define CHANGE_LAGGED   "lagged"   /* changes were left out: the present state follows */
+/* The values of ElectionEvent.action that are not leader changes (enum election_action). */
+#define CHANGE_LEADS    "leads"    /* Part of a snapshot: the election has this leader. */
+#define CHANGE_VACANT   "vacant"   /* Part of a snapshot: the election has no leader. */
+#define CHANGE_COMPLETE "complete" /* Ends the snapshot of several elections. */
+#define CHANGE_LAGGED   "lagged"   /* Changes were skipped, and a new snapshot follows. */
 
-/* A place in the order of changes, as clients know it: "TOKEN-NUMBER". */
+/* A position in this agent's sequence of changes. Clients see it as the event ID "TOKEN-NUMBER". */
 struct change_id {
     uint64_t token;
-    uint64_t number; /* 0: none */
+    uint64_t number; /* 0 if there is no ID. */
 };
 
 struct observe_change {
     atomic_uint references;
     struct change_id id;
-    struct str kind; /* empty: of no election */
+    struct str kind;
     struct str election;
-    struct str packed; /* the ElectionEvent for gRPC */
-    struct str event;  /* the server-sent event */
+    struct str packed; /* The ElectionEvent as protobuf, for gRPC. */
+    struct str event;  /* The same as a server-sent event. */
     char bytes[];
 };
 
@@ -37,15 +40,15 @@ struct change_fields {
     struct str previous;
     struct str metadata;
     uint64_t token;
-    struct change_id id; /* number 0: clients don't learn one */
+    struct change_id id; /* If `id.number` is 0, the event has no ID. */
 };
 
-/* With one use, the caller's. */
+/* Returns a new change with one reference, which belongs to the caller. */
 struct observe_change *change_new(const struct change_fields *fields);
 
-/* Any thread. The last drop frees it. */
+/* Releasing the last reference frees the change. */
 void change_retain(struct observe_change *change);
 void change_release(struct observe_change *change);
 
-/* False: that is no id of ours. */
+/* Returns false if `text` is not a valid event ID. */
 bool change_id_parse(struct str text, struct change_id *out);

@@ -11,14 +11,15 @@
 #define DELAY_MS           500
 #define CAUSE_RETENTION_MS 5000
 #define CAUSES_MAX         1000
-#define SUMMARY_MS         5000 /* from the first omitted line to the count */
+/* Delay from the first omitted line until the number of omitted lines is logged. */
+#define SUMMARY_MS 5000
 
-/* Rate limits. The one per election keeps a single election from using up the total. */
+/* Rate limits for log lines. The limit per election keeps a single election from using up the total. */
 #define TOTAL_BURST          500
 #define TOTAL_INTERVAL_US    INT64_C(100000)
 #define ELECTION_BURST       50
 #define ELECTION_INTERVAL_US INT64_C(1000000)
-#define ELECTION_SLOTS       1024 /* elections with the same hash share a limit */
+#define ELECTION_SLOTS       1024 /* Elections that hash to the same slot share a limit. */
 
 struct change_log_line {
     struct list link;
@@ -43,15 +44,15 @@ struct change_log {
     struct loop_timer timer;
     uint64_t seed;
 
-    pthread_mutex_t lock; /* protects the rest */
+    pthread_mutex_t lock; /* Protects the remaining fields. */
     bool closed;
     bool posted;
-    struct list lines; /* oldest first, like `causes` */
+    struct list lines; /* Pending lines, oldest first. `causes` has the same order. */
     struct list causes;
     size_t n_causes;
     uint64_t omitted;
     struct mono summary_due;
-    struct mono total_full; /* when the whole burst is available again */
+    struct mono total_full; /* When the token bucket of the total rate limit will be full again. */
     struct mono election_full[ELECTION_SLOTS];
 };
 
@@ -60,7 +61,10 @@ static uint64_t election_key(const struct change_log *log, struct str kind, stru
     return str_hash(election, str_hash(kind, log->seed));
 }
 
-/* `token` is that of a new lease, and 0 for a resignation. */
+/*
+ * Returns the key that matches a log line with its cause. `token` is that of the new lease, or 0 for a
+ * resignation.
+ */
 static uint64_t change_key(uint64_t election, struct str candidate, uint64_t token)
 {
     return str_hash(candidate, election + token);
@@ -76,7 +80,7 @@ static bool has_budget(struct mono full, struct mono now, int64_t burst, int64_t
     return mono_sub(full, now) <= (burst - 1) * interval_us;
 }
 
-/* --- causes; the caller holds the lock --- */
+/* --- Causes. The caller holds the lock. --- */
 
 static void drop_cause(struct change_log *log, struct change_log_cause *cause)
 {
@@ -97,7 +101,10 @@ static void trim_causes(struct change_log *log, struct mono now, size_t max_caus
     }
 }
 
-/* The target of a handover may campaign for the lease itself, but the handover is the cause. */
+/*
+ * Prefers a handover if several calls match. Its target may have campaigned for the lease itself, but the
+ * handover is the cause.
+ */
 static struct change_log_cause *find_cause(const struct change_log *log, const struct change_log_line *line)
 {
     struct change_log_cause *found = NULL;
@@ -120,7 +127,7 @@ static bool is_pending(const struct change_log *log, uint64_t key)
     return false;
 }
 
-/* --- writing --- */
+/* --- Writing --- */
 
 static void write_line(const struct election_event *event, const struct change_log_cause *cause)
 {
@@ -140,7 +147,10 @@ static void write_line(const struct election_event *event, const struct change_l
               ARRAY_LENGTH(fields) - (cause->method != NULL ? 0 : 3));
 }
 
-/* Writes what is due at `now`, and returns when more is. The lock is released around each write. */
+/*
+ * Writes the lines that are due at `now`, and returns when the next one is due. The lock is released around
+ * each write.
+ */
 static struct mono write_due(struct change_log *log, struct mono now)
 {
     struct mono next = MONO_NEVER;
@@ -195,7 +205,7 @@ static void on_message(struct loop *loop, struct loop_message *message)
     on_timer(loop, &log->timer);
 }
 
-/* --- input --- */
+/* --- Input --- */
 
 static struct str put(char **at, struct str text)
 {
@@ -284,7 +294,7 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
     pthread_mutex_unlock(&log->lock);
 }
 
-/* --- lifecycle --- */
+/* --- Lifecycle --- */
 
 struct change_log *change_log_new(struct loop *loop)
 {

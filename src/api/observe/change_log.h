@@ -1,8 +1,9 @@
 /*
- * Logs each leader change with the caller that caused it.
+ * Logs each leader change with the caller that caused it. The agent owns one instance.
  *
- * The store reports a change and completes the request behind it in either order, and possibly on different threads. A line is
- * therefore held back for half a second, and then joined with its caller. Changes that other agents made have no caller here.
+ * The store reports a change and completes the request that caused it in either order, and possibly on
+ * different threads. A log line is therefore held back for half a second, and then matched with its caller.
+ * Changes made through other agents are logged without a caller.
  */
 #pragma once
 
@@ -12,16 +13,19 @@
 struct api_call;
 struct change_log;
 
-/* Lines are written on `loop`. */
+/* The log lines are written on the thread of `loop`. */
 struct change_log *change_log_new(struct loop *loop);
-/* On that loop's thread: writes the remaining lines. Later changes are not logged. */
+/* Writes the remaining lines. Later changes are not logged. Call it on the loop's thread. */
 void change_log_close(struct change_log *log);
-/* After the loop is freed. NULL is allowed. */
+/* Call it after the loop is freed. `log` may be NULL. */
 void change_log_free(struct change_log *log);
 
-/* Any thread. */
+/* Queues a log line for a leader change. Any thread. */
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
 
-/* On the call's lane: its campaign, handover or resignation has changed the leader. */
+/*
+ * Records that this call's campaign, handover or resignation changed the leader. Call it on the call's worker
+ * thread.
+ */
 void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request);

@@ -1,10 +1,13 @@
 /*
  * State shared by the files of observe/.
  *
- *   store ──observe_event()──► topic ──► queue per lane ──loop_post()──► subscribers ──► streams
+ *   store ──observe_event()──► topic ──► queue per worker ──loop_post()──► subscribers ──► streams
  *
- * One lock protects topics and queues; it is not taken while there are no observers. An observer gets its
- * snapshot only when its lane's queue is empty, so that exactly the later changes follow.
+ * struct observe owns the topics, and each topic owns one group of subscribers per worker. An observer lives
+ * in its call's arena.
+ *
+ * One lock protects the topics and queues. It is not taken while there are no topics. An observer gets its
+ * snapshot only when its group's queue is empty, so that it then receives exactly the later changes.
  */
 #pragma once
 
@@ -18,140 +21,153 @@
 #include "base/list.h"
 #include "base/map.h"
 
-/* So many changes are remembered for observers that come back. */
+/* Number of changes that are kept, so that an observer can reconnect and resume from its last event ID. */
 #define RECENT_CHANGES 1024
-/* Of a group: beyond that all its observers have lagged. */
+/* Limit on a group's queue. If it overflows, all observers of the group get `lagged` and a new snapshot. */
 #define QUEUED_CHANGES_MAX 8192
 
 enum topic_state {
-    TOPIC_READING, /* the present state is being asked for */
+    TOPIC_READING, /* The current leaders are being read from the store. */
     TOPIC_READY,
-    TOPIC_FAILED /* the store could not tell: its observers are told so, and a new one begins anew */
+    /* The store failed. The observers get the error, and the next observer creates a new topic. */
+    TOPIC_FAILED
 };
 
-/* An election, all elections of a kind, or all there are. */
+/* The set of elections that a stream observes: one election, all elections of a kind, or all elections. */
 struct topic {
     struct map_node node;
-    struct str kind;     /* KIND_ANY: all */
-    struct str election; /* empty: all of the kind */
+    struct str kind;     /* KIND_ANY for all kinds. */
+    struct str election; /* Empty for all elections of the kind. */
     struct leader_cache cache;
     enum topic_state state;
-    struct error error; /* TOPIC_FAILED */
-    uint64_t since;     /* the number of the last change before it began */
-    struct list groups; /* struct subscribers.of_topic */
-    unsigned reads;     /* under way; with them and its groups it lives */
-    bool stale;         /* the standings may be wrong, and must be read again */
-    bool retired;       /* no longer in observe.map */
+    struct error error; /* Set in TOPIC_FAILED. */
+    uint64_t since;     /* The earliest change number from which a stream may resume. */
+    struct list groups; /* Its struct subscribers, linked by `of_topic`. */
+    unsigned reads;     /* Store reads in flight. The topic is freed when it has no reads and no groups. */
+    bool stale;         /* The cache may be incorrect, and must be read again. */
+    bool retired;       /* The topic was removed from observe.map. */
     char bytes[];
 };
 
 #define KIND_ANY "*"
 
-/* The observers of a topic on one lane. */
+/* A group: the observers of one topic on one worker. */
 struct subscribers {
-    /* --- behind the lock --- */
+    /* --- Protected by the lock --- */
     struct list of_topic;
-    struct list busy; /* in observe_worker.busy: it has something to do */
+    struct list busy; /* Link in observe_worker.busy while the group has work to do. */
     struct topic *topic;
-    struct observe_change **queue; /* a ring */
+    struct observe_change **queue; /* A ring buffer of the changes that are not sent yet. */
     size_t queue_first;
     size_t queue_n;
     size_t queue_capacity;
-    bool is_idle;        /* nobody is there: changes are not queued */
-    bool has_overflowed; /* the queue was full, and has been thrown away */
+    bool is_idle;        /* The group has no observers, so changes are not queued. */
+    bool has_overflowed; /* Queued changes were discarded, so all observers need a new snapshot. */
 
-    /* --- the lane's --- */
+    /* --- Used only by the worker's thread --- */
     struct observe_worker *worker;
     struct list of_worker;
-    struct list observers; /* struct observer.of_group: all of them */
-    struct list listening; /* struct observer.listens: those who hear of changes */
-    struct list
-        awaiting_snapshot; /* struct observer.turn: those who wait for (the rest of) the present state */
-    struct observe_change *change; /* being told now, */
-    struct list *next;             /* to this one next */
-    struct loop_timer idle_timer;  /* nobody is left: it ends when nobody has come back */
+    struct list observers;         /* All observers, linked by `of_group`. */
+    struct list listening;         /* The observers that currently receive changes. */
+    struct list awaiting_snapshot; /* The observers that wait for a snapshot or its next part. */
+    struct observe_change *change; /* The change that is being sent, or NULL. */
+    struct list *next;             /* The next observer in `listening` to receive `change`. */
+    struct loop_timer idle_timer;  /* Frees the group if it stays without observers. */
 };
 
 struct observer {
     struct api_call *call;
     struct subscribers *group;
     struct list of_group;
-    struct list listening_link; /* in group.listening */
-    struct list snapshot_link;  /* in group.asking or observe_worker.slow */
+    struct list listening_link; /* Link in group->listening. */
+    struct list snapshot_link;  /* Link in group->awaiting_snapshot or observe_worker.slow. */
     struct str prefix;
-    struct change_id last; /* number 0: the present state is wanted */
-    uint64_t cursor;       /* in the present state */
+    /* The event ID to resume from. If its number is 0, the observer needs a snapshot. */
+    struct change_id last;
+    uint64_t cursor; /* Position in the leader cache while a snapshot is being sent. */
     bool include_vacant;
-    bool filtered;                 /* its caller may observe only part of the topic */
-    bool lagged;                   /* and has to be told */
-    uint64_t last_write_iteration; /* a change, in this turn of observe_worker.turns; */
-    size_t backlog_bytes;          /* so many bytes waited then */
+    bool filtered;                 /* The caller may observe only part of the topic. */
+    bool lagged;                   /* The observer has missed changes, and must be sent `lagged`. */
+    uint64_t last_write_iteration; /* The observe_worker.iteration in which it was last sent a change. */
+    size_t backlog_bytes;          /* Unsent bytes on its stream after that change. */
 };
 
 struct observe_worker {
     struct observe *observe;
     struct api_worker *api_worker;
-    /* --- behind the lock --- */
-    struct list busy; /* struct subscribers.busy */
+    /* --- Protected by the lock --- */
+    struct list busy; /* The groups that have work to do. */
     bool posted;
     struct loop_message message;
-    /* --- the lane's --- */
+    /* --- Used only by the worker's thread --- */
     struct loop_task task;
-    uint64_t iteration; /* of the task */
+    uint64_t iteration; /* Counts the runs of `task`. */
     struct loop_timer slow_timer;
-    struct list slow;              /* struct observer.turn: those who do not read */
-    struct list groups;            /* struct subscribers.of_worker */
-    struct observe_change **parts; /* of the present state, on their way to an observer */
+    struct list slow;   /* Observers that are paused until their client reads, linked by `snapshot_link`. */
+    struct list groups; /* All groups of this worker. */
+    struct observe_change **parts; /* Events that snapshot_step() has collected for one observer. */
     size_t n_parts;
     size_t parts_capacity;
 };
 
-/* The last tenure that was told to have ended, of those whose elections fall to this place. */
+/*
+ * Size of a hash table of the leases that were most recently reported as ended. It is used to drop start
+ * events that arrive late. A collision overwrites the older entry.
+ */
 #define ENDED_LEASES 1024
 struct ended_lease {
-    uint64_t election; /* its hash */
+    uint64_t election; /* Hash of the kind and election. */
     uint64_t token;
-    bool expired; /* rather than resigned */
+    bool expired; /* The lease expired; it was not resigned. */
 };
 
 struct observe {
     uv_mutex_t lock;
     struct api *api;
-    atomic_uint topics; /* how many; read without the lock, too */
-    struct map map;     /* of topics */
+    atomic_uint topics; /* The number of topics. May be read without the lock. */
+    struct map map;     /* Maps (kind, election) to its struct topic. */
     uint64_t seed;
-    struct change_id last;                         /* the newest change */
-    struct observe_change *recent[RECENT_CHANGES]; /* by number; NULL where a topic started its history */
+    struct change_id last; /* The ID of the newest change. */
+    /* Indexed by change number. A slot is NULL if its number only marks the start of a topic's history. */
+    struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];
-    struct loop_timer outage; /* on lane 0; runs while `store_down` */
+    struct loop_timer outage; /* Runs on worker 0 while `store_down` is set. */
     bool store_down;
-    bool missed_events; /* all topics are to be read again once the store is available */
+    bool missed_events; /* All topics must be read again once the store is available. */
     struct observe_worker workers[];
 };
 
 /* --- topic.c --- */
 
-/* The topic's group on the lane, made if there is none. On the lane's thread. */
+/* Returns this worker's group for the topic, creating both if necessary. Call it on the worker's thread. */
 struct subscribers *topic_join(struct observe_worker *worker, struct str kind, struct str election);
 
-/* Nobody is left in the group: it is freed, and its topic if it was the last. On its lane's thread. */
+/*
+ * Frees a group that has no observers, and its topic if that has no other group. Call it on the group's
+ * worker thread.
+ */
 void topic_leave(struct subscribers *group);
 
 /* Marks the topics of one election, or all topics, as stale. Any thread. */
 void topic_invalidate(struct observe *observe, struct str kind, struct str election);
 void topic_invalidate_all(struct observe *observe);
 
-/* Reads a stale topic again; its observers get `lagged` and a new snapshot. On the lane's thread. */
+/*
+ * Reads a stale topic again. Its observers get `lagged` and a new snapshot. Call it on the worker's thread.
+ */
 void topic_refresh(struct observe_worker *worker, struct topic *topic);
 
-/* Ends streams with this error and discards their cached state, except on shards that are up. On lane 0. */
+/*
+ * Fails all topics with this error, except those on a store shard that is up. Their streams end. Call it on
+ * worker 0.
+ */
 void topic_fail_unavailable(struct observe *observe, const struct error *error);
 
 /* --- snapshot.c --- */
 
 /*
- * Behind the lock. Adds a part of the present state to the lane's parts, beginning at observer->cursor, or the changes
- * that an observer who comes back has missed. True if it was the last part.
+ * Appends to worker->parts either the changes that a resuming observer has missed, or the next part of its
+ * snapshot. Returns true if nothing more follows. The caller holds the lock.
  */
 bool snapshot_step(struct observe_worker *worker, const struct topic *topic, struct observer *observer);
 
@@ -164,21 +180,26 @@ void subscribers_worker_fini(struct observe_worker *worker);
 struct subscribers *subscribers_new(struct observe_worker *worker, struct topic *topic);
 void subscribers_free(struct subscribers *group);
 
-/* Behind the lock, any thread: there is something to do; `change` (NULL: none) is queued. */
+/*
+ * Queues `change`, which may be NULL, and schedules the group on its worker. Any thread that holds the lock.
+ */
 void subscribers_wake(struct subscribers *group, struct observe_change *change);
 
-/* On the lane's thread. From now on the observer is told, until its call has ended or it is removed. */
+/*
+ * An observer receives events from subscribers_add() until it is removed or its call ends. Call these on the
+ * worker's thread.
+ */
 void subscribers_add(struct subscribers *group, struct observer *observer);
 void subscribers_remove(struct observer *observer);
 
-/* With the lock held: discards the queued changes, so that every observer gets a new snapshot. */
+/* Discards the queued changes, so that every observer gets a new snapshot. The caller holds the lock. */
 void subscribers_reset(struct subscribers *group);
 
-/* Whether the observer has requested this election and may see it. */
+/* Returns whether the observer has requested this election and is allowed to see it. */
 bool subscribers_wants(const struct observer *observer, struct str kind, struct str election);
 
-/* The authorization rules changed: observers with a partial view get a new snapshot. */
+/* Call when the authorization rules have changed. Observers with a partial view get a new snapshot. */
 void subscribers_reauthorize(struct observe_worker *worker);
 
-/* The agent drains: all the lane's observers go elsewhere. */
+/* Ends all streams of this worker with EA_LEAVING, so that their clients move to another agent. */
 void subscribers_finish(struct observe_worker *worker);

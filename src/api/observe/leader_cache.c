@@ -35,7 +35,7 @@ void leader_cache_fini(struct leader_cache *cache)
     map_fini(&cache->elections);
 }
 
-/* --- an election --- */
+/* --- Entries --- */
 
 static uint64_t hash_of(const struct leader_cache *cache, struct str kind, struct str election)
 {
@@ -64,7 +64,7 @@ static struct str put(char **at, struct str s)
     return copy;
 }
 
-/* What is known of the election now, instead of `old` (NULL: nothing was). */
+/* Stores a copy of `value`, and frees `old`, which may be NULL. */
 static void replace(struct leader_cache *cache, struct leader_cache_entry *old,
                     const struct leader_cache_entry *value)
 {
@@ -83,7 +83,7 @@ static void replace(struct leader_cache *cache, struct leader_cache_entry *old,
     map_add(&cache->elections, &entry->node, hash_of(cache, entry->kind, entry->election));
 }
 
-/* --- reads --- */
+/* --- Reads --- */
 
 void leader_cache_begin_read(struct leader_cache *cache)
 {
@@ -128,7 +128,7 @@ bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const s
     return true;
 }
 
-/* --- changes --- */
+/* --- Events --- */
 
 static bool is_start(enum election_action action)
 {
@@ -156,10 +156,11 @@ bool leader_cache_apply_event(struct leader_cache *cache, const struct election_
     } else if (known != NULL) {
         remove_entry(cache, known);
     }
-    return start || had_leader; /* the end of a tenure that was never shown is no news */
+    /* Observers need not learn of the end of a lease that they were never shown. */
+    return start || had_leader;
 }
 
-/* --- showing --- */
+/* --- Queries --- */
 
 bool leader_cache_has_leader(const struct leader_cache *cache, struct str kind, struct str election)
 {

@@ -1,10 +1,11 @@
 /*
- * Who leads, in a set of elections, as reads and changes tell: what observers are shown. Deciding code; one thread at a
- * time.
+ * The current leaders of a set of elections, built from store reads and change events. Snapshots for
+ * observers are taken from it. The caller owns the struct, and the cache owns its entries. Pure logic, and
+ * not thread-safe.
  *
- * A read and a change that cross each other on their way are put in order by their tokens: a tenure's beginning comes
- * before its end, and both before a tenure with a greater token. What is not later than what is known already is no
- * news.
+ * Reads and events can arrive out of order, so fencing tokens order them: the start of a lease precedes its
+ * end, and both precede any lease with a greater token. An update that is not newer than the cached entry is
+ * ignored.
  */
 #pragma once
 
@@ -16,43 +17,51 @@
 
 struct leader_cache {
     struct map elections;
-    uint64_t seed;            /* of hashes */
-    unsigned reads_in_flight; /* reads under way: until they have ended, ended tenures are remembered */
+    uint64_t seed;
+    /* While this is nonzero, ended leases are kept, so that a stale row cannot revive them. */
+    unsigned reads_in_flight;
     size_t n_leaders;
 };
 
-/* An election that somebody leads, or one whose last tenure has ended while a read was under way. */
+/* An election that has a leader, or one whose last lease ended while a read was in flight. */
 struct leader_cache_entry {
     struct map_node node;
     struct str kind;
     struct str election;
-    struct str leader; /* of the last tenure */
+    struct str leader; /* The holder of the last lease. */
     struct str metadata;
     uint64_t token;
-    struct wall since; /* when the tenure began, or was read */
+    struct wall since; /* When the lease began or, if that is unknown, when it was read. */
     bool has_leader;
-    char bytes[]; /* of the names */
+    char bytes[]; /* Holds the strings above. */
 };
 
 void leader_cache_init(struct leader_cache *cache, uint64_t seed);
 void leader_cache_fini(struct leader_cache *cache);
 
-/* Between the two, rows may come that are older than changes told meanwhile. */
+/* Call these before and after a store read, whose rows may be older than the events that arrive meanwhile. */
 void leader_cache_begin_read(struct leader_cache *cache);
 void leader_cache_end_read(struct leader_cache *cache);
 
-/* A change was told. False: it is no news. */
+/*
+ * Applies a change event. Returns false if it is a duplicate, is out of date, or ends a lease that was not
+ * cached.
+ */
 bool leader_cache_apply_event(struct leader_cache *cache, const struct election_event *event);
 
-/* Between read_begin and read_end: somebody leads. False: it is no news. */
+/*
+ * Applies a row of a read that is in flight. Returns false if the cache already has that lease or a newer
+ * one.
+ */
 bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const struct election_leader *row,
                             struct wall since);
 
 bool leader_cache_has_leader(const struct leader_cache *cache, struct str kind, struct str election);
 
 /*
- * Visits the elections that somebody leads, some at a call: cursor 0 starts, the returned one goes on, 0 ends. What is
- * led during the whole walk is visited at least once, whatever changes meanwhile.
+ * Visits some of the elections that have a leader. Start with cursor 0, and pass the result to the next call
+ * until it is 0. An election that has a leader during the whole scan is visited at least once, even if the
+ * cache changes.
  */
 uint64_t leader_cache_scan(const struct leader_cache *cache, uint64_t cursor,
                            void (*visit)(void *arg, const struct leader_cache_entry *entry), void *arg);

@@ -54,7 +54,8 @@ void observe_elections(struct api_call *call)
     struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
     if (err == EA_OK &&
         !store_shard_is_up(call->worker->store, call->worker->index, kind, str_of(in->election))) {
-        err = check_store(api, &error); /* a cached leader may be out of date */
+        /* Reject new streams during a store outage, because a cached leader may be out of date. */
+        err = check_store(api, &error);
     }
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
@@ -65,7 +66,7 @@ void observe_elections(struct api_call *call)
     observer->include_vacant = in->include_vacant;
     observer->prefix = str_of(in->prefix);
     if (!change_id_parse(str_of(in->last_event_id), &observer->last)) {
-        observer->last.number = 0; /* somebody else's: the present state tells more */
+        observer->last.number = 0; /* The event ID is missing or malformed, so send a snapshot. */
     }
     call->state = observer;
     call->on_gone = on_gone;
@@ -100,7 +101,7 @@ static void on_outage(struct loop *loop, struct loop_timer *timer)
     if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
         topic_fail_unavailable(observe, &error);
         refresh_if_missed(observe);
-        observe_store_changed(observe); /* restarts the timer, because more shards may fail */
+        observe_store_changed(observe); /* Restart the timer, because more store shards may fail. */
     }
 }
 
@@ -133,12 +134,14 @@ struct observe *observe_new(struct api *api)
     struct observe *observe = mem_zalloc(sizeof *observe + n * sizeof observe->workers[0]);
     struct rng *rng = loop_rng(api->workers[0].loop);
     if (uv_mutex_init(&observe->lock) != 0) {
-        abort(); /* out of memory */
+        abort(); /* Out of memory. */
     }
     observe->api = api;
     observe->outage.fire = on_outage;
     observe->seed = rng_next(rng);
-    /* Numbers of two agents, or of two lives of one, do not meet. */
+    /*
+     * Start at a random number, so that event IDs from another agent or from before a restart do not match.
+     */
     observe->last.number = 1 + (rng_next(rng) >> 16);
     map_init(&observe->map);
     for (unsigned i = 0; i < n; i++) {

@@ -1,21 +1,24 @@
-/* The Observe method: streams a snapshot of the leaders, then every change. */
+/*
+ * The Observe method: streams a snapshot of the leaders, and then every change. The API owns one struct
+ * observe. A function that takes a call or a worker runs on that worker's thread.
+ */
 #pragma once
 
 #include "api/call/call.h"
 
 void observe_elections(struct api_call *call);
-/* A leader has changed. Any thread. */
+/* Reports a leader change. Any thread. */
 void observe_event(struct observe *observe, const struct election_event *event);
 /* See api_lagged(). */
 void observe_lagged(struct observe *observe, struct str kind, struct str election);
-/* The agent drains: the lane's observers go elsewhere. */
+/* Ends this worker's streams during a shutdown, so that their clients move to another agent. */
 void observe_drain(struct observe *observe, struct api_worker *worker);
-/* The store's status may have changed. Streams end if it stays unavailable. On lane 0. */
+/* Call on worker 0 when the store's status may have changed. Streams end if the store stays unavailable. */
 void observe_store_changed(struct observe *observe);
-/* The lane has new authorization rules. */
+/* Call when the worker has new authorization rules. */
 void observe_reauthorize(struct observe *observe, const struct api_worker *worker);
-/* One a process. Free: when the loops have stopped, the store is closed, and no exchange is left. */
+/* Call observe_free() after the loops have stopped, the store is closed and all requests have ended. */
 struct observe *observe_new(struct api *api);
-/* Whether the lane's loop still has to do something for it. */
+/* Returns whether that worker's loop must run again before observe_free(). */
 bool observe_is_busy(struct observe *observe, const struct api_worker *worker);
 void observe_free(struct observe *observe);

@@ -11,7 +11,10 @@ static bool store_is_up(struct store *store)
     return status.state == STORE_UP;
 }
 
-/* A store outage and a standby affect all elections, and have their own alerts. */
+/*
+ * Updates the metrics of elections without a leader. A store outage and standby are not counted, because they
+ * affect all elections and have their own alerts.
+ */
 void report_attempt(void *user, const struct election_request *request, struct mono now)
 {
     struct api *api = user;

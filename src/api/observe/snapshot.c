@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "scheduler/scheduler.h"
 
-/* Parts of the present state in one go, and how much of the standings is looked through for them. */
+/* One snapshot_step() stops after this many events or map buckets, so that it holds the lock only briefly. */
 #define PARTS_PER_STEP   64
 #define BUCKETS_PER_STEP 4096
 
@@ -24,7 +24,10 @@ static void add_part(struct observe_worker *worker, struct observe_change *part)
     worker->parts[worker->n_parts++] = part;
 }
 
-/* A word about the stream itself, or about an election that nobody leads. */
+/*
+ * Adds an event without a leader: `lagged`, `complete` or `vacant`. The last event of a snapshot carries the
+ * ID to resume from.
+ */
 static void add_marker(struct observe_worker *worker, const struct topic *topic, const char *action,
                        bool last)
 {
@@ -40,7 +43,7 @@ static void add_marker(struct observe_worker *worker, const struct topic *topic,
 struct snapshot_context {
     struct observe_worker *worker;
     const struct observer *observer;
-    bool is_single_election; /* an election by itself: the first part is the last */
+    bool is_single_election; /* The snapshot is then a single event, which carries the ID to resume from. */
 };
 
 static void add_leader(void *arg, const struct leader_cache_entry *entry)
@@ -77,7 +80,9 @@ static void add_if_vacant(void *arg, struct str kind, struct str election)
     }
 }
 
-/* An observer comes back: what it has missed, if all of that is remembered. */
+/*
+ * Collects the changes that a reconnecting observer has missed. Returns false if they are not all available.
+ */
 static bool resume(struct observe_worker *worker, const struct topic *topic, const struct observer *observer)
 {
     const struct observe *observe = worker->observe;
@@ -89,7 +94,7 @@ static bool resume(struct observe_worker *worker, const struct topic *topic, con
     }
     const struct observe_change *at = observe->recent[seen.number % RECENT_CHANGES];
     if (seen.token != (at != NULL ? at->id.token : 0)) {
-        return false; /* another agent's, or from before the start */
+        return false; /* The ID is from another agent, or from before a restart. */
     }
     for (uint64_t i = seen.number + 1; i <= newest.number; i++) {
         struct observe_change *change = observe->recent[i % RECENT_CHANGES];
@@ -118,7 +123,10 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
         observer->cursor = leader_cache_scan(&topic->cache, observer->cursor, add_leader, &context);
         if (observer->cursor == 0) {
             if (!context.is_single_election && observer->include_vacant) {
-                /* Lock order: the scheduler never calls Observe while it holds its own lock. */
+                /*
+                 * Taking the scheduler's lock here cannot deadlock, because the scheduler never calls Observe
+                 * while holding it.
+                 */
                 scheduler_each_waiting(worker->api_worker->api->scheduler, add_if_vacant, &context);
             }
             if (!context.is_single_election) {

@@ -1,21 +1,27 @@
-/* Delivers snapshots and changes to the observers of a topic on one lane, and handles slow readers. */
+/* Delivers snapshots and changes to the observers of a topic on one worker, and handles slow readers. */
 #include <assert.h>
 
 #include "api/access/authorize.h"
 #include "api/observe/internal.h"
 #include "base/mem.h"
 
-/* So many writes in one turn of the loop: others wait for it. */
+/* Limits the writes in one loop iteration, so that observers do not delay other requests. */
 #define WRITES_PER_ITERATION 64
 
-/* An observer for whom more is waiting reads too slowly: it misses changes, and is told the present state again when
- * this has gone down to LOW. While it is still being told the present state it may have more. */
+/*
+ * An observer with more than BACKLOG_BYTES unsent is too slow, and stops receiving changes. It gets a new
+ * snapshot once its backlog has fallen to BACKLOG_BYTES_LOW. A higher limit applies while a snapshot is being
+ * sent.
+ */
 #define BACKLOG_BYTES          ((size_t)8 * 1024)
 #define BACKLOG_BYTES_SNAPSHOT ((size_t)64 * 1024)
 #define BACKLOG_BYTES_LOW      ((size_t)4 * 1024)
 #define SLOW_POLL_MS           20
 
-/* Who lost a connection comes back, and finds what has changed meanwhile. */
+/*
+ * A group without observers is kept for this long, so that a client can reconnect and resume from its last
+ * event ID.
+ */
 #define IDLE_MS 30000
 
 static void lock(struct observe_worker *worker)
@@ -28,7 +34,7 @@ static void unlock(struct observe_worker *worker)
     uv_mutex_unlock(&worker->observe->lock);
 }
 
-/* --- the queue of changes; behind the lock --- */
+/* --- The queue of changes. The caller holds the lock. --- */
 
 static void queue_clear(struct subscribers *group)
 {
@@ -73,7 +79,7 @@ static void queue_add(struct subscribers *group, struct observe_change *change)
     group->queue_n++;
 }
 
-/* NULL: there is none. */
+/* Returns the oldest change with the queue's reference to it, or NULL if the queue is empty. */
 static struct observe_change *queue_take(struct subscribers *group)
 {
     if (group->queue_n == 0) {
@@ -110,14 +116,14 @@ void subscribers_reset(struct subscribers *group)
     subscribers_wake(group, NULL);
 }
 
-/* --- observers --- */
+/* --- Observers --- */
 
 static struct observer *observer_of_snapshot_link(struct list *link)
 {
     return CONTAINER_OF(link, struct observer, snapshot_link);
 }
 
-/* It hears no more of changes. */
+/* Stops sending changes to the observer. */
 static void stop_listening(struct observer *observer)
 {
     if (observer->group->next == &observer->listening_link) {
@@ -126,7 +132,7 @@ static void stop_listening(struct observer *observer)
     list_remove(&observer->listening_link);
 }
 
-/* It goes on when the client has read. */
+/* Pauses the observer until its client has read most of the backlog. */
 static void wait_for_reader(struct observer *observer)
 {
     struct observe_worker *worker = observer->group->worker;
@@ -137,7 +143,7 @@ static void wait_for_reader(struct observer *observer)
     list_move(&worker->slow, &observer->snapshot_link);
 }
 
-/* It has missed something: when it reads again, it begins with the present state. */
+/* The observer has missed changes. Once its client reads again, it gets `lagged` and a new snapshot. */
 static void mark_lagged(struct observer *observer)
 {
     stop_listening(observer);
@@ -165,7 +171,7 @@ static void on_slow_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* --- telling --- */
+/* --- Sending --- */
 
 bool subscribers_wants(const struct observer *observer, struct str kind, struct str election)
 {
@@ -173,8 +179,11 @@ bool subscribers_wants(const struct observer *observer, struct str kind, struct 
            (!observer->filtered || authorize_view(observer->call, kind, election));
 }
 
-/* Goes on telling the change; returns the writes that are left: none when somebody has been told so much in this turn that
- * his connection has to send first. */
+/*
+ * Continues to send group->change to the listening observers, and returns the remaining budget of writes.
+ * Returns 0 if an observer's backlog filled up in this iteration, so that its connection can flush before it
+ * counts as slow.
+ */
 static unsigned send_change(struct subscribers *group, unsigned budget)
 {
     uint64_t iteration = group->worker->iteration;
@@ -205,7 +214,7 @@ static unsigned send_change(struct subscribers *group, unsigned budget)
     return budget;
 }
 
-/* Tells the parts that snapshot_step() has collected. */
+/* Sends the events that snapshot_step() has collected, and returns the remaining budget of writes. */
 static unsigned send_parts(struct observe_worker *worker, struct observer *observer, bool last,
                            unsigned budget)
 {
@@ -213,7 +222,8 @@ static unsigned send_parts(struct observe_worker *worker, struct observer *obser
     if (list_is_empty(&observer->listening_link)) {
         list_insert(&observer->group->listening, &observer->listening_link);
     }
-    if (worker->n_parts == 0 && last) { /* nothing was missed; the answer begins all the same */
+    /* A resumed stream has missed nothing, but its response must still begin. */
+    if (worker->n_parts == 0 && last) {
         (void)call_send_event(observer->call, STR(""), STR(""));
     }
     for (size_t i = 0; i < worker->n_parts; i++) {
@@ -249,7 +259,7 @@ static void fail_all(struct subscribers *group, const struct error *error)
     }
 }
 
-/* One step of a group that has something to do; returns the writes that are left. */
+/* Does one unit of a busy group's work, and returns the remaining budget of writes. */
 static unsigned step(struct subscribers *group, unsigned budget)
 {
     struct observe_worker *worker = group->worker;
@@ -281,7 +291,8 @@ static unsigned step(struct subscribers *group, unsigned budget)
     if (group->change == NULL && observer == NULL) {
         list_remove(&group->busy);
     } else {
-        list_move(&worker->busy, &group->busy); /* behind the others */
+        /* Move to the end of the list, so that groups are served round-robin. */
+        list_move(&worker->busy, &group->busy);
     }
     unlock(worker);
     if (failed) {
@@ -309,7 +320,8 @@ static void run(struct loop *loop, struct loop_task *task)
         budget = step(group, budget);
     }
     if (group != NULL) {
-        loop_at_end(loop, LOOP_STAGE_FREE, task); /* when connections have sent what they were told */
+        /* Continue after the connections have flushed their output. */
+        loop_at_end(loop, LOOP_STAGE_FREE, task);
     }
 }
 
@@ -324,9 +336,9 @@ static void deliver(struct loop *loop, struct loop_message *message)
     }
 }
 
-/* --- coming and going --- */
+/* --- Adding and removing observers --- */
 
-/* Every other topic is authorized as a whole. */
+/* Only a stream of all kinds is filtered per event. Every other topic is authorized as a whole. */
 static bool needs_filter(const struct observer *observer)
 {
     return str_eq(observer->group->topic->kind, STR(KIND_ANY)) &&
@@ -385,7 +397,7 @@ static void on_idle_timer(struct loop *loop, struct loop_timer *timer)
     topic_leave(CONTAINER_OF(timer, struct subscribers, idle_timer));
 }
 
-/* --- life --- */
+/* --- Lifecycle --- */
 
 struct subscribers *subscribers_new(struct observe_worker *worker, struct topic *topic)
 {

@@ -17,7 +17,7 @@ static void unlock(struct observe *observe)
     uv_mutex_unlock(&observe->lock);
 }
 
-/* --- topics; behind the lock --- */
+/* --- Topics. Static functions expect the caller to hold the lock. --- */
 
 static uint64_t hash_of(const struct observe *observe, struct str kind, struct str election)
 {
@@ -72,7 +72,7 @@ static struct topic *add(struct observe *observe, struct str kind, struct str el
     return topic;
 }
 
-/* Nobody finds it any more. */
+/* Removes the topic from the map, so that new observers and events no longer reach it. */
 static void retire(struct observe *observe, struct topic *topic)
 {
     if (!topic->retired) {
@@ -175,7 +175,7 @@ void topic_invalidate(struct observe *observe, struct str kind, struct str elect
     unlock(observe);
 }
 
-/* --- changes; behind the lock --- */
+/* --- Changes. Static functions expect the caller to hold the lock. --- */
 
 static struct observe_change *record_change(struct observe *observe, const struct election_event *event)
 {
@@ -194,7 +194,10 @@ static struct observe_change *record_change(struct observe *observe, const struc
     return *slot;
 }
 
-/* *change is written for the first topic to which it is news. */
+/*
+ * Applies the event to one topic, if that exists. *change is encoded for the first topic that needs it, and
+ * reused for the others.
+ */
 static void apply_to_topic(struct observe *observe, struct str kind, struct str election,
                            const struct election_event *event, struct observe_change **change)
 {
@@ -208,8 +211,10 @@ static void apply_to_topic(struct observe *observe, struct str kind, struct str 
     wake_all(topic, *change);
 }
 
-/* What was decided on several threads, or heard from several servers, may come late: nobody is told that a tenure begins which has
- * ended. */
+/*
+ * Records the end of a lease, and returns true for a start event whose lease has already ended. Events from
+ * different threads or servers can arrive out of order, and observers must not see such a start.
+ */
 static bool is_late_start(struct observe *observe, const struct election_event *event)
 {
     uint64_t hash = str_hash(event->election, str_hash(event->kind, observe->seed));
@@ -220,7 +225,10 @@ static bool is_late_start(struct observe *observe, const struct election_event *
     if (!begins && (!known || same)) {
         *ended = (struct ended_lease){hash, event->token, event->action == ACTION_EXPIRED};
     } else if (same && ended->expired) {
-        /* Either this event is late, or the lease was renewed while the agent was stalled. Only a read can tell. */
+        /*
+         * The lease was reported as expired. Either this event is late, or the lease was renewed while the
+         * agent was stalled. Only a new read can distinguish the two.
+         */
         ended->expired = false;
         mark_election_stale(observe, event->kind, event->election);
     }
@@ -242,22 +250,22 @@ void observe_event(struct observe *observe, const struct election_event *event)
     unlock(observe);
 }
 
-/* --- asking the store --- */
+/* --- Reading from the store --- */
 
-/* A topic's present state on its way: one election, or page after page of the kinds. */
+/* A read of a topic's current leaders: either one election, or all pages of one or more kinds. */
 struct topic_read {
     struct election_request request;
     struct arena arena;
     struct loop_task next;
     struct observe_worker *worker;
     struct topic *topic;
-    struct buf kinds; /* a line each, */
-    size_t kinds_at;  /* those before this were read */
+    struct buf kinds; /* The kinds to read, each followed by a newline. */
+    size_t kinds_at;  /* Offset in `kinds` of the next kind to read. */
     char kind[KIND_BYTES_MAX];
     char after[NAME_BYTES_MAX];
 };
 
-/* Behind the lock, which it opens. */
+/* The caller holds the lock, and this function releases it. */
 static void finish_read(struct topic_read *read)
 {
     struct observe *observe = read->worker->observe;
@@ -299,7 +307,8 @@ static void submit(struct topic_read *read)
 static void submit_next(struct loop *loop, struct loop_task *task)
 {
     struct topic_read *read = CONTAINER_OF(task, struct topic_read, next);
-    if (atomic_load(&read->worker->api_worker->api->draining)) { /* the store may be closed by now */
+    /* The store may already be closed during a shutdown. */
+    if (atomic_load(&read->worker->api_worker->api->draining)) {
         read->request.err = EA_UNAVAILABLE;
         read->request.reason = str_of(err_text(EA_LEAVING));
         read_failed(read);
@@ -315,7 +324,7 @@ static bool next_kind(struct topic_read *read)
     }
     struct str rest = str_from(read->kinds.p + read->kinds_at, read->kinds.n - read->kinds_at);
     struct str kind = {NULL, 0};
-    (void)str_split(&rest, '\n', &kind); /* each ends in one */
+    (void)str_split(&rest, '\n', &kind); /* Every kind is followed by a newline. */
     memcpy(read->kind, kind.p, kind.n);
     read->request.kind = str_from(read->kind, kind.n);
     read->request.after = STR("");
@@ -323,7 +332,10 @@ static bool next_kind(struct topic_read *read)
     return true;
 }
 
-/* The next page, or the next kind's first. False: that was all. */
+/*
+ * Prepares the request for the next page, or for the first page of the next kind. Returns false if the read
+ * is complete.
+ */
 static bool next_page(struct topic_read *read)
 {
     struct election_request *request = &read->request;
@@ -340,7 +352,7 @@ static bool next_page(struct topic_read *read)
     return true;
 }
 
-/* Behind the lock. */
+/* The caller holds the lock. */
 static void apply_row(struct topic_read *read, const struct election_leader *row, struct wall since)
 {
     if (read->request.op == OP_KINDS) {
@@ -380,7 +392,7 @@ static void read_done(struct election_request *request)
     loop_at_start(read->worker->api_worker->loop, &read->next);
 }
 
-/* topic->reads counts it already. */
+/* The caller has already counted this read in topic->reads. */
 static void read_begin(struct observe_worker *worker, struct topic *topic)
 {
     struct store *store = worker->api_worker->store;
@@ -398,7 +410,8 @@ static void read_begin(struct observe_worker *worker, struct topic *topic)
         .done = read_done,
         .user = read,
     };
-    store_subscribe(store, STORE_EVENTS | STORE_MESSAGES); /* what changes from here on is told */
+    /* Subscribe before reading, so that later changes arrive as events. */
+    store_subscribe(store, STORE_EVENTS | STORE_MESSAGES);
     if (str_eq(topic->kind, STR(KIND_ANY))) {
         read->request.op = OP_KINDS;
     }
@@ -409,7 +422,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
 {
     struct observe *observe = worker->observe;
     lock(observe);
-    if (!topic->stale || topic->state != TOPIC_READY) { /* another lane was first */
+    if (!topic->stale || topic->state != TOPIC_READY) { /* Another worker has already started the refresh. */
         unlock(observe);
         return;
     }
@@ -427,7 +440,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
     read_begin(worker, topic);
 }
 
-/* --- groups --- */
+/* --- Groups --- */
 
 static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_worker *worker)
 {

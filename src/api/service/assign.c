@@ -1,6 +1,7 @@
 /*
  * The Assign method: keeps the caller's slot in a shard group, and returns its shards when they change
- * (core/shards/DESIGN.md, A1 and A5). A call's state lives in its arena, and is used on its lane's thread.
+ * (core/shards/DESIGN.md, A1 and A5). A round is one listing of the group's leases (group.h). A call's state
+ * lives in its arena, and is used on its worker thread.
  *
  *     with a token ──► renew ───────────────────────► wait for rounds ──► respond
  *                        │ the lease has ended             ▲
@@ -29,20 +30,20 @@ struct assign_call {
     struct str member;
     struct group *group;
     struct group_waiter waiter;
-    struct mono waiting_since;       /* MONO_NEVER while a store request is in flight instead */
-    struct election_request request; /* for the slot */
+    struct mono waiting_since;       /* MONO_NEVER while the call is not waiting for a round. */
+    struct election_request request; /* The campaign, renewal or resignation of the slot. */
     struct lease_version lease_version;
     int first_untried_slot;
-    bool counted;      /* against limits.elections */
-    bool is_new_lease; /* the client does not know its slot yet */
+    bool counted;      /* The slot was counted against limits.elections. */
+    bool is_new_lease; /* This call won the slot, so the client does not know of it yet. */
 
     struct loop_timer timeout;
     bool timed_out;
-    uint64_t version; /* 0 until the first assignment is computed */
+    uint64_t version; /* Identifies the assignment. 0 until the first one is computed. */
     int32_t *assigned;
     size_t n_assigned;
 
-    enum err err; /* the failure to report once the slot is resigned */
+    enum err err; /* The failure to report once the slot is resigned. */
     struct str message;
 };
 
@@ -118,7 +119,8 @@ static void submit(struct assign_call *state, enum election_op op,
         .user = state,
     };
     if (op == OP_RESIGN) {
-        state->request.version = state->lease_version; /* keeps a slot that another call has since renewed */
+        /* The version makes the resignation fail if another call has since renewed the slot. */
+        state->request.version = state->lease_version;
     } else {
         state->request.term_ms = state->in->term;
     }
@@ -136,7 +138,10 @@ static void on_resigned(struct election_request *request)
     fail(state, state->err, state->message);
 }
 
-/* Without the resignation, shards would be assigned to the caller until its slot expires. */
+/*
+ * Resigns the slot before failing the call. Otherwise shards would be assigned to the caller until its slot
+ * expires.
+ */
 static void resign_and_fail(struct assign_call *state, enum err err, struct str message)
 {
     if (state->waiter.token == 0 || atomic_load(&state->call->worker->api->draining)) {
@@ -148,7 +153,10 @@ static void resign_and_fail(struct assign_call *state, enum err err, struct str 
     submit(state, OP_RESIGN, on_resigned);
 }
 
-/* A slot that the client knows stays, because the client may be failing over to another agent. */
+/*
+ * Resigns only a slot that the client does not know of. It keeps a known slot, because it may be failing over
+ * to another agent.
+ */
 static void on_gone(struct api_call *call)
 {
     struct assign_call *state = call->state;
@@ -192,7 +200,10 @@ static void on_campaigned(struct election_request *request)
     if (request->err != EA_OK) {
         fail_store(state, request);
     } else if (request->elected) {
-        /* A loss is not reported: a vacant slot is normal, and must not count as an election without a leader. */
+        /*
+         * Only a win is reported. A vacant slot is normal, and must not count as an election without a
+         * leader.
+         */
         report_result(state->call, request);
         state->is_new_lease = !request->renewed;
         hold_slot(state, &request->lease);
@@ -249,7 +260,10 @@ static void on_renewed(struct election_request *request)
 
 /* --- Rounds --- */
 
-/* Below 2^53 like a fencing token, and never 0. It is the same on every agent and architecture. */
+/*
+ * Hashes an assignment to its version. The result is nonzero, below 2^53 like a fencing token, and the same
+ * on every agent and architecture.
+ */
 static uint64_t version_of(uint64_t token, const int32_t *assigned, size_t n)
 {
     unsigned char bytes[SHARDS_MAX] = {0};
@@ -320,7 +334,11 @@ static void on_round(struct group_waiter *waiter, const struct group_round *roun
     } else if (round->err == EA_OK) {
         on_plan(state, round);
     } else if (state->version == 0 || store_is_down(call->worker->store)) {
-        fail_store(state, round->failed); /* otherwise the last assignment stands, and the list is retried */
+        /*
+         * Fail only without an assignment or during an outage. Otherwise the last assignment remains valid,
+         * and the round is retried.
+         */
+        fail_store(state, round->failed);
     }
 }
 

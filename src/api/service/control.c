@@ -1,4 +1,3 @@
-/* The service Control: the agent itself. See control.h. */
 #include "api/service/control.h"
 
 #include <stdio.h>
@@ -10,15 +9,15 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define STARTUP_RETRY_MS 20 /* the next try, until it was read once */
+#define STARTUP_RETRY_MS 20 /* Retry interval until the state has been read once. */
 
-/* A SetStatus on its way to lane 0 and back. */
+/* A SetStatus call. It is posted to worker 0, which writes the state, and then back to the call's worker. */
 struct control_update {
     struct loop_message message;
     struct control *control;
     struct control_update *next;
     struct api_call *call;
-    struct loop *loop; /* the call's */
+    struct loop *loop; /* The loop of the call's worker. */
     enum readiness_state state;
     enum err err;
     char reason[STORE_REASON_BYTES];
@@ -26,10 +25,10 @@ struct control_update {
 
 struct control {
     struct api *api;
-    struct loop *loop; /* of lane 0, which owns this struct */
+    struct loop *loop; /* The loop of worker 0, which owns this struct. */
     struct standby_state_request standby_state;
     bool is_busy;
-    bool is_started; /* somebody may wait for readiness */
+    bool is_started; /* control_new() has returned, so workers must be notified of changes. */
     struct control_update *first;
     struct control_update **end;
     struct loop_timer timer;
@@ -54,7 +53,7 @@ static void set_state(struct control *control, enum readiness_state state)
     }
 }
 
-/* --- the memo --- */
+/* --- Reading and writing the stored state --- */
 
 static void schedule_next(struct control *control);
 
@@ -142,7 +141,7 @@ static void on_update(struct loop *loop, struct loop_message *message)
     }
 }
 
-/* --- life --- */
+/* --- Lifecycle --- */
 
 struct control *control_new(struct api *api)
 {
@@ -167,7 +166,7 @@ void control_free(struct control *control)
     mem_free(control);
 }
 
-/* --- calls --- */
+/* --- Handlers --- */
 
 bool control_reject_if_inactive(struct api_call *call)
 {
@@ -203,7 +202,7 @@ void control_get_status(struct api_call *call)
     enum readiness_state state = readiness_state(call->worker->api);
     bool serves = store.state == STORE_UP && state != READINESS_UNKNOWN;
     PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
-    /* protobuf-c does not write to what it packs. */
+    /* The casts are safe, because protobuf-c does not modify the strings that it encodes. */
     status.state = (char *)(serves ? state_names[state] : "unavailable");
     status.mode = (char *)"normal";
     status.store_id = store.id;

@@ -1,21 +1,29 @@
 /*
- * The Control service: switches the agent between active and standby. The state is kept in the store's
- * memo, so it applies to all agents of the same name and survives restarts. Without a memo, default_state
- * applies. The agent elects nobody until it has read the memo.
+ * The Control service: switches the agent between active and standby. The state is kept in the store, so it
+ * applies to all agents of the same name and survives restarts. If none is stored, default_state applies. The
+ * agent elects no leaders until it has read the state.
+ *
+ * The API owns one struct control, which worker 0 uses. Calls on other workers reach it by message.
  */
 #pragma once
 
 #include "api/call/readiness.h"
 
-/* Older versions of electctl match "stands by". */
+/* Do not reword: older versions of electctl match "stands by". */
 #define CONTROL_STANDBY_MESSAGE \
     "agent in standby: it stands by and does not change leases; use an active agent"
 
 struct api_call;
 
-struct control *
-control_new(struct api *api); /* begins to read; the loops do not run yet, and the lanes are there */
+/*
+ * Starts reading the stored state. Call it after the API's workers are initialized and before their loops
+ * run.
+ */
+struct control *control_new(struct api *api);
 void control_free(struct control *control);
 
-/* True: the call was answered, since the agent decides nothing. For what elects, extends and ends. */
+/*
+ * For methods that change a lease. If the agent is not active, completes the call with a rejection and
+ * returns true.
+ */
 bool control_reject_if_inactive(struct api_call *call);

@@ -1,10 +1,10 @@
 /*
- * The unary methods of the Election service: submits a validated request (validate.c) to the store or the scheduler (wait.c), and
- * turns the result into a response.
+ * The unary methods of the Election service. Submits a validated request (validate.c) to the store or the
+ * scheduler (wait.c), and turns the result into a response.
  *
- * A request's way:  check ──► submit ──► decided ──► answer
- *                               ▲           │ extend only: the store could not decide, tries are left
- *                               └── timer ◄─┘
+ *     validate ──► submit ──► on_result ──► respond
+ *                    ▲            │ renewals only: the store is unavailable and retries remain
+ *                    └── timer ◄──┘
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -20,24 +20,26 @@
 #include "core/lease.h"
 #include "scheduler/succession.h"
 
-/* What is left of the validity that a grant gives, at this very moment. */
+/*
+ * Returns the time left until the client's lease deadline, which is measured from the start of the request.
+ */
 static int64_t granted_left_ms(const struct election_call *state)
 {
     const struct election_request *request = &state->request;
     struct mono until = lease_valid_until(request->start, request->term_ms);
-    if (state->max_deadline.us != MONO_NEVER.us) { /* the election moves then */
+    if (state->max_deadline.us != MONO_NEVER.us) { /* A drain or handover in progress limits the deadline. */
         until = mono_min(until, lease_valid_before(request->start, state->max_deadline));
     }
     return lease_left_ms(until, loop_refresh(state->call->ex->loop));
 }
 
-/* What is left of a lease, for those who look at it. */
+/* Returns the time left until the stored lease expires, for callers that do not hold it. */
 static int64_t stored_left_ms(const struct election_call *state)
 {
     return lease_left_ms(state->request.lease.expires, loop_refresh(state->call->ex->loop));
 }
 
-/* A grant that comes too late is none (promise 3). */
+/* A grant whose deadline has already passed is reported as a failure (guarantee 3 in docs/guarantees.md). */
 static void fail_late(struct api_call *call)
 {
     call_fail(
@@ -45,9 +47,9 @@ static void fail_late(struct api_call *call)
         STR("store unavailable: the lease expired before the store responded; retry, or use a longer term"));
 }
 
-/* --- failures --- */
+/* --- Failures --- */
 
-/* A client's name in words: quoted, and safe to print. */
+/* Returns a client-supplied name in quotes, escaped for use in an error message. */
 static const char *quoted(const struct api_call *call, struct str name)
 {
     char text[4 * NAME_BYTES_MAX + 1];
@@ -112,7 +114,7 @@ static void fail(struct election_call *state)
     }
 }
 
-/* --- answers --- */
+/* --- Responses --- */
 
 static void respond_campaign(struct election_call *state)
 {
@@ -136,7 +138,7 @@ static void respond_campaign(struct election_call *state)
     call_respond(state->call, &result.base);
 }
 
-/* Extended, or handed over. */
+/* Responds to a successful renewal or handover. */
 static void respond_granted(struct election_call *state)
 {
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
@@ -145,8 +147,8 @@ static void respond_granted(struct election_call *state)
     if (state->successor.n > 0) {
         value.successor = call_text(state->call, state->successor);
     }
-    bool is_claimed_by_target =
-        state->request.op == OP_HANDOVER && state->request.renewed; /* its candidate took it itself */
+    /* If the target took the lease through its own call, this call has only read it. */
+    bool is_claimed_by_target = state->request.op == OP_HANDOVER && state->request.renewed;
     value.expires_in = is_claimed_by_target ? stored_left_ms(state) : granted_left_ms(state);
     if (value.expires_in == 0 && !is_claimed_by_target) {
         fail_late(state->call);
@@ -165,10 +167,10 @@ static void respond_resigned(struct election_call *state)
 static void respond_leader(struct election_call *state)
 {
     PB(StringValue) value = GRPC__ELECTION_AGENT__V1__STRING_VALUE__INIT;
-    /* A store that reads from many nodes at once may not know it: 0 then. */
+    /* A store that reads from several nodes may not know the expiry, and then reports 0. */
     bool known = state->request.lease.expires.us != 0;
     value.expires_in = stored_left_ms(state);
-    if (value.expires_in == 0 && known) { /* nobody is shown as leader past the end of the term */
+    if (value.expires_in == 0 && known) { /* Never report a leader whose lease has expired. */
         call_fail(state->call, EA_NOT_FOUND, missing_message(&state->request));
         return;
     }
@@ -222,7 +224,7 @@ static void respond(struct election_call *state)
     }
 }
 
-/* --- the store --- */
+/* --- Store requests --- */
 
 static void submit(struct election_call *state, struct mono start)
 {
@@ -237,7 +239,10 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct election_call *state = CONTAINER_OF(timer, struct election_call, retry);
     state->call->on_gone = NULL;
-    /* The validity of this attempt counts from here: the store counts the term from when it decides. */
+    /*
+     * A retry measures its lease deadline from now, because the store starts the term when it handles this
+     * attempt.
+     */
     submit(state, loop_now(loop));
 }
 
@@ -248,7 +253,10 @@ static void on_gone_before_retry(struct api_call *call)
     fail(state);
 }
 
-/* Another attempt, if the request asked for one and somebody is there to hear of it. */
+/*
+ * Schedules another attempt if the store was unavailable, the request has retries left, and the client is
+ * still connected.
+ */
 static bool retry(struct election_call *state)
 {
     struct api_call *call = state->call;
@@ -265,13 +273,13 @@ static bool retry(struct election_call *state)
     return true;
 }
 
-/* Somebody has just become the leader. */
+/* Returns whether this successful request made its candidate the leader. */
 static bool is_grant(const struct election_request *request)
 {
     return (request->op == OP_CAMPAIGN && request->elected) || request->op == OP_HANDOVER;
 }
 
-/* Whether the response may be the first to tell the candidate of a lease that another call won. */
+/* Returns whether the response may be the first to report to the candidate a lease that another call won. */
 static bool reveals_lease(const struct election_request *request)
 {
     return (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
@@ -293,8 +301,10 @@ static void on_options(struct election_request *read)
     respond_granted(state);
 }
 
-/* If a better candidate is waiting, completes a renewal with `successor`. Renewals do not return the current options on every
- * store, so this takes a read. */
+/*
+ * If a preferred candidate is waiting, returns true and completes the renewal later, with `successor` set if
+ * preemption is due. That takes a read, because not every store returns the current options with a renewal.
+ */
 static bool find_successor(struct election_call *state)
 {
     const struct election_request *request = &state->request;
@@ -311,8 +321,8 @@ static bool find_successor(struct election_call *state)
         .kind = request->kind,
         .election = request->election,
         .start = now,
-        .deadline = mono_min(request->deadline,
-                             mono_add_ms(now, request->term_ms / 10)), /* the renewal matters more */
+        /* Use a short timeout, because the renewal's response waits for this read. */
+        .deadline = mono_min(request->deadline, mono_add_ms(now, request->term_ms / 10)),
         .arena = request->arena,
         .done = on_options,
         .user = state,
@@ -331,13 +341,16 @@ static void on_result(struct election_request *request)
         if (reveals_lease(request)) {
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
-        bool is_claimed_by_target =
-            state->waiting != NULL && request->renewed; /* its candidate has taken it itself */
+        /* If the target of a handover took the lease through its own call, it needs no message. */
+        bool is_claimed_by_target = state->waiting != NULL && request->renewed;
         if (request->op == OP_HANDOVER && !is_claimed_by_target) {
             succession_handed_over(scheduler_worker_of(state), request);
         }
-        if (request->op == OP_RENEW ||
-            request->renewed) { /* a leader without a stream: it may have to stop */
+        /*
+         * This leader renews by request. Subscribe, so that the agent learns of handovers and challengers at
+         * other agents.
+         */
+        if (request->op == OP_RENEW || request->renewed) {
             store_subscribe(state->call->worker->store, STORE_MESSAGES);
         }
         if (!(is_grant(request) ? path_alias_check(state, respond) : find_successor(state))) {
@@ -348,7 +361,10 @@ static void on_result(struct election_request *request)
     }
 }
 
-/* The election moves, and its leader has to stop: nobody else extends or takes it meanwhile. */
+/*
+ * Rejects a campaign or renewal during a handover or drain, so that the leader has to stop and only the
+ * successor can take over.
+ */
 static void reject_during_handover(struct election_call *state)
 {
     PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
@@ -360,7 +376,7 @@ static void reject_during_handover(struct election_call *state)
     }
 }
 
-/* A handler: checks what the client sent, and asks the store. */
+/* The common handler: validates the request, then passes it to the scheduler or the store. */
 static void run(struct api_call *call, enum election_op op,
                 enum err (*validate)(struct election_call *state, struct error *error))
 {

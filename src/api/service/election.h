@@ -1,4 +1,7 @@
-/* What the files of the service Election share. Internal to them. */
+/*
+ * Declarations that the files of the Election service share. All state lives in the call's arena, and is used
+ * on the call's worker thread.
+ */
 #pragma once
 
 #include "api/call/call.h"
@@ -10,25 +13,29 @@
 
 struct waiting_call;
 
-/* A call on its way through the store; in the call's arena. */
+/* The state of a unary call while the store or the scheduler handles its request. */
 struct election_call {
     struct api_call *call;
     struct election_request request;
     struct loop_timer retry;
-    int32_t retries; /* attempts left */
+    int32_t retries; /* Remaining retries of a renewal. */
     int32_t retry_interval_ms;
-    int32_t wait_ms;          /* campaign: for how long to wait for the election */
-    int32_t drain_ms;         /* handover: how long the leader may take to stop; 0: it is not asked */
-    struct mono max_deadline; /* until then its candidate may be told that it leads */
-    int64_t waited_ms;        /* campaign: the candidacy's age before this call */
-    bool exclusive;           /* campaign: see waiter.is_exclusive */
-    bool preemptible;         /* extend: the request has a priority */
+    int32_t wait_ms; /* For a campaign, how long to wait to be elected. */
+    /* For a handover, how long the leader may take to stop. If 0, it is replaced immediately. */
+    int32_t drain_ms;
+    /* The latest lease deadline that the response may grant. See scheduler_allow(). */
+    struct mono max_deadline;
+    int64_t waited_ms; /* For a campaign, how long the candidate has waited in earlier calls. */
+    bool exclusive;    /* For a campaign. See waiter.is_exclusive. */
+    bool preemptible;  /* For a renewal: it specifies a priority, so the response may name a successor. */
     struct str successor;
     struct waiting_call *waiting;
 };
 
-/* Each fills state->request from state->call->request. EA_INVALID and EA_NOT_ENABLED, with an error that
- * names the field and the rule. */
+/*
+ * Each of these fills state->request from state->call->request. On failure, the error names the field and the
+ * violated rule.
+ */
 enum err validate_campaign(struct election_call *state, struct error *error) EA_MUST_CHECK;
 enum err validate_renew(struct election_call *state, struct error *error) EA_MUST_CHECK;
 enum err validate_resign(struct election_call *state, struct error *error) EA_MUST_CHECK;
@@ -37,16 +44,22 @@ enum err validate_get_leader(struct election_call *state, struct error *error) E
 enum err validate_list_leaders(struct election_call *state, struct error *error) EA_MUST_CHECK;
 enum err validate_get(struct election_call *state, struct error *error) EA_MUST_CHECK;
 
-/* The options of an election, as both kinds of candidacies name them. */
+/* Validates the election options of a Campaign, Hold or SetElectionOptions request. */
 enum err validate_options(int32_t fail_back_delay_ms, int32_t min_tenure_ms, int32_t lock_delay_ms,
                           struct election_options *out, struct error *error) EA_MUST_CHECK;
 
 enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct error *error) EA_MUST_CHECK;
 enum err validate_metadata(const char *metadata, struct error *error) EA_MUST_CHECK;
 
-/* The message for a request that the store could not carry out; in the call's arena. */
+/*
+ * Returns the error message for a request that the store could not carry out. It may be allocated in the
+ * call's arena.
+ */
 struct str election_store_error(const struct api_call *call, const struct election_request *request);
 
-/* Answers the call with what the store knows. `left_ms`: of the leader's lease. */
+/*
+ * These complete GetElection and ListLeaders with the store's result. `left_ms` is the time left on the
+ * leader's lease.
+ */
 void info_respond_election(struct election_call *state, int64_t left_ms);
 void info_respond_list(struct election_call *state);

@@ -14,16 +14,19 @@
 /* While a shard is vacant, rounds are at most this far apart, so that the vacancy metric does not expire. */
 #define VACANT_ROUND_MS (METRICS_WAITING_US / 1000 / 3)
 
-/* Redis reads every lease on a page, so the first page is only slightly larger than the group last was. */
+/*
+ * Redis reads every lease on a page, so the first page requests only this many rows more than the group had
+ * in the last round.
+ */
 #define PAGE_SPARE_ROWS 16
 #define PAGE_ROWS_MAX   1000
 #define PAGES_MAX       16
 
 struct groups_worker {
     struct groups *groups;
-    struct list all; /* only the lane's thread uses this */
+    struct list all; /* This worker's records. Only its thread uses the list. */
     struct loop_message message;
-    /* Protected by the lock: */
+    /* The lock protects the remaining fields. */
     struct list notified;
     bool posted;
 };
@@ -31,9 +34,9 @@ struct groups_worker {
 struct groups {
     uint64_t seed;
     struct log_limit warnings;
-    atomic_size_t count; /* lets events skip the lock */
+    atomic_size_t count; /* The number of records. Events read it to skip the lock. */
     uv_mutex_t lock;
-    struct map map; /* the records of all lanes */
+    struct map map; /* The records of all workers. */
     unsigned n_workers;
     struct groups_worker workers[];
 };
@@ -44,26 +47,26 @@ struct group {
     struct str kind;
     struct str name;
     struct list of_worker;
-    struct map_node node; /* protected by the lock, like the next field */
+    struct map_node node; /* The lock protects this field and the next. */
     struct list notified;
 
     unsigned calls;
-    int32_t term_ms;        /* of the latest call */
-    struct loop_timer idle; /* frees the record */
-    struct list arrived;    /* waiters for which no round has begun */
-    struct list waiting;    /* all other waiters */
-    bool taken[SLOTS_MAX];  /* see group_pick_slot() */
+    int32_t term_ms;        /* The term of the latest call. */
+    struct loop_timer idle; /* Frees the record after its last call. */
+    struct list arrived;    /* Waiters that arrived after the last round began. */
+    struct list waiting;    /* All other waiters. */
+    bool taken[SLOTS_MAX];  /* See group_pick_slot(). */
     struct shard_vacancies vacancies;
 
-    struct loop_timer timer; /* begins the next round */
-    struct mono next_round;  /* MONO_NEVER if none is requested */
+    struct loop_timer timer; /* Begins the next round. */
+    struct mono next_round;  /* MONO_NEVER if no round is requested. */
     struct mono last_round;
     bool in_round;
     unsigned pages;
     struct election_request request;
-    struct arena arena; /* reset after each round */
+    struct arena arena; /* Reset after each round. */
     struct election_leader *rows;
-    size_t n_rows; /* between rounds, the size of the last list */
+    size_t n_rows; /* Between rounds, the number of rows in the last round. */
 };
 
 /* --- Rounds --- */
@@ -335,7 +338,10 @@ void group_close(struct group *group)
 {
     struct loop *loop = group->worker->loop;
     if (--group->calls == 0) {
-        /* A group without members has no vacancies to remember. Rejected calls therefore leave no records. */
+        /*
+         * Keep the record for a term to remember its vacancies. A group without members has none, so the
+         * record of a rejected call is freed quickly.
+         */
         int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
         loop_timer_start(loop, &group->idle, mono_add_ms(loop_now(loop), kept_ms));
     }
@@ -375,7 +381,7 @@ void groups_notify(struct groups *groups, struct str kind, struct str election)
     }
     uv_mutex_lock(&groups->lock);
     if (kind.n > 0) {
-        /* Names are not compared, because a hash collision only costs a round. */
+        /* Names are not compared, because a hash collision only costs an extra round. */
         uint64_t hash = hash_of(groups, kind, name.group);
         for (struct map_node *node = map_first(&groups->map, hash); node != NULL;
              node = map_next(node, hash)) {
@@ -411,7 +417,7 @@ struct groups *groups_new(struct api *api)
     unsigned n_workers = api->options.n_workers;
     struct groups *groups = mem_zalloc(sizeof *groups + n_workers * sizeof groups->workers[0]);
     if (uv_mutex_init(&groups->lock) != 0) {
-        abort(); /* out of memory */
+        abort(); /* Out of memory. */
     }
     groups->seed = rng_next(loop_rng(api->workers[0].loop));
     groups->n_workers = n_workers;

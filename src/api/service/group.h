@@ -1,9 +1,10 @@
 /*
- * The shard groups that have Assign calls at this agent. Each worker thread keeps one record per group, and
- * serves all its calls with one list of the group's leases, a round (core/shards/DESIGN.md, A2).
+ * The shard groups that have Assign calls at this agent. Each worker thread keeps one record per group. It
+ * serves all calls for that group from one listing of the group's leases, called a round
+ * (core/shards/DESIGN.md, A2).
  *
  * `struct groups` belongs to the API. A record is freed a term after its last group_close(). Unless noted,
- * functions run on the thread of the record's lane.
+ * functions run on the worker thread of the record.
  */
 #pragma once
 
@@ -15,16 +16,17 @@ struct group;
 /* The result of a round. It is valid only during `on_round`. */
 struct group_round {
     enum err err;
-    const struct election_request *failed; /* the list that failed; NULL without an error, or in a shutdown */
-    const struct shard_plan *plan;         /* NULL after an error */
+    /* The list request that failed. NULL on success and during a shutdown. */
+    const struct election_request *failed;
+    const struct shard_plan *plan; /* NULL after an error. */
     const struct shard_vacancies *vacancies;
 };
 
-/* The caller's memory, from group_wait() until group_stop_waiting(). */
+/* The caller's memory. It must stay valid from group_wait() until group_stop_waiting(). */
 struct group_waiter {
     struct list link;
-    int slot;       /* with `token`, the lease that makes the caller a member */
-    uint64_t token; /* 0 if it has no slot yet */
+    int slot;       /* `slot` and `token` identify the lease that makes the caller a member. */
+    uint64_t token; /* 0 if the caller has no slot yet. */
     void (*on_round)(struct group_waiter *waiter, const struct group_round *round);
 };
 
@@ -32,7 +34,10 @@ struct group_waiter {
 struct group *group_open(struct api_worker *worker, struct str kind, struct str name, int32_t term_ms);
 void group_close(struct group *group);
 
-/* Requests a round. `on_round` follows for each round that begins after this call, and never within it. */
+/*
+ * Requests a round. `on_round` is called for each round that begins later, and never from within this
+ * function.
+ */
 void group_wait(struct group *group, struct group_waiter *waiter);
 void group_stop_waiting(struct group_waiter *waiter);
 
@@ -42,15 +47,24 @@ void group_stop_waiting(struct group_waiter *waiter);
  */
 int group_pick_slot(struct group *group, int first);
 
-/* An election's leader has changed, or its events were lost. An empty kind means all elections. Any thread. */
+/*
+ * Call when an election's leader has changed or its events were lost. An empty kind means all elections. Any
+ * thread.
+ */
 void groups_notify(struct groups *groups, struct str kind, struct str election);
 
-/* The agent's readiness has changed. Ends the lane's waiting calls in a shutdown, standby or store outage. */
+/*
+ * Call when the agent's readiness has changed. Ends the worker's waiting calls during a shutdown, standby or
+ * store outage.
+ */
 void groups_check_readiness(struct groups *groups, const struct api_worker *worker);
 
 struct groups *groups_new(struct api *api);
-/* Frees the records. On the main thread, after the loops have stopped, the store is closed and calls have ended. */
+/*
+ * Frees the records. Call it on the main thread, after the loops have stopped, the store is closed and all
+ * calls have ended.
+ */
 void groups_close(struct groups *groups);
-/* Whether that lane's loop must run again before groups_free(). */
+/* Returns whether that worker's loop must run again before groups_free(). */
 bool groups_is_busy(struct groups *groups, const struct api_worker *worker);
 void groups_free(struct groups *groups);

@@ -1,4 +1,7 @@
-/* The handlers that methods.def refers to. */
+/*
+ * The handlers that methods.def refers to. Each runs on its request's worker thread, and must complete the
+ * call or request, immediately or later.
+ */
 #pragma once
 
 #include "api/call/call.h"
@@ -20,7 +23,9 @@ void heartbeat_election(struct api_call *call);
 
 /* ../hold/hold.c */
 void hold_election(struct api_call *call);
-/* The agent drains: who leads on the lane is told to finish. */
+/*
+ * Begins the shutdown of this worker's Hold streams. Leaders get a `drain` event, and all other streams end.
+ */
 void hold_drain(struct api_worker *worker);
 
 /* attributes.c */
@@ -41,7 +46,7 @@ void control_set_status(struct api_call *call);
 /* health.c */
 void health_check(struct api_call *call);
 void health_watch(struct grpc_call *grpc, struct str message);
-/* The lane's watchers learn the present status. */
+/* Sends the current status to this worker's Watch streams. */
 void health_notify(struct api_worker *worker);
 
 /* reflection.c */

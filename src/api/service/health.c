@@ -1,6 +1,6 @@
 /*
- * Health checking (api/health.proto): Check answers once, Watch sends every change of the status on this
- * lane's streams. The status is a value, not a log: a watcher that reads slowly skips what is past.
+ * The gRPC health service (api/health.proto). Check responds once, and Watch streams each change of the
+ * status. Only the latest status matters, so a slow watcher skips intermediate ones.
  */
 #include "api/call/readiness.h"
 #include "api/codec/pb.h"
@@ -17,7 +17,10 @@ enum serving {
     SERVICE_UNKNOWN = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
 };
 
-/* A service that has a status: while the agent lives, or while it is ready. */
+/*
+ * The service names that have a status. A liveness service is always SERVING, and the others only while the
+ * agent is ready.
+ */
 static const struct health_service {
     const char *name;
     bool is_liveness;
@@ -39,7 +42,7 @@ static const struct health_service *service_find(const char *name)
     return NULL;
 }
 
-/* NULL: a service that nobody knows. */
+/* `service` is NULL for an unknown service name. */
 static enum serving serving_now(const struct health_service *service, const struct api_worker *worker)
 {
     char reason[API_REASON_BYTES];
@@ -70,14 +73,14 @@ void health_check(struct api_call *call)
 
 /* --- Watch --- */
 
-/* A stream; in its exchange's arena. */
+/* A Watch stream. It lives in its exchange's arena. */
 struct health_watch {
     struct list of_worker;
     struct api_worker *worker;
     struct grpc_call *grpc;
     const struct health_service *service;
     enum serving last_sent;
-    bool is_backlogged; /* the client does not read: wait for on_writable */
+    bool is_backlogged; /* The client is not reading, so updates wait for on_writable. */
 };
 
 static void watch_send(struct health_watch *watch, enum serving serving)
@@ -89,7 +92,7 @@ static void watch_send(struct health_watch *watch, enum serving serving)
     watch->is_backlogged = grpc_send(watch->grpc, message) > EXCHANGE_HIGH_BYTES;
 }
 
-/* Sends the status if it is news. */
+/* Sends the status if it has changed. */
 static void watch_update(struct health_watch *watch)
 {
     enum serving serving = serving_now(watch->service, watch->worker);
@@ -111,7 +114,7 @@ static void watch_cancelled(struct grpc_call *grpc)
     list_remove(&watch->of_worker);
 }
 
-/* An agent that drains ends the streams, so that their clients go elsewhere. */
+/* Ends a stream during a shutdown, so that its client moves to another agent. */
 static void watch_finish(struct grpc_call *grpc)
 {
     grpc_finish(grpc, GRPC_UNAVAILABLE, STR("the agent is shutting down"));

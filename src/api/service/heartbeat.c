@@ -10,7 +10,7 @@
 
 #define LIVE_MAX_MS 60000
 
-/* A server that does not answer keeps nobody waiting for longer. */
+/* The call responds with the candidates found so far if a store server takes longer than this. */
 #define RESPONSE_TIMEOUT_MS 250
 
 struct heartbeat_row {
@@ -19,9 +19,11 @@ struct heartbeat_row {
     int64_t age_us;
 };
 
-/* A call, until the last server has told: longer than the call itself, perhaps. */
+/*
+ * Collects the results of all store servers. It is on the heap, because a slow server can outlast the call.
+ */
 struct heartbeat_call {
-    struct api_call *call; /* NULL: it was answered */
+    struct api_call *call; /* NULL once the response is sent. */
     struct loop_timer timer;
     struct heartbeat_row *live;
     size_t n;
@@ -55,7 +57,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     respond(CONTAINER_OF(timer, struct heartbeat_call, timer));
 }
 
-/* Several servers tell of the same one: who heard of it last is right. */
+/* Several servers may report the same candidate. The most recent heartbeat is kept. */
 static void on_candidate(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
     struct heartbeat_call *heartbeat = user;

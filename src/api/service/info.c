@@ -11,7 +11,10 @@ static char *time_text(const struct api_call *call, struct wall t)
     return text;
 }
 
-/* n messages of `bytes` each, and the array of pointers to them that protobuf-c wants. */
+/*
+ * Allocates `n` messages of `bytes` each, and the array of pointers to them that protobuf-c needs for a
+ * repeated field.
+ */
 static void *repeated(const struct api_call *call, size_t n, size_t bytes, void ***pointers)
 {
     *pointers = arena_alloc(call->arena, n * sizeof **pointers);
@@ -64,7 +67,7 @@ void info_respond_election(struct election_call *state, int64_t left_ms)
     PB(ElectionInfo) out = GRPC__ELECTION_AGENT__V1__ELECTION_INFO__INIT;
     out.kind = call_text(call, request->kind);
     out.election = call_text(call, request->election);
-    if (lease->leader.n > 0 && left_ms > 0) { /* nobody is shown as leader past the end of the term */
+    if (lease->leader.n > 0 && left_ms > 0) { /* Never report a leader whose lease has expired. */
         out.leader = call_text(call, lease->leader);
         out.token = lease->token;
         out.metadata = call_text(call, lease->metadata);

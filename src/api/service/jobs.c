@@ -10,14 +10,14 @@
 
 #define READ_SIZE 500
 
-/* Lives in the call's arena. */
+/* The state of a ListJobs call. It lives in the call's arena. */
 struct job_listing {
     struct api_call *call;
     struct election_request request;
-    struct arena scratch; /* of one read, so that skipped checkpoints do not accumulate */
+    struct arena scratch; /* Reset after each read, so that skipped checkpoints do not accumulate. */
     struct loop_task next;
     size_t page_size;
-    struct str last; /* the cursor of the last job in `jobs` */
+    struct str last; /* The page cursor of the last job in `jobs`. */
     PB(Jobs) jobs;
 };
 

@@ -11,7 +11,6 @@ static bool contains(struct str text, struct str part)
     return text.n >= part.n && memmem(text.p, text.n, part.p, part.n) != NULL;
 }
 
-/* What is so now only. */
 static void respond_uncached(struct exchange *ex, struct str type, struct str body)
 {
     const struct http_field fields[] = {{STR("content-type"), type}, REST_NO_STORE};
@@ -75,16 +74,16 @@ void pages_openapi(struct exchange *ex, struct api_worker *worker)
     exchange_respond(ex, 200, fields, 1, str_from(embedded_openapi, embedded_openapi_bytes));
 }
 
-/* --- the status page: static files that hold no data and call the API like any other client --- */
+/* --- The status page: static files that hold no data and call the API like any other client --- */
 
-/* Nothing from outside, no code or style but that of the files, no frame around it. */
+/* The Content-Security-Policy forbids external resources, inline scripts and styles, and framing. */
 #define POLICY                                                                                      \
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " \
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 static const struct embedded_web *find(struct str path)
 {
-    const char *slash = memrchr(path.p, '/', path.n); /* a path begins with one */
+    const char *slash = memrchr(path.p, '/', path.n); /* Every path starts with a slash. */
     struct str name = str_from(slash + 1, (size_t)(path.p + path.n - slash) - 1);
     for (size_t i = 0; i < embedded_n_web; i++) {
         if (str_eq(embedded_web[i].name, name.n > 0 ? name : STR("index.html"))) {
@@ -104,7 +103,8 @@ void pages_status(struct exchange *ex, struct api_worker *worker)
     const struct http_field fields[] = {
         {STR("content-type"), file->type},
         {STR("etag"), file->etag},
-        {STR("cache-control"), STR("no-cache")}, /* kept, but asked about: another version has another page */
+        /* Browsers must revalidate the file, because an upgrade changes it. */
+        {STR("cache-control"), STR("no-cache")},
         {STR("content-security-policy"), STR(POLICY)},
         {STR("x-content-type-options"), STR("nosniff")},
         {STR("referrer-policy"), STR("no-referrer")},

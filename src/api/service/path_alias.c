@@ -1,3 +1,10 @@
+/*
+ * Detects one election that is used under two names. A proxy that decodes %2F turns election `team/job` of
+ * kind `default` into election `job` of kind `team`, so candidates on each side would elect their own leader.
+ *
+ * After granting a new lease over HTTP, the agent reads the other name. Both sides write before they read, so
+ * at least one sees the other and releases its lease before responding.
+ */
 #include "api/service/path_alias.h"
 
 #include "base/mem.h"
@@ -10,7 +17,9 @@ struct alias_check {
     struct str message;
 };
 
-/* The name that this one becomes, or came from. False: none. */
+/*
+ * Computes the name that this election has on the other side of such a proxy. Returns false if there is none.
+ */
 static bool alias_name(const struct election_request *request, struct arena *arena, struct str *kind,
                        struct str *election)
 {
@@ -50,7 +59,10 @@ static void on_lookup(struct election_request *lookup)
     struct alias_check *check = lookup->user;
     const struct election_request *request = &check->state->request;
     struct str leader = lookup->lease.leader;
-    /* Who changes from one way of asking to the other leads under both names for a while. */
+    /*
+     * The same leader under both names is no conflict. That happens while a client switches from one URL form
+     * to the other.
+     */
     if (lookup->err != EA_OK || leader.n == 0 || str_eq(leader, request->candidate)) {
         check->done(check->state);
         return;
@@ -88,7 +100,8 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     struct alias_check *check = arena_zalloc(state->call->arena, sizeof *check);
     check->state = state;
     check->done = done;
-    request->lease.leader = request->candidate; /* the store's own text ends with its callback */
+    /* The store's copy of the name is valid only during its callback. */
+    request->lease.leader = request->candidate;
     check->lookup =
         (struct election_request){.op = OP_GET, .kind = kind, .election = election, .done = on_lookup};
     submit(check, &check->lookup);

@@ -1,9 +1,9 @@
 /*
- * GetPods. The client of the API server lives on the first lane's loop; questions of other lanes
- * travel there and back as messages.
+ * The GetPods method. The Kubernetes client runs on worker 0, so calls on other workers are posted there and
+ * back.
  *
- *   lane of the call: pods_get() ──message──► first lane: kube_pods_find()
- *                     call_respond() ◄──message── on_found(): the response, in the question's own arena
+ *   the call's worker: pods_get()     ──message──► worker 0: kube_pods_find()
+ *                      call_respond() ◄──message── on_found() builds the response in pods_call.arena
  */
 #include <assert.h>
 #include <sched.h>
@@ -15,15 +15,18 @@
 #include "base/mem.h"
 #include "kube/pods/pods.h"
 
-/* The answer of so many is written on another thread: some 1 us each would keep elections waiting. */
+/*
+ * A response with at least this many pods is encoded on another thread. At about 1 µs per pod, it would delay
+ * election requests.
+ */
 #define ASYNC_PODS_MIN 500
 
 struct pods_call {
     struct loop_message message;
-    bool posted; /* the message is under way, or another thread writes the answer */
+    bool posted; /* The message is in transit, or another thread is encoding the response. */
     struct api_call *call;
     struct api_worker *worker;
-    struct pods_call *next; /* of the lane */
+    struct pods_call *next; /* Links the worker's GetPods calls. */
     struct pods_call **link;
     struct kube_pods_query query;
     struct arena arena;
@@ -33,14 +36,14 @@ struct pods_call {
     enum err err;
 };
 
-/* --- what clients may send --- */
+/* --- Validation --- */
 
-/* As in DNS: what namespaces (labels) and objects (with dots) are named by. */
+/* Checks a Kubernetes name: a DNS label for a namespace or, with `dots`, a DNS subdomain for an object. */
 static enum err check_name(const char *field, const char *text, size_t max_bytes, bool dots,
                            struct error *error)
 {
     struct str name = str_of(text);
-    bool at_label_start = true; /* nothing, or a dot, is behind */
+    bool at_label_start = true; /* True at the start of the name and after a dot. */
     bool is_valid = name.n > 0 && name.n <= max_bytes;
     for (size_t i = 0; i < name.n && is_valid; i++) {
         char c = name.p[i];
@@ -65,9 +68,12 @@ static enum err validate(const PB(GetPodsRequest) * request, struct error *error
                                         : check_name("deployment", request->deployment, 253, true, error);
 }
 
-/* --- the answer --- */
+/* --- The response --- */
 
-/* What was found is JSON's, so it is terminated; on the first lane it is there until a short answer is written. */
+/*
+ * Returns a string of the query's result for use in the response. These strings are null-terminated and valid
+ * during on_found(). A small response on worker 0 is sent within that callback, so it needs no copy.
+ */
 static char *copy(struct pods_call *pods, struct str text)
 {
     if (pods->worker->index == 0 && pods->query.n_pods < ASYNC_PODS_MIN && text.p != NULL) {
@@ -124,8 +130,10 @@ static void build_response(struct pods_call *pods)
     }
 }
 
-/* What the client learns: that the agent itself is not let in by the API server is no question of the client's
- * credentials. */
+/*
+ * Maps the Kubernetes client's error to the call's. If the API server rejects the agent's credentials, the
+ * result is EA_DENIED, because the caller's own credentials are not at fault.
+ */
 static enum err client_error(enum err err)
 {
     switch (err) {
@@ -147,7 +155,7 @@ static enum err client_error(enum err err)
     }
 }
 
-/* --- the way there and back --- */
+/* --- Posting between workers --- */
 
 static void free_call(struct pods_call *pods)
 {
@@ -248,7 +256,7 @@ void pods_get(struct api_call *call)
     worker->pods = pods;
     pods->query.kube = options->kube;
     pods->query.cache = options->kube_cache;
-    pods->query.ns = request->namespace_; /* live as long as the call */
+    pods->query.ns = request->namespace_; /* The request's strings stay valid until the call ends. */
     pods->query.deployment = request->deployment;
     pods->query.pod_name = request->pod_name;
     pods->query.deadline = mono_min(call->deadline, mono_add_ms(call->arrived, API_KUBE_TIMEOUT_MS));
@@ -260,7 +268,7 @@ void pods_get(struct api_call *call)
     }
 }
 
-/* --- the end --- */
+/* --- Shutdown --- */
 
 static bool any_posted(const struct api *api)
 {
@@ -276,7 +284,10 @@ static bool any_posted(const struct api *api)
 
 void pods_cancel_all(struct api *api)
 {
-    /* A message belongs to its loop until it is delivered, and an answer to the thread that writes it. */
+    /*
+     * Wait until all messages are delivered and all responses are encoded. Until then, a loop or an encoding
+     * thread owns the call.
+     */
     while (any_posted(api)) {
         (void)sched_yield();
         for (unsigned i = 0; i < api->options.n_workers; i++) {

@@ -1,7 +1,10 @@
-/* The end of the service behind GetPods; see pods.c. Internal to api/. */
+/* Shutdown of the GetPods method (pods.c). */
 #pragma once
 
 #include "api/call/worker.h"
 
-/* On the main thread, when the loops have stopped: answers what is still waiting for the API server. */
+/*
+ * Fails the GetPods calls that still wait for the API server. Call it on the main thread after the loops have
+ * stopped.
+ */
 void pods_cancel_all(struct api *api);

@@ -1,6 +1,6 @@
 /*
- * Server reflection (api/reflection.proto), v1 and v1alpha: the two packages have the same messages, so one
- * code reads and writes both. The descriptors are in the program (embedded.h).
+ * gRPC server reflection (api/reflection.proto). The v1 and v1alpha packages have the same messages, so this
+ * code serves both. The descriptors are compiled into the program (embedded.h).
  */
 #include "api/codec/protobuf.h"
 #include "api/embedded.h"
@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "reflection.pb-c.h"
 
-/* A client that asks on without reading the answers is told off when so much waits for it. */
+/* A stream fails if its client keeps sending requests while this many bytes of responses are unread. */
 #define REFLECTION_BACKLOG_BYTES (4 * EXCHANGE_HIGH_BYTES)
 
 #define REFLECTION(name) Grpc__Reflection__V1__##name
@@ -16,9 +16,10 @@
 typedef REFLECTION(ServerReflectionRequest) reflection_request;
 typedef REFLECTION(ServerReflectionResponse) reflection_response;
 
-/* A stream; in its exchange's arena. */
+/* A reflection stream. It lives in its exchange's arena. */
 struct reflection {
-    size_t withheld; /* bytes of requests that are acknowledged when the client has read its answers */
+    /* Request bytes whose flow-control credit is withheld until the client reads its responses. */
+    size_t withheld;
 };
 
 static const struct embedded_symbol *symbol_find(const struct embedded_file *file, const char *name)
@@ -51,7 +52,7 @@ static const struct embedded_file *file_by_symbol(const char *name)
     return NULL;
 }
 
-/* --- answers --- */
+/* --- Responses --- */
 
 static void set_error(reflection_response *response, struct arena *arena, enum grpc_status code,
                       const char *text)
@@ -59,7 +60,7 @@ static void set_error(reflection_response *response, struct arena *arena, enum g
     REFLECTION(ErrorResponse) *error = arena_alloc(arena, sizeof *error);
     grpc__reflection__v1__error_response__init(error);
     error->error_code = (int32_t)code;
-    error->error_message = (char *)text; /* protobuf-c does not write to what it packs */
+    error->error_message = (char *)text; /* protobuf-c does not modify the strings that it encodes. */
     response->message_response_case =
         GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_ERROR_RESPONSE;
     response->error_response = error;
@@ -81,7 +82,7 @@ static void set_file(reflection_response *response, struct arena *arena, const s
     response->file_descriptor_response = body;
 }
 
-/* Our messages have no extensions: known types have an empty list. */
+/* The API's messages have no extensions, so a known type gets an empty list. */
 static void set_extensions(reflection_response *response, struct arena *arena, char *type)
 {
     const struct embedded_file *file = file_by_symbol(type);
@@ -144,9 +145,12 @@ static void build_response(reflection_response *response, struct arena *arena, r
     }
 }
 
-/* --- the stream --- */
+/* --- The stream --- */
 
-/* Answers one request out of `arena`, and says what waits for the client then. EA_INVALID: not a request. */
+/*
+ * Responds to one request, allocating from `arena`, and sets *backlog to the unsent bytes. Returns EA_INVALID
+ * for a malformed request.
+ */
 static enum err respond(struct grpc_call *grpc, struct str message, struct arena *arena, size_t *backlog,
                         struct error *error)
 {
@@ -167,7 +171,7 @@ static enum err respond(struct grpc_call *grpc, struct str message, struct arena
 static void on_message(struct grpc_call *grpc, struct str message)
 {
     struct reflection *stream = grpc->user;
-    /* A stream may live long: the memory of each answer ends with it, not with the stream. */
+    /* Use a temporary arena, so that a long-lived stream does not accumulate memory. */
     struct arena arena;
     char buffer[1024] __attribute__((aligned(16)));
     arena_init(&arena, buffer, sizeof buffer);

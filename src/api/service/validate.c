@@ -30,7 +30,7 @@ static enum err check_election(struct election_call *state, const char *kind, co
     return err;
 }
 
-/* `field` is what the request calls the candidate. */
+/* `field` is the name of the request field that holds the candidate, for the error message. */
 static enum err check_candidate(struct election_call *state, const char *field, const char *name,
                                 struct error *error)
 {
@@ -45,7 +45,7 @@ static enum err check_term(struct election_call *state, int32_t term_ms, struct 
     return range_check_ms("term", term_ms, options->min_term_ms, options->max_term_ms, error);
 }
 
-/* Tokens are below 2^53 (base/hlc.h): one that is not never was one. */
+/* Fencing tokens are always below 2^53 (base/hlc.h), so a larger value cannot be one. */
 enum err validate_token(const char *field, uint64_t token, uint64_t *out, struct error *error)
 {
     *out = token;
@@ -116,7 +116,8 @@ enum err validate_campaign(struct election_call *state, struct error *error)
         err = range_check_ms("wait", in->wait, 0, WAIT_MAX_MS, error);
     }
     if (err == EA_OK) {
-        state->waited_ms = in->waited < INT32_MAX ? in->waited : INT32_MAX; /* longer than any delay */
+        /* Clamping is harmless, because INT32_MAX exceeds the longest fail_back_delay. */
+        state->waited_ms = in->waited < INT32_MAX ? in->waited : INT32_MAX;
         err = range_check_ms("waited", in->waited, 0, INT64_MAX, error);
     }
     state->exclusive = in->exclusive;

@@ -1,16 +1,29 @@
+/*
+ * Calls that wait in the scheduler: campaigns with `wait`, and handovers that drain the leader or have a
+ * local waiter as their target. See scheduler/DESIGN.md.
+ */
 #include "api/service/wait.h"
 
 #include "api/service/control.h"
 #include "base/mem.h"
 #include "scheduler/waiter.h"
 
-/* The store is being asked when the time is over: its answer is as good as any. */
+/*
+ * If the wait times out during a store operation, the timeout is postponed by this much, because that
+ * operation may succeed.
+ */
 #define IN_FLIGHT_RETRY_MS 5
 
-/* A leader that has had its time, and all of its term, has had enough: its agent cannot be told. */
+/*
+ * A handover fails this long after both its drain time and the leader's lease have run out. A leader that
+ * still leads then is probably renewing at an agent that does not receive the handover's messages.
+ */
 #define HANDOVER_GRACE_MS 2000
 
-/* A handover reads the leader every second. A longer gap means that the agent was paused or the store was unreachable. */
+/*
+ * A handover reads the leader every second. A longer gap means that the agent was paused or the store was
+ * unreachable. The handover's deadline restarts after a gap, at most GAPS_MAX times.
+ */
 #define GAP_MS   1500
 #define GAPS_MAX 3
 
@@ -19,19 +32,20 @@ enum wait_end_reason { END_NONE, END_TIMEOUT, END_CLIENT_GONE, END_SHUTDOWN, END
 struct waiting_call {
     struct waiter waiter;
     struct waiter_work work;
-    struct list of_worker; /* api_worker.waiting */
+    struct list of_worker; /* Link in api_worker.waiting. */
     struct election_call *state;
     void (*on_decided)(struct election_request *request);
     struct loop_timer timeout;
     enum wait_end_reason end_reason;
-    bool may_campaign;     /* at the end of its time: nobody is before it */
-    uint64_t token;        /* a handover: of the tenure that it began with; 0: that is not known yet */
-    struct mono last_read; /* a handover: when it last read the leader */
+    /* Set at the timeout: the call may campaign once more without overtaking another candidate. */
+    bool may_campaign;
+    uint64_t token; /* For a handover, the fencing token of the first lease that it read, or 0 before that. */
+    struct mono last_read; /* For a handover, when it last read the leader. */
     unsigned gaps;
-    bool was_extended;       /* it was given more time after a gap */
-    uint64_t required_token; /* the one that it is asked for; 0: any */
-    struct mono
-        handover_deadline; /* a handover: until then it waits also for what an agent has extended that did not know of it */
+    bool was_extended;       /* The timeout was postponed once after a gap. */
+    uint64_t required_token; /* For a handover, the fencing token that the request requires, or 0 for any. */
+    /* Until this time, a handover also waits out renewals made by agents that did not know of it yet. */
+    struct mono handover_deadline;
 };
 
 static struct waiting_call *waiting_of(struct waiter *waiter)
@@ -39,7 +53,9 @@ static struct waiting_call *waiting_of(struct waiter *waiter)
     return CONTAINER_OF(waiter, struct waiting_call, waiter);
 }
 
-/* It waits no more; the call goes on as one that never did. Its latency counts from `since`. */
+/*
+ * Ends the wait, so that the call continues like one that never waited. Its latency is measured from `since`.
+ */
 static struct election_call *end_wait(struct waiting_call *waiting, struct mono since)
 {
     struct election_call *state = waiting->state;
@@ -70,7 +86,10 @@ static void submit(struct election_call *state, enum election_op op,
     store_submit(worker->store, worker->index, &state->request);
 }
 
-/* Its time was over before its turn had come. */
+/*
+ * Completes a campaign that timed out while other candidates were ahead of it, by reporting the current
+ * leader.
+ */
 static void on_final_read(struct election_request *request)
 {
     struct election_call *state = request->user;
@@ -78,17 +97,22 @@ static void on_final_read(struct election_request *request)
     const struct api_worker *worker = state->call->worker;
     if (request->err == EA_OK && str_eq(request->lease.leader, request->candidate) && !state->exclusive &&
         scheduler_allow(worker->api->scheduler, request, loop_now(worker->loop)).us == MONO_NEVER.us) {
-        submit(state, OP_CAMPAIGN, state->waiting->on_decided); /* it leads already, and passes nobody */
+        /* The candidate already leads, so this renewal overtakes no other waiter. */
+        submit(state, OP_CAMPAIGN, state->waiting->on_decided);
         return;
     }
-    if (request->err == EA_NOT_FOUND) { /* those before it are about to lead */
+    /*
+     * The election is vacant, but the candidates ahead of this one are about to campaign. Report a lost
+     * campaign.
+     */
+    if (request->err == EA_NOT_FOUND) {
         election_request_clear(request, EA_OK, STR(""));
     }
     request->elected = false;
     state->waiting->on_decided(request);
 }
 
-/* A handover came to nothing: with who leads. */
+/* Fails a handover with EA_HELD. `request` has just read the current leader for the error message. */
 static void on_handover_failed(struct election_request *request)
 {
     struct waiting_call *waiting = ((struct election_call *)request->user)->waiting;
@@ -109,7 +133,7 @@ static void on_left(struct waiter *waiter)
         call_fail(state->call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         break;
     case END_NONE:
-    case END_TIMEOUT: /* a last campaign tells who leads now */
+    case END_TIMEOUT: /* One last store operation provides the current leader for the response. */
         if (control_reject_if_inactive(state->call)) {
             break;
         }
@@ -144,7 +168,7 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), IN_FLIGHT_RETRY_MS));
     } else if (waiting->last_read.us != 0 && !waiting->was_extended &&
                mono_before(mono_add_ms(waiting->last_read, GAP_MS), loop_now(loop))) {
-        waiting->was_extended = true; /* do not give up on stale information */
+        waiting->was_extended = true; /* The last read is stale, so wait for a new one before giving up. */
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HANDOVER_GRACE_MS));
     } else {
         waiting->may_campaign = !waiting->state->exclusive && waiter_may_campaign(&waiting->waiter);
@@ -164,7 +188,10 @@ static bool meets_conditions(const struct election_request *request, uint64_t to
            (token == 0 || token == request->lease.token);
 }
 
-/* A handover looks who leads: whom it is asked to replace, at first. */
+/*
+ * Called each time a handover has read the election. Checks its conditions, and updates its timeout. A
+ * conditional handover applies only to the lease that it read first.
+ */
 static void on_handover_read(struct waiter *waiter)
 {
     struct waiting_call *waiting = waiting_of(waiter);
@@ -219,11 +246,13 @@ static void enqueue(struct election_call *state)
     call->ex->lasts = true;
     list_insert(&worker->waiting, &waiting->of_worker);
     waiting->timeout.fire = on_timeout;
-    if (hands_over) { /* what was begun goes on without the one who asked for it */
+    /* A handover has no `on_gone`: once begun, it continues even if its caller disconnects. */
+    if (hands_over) {
         waiting->waiter.is_handover = true;
         waiting->waiter.drain_ms = state->drain_ms;
         waiting->required_token = state->request.token;
-        loop_timer_start(worker->loop, &waiting->timeout, /* unless the store says who leads */
+        /* on_handover_read() replaces this timeout after the first read. */
+        loop_timer_start(worker->loop, &waiting->timeout,
                          mono_add_ms(call->arrived, worker->api->options.operation_timeout_ms));
     } else {
         call->on_gone = on_gone;

@@ -4,7 +4,10 @@
 #include "api/codec/protobuf.h"
 #include "base/mem.h"
 
-/* Most answers are smaller: a leader's name and a kind at their longest, a token, and a time. */
+/*
+ * Size of the stack buffer for a response. It fits the longest leader name and kind with a token and a time.
+ * Larger responses use the arena.
+ */
 #define RESPONSE_BYTES 384
 
 static void send_response(struct api_call *call, enum err err, const ProtobufCMessage *response,
@@ -12,7 +15,7 @@ static void send_response(struct api_call *call, enum err err, const ProtobufCMe
 {
     struct grpc_call *grpc = call->transport_state;
     if (grpc->ended) {
-        return; /* the client is gone, or its deadline was answered */
+        return; /* The client has disconnected, or the call has already failed at its deadline. */
     }
     if (err != EA_OK) {
         grpc_finish(grpc, (enum grpc_status)err_grpc(err), message);
@@ -55,7 +58,7 @@ static void on_client_gone(struct grpc_call *grpc)
 {
     struct api_call *call = grpc->user;
     if (call->is_bidi && !call->has_first_message) {
-        call_fail(call, EA_CANCELLED, STR("")); /* no service owns the call yet */
+        call_fail(call, EA_CANCELLED, STR("")); /* No service owns the call yet, so complete it here. */
     } else {
         call_client_gone(call);
     }
@@ -94,10 +97,10 @@ static void bind_unary(const struct api_method *method, struct grpc_call *grpc, 
         return;
     }
     call->request = request;
-    admit_run(call); /* all that it needs is in the arena now */
+    admit_run(call); /* The decoded request is in the arena, so `message` is no longer needed. */
 }
 
-/* --- dialogs --- */
+/* --- Bidirectional streams --- */
 
 static void on_first_message(struct grpc_call *grpc, struct str message)
 {
@@ -122,7 +125,8 @@ static void on_message(struct grpc_call *grpc, struct str message)
 {
     struct api_call *call = grpc->user;
     ProtobufCMessage *request = NULL;
-    struct call_message memory; /* thousands may come on one stream */
+    /* Not the call's arena, which would grow with each of the stream's messages. */
+    struct call_message memory;
     if (!call->has_first_message) {
         on_first_message(grpc, message);
         return;

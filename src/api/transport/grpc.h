@@ -1,4 +1,7 @@
-/* The gRPC transport: turns gRPC requests into calls, and their results into gRPC responses. */
+/*
+ * The gRPC transport: turns gRPC requests into calls, and their results into gRPC responses. It runs on the
+ * request's worker thread, and keeps its state in the call.
+ */
 #pragma once
 
 #include "api/call/method.h"

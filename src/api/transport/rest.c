@@ -14,17 +14,17 @@
 #include "core/names.h"
 #include "http/router.h"
 
-/* Most answers are smaller; longer ones move to the arena. */
+/* Size of the stack buffer for a response. Larger responses use the arena. */
 #define RESPONSE_BYTES 512
 
-/* What a path leads to: a method, or a page. */
+/* The target of a path: either a method or a page. */
 struct rest_route {
-    const struct api_method *method; /* NULL: a page */
+    const struct api_method *method; /* NULL for a page. */
     const struct api_page *page;
-    /* The request's field that each parameter of the path sets. */
+    /* The request field that each path parameter sets. */
     const ProtobufCFieldDescriptor *params[ROUTE_PARAMS_MAX];
-    uint64_t from_path; /* fields that the path says: a bit for each */
-    bool omits_kind;    /* it is `default` */
+    uint64_t from_path; /* One bit for each request field that the path sets. */
+    bool omits_kind;    /* The path has no {kind}, so the kind is `default`. */
 };
 
 struct rest {
@@ -36,7 +36,10 @@ struct rest {
     struct rest_route routes[2 * METHOD_COUNT + API_PAGES];
 };
 
-/* Takes the name of the next "{parameter}" from the front of *pattern. False: no more. */
+/*
+ * Returns the name of the next "{parameter}" in *pattern, and advances past it. Returns false if there is
+ * none.
+ */
 static bool next_param(const char **pattern, struct str *name)
 {
     const char *open = strchr(*pattern, '{');
@@ -50,7 +53,9 @@ static bool next_param(const char **pattern, struct str *name)
     return true;
 }
 
-/* The fields that a pattern's parameters name; their bits. */
+/*
+ * Fills `fields` with the request fields that the pattern's parameters name, and returns them as a bit mask.
+ */
 static uint64_t fields_of(const char *pattern, const ProtobufCMessageDescriptor *type,
                           const ProtobufCFieldDescriptor *fields[ROUTE_PARAMS_MAX])
 {
@@ -90,8 +95,8 @@ static void add_method(struct rest *rest, const struct api_method *method)
 }
 
 /*
- * A stream's path without {kind} looks like that of an election called "events" or "hold" of some kind. "events" is the
- * stream's where the client says that it wants one; "hold" is, unless it says that it wants JSON.
+ * Initializes the route of a stream's path without {kind}. It is not added to the router, because the path
+ * also matches an election named "events" or "hold". disambiguate_route() chooses between the two.
  */
 static void init_short_route(struct rest_route *route, const struct api_method *method)
 {
@@ -128,7 +133,7 @@ void rest_free(struct rest *rest)
     mem_free(rest);
 }
 
-/* --- answers --- */
+/* --- Responses --- */
 
 static void respond_text(struct exchange *ex, int status, struct str json)
 {
@@ -154,7 +159,9 @@ void rest_fail(struct exchange *ex, int status, enum err err, struct str message
     respond_json(ex, status, &json);
 }
 
-/* Which methods a path has: to OPTIONS, and to a method that it has not. */
+/*
+ * Responds with the Allow header: status 204 for OPTIONS, or 405 for a method that the path does not support.
+ */
 static void respond_allow(struct exchange *ex, int status, struct str allow)
 {
     static const char body[] = "{\"code\":\"BAD_METHOD\",\"message\":\"method not allowed; the Allow header "
@@ -219,7 +226,8 @@ static void send_response(struct api_call *call, enum err err, const ProtobufCMe
     } else {
         json_writer_object(&json, NULL);
         if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
-            json_writer_text(&json, "leader", STR("")); /* clients look at it without looking at the status */
+            /* Some clients read `leader` without checking the status. */
+            json_writer_text(&json, "leader", STR(""));
         }
         json_writer_text(&json, "code", str_of(err_name(err)));
         json_writer_text(&json, "message", message);
@@ -241,7 +249,7 @@ static void on_client_gone(struct exchange *ex)
     call_client_gone(ex->user);
 }
 
-/* --- requests --- */
+/* --- Requests --- */
 
 static enum err read_path(ProtobufCMessage *request, const struct rest_route *route,
                           const struct route_match *match, struct arena *arena, struct error *error)
@@ -273,7 +281,9 @@ static enum err read_request(struct api_call *call, const struct rest_route *rou
     if (err == EA_OK) {
         err = json_decode_query(request, ex->query, &fields_set, call->arena, error);
     }
-    /* Some proxies drop the body of a DELETE: then the query has the fields. */
+    /*
+     * Some proxies drop the body of a DELETE, so a request without a body may pass its fields in the query.
+     */
     bool is_complete =
         call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && fields_set != route->from_path);
     if (err == EA_OK && !is_complete) {
@@ -301,7 +311,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         return;
     }
     if (route->method->format == RESPONSE_EVENTS && ex->method == HTTP_METHOD_HEAD) {
-        sse_call_head(ex); /* a stream that nobody hears would not end */
+        sse_call_head(ex); /* HEAD gets only the headers, because the stream would never end. */
         return;
     }
     struct api_call *call = call_new(worker, route->method, ex);
@@ -318,7 +328,7 @@ static void run_method(const struct rest_route *route, const struct route_match 
         call_fail(call, err, str_of(error.text));
         return;
     }
-    admit_run(call); /* all that it needs is in the arena now */
+    admit_run(call);
 }
 
 static bool wants_json(const struct exchange *ex)
@@ -327,8 +337,13 @@ static bool wants_json(const struct exchange *ex)
     return accept.n > 0 && memmem(accept.p, accept.n, "application/json", 16) != NULL;
 }
 
-/* The route that is meant, where an election is called "events" or "hold". See init_short_route(); and /elections/{kind}/events is
- * a stream unless the client wants JSON. */
+/*
+ * Uses the Accept header to choose between a stream and an election that is named "events" or "hold":
+ *
+ *   GET  /election/X/events   is a stream only if the client accepts server-sent events.
+ *   POST /election/X/hold     is a stream unless the client accepts JSON but not server-sent events.
+ *   GET  /elections/X/events  follows the same rule as hold.
+ */
 static const struct rest_route *disambiguate_route(const struct rest *rest, struct route_match *match,
                                                    const struct exchange *ex)
 {
@@ -375,7 +390,10 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
     }
 }
 
-/* `route` is NULL if none matches: an unauthenticated caller cannot tell which paths exist. */
+/*
+ * `route` is NULL if no route matches. Such a request is still authenticated, so that an anonymous caller
+ * cannot discover which paths exist.
+ */
 static bool is_allowed(const struct rest *rest, const struct rest_route *route, struct exchange *ex,
                        struct api_worker *worker)
 {

@@ -5,12 +5,16 @@
 #include "base/mem.h"
 #include "http/sse.h"
 
-/* Proxies close what is silent for a minute, some for less. */
+/*
+ * Interval between keepalives. Proxies close a connection that is idle for a minute, and some do so sooner.
+ */
 #define KEEPALIVE_MS 15000
 
-/* Proxies written in Go cut off an answer that begins while they still look whether the request's body goes on, over HTTP/1.1
- * (https://go.dev/issue/40747): so it begins a moment later. What it tells is as old by then as on a slow network, which who holds
- * over HTTP has to reckon with. */
+/*
+ * Delays the start of the response to an HTTP/1.1 POST. Proxies written in Go cut off a response that begins
+ * while they are still reading the request body (https://go.dev/issue/40747). To a Hold client this is like
+ * network latency, which it must allow for anyway.
+ */
 #define START_DELAY_MS 10
 
 bool sse_call_is_requested(const struct exchange *ex)
@@ -38,7 +42,7 @@ struct sse_call {
     struct loop_timer keepalive;
     struct api_call *call;
     bool has_started;
-    struct buf pending; /* what was told before */
+    struct buf pending; /* Events that were produced before the response started. */
 };
 
 static void start_response(struct sse_call *events)
