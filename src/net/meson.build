@@ -11,7 +11,7 @@ net_lib = static_library(
     'socket.c',
     'stream.c',
     'tasks.c',
-    'tls/accept.c',
+    'tls/handshake.c',
     'tls/context.c',
     'tls/diagnose.c',
     'tls/identity.c',

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "http/exchange.h"
-#include "http/h1/fault.h"
+#include "http/fault.h"
 #include "http/h1/parser.h"
 
 struct h1_head {

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "base/str.h"
-#include "http/h1/fault.h"
+#include "http/fault.h"
 
 #define H1_LLHTTP_BYTES 96
 

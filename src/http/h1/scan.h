@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "http/h1/fault.h"
+#include "http/fault.h"
 #include "http/server.h"
 
 /* All zero: before the request line. H1_SCAN_TRAILERS: no request line. */

@@ -23,7 +23,7 @@
 
 #include "base/slab.h"
 #include "http/conn.h"
-#include "http/h1/fault.h"
+#include "http/fault.h"
 #include "http/h2/guard.h"
 #include "http/h2/mem.h"
 

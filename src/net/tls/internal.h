@@ -67,7 +67,7 @@ enum tls_file { TLS_FILE_CERTIFICATE, TLS_FILE_KEY, TLS_FILE_CA };
 /* Why OpenSSL could not load this file, and the fix; NULL if its format looks right. Static text. Allocates nothing. */
 const char *tls_diagnose_file(enum tls_file type, const char *path);
 
-/* --- accept.c --- */
+/* --- handshake.c --- */
 
 /* Marks a server's handshake as failed, and logs the peer and t->failure. */
 void tls_report_rejection(struct tls *t);

@@ -1,5 +1,5 @@
 #include "h1_fixture.h"
-#include "http/h1/fault.h"
+#include "http/fault.h"
 
 #include <stdio.h>
 #include <stdlib.h>

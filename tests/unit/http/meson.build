@@ -3,7 +3,7 @@ foreach path : [
   'client/test_response_parser',
   'client/test_sse_reader',
   'h1/test_body',
-  'h1/test_fault',
+  'test_fault',
   'h1/test_head',
   'h1/test_parser',
   'h1/test_response',

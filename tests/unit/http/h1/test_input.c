@@ -1,6 +1,6 @@
 /* Requests over HTTP/1.1: every request, its answer, and the limits. */
 #include "../h1_fixture.h"
-#include "http/h1/fault.h"
+#include "http/fault.h"
 
 #include <stdio.h>
 #include <stdlib.h>

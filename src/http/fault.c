@@ -1,4 +1,4 @@
-#include "http/h1/fault.h"
+#include "http/fault.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "http/h1/fault.h"
+#include "http/fault.h"
 #include "http/h1/response.h"
 #include "http/server.h"
 
