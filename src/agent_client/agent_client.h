@@ -29,7 +29,7 @@ enum err agent_client_open(struct agent_client **out, const struct agent_client_
                            struct error *error) EA_MUST_CHECK;
 
 /* Its questions are answered or cancelled, nobody watches. */
-void agent_client_close(struct agent_client *remote);
+void agent_client_close(struct agent_client *client);
 
 enum agent_client_state {
     AGENT_CLIENT_UNKNOWN, /* none has answered yet */
@@ -38,10 +38,10 @@ enum agent_client_state {
 };
 
 /* Of the last answer. *why in words, without secrets, until the next one; empty if it helps. */
-enum agent_client_state agent_client_state(const struct agent_client *remote, const char **reason);
+enum agent_client_state agent_client_state(const struct agent_client *client, const char **reason);
 
 /* True if the last request failed for a reason that retrying cannot fix, such as rejected credentials. */
-bool agent_client_is_rejected(const struct agent_client *remote);
+bool agent_client_is_rejected(const struct agent_client *client);
 
 /* --- questions --- */
 
@@ -64,26 +64,26 @@ struct agent_call {
     const char *successor; /* named by a renewal, or empty; valid during `done` */
 
     /* --- its own --- */
-    struct agent_client *remote;
+    struct agent_client *client;
     struct http_request http;
     struct mono sent;
     unsigned tries;
 };
 
 /* `done` is not called inside. */
-void agent_client_send(struct agent_client *remote, struct agent_call *call);
+void agent_client_send(struct agent_client *client, struct agent_call *call);
 
 /* Harmless if it is not under way. `unsure` says whether it may be carried out. */
 void agent_call_cancel(struct agent_call *call);
 
 /* As store_heartbeat(), on the way of the questions. A sign that the agent has not answered by the next one is forgotten. */
-void agent_client_heartbeat(struct agent_client *remote, const struct election_heartbeat *sign);
+void agent_client_heartbeat(struct agent_client *client, const struct election_heartbeat *heartbeat);
 
 /*
  * Sends a GET for information only. Its outcome does not affect agent_client_state(). The caller sets the request's `done` and `user`,
  * and can cancel it with http_cancel().
  */
-void agent_client_inspect(struct agent_client *remote, struct http_request *request, struct str path);
+void agent_client_inspect(struct agent_client *client, struct http_request *request, struct str path);
 
 /* --- changes --- */
 
@@ -107,11 +107,11 @@ struct agent_watch {
     void *user;
 
     /* --- its own --- */
-    struct agent_client *remote;
+    struct agent_client *client;
     struct http_request http;
     struct loop_timer again;
     struct buf last_id;
 };
 
-void agent_watch_start(struct agent_client *remote, struct agent_watch *watch);
+void agent_watch_start(struct agent_client *client, struct agent_watch *watch);
 void agent_watch_stop(struct agent_watch *watch); /* harmless if it does not watch */

@@ -41,51 +41,51 @@ static enum err read_code(const json_t *doc)
     return EA_OK;
 }
 
-bool agent_response_parse(struct agent_response *answer, struct str json)
+bool agent_response_parse(struct agent_response *response, struct str json)
 {
     json_t *doc = json_loadb(json.n > 0 ? json.p : "", json.n, JSON_REJECT_DUPLICATES, NULL);
     char token[24];
-    *answer = (struct agent_response){.elected = json_is_true(json_object_get(doc, "elected"))};
-    bool good = json_is_object(doc) && read_text(doc, "action", answer->action, sizeof answer->action) &&
-                read_text(doc, "leader", answer->leader, sizeof answer->leader) &&
-                read_text(doc, "token", token, sizeof token) &&
-                (token[0] == '\0' || str_to_u64(str_of(token), &answer->token));
-    const json_t *left = json_object_get(doc, "expires_in");
-    good = good && (left == NULL || json_is_integer(left));
-    answer->expires_in_ms = good && left != NULL ? json_integer_value(left) : 0;
-    good = good && answer->expires_in_ms >= 0 && answer->expires_in_ms <= INT64_MAX / 1000;
-    if (!read_text(doc, "message", answer->message, sizeof answer->message)) {
-        answer->message[0] = '\0';
+    *response = (struct agent_response){.elected = json_is_true(json_object_get(doc, "elected"))};
+    bool valid = json_is_object(doc) && read_text(doc, "action", response->action, sizeof response->action) &&
+                 read_text(doc, "leader", response->leader, sizeof response->leader) &&
+                 read_text(doc, "token", token, sizeof token) &&
+                 (token[0] == '\0' || str_to_u64(str_of(token), &response->token));
+    const json_t *expires_in = json_object_get(doc, "expires_in");
+    valid = valid && (expires_in == NULL || json_is_integer(expires_in));
+    response->expires_in_ms = valid && expires_in != NULL ? json_integer_value(expires_in) : 0;
+    valid = valid && response->expires_in_ms >= 0 && response->expires_in_ms <= INT64_MAX / 1000;
+    if (!read_text(doc, "message", response->message, sizeof response->message)) {
+        response->message[0] = '\0';
     }
-    good = good && read_text(doc, "successor", answer->successor, sizeof answer->successor);
-    (void)read_text(doc, "metadata", answer->metadata, sizeof answer->metadata);
-    (void)read_text(doc, "value", answer->checkpoint, sizeof answer->checkpoint);
-    answer->options = (struct election_options){
+    valid = valid && read_text(doc, "successor", response->successor, sizeof response->successor);
+    (void)read_text(doc, "metadata", response->metadata, sizeof response->metadata);
+    (void)read_text(doc, "value", response->checkpoint, sizeof response->checkpoint);
+    response->options = (struct election_options){
         read_option(doc, "fail_back_delay"), read_option(doc, "min_tenure"), read_option(doc, "lock_delay")};
-    (void)read_text(doc, "store_id", answer->store_id, sizeof answer->store_id);
-    answer->blocked = election_block_parse(str_of(json_string_value(json_object_get(doc, "blocked"))));
-    if (!read_int(doc, "blocked_for", INT32_MAX, &answer->blocked_for_ms)) {
-        answer->blocked_for_ms = 0;
+    (void)read_text(doc, "store_id", response->store_id, sizeof response->store_id);
+    response->blocked = election_block_parse(str_of(json_string_value(json_object_get(doc, "blocked"))));
+    if (!read_int(doc, "blocked_for", INT32_MAX, &response->blocked_for_ms)) {
+        response->blocked_for_ms = 0;
     }
-    answer->code = read_code(doc);
+    response->code = read_code(doc);
     json_decref(doc);
-    return good;
+    return valid;
 }
 
-enum err agent_response_result(const struct agent_response *answer, int status)
+enum err agent_response_result(const struct agent_response *response, int status)
 {
     static const enum err by_status[] = {EA_INVALID,  EA_UNAUTHENTICATED, EA_DENIED,     EA_UNAVAILABLE,
                                          EA_STANDBY,  EA_EXHAUSTED,       EA_LEAVING,    EA_DEADLINE,
                                          EA_INTERNAL, EA_TOO_LARGE,       EA_BAD_METHOD, EA_NOT_ENABLED};
-    if (answer != NULL) {
-        if (status == 200 || answer->code != EA_OK) {
-            return status == 200 ? EA_OK : answer->code;
+    if (response != NULL) {
+        if (status == 200 || response->code != EA_OK) {
+            return status == 200 ? EA_OK : response->code;
         }
         /* Older agents send no code. */
         if (status == 404 || status == 409) {
             return status == 404 ? EA_NOT_FOUND : EA_HELD;
         }
-        if (status == 400 && strstr(answer->message, "stands by") != NULL) {
+        if (status == 400 && strstr(response->message, "stands by") != NULL) {
             return EA_STANDBY;
         }
     }
@@ -103,18 +103,18 @@ bool agent_candidates_parse(struct str json,
 {
     json_t *doc = json_loadb(json.n > 0 ? json.p : "", json.n, JSON_REJECT_DUPLICATES, NULL);
     const json_t *rows = json_object_get(doc, "candidates");
-    bool good = json_is_array(rows);
-    for (size_t i = 0; good && i < json_array_size(rows); i++) {
+    bool valid = json_is_array(rows);
+    for (size_t i = 0; valid && i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
-        char name[REMOTE_NAME_BYTES];
+        char name[AGENT_NAME_BYTES];
         int64_t priority;
         int64_t age_ms;
-        good = read_text(row, "name", name, sizeof name) && name[0] != '\0' &&
-               read_int(row, "priority", INT32_MAX, &priority) && read_int(row, "age", INT32_MAX, &age_ms);
-        if (good) {
+        valid = read_text(row, "name", name, sizeof name) && name[0] != '\0' &&
+                read_int(row, "priority", INT32_MAX, &priority) && read_int(row, "age", INT32_MAX, &age_ms);
+        if (valid) {
             seen(user, str_of(name), (int32_t)priority, age_ms * 1000);
         }
     }
     json_decref(doc);
-    return good;
+    return valid;
 }

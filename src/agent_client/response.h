@@ -9,15 +9,15 @@
 #include "core/names.h"
 #include "core/request.h"
 
-#define REMOTE_NAME_BYTES 254 /* of a leader, with a terminator */
+#define AGENT_NAME_BYTES 254 /* of a leader, with a terminator */
 
 struct agent_response {
     bool elected;
     char action[16]; /* of an event */
-    char leader[REMOTE_NAME_BYTES];
+    char leader[AGENT_NAME_BYTES];
     uint64_t token;
     int64_t expires_in_ms;
-    char successor[REMOTE_NAME_BYTES];
+    char successor[AGENT_NAME_BYTES];
     char metadata[METADATA_BYTES_MAX + 1];
     char checkpoint[CHECKPOINT_BYTES_MAX + 1];
     struct election_options options;
@@ -29,10 +29,11 @@ struct agent_response {
 };
 
 /* What is not said is empty. False: this is none, or something in it is of another kind or too long. */
-bool agent_response_parse(struct agent_response *answer, struct str json) __attribute__((warn_unused_result));
+bool agent_response_parse(struct agent_response *response, struct str json)
+    __attribute__((warn_unused_result));
 
-/* The result of a response. `answer` is NULL if the body could not be parsed. EA_PROTOCOL: not an agent's response. */
-enum err agent_response_result(const struct agent_response *answer, int status);
+/* The result of a response. `response` is NULL if the body could not be parsed. EA_PROTOCOL: not an agent's response. */
+enum err agent_response_result(const struct agent_response *response, int status);
 
 /* What it says to a sign of life: each candidate that lives, its name terminated. False: this is no such answer, and perhaps
  * some of it was told. */

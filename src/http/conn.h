@@ -40,17 +40,17 @@ struct http_conn {
     const struct http_conn_ops *ops;
     struct http_server *server;
     struct stream *stream;       /* NULL after closed */
-    struct list of_server;       /* server.c's */
+    struct list server_link;     /* server.c's */
     struct loop_timer timer;     /* the version's own timeouts (ops->timeout) */
     struct loop_timer age_timer; /* server.c's */
     uint64_t peer;               /* see exchange.peer */
-    struct http_caller guest;
+    struct http_caller caller;
     struct mono drained_at; /* server.c's: when its age was over, or the grace began anew */
     size_t stalled_bytes;   /* server.c's: the backlog it last saw, */
-    uint8_t stalled_looks;  /* and how many times in a row it had not fallen */
+    uint8_t stalled_checks; /* and how many times in a row it had not fallen */
     uint8_t version;        /* 1 or 2 */
     bool draining;          /* set by server.c before the first ops->drain */
-    bool brief;             /* server.c's: it came over a limit, and its first look at the clock decides */
+    bool on_probation;      /* server.c's: it came over a limit, and its first look at the clock decides */
 };
 
 /*
@@ -74,7 +74,7 @@ struct http2_shared *http_server_http2(struct http_server *server);
 #define HTTP_PROBE_US 200000
 
 /* A server that goes waits so long for what a client may be sending on an idle connection at this moment. */
-#define HTTP_FAREWELL_US 1000000
+#define HTTP_DRAIN_IDLE_US 1000000
 
 /* Size of an HTTP/1.1 exchange, for the server's slab. */
 extern const size_t http1_exchange_bytes;
@@ -91,12 +91,12 @@ bool http_server_draining(const struct http_server *server);
 #define HTTP_DATE_BYTES 29
 struct str http_server_date(struct http_server *server);
 /* A rule was broken, which was answered or ended the connection. */
-void http_server_refused(struct http_server *server);
+void http_server_count_rejection(struct http_server *server);
 /* exchange.c's: an exchange got its first hold (1), or its last one was let go (-1). A drain waits for it. */
 void http_server_held(struct http_server *server, int change);
 
 /* Whether these first bytes are TLS, where plain text is spoken: then the client was told so in its own words, and the stream closes. */
-bool http_refuses_tls(struct stream *stream, const uint8_t *bytes, size_t n);
+bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n);
 
 /* The client of an unfinished exchange is gone: marks it, tells the handler, and lets the exchange go
  * (ops->released) unless somebody holds it. Forget the exchange before calling this. */

@@ -47,7 +47,7 @@ enum http_header http_header_find(struct str name)
 }
 
 /* Over: the client has got everything, or is not there to get it. */
-static bool over(const struct exchange *ex)
+static bool is_done(const struct exchange *ex)
 {
     return ex->finished || ex->gone;
 }
@@ -66,7 +66,7 @@ static void check_fields(const struct http_field *fields, size_t n)
 void exchange_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
                       struct str body)
 {
-    if (over(ex)) {
+    if (is_done(ex)) {
         return;
     }
     assert(!ex->started);
@@ -78,7 +78,7 @@ void exchange_respond(struct exchange *ex, int status, const struct http_field *
 
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n)
 {
-    if (over(ex)) {
+    if (is_done(ex)) {
         return;
     }
     assert(!ex->started);
@@ -89,7 +89,7 @@ void exchange_start(struct exchange *ex, int status, const struct http_field *fi
 
 size_t exchange_write(struct exchange *ex, struct str bytes)
 {
-    if (over(ex)) {
+    if (is_done(ex)) {
         return 0;
     }
     assert(ex->started);
@@ -98,7 +98,7 @@ size_t exchange_write(struct exchange *ex, struct str bytes)
 
 void exchange_finish(struct exchange *ex, const struct http_field *trailers, size_t n)
 {
-    if (over(ex)) {
+    if (is_done(ex)) {
         return;
     }
     check_fields(trailers, n);
@@ -108,7 +108,7 @@ void exchange_finish(struct exchange *ex, const struct http_field *trailers, siz
 
 void exchange_set_ack_timeout(struct exchange *ex, int64_t ms)
 {
-    if (!over(ex) && ex->ops->patience != NULL) {
+    if (!is_done(ex) && ex->ops->patience != NULL) {
         ex->ops->patience(ex, ms);
     }
 }
@@ -149,7 +149,7 @@ void exchange_release(struct exchange *ex)
         return;
     }
     struct http_server *server = ex->server;
-    if (over(ex)) {
+    if (is_done(ex)) {
         ex->ops->released(ex);
     }
     http_server_held(server, -1);
@@ -157,14 +157,14 @@ void exchange_release(struct exchange *ex)
 
 void http_exchange_drain(struct exchange *ex)
 {
-    if (!over(ex) && ex->on_drain != NULL) {
+    if (!is_done(ex) && ex->on_drain != NULL) {
         ex->on_drain(ex);
     }
 }
 
 void http_exchange_gone(struct exchange *ex)
 {
-    assert(!over(ex));
+    assert(!is_done(ex));
     ex->gone = true;
     /* The handler may let its holds go in on_gone. */
     exchange_hold(ex);
@@ -175,7 +175,7 @@ void http_exchange_gone(struct exchange *ex)
 }
 
 /* Copies *s to `to` and points it there; returns what is behind the copy. */
-static char *move(struct str *s, char *to)
+static char *relocate(struct str *s, char *to)
 {
     if (s->n > 0) {
         memcpy(to, s->p, s->n);
@@ -196,12 +196,12 @@ void exchange_keep(struct exchange *ex)
         n += ex->header[i].n;
     }
     char *to = arena_alloc(&ex->arena, n);
-    to = move(&ex->path, to);
-    to = move(&ex->query, to);
-    to = move(&ex->host, to);
+    to = relocate(&ex->path, to);
+    to = relocate(&ex->query, to);
+    to = relocate(&ex->host, to);
     for (int i = 0; i < HTTP_HEADERS; i++) {
-        to = move(&ex->header[i], to);
+        to = relocate(&ex->header[i], to);
     }
-    move(&ex->body, to);
+    relocate(&ex->body, to);
     ex->stable = true;
 }

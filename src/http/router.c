@@ -4,15 +4,15 @@
 
 #include "base/mem.h"
 
-struct segment {
+struct route_segment {
     struct str literal; /* p NULL: a parameter */
 };
 
 /* A pattern, with the routes of all its methods. */
-struct place {
-    struct place *next;
+struct route_pattern {
+    struct route_pattern *next;
     size_t n;
-    struct segment segments[ROUTE_SEGMENTS_MAX];
+    struct route_segment segments[ROUTE_SEGMENTS_MAX];
     bool has[HTTP_METHOD_OTHER]; /* by method */
     int route[HTTP_METHOD_OTHER];
     char allow[64];
@@ -21,7 +21,7 @@ struct place {
 /* Places by number of segments; in a list, those with a literal come before those that have a parameter in
  * the same position, so the first that matches is the right one. */
 struct router {
-    struct place *places[ROUTE_SEGMENTS_MAX + 1];
+    struct route_pattern *patterns[ROUTE_SEGMENTS_MAX + 1];
 };
 
 struct router *router_new(void)
@@ -32,16 +32,16 @@ struct router *router_new(void)
 void router_free(struct router *router)
 {
     for (size_t n = 0; n <= ROUTE_SEGMENTS_MAX; n++) {
-        for (struct place *place = router->places[n], *next; place != NULL; place = next) {
-            next = place->next;
-            mem_free(place);
+        for (struct route_pattern *pattern = router->patterns[n], *next; pattern != NULL; pattern = next) {
+            next = pattern->next;
+            mem_free(pattern);
         }
     }
     mem_free(router);
 }
 
 /* <0: a before b, 0: the same pattern (names of parameters do not matter). */
-static int compare(const struct place *a, const struct place *b)
+static int compare(const struct route_pattern *a, const struct route_pattern *b)
 {
     for (size_t i = 0; i < a->n; i++) {
         struct str x = a->segments[i].literal;
@@ -57,65 +57,65 @@ static int compare(const struct place *a, const struct place *b)
     return 0;
 }
 
-static void parse_pattern(struct place *place, const char *pattern)
+static void parse_pattern(struct route_pattern *pattern, const char *text)
 {
-    assert(pattern[0] == '/');
-    struct str rest = str_of(pattern + 1);
+    assert(text[0] == '/');
+    struct str rest = str_of(text + 1);
     struct str part;
     size_t params = 0;
     while (str_split(&rest, '/', &part)) {
-        assert(place->n < ROUTE_SEGMENTS_MAX);
+        assert(pattern->n < ROUTE_SEGMENTS_MAX);
         bool param = part.n > 1 && part.p[0] == '{';
         assert(!param || part.p[part.n - 1] == '}');
         params += param;
         assert(params <= ROUTE_PARAMS_MAX);
         if (!param) {
-            place->segments[place->n].literal = part;
+            pattern->segments[pattern->n].literal = part;
         }
-        place->n++;
+        pattern->n++;
     }
 }
 
-static void write_allow(struct place *place)
+static void write_allow(struct route_pattern *pattern)
 {
     size_t at = 0;
     for (enum http_method method = HTTP_METHOD_GET; method < HTTP_METHOD_OTHER; method++) {
-        bool allowed = place->has[method] || method == HTTP_METHOD_OPTIONS ||
-                       (method == HTTP_METHOD_HEAD && place->has[HTTP_METHOD_GET]);
+        bool allowed = pattern->has[method] || method == HTTP_METHOD_OPTIONS ||
+                       (method == HTTP_METHOD_HEAD && pattern->has[HTTP_METHOD_GET]);
         if (allowed) {
             struct str name = str_of(http_method_name(method));
-            assert(at + 2 + name.n < sizeof place->allow);
+            assert(at + 2 + name.n < sizeof pattern->allow);
             if (at > 0) {
-                memcpy(place->allow + at, ", ", 2);
+                memcpy(pattern->allow + at, ", ", 2);
                 at += 2;
             }
-            memcpy(place->allow + at, name.p, name.n);
+            memcpy(pattern->allow + at, name.p, name.n);
             at += name.n;
         }
     }
-    place->allow[at] = '\0';
+    pattern->allow[at] = '\0';
 }
 
-void router_add(struct router *router, enum http_method method, const char *pattern, int route)
+void router_add(struct router *router, enum http_method method, const char *text, int route)
 {
     assert(method < HTTP_METHOD_OTHER);
-    struct place *place = mem_zalloc(sizeof *place);
-    parse_pattern(place, pattern);
-    struct place **at = &router->places[place->n];
-    while (*at != NULL && compare(*at, place) < 0) {
+    struct route_pattern *pattern = mem_zalloc(sizeof *pattern);
+    parse_pattern(pattern, text);
+    struct route_pattern **at = &router->patterns[pattern->n];
+    while (*at != NULL && compare(*at, pattern) < 0) {
         at = &(*at)->next;
     }
-    if (*at != NULL && compare(*at, place) == 0) {
-        mem_free(place);
-        place = *at;
+    if (*at != NULL && compare(*at, pattern) == 0) {
+        mem_free(pattern);
+        pattern = *at;
     } else {
-        place->next = *at;
-        *at = place;
+        pattern->next = *at;
+        *at = pattern;
     }
-    assert(!place->has[method]);
-    place->has[method] = true;
-    place->route[method] = route;
-    write_allow(place);
+    assert(!pattern->has[method]);
+    pattern->has[method] = true;
+    pattern->route[method] = route;
+    write_allow(pattern);
 }
 
 /* Splits the path behind its first '/' and decodes. Returns the number of segments, SIZE_MAX for a malformed
@@ -145,10 +145,10 @@ static size_t split(struct str path, struct arena *arena, struct str segments[RO
     return n <= ROUTE_SEGMENTS_MAX ? n : ROUTE_SEGMENTS_MAX + 1;
 }
 
-static bool matches(const struct place *place, const struct str *segments)
+static bool matches(const struct route_pattern *pattern, const struct str *segments)
 {
-    for (size_t i = 0; i < place->n; i++) {
-        struct str literal = place->segments[i].literal;
+    for (size_t i = 0; i < pattern->n; i++) {
+        struct str literal = pattern->segments[i].literal;
         if (literal.p == NULL ? segments[i].n == 0 : !str_eq(literal, segments[i])) {
             return false;
         }
@@ -168,28 +168,28 @@ enum err router_match(const struct router *router, enum http_method method, stru
     if (n == SIZE_MAX) {
         return error_set(error, EA_INVALID, "invalid path: %% must be followed by two hexadecimal digits");
     }
-    const struct place *place = n <= ROUTE_SEGMENTS_MAX ? router->places[n] : NULL;
-    while (place != NULL && !matches(place, segments)) {
-        place = place->next;
+    const struct route_pattern *pattern = n <= ROUTE_SEGMENTS_MAX ? router->patterns[n] : NULL;
+    while (pattern != NULL && !matches(pattern, segments)) {
+        pattern = pattern->next;
     }
-    if (place == NULL) {
+    if (pattern == NULL) {
         return error_set(error, EA_UNKNOWN_METHOD, "unknown path");
     }
     for (size_t i = 0; i < n; i++) {
-        if (place->segments[i].literal.p == NULL) {
+        if (pattern->segments[i].literal.p == NULL) {
             match->params[match->n_params++] = segments[i];
         }
     }
     if (method == HTTP_METHOD_OPTIONS) {
-        match->allow = place->allow;
+        match->allow = pattern->allow;
     }
-    if (method == HTTP_METHOD_HEAD && !place->has[HTTP_METHOD_HEAD]) {
+    if (method == HTTP_METHOD_HEAD && !pattern->has[HTTP_METHOD_HEAD]) {
         method = HTTP_METHOD_GET;
     }
-    if (method >= HTTP_METHOD_OTHER || !place->has[method]) {
-        match->allow = place->allow;
-        return error_set(error, EA_BAD_METHOD, "method not allowed; use %s", place->allow);
+    if (method >= HTTP_METHOD_OTHER || !pattern->has[method]) {
+        match->allow = pattern->allow;
+        return error_set(error, EA_BAD_METHOD, "method not allowed; use %s", pattern->allow);
     }
-    match->route = place->route[method];
+    match->route = pattern->route[method];
     return EA_OK;
 }

@@ -23,15 +23,15 @@
 static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define PREFACE_BYTES (sizeof preface - 1)
 
-/* A backlog that has not fallen in so many looks, write_stall_us / STALL_LOOKS apart, is a stalled client. */
-#define STALL_LOOKS 4
+/* A backlog that has not fallen in so many looks, write_stall_us / STALL_CHECKS apart, is a stalled client. */
+#define STALL_CHECKS 4
 
 /* Calls under way have this time in any case before their connection is closed by force. */
-#define GRACE_LEAST_US SECOND_US
+#define GRACE_MIN_US SECOND_US
 
 /* Who comes over a limit has so long for its first words, and for all. */
-#define OVER_SILENT_US (SECOND_US * 3 / 10)
-#define OVER_US        (5 * SECOND_US)
+#define PROBATION_FIRST_BYTE_US (SECOND_US * 3 / 10)
+#define PROBATION_US            (5 * SECOND_US)
 
 /* Exchanges kept for the next requests when traffic falls. */
 #define EXCHANGES_KEPT 64
@@ -61,9 +61,9 @@ const struct http_limits http_limits_default = {
 struct sniff {
     struct http_server *server;
     struct stream *stream;
-    struct list of_server;
+    struct list server_link;
     struct loop_timer timer;
-    struct http_caller guest;
+    struct http_caller caller;
     uint64_t peer;
     size_t matched;
 };
@@ -73,7 +73,7 @@ struct http_server {
     struct http_limits limits;
     const struct http_handler *handler;
     void *user;
-    void (*on_leave)(void *user, const struct http_caller *guest);
+    void (*on_leave)(void *user, const struct http_caller *caller);
     struct http_counts counts;
     struct list conns;
     struct list sniffs;
@@ -81,7 +81,7 @@ struct http_server {
     struct http2_shared *http2;
     size_t held; /* exchanges with a hold; they may outlive their connection */
     struct loop_timer stall_timer;
-    struct loop_task stall_look;
+    struct loop_task stall_check;
     int64_t date_second;
     char date[HTTP_DATE_BYTES];
 
@@ -93,14 +93,14 @@ struct http_server {
 };
 
 /* Only the loop's thread writes a count, so it need not be a locked addition. */
-static void count(_Atomic uint64_t *counter, uint64_t change)
+static void add_to_counter(_Atomic uint64_t *counter, uint64_t change)
 {
     uint64_t now = atomic_load_explicit(counter, memory_order_relaxed);
     atomic_store_explicit(counter, now + change, memory_order_relaxed);
 }
 
 /* A drain is over when nothing is left that could touch the server. */
-static void settle(struct http_server *server)
+static void check_drained(struct http_server *server)
 {
     if (server->draining && list_is_empty(&server->conns) && list_is_empty(&server->sniffs) &&
         server->held == 0) {
@@ -116,7 +116,7 @@ static void grace_start(struct http_conn *conn)
     int64_t us = conn->server->limits.age_grace_us;
     conn->drained_at = loop_now(loop);
     loop_timer_start(loop, &conn->age_timer,
-                     mono_add_us(conn->drained_at, us > GRACE_LEAST_US ? us : GRACE_LEAST_US));
+                     mono_add_us(conn->drained_at, us > GRACE_MIN_US ? us : GRACE_MIN_US));
 }
 
 static void age_start(struct http_conn *conn);
@@ -125,10 +125,10 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
 {
     (void)loop;
     struct http_conn *conn = CONTAINER_OF(timer, struct http_conn, age_timer);
-    if (conn->brief && conn->guest.over == NULL) {
-        conn->brief = false; /* its requests have shown that there is room for it */
+    if (conn->on_probation && conn->caller.over == NULL) {
+        conn->on_probation = false; /* its requests have shown that there is room for it */
         age_start(conn);
-    } else if (conn->brief) {
+    } else if (conn->on_probation) {
         stream_abort(conn->stream);
     } else if (!conn->draining) {
         conn->draining = true;
@@ -146,8 +146,8 @@ static void age_start(struct http_conn *conn)
 {
     struct http_server *server = conn->server;
     int64_t age_us = server->limits.age_us;
-    if (conn->brief) {
-        loop_timer_start(server->loop, &conn->age_timer, mono_add_us(loop_now(server->loop), OVER_US));
+    if (conn->on_probation) {
+        loop_timer_start(server->loop, &conn->age_timer, mono_add_us(loop_now(server->loop), PROBATION_US));
     } else if (age_us > 0) {
         age_us += rng_range(loop_rng(server->loop), -age_us / 10, age_us / 10);
         loop_timer_start(server->loop, &conn->age_timer, mono_add_us(loop_now(server->loop), age_us));
@@ -156,7 +156,7 @@ static void age_start(struct http_conn *conn)
 
 static void stall_start(struct http_server *server)
 {
-    int64_t us = server->limits.write_stall_us / STALL_LOOKS;
+    int64_t us = server->limits.write_stall_us / STALL_CHECKS;
     if (us > 0 && !list_is_empty(&server->conns)) {
         loop_timer_start(server->loop, &server->stall_timer, mono_add_us(loop_now(server->loop), us));
     }
@@ -167,19 +167,19 @@ static void stall_start(struct http_server *server)
  * answer; this costs nothing on the way of a request. A producer stops above EXCHANGE_HIGH_BYTES, so a
  * backlog that never falls is one of which the client takes (next to) nothing.
  */
-static void stall_look(struct loop *loop, struct loop_task *task)
+static void stall_check(struct loop *loop, struct loop_task *task)
 {
     (void)loop;
-    struct http_server *server = CONTAINER_OF(task, struct http_server, stall_look);
+    struct http_server *server = CONTAINER_OF(task, struct http_server, stall_check);
     for (struct list *at = server->conns.next; at != &server->conns; at = at->next) {
-        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, of_server);
+        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, server_link);
         size_t backlog = stream_backlog(conn->stream);
         bool fallen = backlog == 0 || conn->stalled_bytes == 0 || backlog < conn->stalled_bytes;
         conn->stalled_bytes = backlog;
-        conn->stalled_looks = fallen ? 0 : (uint8_t)(conn->stalled_looks + 1);
-        if (conn->stalled_looks == STALL_LOOKS) {
-            conn->stalled_looks = 0;
-            http_server_refused(server);
+        conn->stalled_checks = fallen ? 0 : (uint8_t)(conn->stalled_checks + 1);
+        if (conn->stalled_checks == STALL_CHECKS) {
+            conn->stalled_checks = 0;
+            http_server_count_rejection(server);
             stream_abort(conn->stream);
         }
     }
@@ -189,7 +189,7 @@ static void stall_look(struct loop *loop, struct loop_task *task)
 /* When the turn's answers are written: of a client that asks without a pause there is always one under way before. */
 static void stall_fire(struct loop *loop, struct loop_timer *timer)
 {
-    loop_at_end(loop, LOOP_STAGE_FREE, &CONTAINER_OF(timer, struct http_server, stall_timer)->stall_look);
+    loop_at_end(loop, LOOP_STAGE_FREE, &CONTAINER_OF(timer, struct http_server, stall_timer)->stall_check);
 }
 
 /* --- a connection whose version is known --- */
@@ -218,10 +218,10 @@ static void conn_drain(struct stream *stream)
     conn->ops->writable(conn);
 }
 
-static void leave(const struct http_server *server, const struct http_caller *guest)
+static void notify_leave(const struct http_server *server, const struct http_caller *caller)
 {
     if (server->on_leave != NULL) {
-        server->on_leave(server->user, guest);
+        server->on_leave(server->user, caller);
     }
 }
 
@@ -229,14 +229,14 @@ static void conn_closed(struct stream *stream, enum err reason)
 {
     struct http_conn *conn = stream->user;
     struct http_server *server = conn->server;
-    count(&server->counts.connections[conn->version - 1][stream_is_tls(stream)], (uint64_t)-1);
+    add_to_counter(&server->counts.connections[conn->version - 1][stream_is_tls(stream)], (uint64_t)-1);
     loop_timer_stop(server->loop, &conn->age_timer);
     loop_timer_stop(server->loop, &conn->timer);
-    list_remove(&conn->of_server);
+    list_remove(&conn->server_link);
     conn->stream = NULL;
-    leave(server, &conn->guest);
+    notify_leave(server, &conn->caller);
     conn->ops->closed(conn, reason);
-    settle(server);
+    check_drained(server);
 }
 
 static const struct stream_handler conn_handler = {
@@ -270,16 +270,16 @@ static struct http_conn *conn_new(struct http_server *server, const struct sniff
     conn->stream = stream;
     conn->version = version;
     conn->peer = sniff->peer;
-    conn->guest = sniff->guest;
-    conn->brief = sniff->guest.over != NULL;
+    conn->caller = sniff->caller;
+    conn->on_probation = sniff->caller.over != NULL;
     conn->timer.fire = conn_timeout;
     conn->age_timer.fire = age_fire;
     bool first = list_is_empty(&server->conns);
-    list_insert(&server->conns, &conn->of_server);
+    list_insert(&server->conns, &conn->server_link);
     if (first) {
         stall_start(server);
     }
-    count(&server->counts.connections[version - 1][stream_is_tls(stream)], 1);
+    add_to_counter(&server->counts.connections[version - 1][stream_is_tls(stream)], 1);
     age_start(conn);
     stream->handler = &conn_handler;
     stream->user = conn;
@@ -292,13 +292,13 @@ static void sniff_free(struct sniff *sniff)
 {
     struct http_server *server = sniff->server;
     loop_timer_stop(server->loop, &sniff->timer);
-    list_remove(&sniff->of_server);
-    count(&server->counts.undecided, (uint64_t)-1);
+    list_remove(&sniff->server_link);
+    add_to_counter(&server->counts.undecided, (uint64_t)-1);
     mem_free(sniff);
 }
 
 /* The version is known: hands the stream over, with what was read of it before. */
-static struct http_conn *sniff_become(struct sniff *sniff, uint8_t version, size_t read_before)
+static struct http_conn *sniff_finish(struct sniff *sniff, uint8_t version, size_t read_before)
 {
     struct http_conn *conn = conn_new(sniff->server, sniff, version);
     sniff_free(sniff);
@@ -308,7 +308,7 @@ static struct http_conn *sniff_become(struct sniff *sniff, uint8_t version, size
     return conn;
 }
 
-static void sniff_time(struct sniff *sniff, int64_t us)
+static void sniff_set_timeout(struct sniff *sniff, int64_t us)
 {
     struct loop *loop = sniff->server->loop;
     if (us > 0) {
@@ -321,8 +321,8 @@ static void sniff_time(struct sniff *sniff, int64_t us)
 static void sniff_data(struct stream *stream, const uint8_t *bytes, size_t n)
 {
     struct sniff *sniff = stream->user;
-    if (sniff->matched == 0 && http_refuses_tls(stream, bytes, n)) {
-        http_server_refused(sniff->server);
+    if (sniff->matched == 0 && http_reject_tls(stream, bytes, n)) {
+        http_server_count_rejection(sniff->server);
         return;
     }
     size_t read_before = sniff->matched;
@@ -343,14 +343,14 @@ static void sniff_data(struct stream *stream, const uint8_t *bytes, size_t n)
         }
     }
     if (version != 0) {
-        struct http_conn *conn = sniff_become(sniff, version, read_before);
+        struct http_conn *conn = sniff_finish(sniff, version, read_before);
         conn->ops->data(conn, bytes, n);
         if (conn->server->draining && version == 2) { /* HTTP/1.1 says so in its answer */
             conn->draining = true;
             conn->ops->drain(conn);
         }
     } else if (read_before == 0) {
-        sniff_time(sniff, sniff->server->limits.header_us);
+        sniff_set_timeout(sniff, sniff->server->limits.header_us);
     }
 }
 
@@ -361,7 +361,7 @@ static void sniff_end(struct stream *stream)
         stream_close(stream);
         return;
     }
-    struct http_conn *conn = sniff_become(sniff, 1, sniff->matched);
+    struct http_conn *conn = sniff_finish(sniff, 1, sniff->matched);
     conn->ops->end(conn);
 }
 
@@ -371,11 +371,11 @@ static void sniff_closed(struct stream *stream, enum err reason)
     struct sniff *sniff = stream->user;
     struct http_server *server = sniff->server;
     if (tls_stream_was_rejected(stream)) {
-        http_server_refused(server);
+        http_server_count_rejection(server);
     }
-    leave(server, &sniff->guest);
+    notify_leave(server, &sniff->caller);
     sniff_free(sniff);
-    settle(server);
+    check_drained(server);
 }
 
 static const struct stream_handler sniff_handler = {
@@ -393,23 +393,23 @@ static void sniff_timeout(struct loop *loop, struct loop_timer *timer)
         stream_close(sniff->stream);
         return;
     }
-    http_server_refused(sniff->server);
+    http_server_count_rejection(sniff->server);
     stream_abort(sniff->stream);
 }
 
 void http_server_accept_guest(struct http_server *server, struct stream *stream,
-                              const struct http_caller *guest)
+                              const struct http_caller *caller)
 {
     struct sniff *sniff = mem_zalloc(sizeof *sniff);
     sniff->server = server;
     sniff->stream = stream;
-    sniff->guest = *guest;
-    sniff->peer = guest->who;
+    sniff->caller = *caller;
+    sniff->peer = caller->who;
     sniff->timer.fire = sniff_timeout;
-    list_insert(&server->sniffs, &sniff->of_server);
-    count(&server->counts.undecided, 1);
+    list_insert(&server->sniffs, &sniff->server_link);
+    add_to_counter(&server->counts.undecided, 1);
     /* Browsers and balancers connect in advance: such a connection is an idle one. (TLS sees to its own beginning.) */
-    sniff_time(sniff, guest->over != NULL ? OVER_SILENT_US : server->limits.idle1_us);
+    sniff_set_timeout(sniff, caller->over != NULL ? PROBATION_FIRST_BYTE_US : server->limits.idle1_us);
     stream_start(stream, &sniff_handler, sniff);
     if (server->draining) {
         stream_abort(stream);
@@ -426,7 +426,7 @@ void http_server_accept(struct http_server *server, struct stream *stream)
 static void drained_run(struct loop *loop, struct loop_task *task)
 {
     struct http_server *server = CONTAINER_OF(task, struct http_server, drained_task);
-    if (server->stall_look.queued) {
+    if (server->stall_check.queued) {
         loop_at_end(loop, LOOP_STAGE_FREE, task); /* behind it */
         return;
     }
@@ -441,7 +441,7 @@ static void drained_run(struct loop *loop, struct loop_task *task)
 void http_server_held(struct http_server *server, int change)
 {
     server->held += (size_t)change;
-    settle(server);
+    check_drained(server);
 }
 
 static void drain_deadline(struct loop *loop, struct loop_timer *timer)
@@ -449,11 +449,11 @@ static void drain_deadline(struct loop *loop, struct loop_timer *timer)
     (void)loop;
     struct http_server *server = CONTAINER_OF(timer, struct http_server, drain_timer);
     for (struct list *at = server->conns.next; at != &server->conns; at = at->next) {
-        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, of_server);
+        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, server_link);
         stream_abort(conn->stream);
     }
     for (struct list *at = server->sniffs.next; at != &server->sniffs; at = at->next) {
-        stream_abort(CONTAINER_OF(at, struct sniff, of_server)->stream);
+        stream_abort(CONTAINER_OF(at, struct sniff, server_link)->stream);
     }
 }
 
@@ -465,14 +465,14 @@ void http_server_drain(struct http_server *server, struct mono deadline, void (*
     server->drained_user = user;
     loop_timer_start(server->loop, &server->drain_timer, deadline);
     for (struct list *at = server->sniffs.next; at != &server->sniffs; at = at->next) {
-        sniff_time(CONTAINER_OF(at, struct sniff, of_server), HTTP_FAREWELL_US);
+        sniff_set_timeout(CONTAINER_OF(at, struct sniff, server_link), HTTP_DRAIN_IDLE_US);
     }
     for (struct list *at = server->conns.next; at != &server->conns; at = at->next) {
-        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, of_server);
+        struct http_conn *conn = CONTAINER_OF(at, struct http_conn, server_link);
         conn->draining = true;
         conn->ops->drain(conn);
     }
-    settle(server);
+    check_drained(server);
 }
 
 /* --- what the versions ask --- */
@@ -508,9 +508,9 @@ bool http_server_draining(const struct http_server *server)
     return server->draining;
 }
 
-void http_server_refused(struct http_server *server)
+void http_server_count_rejection(struct http_server *server)
 {
-    count(&server->counts.refused, 1);
+    add_to_counter(&server->counts.refused, 1);
 }
 
 static void two_digits(char *out, int value)
@@ -563,7 +563,7 @@ struct http_server *http_server_new(const struct http_server_options *options)
     list_init(&server->sniffs);
     server->date_second = -1;
     server->stall_timer.fire = stall_fire;
-    server->stall_look.run = stall_look;
+    server->stall_check.run = stall_check;
     server->drain_timer.fire = drain_deadline;
     server->drained_task.run = drained_run;
     slab_init(&server->exchanges, http1_exchange_bytes, EXCHANGES_KEPT);

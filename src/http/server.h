@@ -46,7 +46,7 @@ struct http_server_options {
     const struct http_handler *handler;
     void *user; /* the handler's */
     /* A connection is gone. NULL: nobody counts them. */
-    void (*on_leave)(void *user, const struct http_caller *guest);
+    void (*on_leave)(void *user, const struct http_caller *caller);
 };
 
 /* Serves nothing before http_server_accept(). Options are copied, the handler outlives the server. Loop thread, as all
@@ -57,7 +57,7 @@ struct http_server *http_server_new(const struct http_server_options *options);
 void http_server_accept(struct http_server *server, struct stream *stream);
 /* The same of a guest that is counted. One that is over a limit has little time. */
 void http_server_accept_guest(struct http_server *server, struct stream *stream,
-                              const struct http_caller *guest);
+                              const struct http_caller *caller);
 /* What connections from one address have in common: a hash. */
 uint64_t http_peer(const struct stream *stream);
 

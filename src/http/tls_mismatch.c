@@ -12,16 +12,16 @@
  * (RFC 8446, 4.1.2 and 5.1). */
 #define HELLO_BYTES 43
 
-bool http_refuses_tls(struct stream *stream, const uint8_t *bytes, size_t n)
+bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n)
 {
     /* Fatal, "protocol version": none is spoken here (RFC 8446, 6.2). */
     static const uint8_t alert[] = {21, 3, 1, 0, 2, 2, 70};
-    static atomic_bool told;
+    static atomic_bool logged;
     char client[64];
     if (n < HELLO_BYTES || bytes[0] != 22 || bytes[1] != 3 || bytes[5] != 1 || stream_is_tls(stream)) {
         return false;
     }
-    if (!atomic_exchange_explicit(&told, true, memory_order_relaxed)) {
+    if (!atomic_exchange_explicit(&logged, true, memory_order_relaxed)) {
         (void)stream_peer(stream, client, sizeof client);
         log_warning("http", "client attempted TLS on a plaintext port; further attempts are not logged",
                     LOG_TEXT("client", client));

@@ -1,10 +1,10 @@
 /*
- *     RESOLVING ──names──► CONNECTING ──an address answers──► HANDING_OVER ──► OVER ──► freed
+ *     RESOLVING ──names──► CONNECTING ──an address answers──► HANDING_OVER ──► FINISHED ──► freed
  *         │                 │   ▲ │                                              ▲
  *         │                 │   └─┘ next address                                 │
  *         └─────────────────┴───── no address left, deadline, cancel ────────────┘
  *
- * OVER waits for the handle that libuv still has of ours.
+ * FINISHED waits for the handle that libuv still has of ours.
  */
 #include "net/connect.h"
 
@@ -32,13 +32,13 @@
  * for it while there are others. */
 #define ATTEMPT_MS 10000
 
-enum { RESOLVING, CONNECTING, HANDING_OVER, OVER, STATES };
+enum { RESOLVING, CONNECTING, HANDING_OVER, FINISHED, STATES };
 
 static const struct sm_state states[STATES] = {
-    [RESOLVING] = {"resolving", SM_TO(CONNECTING) | SM_TO(OVER), false},
-    [CONNECTING] = {"connecting", SM_TO(HANDING_OVER) | SM_TO(OVER), false},
-    [HANDING_OVER] = {"handing over", SM_TO(OVER), false},
-    [OVER] = {"over", 0, true},
+    [RESOLVING] = {"resolving", SM_TO(CONNECTING) | SM_TO(FINISHED), false},
+    [CONNECTING] = {"connecting", SM_TO(HANDING_OVER) | SM_TO(FINISHED), false},
+    [HANDING_OVER] = {"handing over", SM_TO(FINISHED), false},
+    [FINISHED] = {"over", 0, true},
 };
 
 struct connect {
@@ -50,18 +50,18 @@ struct connect {
     int64_t connect_ms;
     struct sm sm;
 
-    struct lookup *lookup;  /* RESOLVING, or NULL */
-    struct addrinfo *found; /* by it, or NULL */
-    struct addrinfo *next;  /* to be tried */
-    struct addrinfo given;  /* where the host is an address or a path */
-    struct sockaddr_storage given_address;
+    struct lookup *lookup;     /* RESOLVING, or NULL */
+    struct addrinfo *resolved; /* by it, or NULL */
+    struct addrinfo *next;     /* to be tried */
+    struct addrinfo literal;   /* where the host is an address or a path */
+    struct sockaddr_storage literal_address;
 
     uv_poll_t poll; /* of the lookup, then of attempt after attempt */
-    bool polled;    /* libuv has the handle */
+    bool poll_open; /* libuv has the handle */
     int fd;         /* of the attempt, or -1 */
     struct loop_timer timer;
-    struct loop_task begin; /* so that done() is never called in connect_open() */
-    struct error error;     /* of the last attempt */
+    struct loop_task start_task; /* so that done() is never called in connect_open() */
+    struct error error;          /* of the last attempt */
 
     uint16_t port;
     char host[HOST_BYTES];
@@ -70,11 +70,11 @@ struct connect {
 
 /* --- the end --- */
 
-static void release(struct connect *c)
+static void free_if_unused(struct connect *c)
 {
-    if (!c->polled && !c->begin.queued) {
-        if (c->found != NULL) {
-            freeaddrinfo(c->found);
+    if (!c->poll_open && !c->start_task.queued) {
+        if (c->resolved != NULL) {
+            freeaddrinfo(c->resolved);
         }
         if (c->tls != NULL) {
             tls_context_release(c->tls);
@@ -83,7 +83,7 @@ static void release(struct connect *c)
     }
 }
 
-static void drop_attempt(struct connect *c)
+static void close_attempt(struct connect *c)
 {
     if (c->fd >= 0) {
         (void)close(c->fd);
@@ -91,7 +91,7 @@ static void drop_attempt(struct connect *c)
     }
 }
 
-static void drop_lookup(struct connect *c)
+static void close_lookup(struct connect *c)
 {
     if (c->lookup != NULL) {
         lookup_close(c->lookup);
@@ -99,69 +99,70 @@ static void drop_lookup(struct connect *c)
     }
 }
 
-static void on_poll_gone(uv_handle_t *handle);
+static void on_poll_closed(uv_handle_t *handle);
 
 /* 0, or libuv's error. */
-static int watch(struct connect *c, int fd, int events, uv_poll_cb on_event)
+static int start_polling(struct connect *c, int fd, int events, uv_poll_cb on_event)
 {
     int rc = uv_poll_init(loop_uv(c->loop), &c->poll, fd);
 
     if (rc == 0) {
         c->poll.data = c;
-        c->polled = true;
+        c->poll_open = true;
         (void)uv_poll_start(&c->poll, events, on_event);
     }
     return rc;
 }
 
-static void stop_watching(struct connect *c)
+static void stop_polling(struct connect *c)
 {
-    if (c->polled && !uv_is_closing((uv_handle_t *)&c->poll)) {
-        uv_close((uv_handle_t *)&c->poll, on_poll_gone);
+    if (c->poll_open && !uv_is_closing((uv_handle_t *)&c->poll)) {
+        uv_close((uv_handle_t *)&c->poll, on_poll_closed);
     }
 }
 
 /* Nothing is tried any more; what libuv has comes back. */
-static void to_over(struct connect *c)
+static void enter_finished(struct connect *c)
 {
-    sm_move(&c->sm, OVER);
+    sm_move(&c->sm, FINISHED);
     loop_timer_stop(c->loop, &c->timer);
-    stop_watching(c);
-    drop_attempt(c);
-    drop_lookup(c);
+    stop_polling(c);
+    close_attempt(c);
+    close_lookup(c);
 }
 
 static void fail(struct connect *c)
 {
-    to_over(c);
+    enter_finished(c);
     c->done(c->user, NULL, c->error.code, &c->error);
-    release(c);
+    free_if_unused(c);
 }
 
-static void hand_over(struct connect *c)
+static void deliver_stream(struct connect *c)
 {
     struct stream *stream;
     int fd = c->fd;
 
     c->fd = -1;
-    if (plain_stream_new(&stream, c->loop, fd, &c->error) != EA_OK) {
+    if (socket_stream_new(&stream, c->loop, fd, &c->error) != EA_OK) {
         fail(c);
         return;
     }
     if (c->tls != NULL) {
         stream = tls_stream(stream, c->tls, str_of(c->server_name));
     }
-    to_over(c);
+    enter_finished(c);
     c->done(c->user, stream, EA_OK, NULL);
-    release(c);
+    free_if_unused(c);
 }
 
 /* --- addresses, one after the other --- */
 
-static void note(struct connect *c, int errnum)
+static void record_error(struct connect *c, int errnum)
 {
     (void)error_set_errno(&c->error, errnum == ETIMEDOUT ? EA_TIMEOUT : EA_IO, errnum,
-                          c->given.ai_family == AF_UNIX ? "cannot connect to %s" : "cannot connect to %s:%u",
+                          c->literal.ai_family == AF_UNIX ? "cannot connect to %s"
+                                                          : "cannot connect to %s:%u",
                           c->host, (unsigned)c->port);
 }
 
@@ -217,35 +218,35 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         sm_move(&c->sm, HANDING_OVER);
         loop_timer_stop(c->loop, &c->timer);
     } else {
-        note(c, errnum);
+        record_error(c, errnum);
     }
-    stop_watching(c); /* goes on when libuv has let go of the handle */
+    stop_polling(c); /* goes on when libuv has let go of the handle */
     if (errnum != 0) {
-        drop_attempt(c);
+        close_attempt(c);
     }
 }
 
 /* False: the address cannot be tried, the next may. */
-static bool attempt(struct connect *c, struct addrinfo *address)
+static bool start_attempt(struct connect *c, struct addrinfo *address)
 {
     int fd = begin_connect(address, c->port);
     int rc;
 
     if (fd < 0) {
-        note(c, -fd);
+        record_error(c, -fd);
         return false;
     }
-    rc = watch(c, fd, UV_WRITABLE, on_poll);
+    rc = start_polling(c, fd, UV_WRITABLE, on_poll);
     if (rc != 0) {
         (void)close(fd);
-        note(c, -rc);
+        record_error(c, -rc);
         return false;
     }
     c->fd = fd;
     return true;
 }
 
-static unsigned count(const struct addrinfo *address)
+static unsigned count_addresses(const struct addrinfo *address)
 {
     unsigned n = 0;
 
@@ -256,15 +257,15 @@ static unsigned count(const struct addrinfo *address)
 }
 
 /* Until when the present address may take. */
-static struct mono patience(const struct connect *c)
+static struct mono attempt_deadline(const struct connect *c)
 {
     struct mono now = loop_now(c->loop);
     struct mono until = c->deadline;
-    unsigned others = count(c->next);
+    unsigned remaining = count_addresses(c->next);
 
-    if (others > 0) {
+    if (remaining > 0) {
         if (c->deadline.us != MONO_NEVER.us) {
-            until = mono_add_us(now, mono_sub(c->deadline, now) / (int64_t)(others + 1));
+            until = mono_add_us(now, mono_sub(c->deadline, now) / (int64_t)(remaining + 1));
         }
         until = mono_min(until, mono_add_ms(now, ATTEMPT_MS));
     }
@@ -277,8 +278,8 @@ static void try_next(struct connect *c)
         struct addrinfo *address = c->next;
 
         c->next = address->ai_next;
-        if (attempt(c, address)) {
-            loop_timer_start(c->loop, &c->timer, patience(c));
+        if (start_attempt(c, address)) {
+            loop_timer_start(c->loop, &c->timer, attempt_deadline(c));
             return;
         }
     }
@@ -295,54 +296,54 @@ static void begin_attempts(struct connect *c, struct addrinfo *first)
     try_next(c);
 }
 
-static void take_names(struct connect *c)
+static void on_lookup_finished(struct connect *c)
 {
-    c->found = lookup_take(c->lookup, &c->error);
-    drop_lookup(c);
-    if (c->found == NULL) {
+    c->resolved = lookup_take(c->lookup, &c->error);
+    close_lookup(c);
+    if (c->resolved == NULL) {
         fail(c);
         return;
     }
-    begin_attempts(c, c->found);
+    begin_attempts(c, c->resolved);
 }
 
-static void on_poll_gone(uv_handle_t *handle)
+static void on_poll_closed(uv_handle_t *handle)
 {
     struct connect *c = handle->data;
 
     loop_enter(c->loop);
-    c->polled = false;
+    c->poll_open = false;
     switch (sm_now(&c->sm)) {
     case RESOLVING:
-        take_names(c);
+        on_lookup_finished(c);
         break;
     case CONNECTING:
         try_next(c);
         break;
     case HANDING_OVER:
-        hand_over(c);
+        deliver_stream(c);
         break;
     default:
-        release(c);
+        free_if_unused(c);
     }
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct connect *c = CONTAINER_OF(timer, struct connect, timer);
-    bool over = !mono_before(loop_now(loop), c->deadline);
+    bool expired = !mono_before(loop_now(loop), c->deadline);
 
     if (sm_now(&c->sm) == RESOLVING) {
         (void)error_set(&c->error, EA_TIMEOUT, "cannot resolve host %s: DNS lookup timed out", c->host);
         fail(c);
         return;
     }
-    note(c, ETIMEDOUT);
-    if (over) {
+    record_error(c, ETIMEDOUT);
+    if (expired) {
         fail(c);
     } else {
-        stop_watching(c);
-        drop_attempt(c);
+        stop_polling(c);
+        close_attempt(c);
         loop_timer_start(loop, timer, c->deadline);
     }
 }
@@ -355,7 +356,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
 
     loop_enter(c->loop);
     if (sm_now(&c->sm) == RESOLVING) {
-        stop_watching(c); /* goes on when libuv has let go of the handle */
+        stop_polling(c); /* goes on when libuv has let go of the handle */
     }
 }
 
@@ -364,7 +365,7 @@ static void resolve(struct connect *c)
     enum err err = lookup_open(&c->lookup, c->host, &c->error);
 
     if (err == EA_OK) {
-        int rc = watch(c, lookup_fd(c->lookup), UV_READABLE, on_resolved);
+        int rc = start_polling(c, lookup_fd(c->lookup), UV_READABLE, on_resolved);
 
         if (rc != 0) {
             err = error_set_errno(&c->error, EA_IO, -rc, "cannot resolve host %s", c->host);
@@ -376,40 +377,40 @@ static void resolve(struct connect *c)
 }
 
 /* Whether the host is an address or a path, which needs no resolver. */
-static bool take_as_given(struct connect *c)
+static bool parse_literal_address(struct connect *c)
 {
-    struct sockaddr_in *in = (void *)&c->given_address;
-    struct sockaddr_in6 *in6 = (void *)&c->given_address;
-    struct sockaddr_un *un = (void *)&c->given_address;
+    struct sockaddr_in *in = (void *)&c->literal_address;
+    struct sockaddr_in6 *in6 = (void *)&c->literal_address;
+    struct sockaddr_un *un = (void *)&c->literal_address;
 
     if (inet_pton(AF_INET, c->host, &in->sin_addr) == 1) {
         in->sin_family = AF_INET;
-        c->given.ai_addrlen = sizeof *in;
+        c->literal.ai_addrlen = sizeof *in;
     } else if (inet_pton(AF_INET6, c->host, &in6->sin6_addr) == 1) {
         in6->sin6_family = AF_INET6;
-        c->given.ai_addrlen = sizeof *in6;
+        c->literal.ai_addrlen = sizeof *in6;
     } else if (strncmp(c->host, "unix:", 5) == 0 && strlen(c->host + 5) < sizeof un->sun_path) {
         un->sun_family = AF_UNIX;
         memcpy(un->sun_path, c->host + 5, strlen(c->host + 5));
-        c->given.ai_addrlen = sizeof *un;
+        c->literal.ai_addrlen = sizeof *un;
     } else {
         return false;
     }
-    c->given.ai_family = c->given_address.ss_family;
-    c->given.ai_addr = (struct sockaddr *)&c->given_address;
+    c->literal.ai_family = c->literal_address.ss_family;
+    c->literal.ai_addr = (struct sockaddr *)&c->literal_address;
     return true;
 }
 
-static void run_begin(struct loop *loop, struct loop_task *task)
+static void run_start(struct loop *loop, struct loop_task *task)
 {
-    struct connect *c = CONTAINER_OF(task, struct connect, begin);
+    struct connect *c = CONTAINER_OF(task, struct connect, start_task);
 
-    if (sm_now(&c->sm) == OVER) {
-        release(c);
+    if (sm_now(&c->sm) == FINISHED) {
+        free_if_unused(c);
     } else if (c->error.code != EA_OK) {
         fail(c); /* connect_open() did not like the host */
-    } else if (take_as_given(c)) {
-        begin_attempts(c, &c->given);
+    } else if (parse_literal_address(c)) {
+        begin_attempts(c, &c->literal);
     } else {
         resolve(c);
     }
@@ -444,14 +445,14 @@ struct connect *connect_open(struct loop *loop, const struct connect_options *op
     c->port = options->port;
     c->fd = -1;
     c->timer.fire = on_timer;
-    c->begin.run = run_begin;
+    c->start_task.run = run_start;
     sm_init(&c->sm, states, STATES, RESOLVING);
     if (!copy_name(c->host, options->host) || !copy_name(c->server_name, server_name)) {
         (void)error_set(&c->error, EA_INVALID, "cannot connect: host name must be 1 to %d bytes long",
                         HOST_BYTES - 1);
     }
     loop_timer_start(loop, &c->timer, c->deadline);
-    loop_at_start(loop, &c->begin);
+    loop_at_start(loop, &c->start_task);
     return c;
 }
 
@@ -462,7 +463,7 @@ bool connect_is_resolving(const struct connect *connect)
 
 void connect_cancel(struct connect *connect)
 {
-    assert(sm_now(&connect->sm) != OVER);
-    to_over(connect);
-    release(connect);
+    assert(sm_now(&connect->sm) != FINISHED);
+    enter_finished(connect);
+    free_if_unused(connect);
 }

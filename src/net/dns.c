@@ -36,7 +36,7 @@ static void release(struct lookup *lookup)
     }
 }
 
-static void *look_up(void *arg)
+static void *run_lookup(void *arg)
 {
     struct lookup *lookup = arg;
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
@@ -52,23 +52,23 @@ static void *look_up(void *arg)
 }
 
 /* 0 or an errno. The thread takes no signals: they are the program's. */
-static int start(struct lookup *lookup)
+static int start_thread(struct lookup *lookup)
 {
     pthread_attr_t attributes;
     pthread_t thread;
     sigset_t all;
     sigset_t before;
-    int failed = pthread_attr_init(&attributes);
-    if (failed != 0) {
-        return failed;
+    int errnum = pthread_attr_init(&attributes);
+    if (errnum != 0) {
+        return errnum;
     }
     (void)pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    failed = pthread_create(&thread, &attributes, look_up, lookup);
+    errnum = pthread_create(&thread, &attributes, run_lookup, lookup);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     (void)pthread_attr_destroy(&attributes);
-    return failed;
+    return errnum;
 }
 
 enum err lookup_open(struct lookup **out, const char *host, struct error *error)
@@ -82,11 +82,11 @@ enum err lookup_open(struct lookup **out, const char *host, struct error *error)
     memcpy(lookup->host, host, bytes);
     atomic_init(&lookup->references, 2);
     lookup->fd = fd_above_standard(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-    int failed = lookup->fd < 0 ? errno : start(lookup);
-    if (failed != 0) {
+    int errnum = lookup->fd < 0 ? errno : start_thread(lookup);
+    if (errnum != 0) {
         atomic_init(&lookup->references, 1);
         release(lookup);
-        return error_set_errno(error, failed == ENOMEM ? EA_NOMEM : EA_IO, failed, "cannot resolve host %s",
+        return error_set_errno(error, errnum == ENOMEM ? EA_NOMEM : EA_IO, errnum, "cannot resolve host %s",
                                host);
     }
     *out = lookup;

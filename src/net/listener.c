@@ -27,7 +27,7 @@
 #define BACKLOG 4096 /* the kernel cuts it to net.core.somaxconn */
 
 /* Connections taken at once before others have their turn. */
-#define ACCEPTS_PER_TURN 64
+#define ACCEPTS_PER_ITERATION 64
 
 /* Out of file descriptors: connections wait in the kernel's queue so long. */
 #define SHORTAGE_PAUSE_MS 100
@@ -44,14 +44,14 @@ struct listener {
     void *user;
     int fd;
     bool closing;
-    bool passed; /* the socket stays open elsewhere: who waits there goes on waiting */
+    bool inherited; /* the socket stays open elsewhere: who waits there goes on waiting */
     struct loop_timer pause;
-    struct mono shortage_logged;
+    struct mono next_shortage_log;
     struct sockaddr_storage address;
     socklen_t address_bytes;
-    char text[160];     /* the address, for people */
-    struct stat socket; /* of the unix socket's file: what we may remove */
-    bool owns_file;     /* the first of siblings */
+    char text[160];        /* the address, for people */
+    struct stat file_stat; /* of the unix socket's file: what we may remove */
+    bool owns_file;        /* the first of siblings */
 };
 
 /* --- addresses --- */
@@ -132,7 +132,7 @@ static void fall_back_to_ipv4(struct listener *l)
 
 /* --- opening --- */
 
-static enum err refuse(const struct listener *l, int errnum, struct error *error)
+static enum err listen_error(const struct listener *l, int errnum, struct error *error)
 {
     switch (errnum) {
     case EACCES:
@@ -158,7 +158,7 @@ static enum err refuse(const struct listener *l, int errnum, struct error *error
 }
 
 /* A peer that has not confirmed what it was sent for so long is gone, without a word. */
-#define GONE_MS 20000
+#define ACK_TIMEOUT_MS 20000
 
 static void set_flag(int fd, int level, int option, int value)
 {
@@ -171,7 +171,7 @@ static void set_tcp_flags(int fd)
 {
     set_flag(fd, IPPROTO_TCP, TCP_NODELAY, 1);
     set_flag(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-    set_flag(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, GONE_MS);
+    set_flag(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, ACK_TIMEOUT_MS);
 }
 
 /* A bound socket, or -errno. */
@@ -201,7 +201,7 @@ static int bound_socket(const struct listener *l, bool shared)
 
 /* SO_REUSEPORT would let a second agent of the same user take half of the connections: a bind() that does not
  * share must succeed first. 0 or -errno. */
-static int prove_unused(struct listener *l)
+static int check_port_unused(struct listener *l)
 {
     int fd = bound_socket(l, false);
 
@@ -217,7 +217,7 @@ static int prove_unused(struct listener *l)
 }
 
 /* Removes a unix socket that nobody accepts on. 0 if the path is free now, or -errno. */
-static int clear_stale(const struct listener *l)
+static int remove_stale_socket(const struct listener *l)
 {
     const struct sockaddr_un *un = (const void *)&l->address;
     struct stat before;
@@ -248,7 +248,7 @@ static int clear_stale(const struct listener *l)
 static int open_unix(struct listener *l)
 {
     const struct sockaddr_un *un = (const void *)&l->address;
-    int rc = clear_stale(l);
+    int rc = remove_stale_socket(l);
     int fd;
 
     if (rc != 0) {
@@ -256,20 +256,20 @@ static int open_unix(struct listener *l)
     }
     fd = bound_socket(l, false);
     if (fd >= 0) {
-        l->owns_file = lstat(un->sun_path, &l->socket) == 0;
+        l->owns_file = lstat(un->sun_path, &l->file_stat) == 0;
     }
     return fd;
 }
 
-static int take_passed(struct listener *l, int passed)
+static int adopt_inherited(struct listener *l, int inherited_fd)
 {
-    int fd = fcntl(passed, F_DUPFD_CLOEXEC, 0);
+    int fd = fcntl(inherited_fd, F_DUPFD_CLOEXEC, 0);
     int flags = fd >= 0 ? fcntl(fd, F_GETFL) : -1;
 
     if (flags < 0 || fcntl(fd, F_SETFL, flags | O_NONBLOCK) != 0) {
         return -errno;
     }
-    l->passed = true;
+    l->inherited = true;
     l->address_bytes = sizeof l->address;
     (void)getsockname(fd, (struct sockaddr *)&l->address, &l->address_bytes);
     if (!is_unix(l)) {
@@ -280,22 +280,22 @@ static int take_passed(struct listener *l, int passed)
 }
 
 /* A listening socket, or -errno. */
-static int open_socket(struct listener *l, const struct listener *sibling, int passed)
+static int open_socket(struct listener *l, const struct listener *sibling, int inherited_fd)
 {
     int fd;
 
-    if (passed > 0) {
-        return take_passed(l, passed);
+    if (inherited_fd > 0) {
+        return adopt_inherited(l, inherited_fd);
     }
-    if (sibling != NULL && (is_unix(l) || sibling->passed)) {
-        l->passed = sibling->passed;
+    if (sibling != NULL && (is_unix(l) || sibling->inherited)) {
+        l->inherited = sibling->inherited;
         fd = fcntl(sibling->fd, F_DUPFD_CLOEXEC, 0);
         return fd < 0 ? -errno : fd;
     }
     if (is_unix(l)) {
         fd = open_unix(l);
     } else {
-        int rc = sibling == NULL ? prove_unused(l) : 0;
+        int rc = sibling == NULL ? check_port_unused(l) : 0;
 
         fd = rc != 0 ? rc : bound_socket(l, true);
     }
@@ -317,7 +317,7 @@ static int open_socket(struct listener *l, const struct listener *sibling, int p
 
 static void on_poll(uv_poll_t *handle, int status, int events);
 
-static void on_pause_over(struct loop *loop, struct loop_timer *timer)
+static void on_pause_expired(struct loop *loop, struct loop_timer *timer)
 {
     struct listener *l = CONTAINER_OF(timer, struct listener, pause);
 
@@ -330,27 +330,27 @@ static void pause_accepting(struct listener *l, int errnum)
 
     (void)uv_poll_stop(&l->poll);
     loop_timer_start(l->loop, &l->pause, mono_add_ms(now, SHORTAGE_PAUSE_MS));
-    if (!mono_before(now, l->shortage_logged)) {
-        l->shortage_logged = mono_add_ms(now, SHORTAGE_LOG_MS);
+    if (!mono_before(now, l->next_shortage_log)) {
+        l->next_shortage_log = mono_add_ms(now, SHORTAGE_LOG_MS);
         log_warning("net", "cannot accept connections; they remain queued", LOG_TEXT("address", l->text),
                     LOG_TEXT("error", uv_strerror(-errnum)));
     }
 }
 
-static void hand_over(struct listener *l, int fd)
+static void deliver_connection(struct listener *l, int fd)
 {
     struct error error = ERROR_NONE;
     struct stream *stream;
 
-    if (plain_stream_new(&stream, l->loop, fd, &error) != EA_OK) {
+    if (socket_stream_new(&stream, l->loop, fd, &error) != EA_OK) {
         log_warning("net", "connection lost", LOG_TEXT("error", error.text));
         return;
     }
     if (l->admit != NULL && !l->admit(l->user, stream)) {
-        plain_stream_drop(stream);
+        socket_stream_discard(stream);
         return;
     }
-    plain_stream_share(stream);
+    socket_stream_enable_fairness(stream);
     if (l->tls != NULL) {
         struct tls_context *context = identity_now(l->tls);
 
@@ -367,13 +367,13 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     loop_enter(l->loop);
     struct mono end = loop_time_budget(l->loop);
     /* While others wait to be let go they come one by one: who comes and goes without end must not pile up. */
-    unsigned most = loop_is_behind(l->loop) ? 1 : ACCEPTS_PER_TURN;
-    for (unsigned i = 0; i < most && !l->closing && (i == 0 || !loop_time_budget_is_spent(l->loop, end));
-         i++) {
+    unsigned max_accepts = loop_has_deferred_tasks(l->loop) ? 1 : ACCEPTS_PER_ITERATION;
+    for (unsigned i = 0;
+         i < max_accepts && !l->closing && (i == 0 || !loop_time_budget_is_spent(l->loop, end)); i++) {
         int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
         if (fd >= 0) {
-            hand_over(l, fd);
+            deliver_connection(l, fd);
         } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
             pause_accepting(l, errno);
             return;
@@ -399,7 +399,7 @@ enum err listener_open(struct listener **out, struct loop *loop, const struct li
     l->admit = options->admit;
     l->on_accept = options->on_accept;
     l->user = options->user;
-    l->pause.fire = on_pause_over;
+    l->pause.fire = on_pause_expired;
     if (options->sibling != NULL) {
         l->address = options->sibling->address;
         l->address_bytes = options->sibling->address_bytes;
@@ -412,17 +412,17 @@ enum err listener_open(struct listener **out, struct loop *loop, const struct li
     }
     l->fd = open_socket(l, options->sibling, options->passed);
     if (l->fd < 0) {
-        err = refuse(l, -l->fd, error);
+        err = listen_error(l, -l->fd, error);
         goto fail;
     }
     rc = uv_poll_init(loop_uv(loop), &l->poll, l->fd);
     if (rc != 0) {
         (void)close(l->fd);
-        err = refuse(l, -rc, error);
+        err = listen_error(l, -rc, error);
         goto fail;
     }
     l->poll.data = l;
-    if (!l->passed) {
+    if (!l->inherited) {
         listener_begin(l);
     }
     *out = l;
@@ -466,7 +466,7 @@ uint16_t listener_port(const struct listener *listener)
     }
 }
 
-static void on_handle_gone(uv_handle_t *handle)
+static void on_poll_closed(uv_handle_t *handle)
 {
     mem_free(handle->data);
 }
@@ -474,11 +474,11 @@ static void on_handle_gone(uv_handle_t *handle)
 static void remove_file(const struct listener *l)
 {
     const struct sockaddr_un *un = (const void *)&l->address;
-    struct stat present;
+    struct stat current;
 
     /* Only if it is still ours: another process may have replaced it. */
-    if (lstat(un->sun_path, &present) == 0 && present.st_dev == l->socket.st_dev &&
-        present.st_ino == l->socket.st_ino) {
+    if (lstat(un->sun_path, &current) == 0 && current.st_dev == l->file_stat.st_dev &&
+        current.st_ino == l->file_stat.st_ino) {
         (void)unlink(un->sun_path);
     }
 }
@@ -487,8 +487,9 @@ void listener_take_last(struct listener *listener)
 {
     int fd;
 
-    while (!listener->passed && (fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) >= 0) {
-        hand_over(listener, fd);
+    while (!listener->inherited &&
+           (fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)) >= 0) {
+        deliver_connection(listener, fd);
     }
 }
 
@@ -500,6 +501,6 @@ void listener_close(struct listener *listener)
     if (listener->owns_file) {
         remove_file(listener);
     }
-    uv_close((uv_handle_t *)&listener->poll, on_handle_gone);
+    uv_close((uv_handle_t *)&listener->poll, on_poll_closed);
     (void)close(listener->fd);
 }

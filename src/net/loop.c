@@ -23,9 +23,9 @@
 #include "net/tasks.h"
 
 /* So many timers fire before sockets are looked at again, so that a crowd of expiries delays no answer. */
-#define TIMERS_PER_TURN 256
+#define TIMERS_PER_ITERATION 256
 /* Or until they have left so much work to the turn's end: to answer a request takes longer than to fire. */
-#define TASKS_OF_TIMERS 4
+#define TIMER_TASKS_MAX 4
 
 #define CHUNK_TRIM_MS 1000
 
@@ -38,29 +38,29 @@ struct loop {
     uv_check_t check;
     uv_async_t wake;
     uv_timer_t sleep;
-    bool stepping;    /* in loop_step(), not in loop_run() */
-    bool ending;      /* in loop_free() */
-    bool timers_wait; /* more of them are due than had their turn */
+    bool stepping;       /* in loop_step(), not in loop_run() */
+    bool freeing;        /* in loop_free() */
+    bool has_due_timers; /* more of them are due than had their turn */
 
     const struct clock *clock;
     struct mono now;
     struct wall wall;
     bool now_known; /* now is this turn's */
     bool wall_known;
-    uint64_t uv_began_ms; /* libuv's time when the turn began */
-    struct mono looked;   /* when sockets were last looked at */
-    struct mono back;     /* when that was after a long time */
-    bool looking;         /* they are, as soon as the next turn begins */
+    uint64_t uv_began_ms;    /* libuv's time when the turn began */
+    struct mono last_poll;   /* when sockets were last looked at */
+    struct mono stall_ended; /* when that was after a long time */
+    bool poll_pending;       /* they are, as soon as the next turn begins */
 
     struct wheel wheel;
-    struct mono armed; /* when `sleep` ends; MONO_NEVER: not started */
+    struct mono sleep_until; /* when `sleep` ends; MONO_NEVER: not started */
 
     struct mono expected; /* the next turn should have begun by then */
     int64_t late_us;      /* not yet told to the watchers */
     struct loop_late *watchers;
 
     struct tasks tasks;
-    uint64_t happened; /* counts, so that loop_step() can tell */
+    uint64_t activity; /* counts, so that loop_step() can tell */
 
     _Atomic(struct loop_message *) posted; /* newest first */
     atomic_bool stopping;
@@ -70,7 +70,7 @@ struct loop {
     uint8_t *read_buffer;
     uint8_t *scratch;
     struct slab streams;
-    struct loop_handshake_budget toil;
+    struct loop_handshake_budget handshake_budget;
     struct read_fairness fairness;
     unsigned index;
 
@@ -79,20 +79,20 @@ struct loop {
 
 /* --- time --- */
 
-static void begin_turn(struct loop *loop)
+static void begin_iteration(struct loop *loop)
 {
     loop->now = clock_mono(loop->clock);
     loop->now_known = true;
-    loop->toil.done = 0;
-    read_fairness_begin_turn(&loop->fairness, loop->now);
+    loop->handshake_budget.steps = 0;
+    read_fairness_begin_iteration(&loop->fairness, loop->now);
     loop->wall_known = false;
     loop->uv_began_ms = uv_now(&loop->uv);
-    if (loop->looking) {
-        loop->looking = false;
-        if (mono_sub(loop->now, loop->looked) >= (int64_t)LOOP_STALL_MS * 1000) {
-            loop->back = loop->now;
+    if (loop->poll_pending) {
+        loop->poll_pending = false;
+        if (mono_sub(loop->now, loop->last_poll) >= (int64_t)LOOP_STALL_MS * 1000) {
+            loop->stall_ended = loop->now;
         }
-        loop->looked = loop->now;
+        loop->last_poll = loop->now;
     }
     if (loop->expected.us != MONO_NEVER.us) {
         int64_t late_us = mono_sub(loop->now, loop->expected);
@@ -107,9 +107,9 @@ static void begin_turn(struct loop *loop)
 void loop_enter(struct loop *loop)
 {
     if (!loop->now_known) {
-        begin_turn(loop);
+        begin_iteration(loop);
     }
-    loop->happened++;
+    loop->activity++;
     if (loop->late_us != 0) {
         int64_t late_us = loop->late_us;
 
@@ -124,14 +124,14 @@ struct mono loop_now(const struct loop *loop)
 {
     if (!loop->now_known) {
         /* Asked for by a callback that did not enter; only what is remembered about the clock changes. */
-        begin_turn((struct loop *)loop);
+        begin_iteration((struct loop *)loop);
     }
     return loop->now;
 }
 
 bool loop_was_stalled(const struct loop *loop)
 {
-    return mono_sub(loop_now(loop), loop->back) < (int64_t)CATCH_UP_MS * 1000;
+    return mono_sub(loop_now(loop), loop->stall_ended) < (int64_t)CATCH_UP_MS * 1000;
 }
 
 struct wall loop_wall(const struct loop *loop)
@@ -155,14 +155,14 @@ struct mono loop_refresh(struct loop *loop)
 }
 
 /* So long, or a quarter of what the turn has taken already: in long turns, too, a crowd gets somewhere. */
-#define SPELL_US 50
+#define TIME_BUDGET_US 50
 
 struct mono loop_time_budget(const struct loop *loop)
 {
     struct mono now = clock_mono(loop->clock);
     int64_t quarter_us = mono_sub(now, loop_now(loop)) / 4;
 
-    return mono_add_us(now, quarter_us > SPELL_US ? quarter_us : SPELL_US);
+    return mono_add_us(now, quarter_us > TIME_BUDGET_US ? quarter_us : TIME_BUDGET_US);
 }
 
 bool loop_time_budget_is_spent(const struct loop *loop, struct mono end)
@@ -196,8 +196,8 @@ static void fire_timers(struct loop *loop)
     struct mono end = MONO_NEVER;
     uint64_t queued = loop->tasks.queued;
 
-    loop->timers_wait = false;
-    for (unsigned i = 0; i < TIMERS_PER_TURN; i++) {
+    loop->has_due_timers = false;
+    for (unsigned i = 0; i < TIMERS_PER_ITERATION; i++) {
         struct wheel_entry *entry = wheel_pop(&loop->wheel, loop->now);
         struct loop_timer *timer;
 
@@ -205,26 +205,26 @@ static void fire_timers(struct loop *loop)
             return;
         }
         timer = CONTAINER_OF(entry, struct loop_timer, entry);
-        loop->happened++;
+        loop->activity++;
         end = i == 0 ? loop_time_budget(loop) : end;
         timer->fire(loop, timer);
-        if (loop->tasks.queued - queued >= TASKS_OF_TIMERS || loop_time_budget_is_spent(loop, end)) {
+        if (loop->tasks.queued - queued >= TIMER_TASKS_MAX || loop_time_budget_is_spent(loop, end)) {
             break;
         }
     }
-    loop->timers_wait = wheel_is_due(&loop->wheel);
+    loop->has_due_timers = wheel_is_due(&loop->wheel);
 }
 
 bool loop_has_due_timers(const struct loop *loop)
 {
-    return loop->timers_wait;
+    return loop->has_due_timers;
 }
 
-static void on_sleep_over(uv_timer_t *handle)
+static void on_sleep_expired(uv_timer_t *handle)
 {
     struct loop *loop = handle->data;
 
-    loop->armed = MONO_NEVER;
+    loop->sleep_until = MONO_NEVER;
 }
 
 /* Lets libuv sleep until `until` at the latest. A sleep that ends earlier stays: setting it again in every
@@ -236,13 +236,13 @@ static void arm_sleep(struct loop *loop, struct mono until)
     if (until.us == MONO_NEVER.us) {
         return;
     }
-    if (mono_before(loop->now, loop->armed) && !mono_before(until, loop->armed)) {
+    if (mono_before(loop->now, loop->sleep_until) && !mono_before(until, loop->sleep_until)) {
         return;
     }
     /* The turn's time is as old as the turn; libuv's is new. */
     us = mono_sub(until, loop->now) - (int64_t)(uv_now(&loop->uv) - loop->uv_began_ms) * 1000;
-    loop->armed = until;
-    (void)uv_timer_start(&loop->sleep, on_sleep_over, us > 0 ? (uint64_t)(us + 999) / 1000 : 0, 0);
+    loop->sleep_until = until;
+    (void)uv_timer_start(&loop->sleep, on_sleep_expired, us > 0 ? (uint64_t)(us + 999) / 1000 : 0, 0);
 }
 
 /* --- the turn --- */
@@ -252,40 +252,40 @@ static void on_prepare(uv_prepare_t *handle)
     struct loop *loop = handle->data;
     struct mono until;
 
-    if (tasks_wait(&loop->tasks)) {
-        tasks_end_turn(&loop->tasks, loop);
+    if (tasks_are_pending(&loop->tasks)) {
+        tasks_run_stages(&loop->tasks, loop);
     }
     (void)loop_now(loop);
     if (loop->chunks.n > CHUNK_POOL_KEEP && !wheel_started(&loop->trim.entry)) {
         loop_timer_start(loop, &loop->trim, mono_add_ms(loop->now, CHUNK_TRIM_MS));
     }
     if (loop->fairness.served) {
-        read_fairness_end_turn(&loop->fairness, clock_mono(loop->clock));
+        read_fairness_end_iteration(&loop->fairness, clock_mono(loop->clock));
     }
     until = wheel_next(&loop->wheel);
     if (loop->watchers != NULL && !loop->stepping) {
         until = mono_min(until, mono_add_ms(loop->now, LOOP_LATE_MS / 2));
     }
-    if (tasks_wait(&loop->tasks) || loop->late_us != 0) {
+    if (tasks_are_pending(&loop->tasks) || loop->late_us != 0) {
         until = loop->now;
     }
     arm_sleep(loop, until);
     loop->expected = loop->stepping ? wheel_next(&loop->wheel) : until;
     loop->expected = mono_max(loop->expected, loop->now);
     loop->now_known = false;
-    loop->looking = true;
+    loop->poll_pending = true;
 }
 
 static void on_check(uv_check_t *handle)
 {
     struct loop *loop = handle->data;
-    uint64_t happened = loop->happened;
+    uint64_t activity = loop->activity;
 
     loop_enter(loop);
-    loop->happened = happened; /* that a turn takes place is no event */
-    tasks_begin_turn(&loop->tasks, loop);
+    loop->activity = activity; /* that a turn takes place is no event */
+    tasks_run_starts(&loop->tasks, loop);
     fire_timers(loop);
-    tasks_end_turn(&loop->tasks, loop);
+    tasks_run_stages(&loop->tasks, loop);
     if (!loop->stepping && atomic_load_explicit(&loop->stopping, memory_order_acquire)) {
         uv_stop(&loop->uv);
     }
@@ -308,7 +308,7 @@ void loop_stop(struct loop *loop)
 
 bool loop_step(struct loop *loop)
 {
-    uint64_t happened = loop->happened + loop->tasks.ran;
+    uint64_t activity = loop->activity + loop->tasks.ran;
 
     loop->now_known = false;
     loop->stepping = true;
@@ -316,12 +316,12 @@ bool loop_step(struct loop *loop)
     loop->stepping = false;
     loop->expected = mono_max(wheel_next(&loop->wheel), loop_now(loop));
     loop->now_known = false;
-    return loop->happened + loop->tasks.ran != happened || tasks_wait(&loop->tasks);
+    return loop->activity + loop->tasks.ran != activity || tasks_are_pending(&loop->tasks);
 }
 
 struct mono loop_next(const struct loop *loop)
 {
-    return tasks_wait(&loop->tasks) ? loop_now(loop) : wheel_next(&loop->wheel);
+    return tasks_are_pending(&loop->tasks) ? loop_now(loop) : wheel_next(&loop->wheel);
 }
 
 /* --- messages --- */
@@ -346,7 +346,7 @@ static void on_wake(uv_async_t *handle)
     struct loop_message *newest = atomic_exchange_explicit(&loop->posted, NULL, memory_order_acquire);
     struct loop_message *oldest = NULL;
 
-    if (loop->ending) {
+    if (loop->freeing) {
         return; /* too late: whom they are for may be gone, and the messages with them */
     }
     while (newest != NULL) {
@@ -360,7 +360,7 @@ static void on_wake(uv_async_t *handle)
     while (oldest != NULL) {
         struct loop_message *next = oldest->next; /* the receiver owns it from here on */
 
-        loop->happened++;
+        loop->activity++;
         oldest->deliver(loop, oldest);
         oldest = next;
     }
@@ -410,7 +410,7 @@ struct tasks *loop_tasks(struct loop *loop)
 
 struct loop_handshake_budget *loop_handshake_budget(struct loop *loop)
 {
-    return &loop->toil;
+    return &loop->handshake_budget;
 }
 
 struct read_fairness *loop_read_fairness(struct loop *loop)
@@ -482,7 +482,7 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     loop->clock = options->clock != NULL ? options->clock : &clock_system;
     loop->index = options->index;
     loop->expected = MONO_NEVER;
-    loop->armed = MONO_NEVER;
+    loop->sleep_until = MONO_NEVER;
     if (options->seed != 0) {
         rng_seed(&loop->rng, options->seed);
     } else {
@@ -514,7 +514,7 @@ void loop_free(struct loop *loop)
 {
     int rc;
 
-    loop->ending = true;
+    loop->freeing = true;
     /* What handles that just closed have queued. */
     while (loop_step(loop)) {
     }

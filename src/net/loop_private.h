@@ -23,9 +23,9 @@ struct read_fairness *loop_read_fairness(struct loop *loop);
 struct mono loop_time_budget(const struct loop *loop);
 bool loop_time_budget_is_spent(const struct loop *loop, struct mono end);
 
-/* Steps of TLS handshakes, which sign and verify: they, too, have a spell in each turn. `done` begins anew with each turn. */
+/* Steps of TLS handshakes, which sign and verify: they, too, have a spell in each turn. `steps` begins anew with each turn. */
 struct loop_handshake_budget {
-    unsigned done;
+    unsigned steps;
     struct mono end;  /* of the spell, once one is done */
     unsigned waiting; /* for a later turn */
 };
@@ -35,6 +35,6 @@ struct loop_handshake_budget *loop_handshake_budget(struct loop *loop);
 void loop_defer(struct loop *loop, struct loop_task *task);
 
 /* Some of them wait. */
-bool loop_is_behind(struct loop *loop);
+bool loop_has_deferred_tasks(struct loop *loop);
 
 struct tasks *loop_tasks(struct loop *loop);

@@ -39,7 +39,7 @@ void chunk_pool_put(struct chunk_pool *pool, struct chunk *chunk)
     pool->n++;
 }
 
-static void drop(struct chunk_pool *pool)
+static void free_idle_chunk(struct chunk_pool *pool)
 {
     struct chunk *chunk = pool->idle;
 
@@ -53,7 +53,7 @@ bool chunk_pool_trim(struct chunk_pool *pool)
     size_t n = pool->unused;
 
     for (; n > 0 && pool->n > CHUNK_POOL_KEEP; n--) {
-        drop(pool);
+        free_idle_chunk(pool);
     }
     pool->unused = pool->n;
     return pool->n > CHUNK_POOL_KEEP;
@@ -63,11 +63,11 @@ void chunk_pool_fini(struct chunk_pool *pool)
 {
     assert(pool->lent == 0); /* else a stream has kept one */
     while (pool->idle != NULL) {
-        drop(pool);
+        free_idle_chunk(pool);
     }
 }
 
-uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_t *room)
+uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_t *capacity)
 {
     struct chunk *tail = out->tail;
 
@@ -81,7 +81,7 @@ uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_
         }
         out->tail = tail;
     }
-    *room = LOOP_CHUNK_BYTES - tail->end;
+    *capacity = LOOP_CHUNK_BYTES - tail->end;
     return tail->bytes + tail->end;
 }
 
@@ -100,9 +100,9 @@ void output_write(struct output *out, struct loop *loop, const void *bytes, size
     const uint8_t *from = bytes;
 
     while (n > 0) {
-        size_t room;
-        uint8_t *to = output_reserve(out, loop, 1, &room);
-        size_t part = n < room ? n : room;
+        size_t capacity;
+        uint8_t *to = output_reserve(out, loop, 1, &capacity);
+        size_t part = n < capacity ? n : capacity;
 
         memcpy(to, from, part);
         output_commit(out, part);

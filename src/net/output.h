@@ -44,7 +44,7 @@ struct output {
 };
 
 /* See stream_reserve(). */
-uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_t *room)
+uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_t *capacity)
     __attribute__((returns_nonnull));
 void output_commit(struct output *out, size_t n);
 void output_write(struct output *out, struct loop *loop, const void *bytes, size_t n);

@@ -26,8 +26,8 @@
 
 /* One turn's writes of one connection: at most so many calls of so many chunks, then others have their turn.
  */
-#define WRITES_PER_TURN  4
-#define CHUNKS_PER_WRITE 16U
+#define WRITES_PER_ITERATION 4
+#define CHUNKS_PER_WRITE     16U
 
 /* Who has sent more than was read of it is one of the crowd, until so many reads got all there was. */
 #define BUSY_READS 8
@@ -35,7 +35,7 @@
 /* Reads of what arrived before a connection broke. */
 #define LAST_READS 16
 
-struct plain {
+struct socket_stream {
     struct stream stream;
     uv_poll_t poll;
     struct output out;
@@ -46,29 +46,29 @@ struct plain {
     uint8_t reason; /* enum err of on_closed */
     uint8_t events; /* what libuv watches */
     bool paused;
-    bool ended;         /* the peer has sent its FIN */
-    bool blocked;       /* the socket took less than it was given */
-    bool above_high;    /* on_drain is owed */
-    bool flush_wanted;  /* on_flush is owed */
-    bool leaves;        /* the task is leave()'s */
-    bool resets;        /* instead of an end the peer gets a reset */
-    bool handle_gone;   /* libuv's closing callback was there */
-    bool shares;        /* see plain_stream_share() */
-    uint8_t busy_reads; /* one of the crowd for so many reads more */
+    bool peer_ended;     /* the peer has sent its FIN */
+    bool blocked;        /* the socket took less than it was given */
+    bool above_high;     /* on_drain is owed */
+    bool flush_wanted;   /* on_flush is owed */
+    bool close_deferred; /* the task is shut_down_or_close()'s */
+    bool send_reset;     /* instead of an end the peer gets a reset */
+    bool poll_closed;    /* libuv's closing callback was there */
+    bool is_fair;        /* see socket_stream_enable_fairness() */
+    uint8_t busy_reads;  /* one of the crowd for so many reads more */
 };
 
-static struct plain *plain_of(const struct stream *stream)
+static struct socket_stream *socket_of(const struct stream *stream)
 {
-    return CONTAINER_OF(stream, struct plain, stream);
+    return CONTAINER_OF(stream, struct socket_stream, stream);
 }
 
-static unsigned state(const struct plain *p)
+static unsigned state(const struct socket_stream *sock)
 {
-    return sm_now(&p->sm);
+    return sm_now(&sock->sm);
 }
 
 /* An errno of a connection as what it means for a stream. */
-static enum err what_broke(int errnum)
+static enum err close_reason_of(int errnum)
 {
     switch (errnum) {
     case ECONNRESET:
@@ -85,59 +85,59 @@ static enum err what_broke(int errnum)
 
 /* --- the end --- */
 
-static void finish(struct plain *p)
+static void notify_and_free(struct socket_stream *sock)
 {
-    struct loop *loop = p->stream.loop;
+    struct loop *loop = sock->stream.loop;
 
-    if (p->stream.handler != NULL) {
-        p->stream.handler->on_closed(&p->stream, (enum err)p->reason);
+    if (sock->stream.handler != NULL) {
+        sock->stream.handler->on_closed(&sock->stream, (enum err)sock->reason);
     }
-    slab_free(loop_stream_slab(loop, sizeof *p), p);
+    slab_free(loop_stream_slab(loop, sizeof *sock), sock);
 }
 
-static void on_handle_gone(uv_handle_t *handle)
+static void on_poll_closed(uv_handle_t *handle)
 {
-    struct plain *p = handle->data;
+    struct socket_stream *sock = handle->data;
 
-    loop_enter(p->stream.loop);
-    p->handle_gone = true;
-    if (!p->task.queued) {
-        finish(p);
+    loop_enter(sock->stream.loop);
+    sock->poll_closed = true;
+    if (!sock->task.queued) {
+        notify_and_free(sock);
     }
 }
 
 /* To shut and to close a socket costs as much as to answer a request: a crowd that leaves does not hold up who stays. */
-static void leave_soon(struct plain *p)
+static void defer_close(struct socket_stream *sock)
 {
-    if (!p->task.queued) { /* else run_task() sees to it */
-        p->leaves = true;
-        loop_defer(p->stream.loop, &p->task);
+    if (!sock->task.queued) { /* else run_task() sees to it */
+        sock->close_deferred = true;
+        loop_defer(sock->stream.loop, &sock->task);
     }
 }
 
-static void die(struct plain *p, enum err reason, bool reset)
+static void enter_dead(struct socket_stream *sock, enum err reason, bool reset)
 {
-    if (state(p) != STREAM_DEAD) {
-        sm_move(&p->sm, STREAM_DEAD);
-        p->reason = (uint8_t)reason;
-        p->resets = reset;
-        output_clear(&p->out, p->stream.loop);
-        loop_timer_stop(p->stream.loop, &p->timer);
-        leave_soon(p);
+    if (state(sock) != STREAM_DEAD) {
+        sm_move(&sock->sm, STREAM_DEAD);
+        sock->reason = (uint8_t)reason;
+        sock->send_reset = reset;
+        output_clear(&sock->out, sock->stream.loop);
+        loop_timer_stop(sock->stream.loop, &sock->timer);
+        defer_close(sock);
     }
 }
 
-static void close_socket(struct plain *p)
+static void close_socket(struct socket_stream *sock)
 {
-    if (p->resets) {
+    if (sock->send_reset) {
         const struct linger none = {.l_onoff = 1, .l_linger = 0};
 
-        (void)setsockopt(p->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
+        (void)setsockopt(sock->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
     }
-    uv_close((uv_handle_t *)&p->poll, on_handle_gone);
+    uv_close((uv_handle_t *)&sock->poll, on_poll_closed);
     /* Allowed once uv_close() was called; the number may be given out again at once. */
-    (void)close(p->fd);
-    p->fd = -1;
+    (void)close(sock->fd);
+    sock->fd = -1;
 }
 
 /* --- what libuv watches --- */
@@ -145,433 +145,439 @@ static void close_socket(struct plain *p)
 static void on_poll(uv_poll_t *handle, int status, int events);
 
 /* Tells libuv what to watch, where that has changed: each change costs two system calls. */
-static void watch(struct plain *p)
+static void update_poll(struct socket_stream *sock)
 {
-    bool reads =
-        state(p) == STREAM_OPEN ? !p->paused : state(p) == STREAM_FLUSHING || state(p) == STREAM_LINGERING;
-    int events = (reads && !p->ended ? UV_READABLE : 0) | (p->blocked ? UV_WRITABLE : 0);
+    bool reads = state(sock) == STREAM_OPEN
+                     ? !sock->paused
+                     : state(sock) == STREAM_FLUSHING || state(sock) == STREAM_LINGERING;
+    int events = (reads && !sock->peer_ended ? UV_READABLE : 0) | (sock->blocked ? UV_WRITABLE : 0);
 
-    if (state(p) == STREAM_DEAD || events == p->events) {
+    if (state(sock) == STREAM_DEAD || events == sock->events) {
         return;
     }
-    p->events = (uint8_t)events;
+    sock->events = (uint8_t)events;
     if (events == 0) {
-        (void)uv_poll_stop(&p->poll);
+        (void)uv_poll_stop(&sock->poll);
     } else {
-        (void)uv_poll_start(&p->poll, events, on_poll);
+        (void)uv_poll_start(&sock->poll, events, on_poll);
     }
 }
 
 /* --- output --- */
 
-static void begin_close(struct plain *p, enum err reason)
+static void begin_close(struct socket_stream *sock, enum err reason)
 {
-    struct loop *loop = p->stream.loop;
+    struct loop *loop = sock->stream.loop;
 
-    sm_move(&p->sm, STREAM_FLUSHING);
-    p->reason = (uint8_t)reason;
-    loop_timer_start(loop, &p->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
-    loop_at_end(loop, LOOP_STAGE_STREAM, &p->task);
+    sm_move(&sock->sm, STREAM_FLUSHING);
+    sock->reason = (uint8_t)reason;
+    loop_timer_start(loop, &sock->timer, mono_add_ms(loop_now(loop), STREAM_FLUSH_STALL_MS));
+    loop_at_end(loop, LOOP_STAGE_STREAM, &sock->task);
 }
 
 /* Nothing is left to be written, or to be waited for. */
-static bool may_leave(const struct plain *p)
+static bool is_ready_to_close(const struct socket_stream *sock)
 {
-    return state(p) == STREAM_FLUSHING ? p->out.bytes == 0 : state(p) == STREAM_DEAD && p->fd >= 0;
+    return state(sock) == STREAM_FLUSHING ? sock->out.bytes == 0
+                                          : state(sock) == STREAM_DEAD && sock->fd >= 0;
 }
 
-static void leave(struct plain *p)
+static void shut_down_or_close(struct socket_stream *sock)
 {
-    if (state(p) == STREAM_DEAD) {
-        close_socket(p);
-    } else if (!p->ended && shutdown(p->fd, SHUT_WR) == 0) {
-        sm_move(&p->sm, STREAM_LINGERING);
-        loop_timer_start(p->stream.loop, &p->timer, mono_add_ms(loop_now(p->stream.loop), STREAM_LINGER_MS));
+    if (state(sock) == STREAM_DEAD) {
+        close_socket(sock);
+    } else if (!sock->peer_ended && shutdown(sock->fd, SHUT_WR) == 0) {
+        sm_move(&sock->sm, STREAM_LINGERING);
+        loop_timer_start(sock->stream.loop, &sock->timer,
+                         mono_add_ms(loop_now(sock->stream.loop), STREAM_LINGER_MS));
     } else {
-        die(p, (enum err)p->reason, false); /* and comes back */
+        enter_dead(sock, (enum err)sock->reason, false); /* and comes back */
     }
 }
 
 /* One system call. True if there may be use in another. */
-static bool write_some(struct plain *p)
+static bool write_some(struct socket_stream *sock)
 {
     struct iovec pieces[CHUNKS_PER_WRITE];
     size_t n;
-    unsigned count = output_peek(&p->out, pieces, CHUNKS_PER_WRITE, &n);
+    unsigned count = output_peek(&sock->out, pieces, CHUNKS_PER_WRITE, &n);
     ssize_t sent;
 
     if (count == 1) {
-        sent = send(p->fd, pieces[0].iov_base, n, MSG_NOSIGNAL);
+        sent = send(sock->fd, pieces[0].iov_base, n, MSG_NOSIGNAL);
     } else {
         struct msghdr message = {.msg_iov = pieces, .msg_iovlen = count};
 
-        sent = sendmsg(p->fd, &message, MSG_NOSIGNAL);
+        sent = sendmsg(sock->fd, &message, MSG_NOSIGNAL);
     }
     if (sent < 0) {
         if (errno == EAGAIN) {
-            p->blocked = true;
+            sock->blocked = true;
         } else if (errno != EINTR) {
-            die(p, what_broke(errno), false);
+            enter_dead(sock, close_reason_of(errno), false);
         }
         return errno == EINTR;
     }
-    output_consume(&p->out, p->stream.loop, (size_t)sent);
-    p->blocked = (size_t)sent < n;
-    if (state(p) == STREAM_FLUSHING && sent > 0) {
-        loop_timer_start(p->stream.loop, &p->timer,
-                         mono_add_ms(loop_now(p->stream.loop), STREAM_FLUSH_STALL_MS));
+    output_consume(&sock->out, sock->stream.loop, (size_t)sent);
+    sock->blocked = (size_t)sent < n;
+    if (state(sock) == STREAM_FLUSHING && sent > 0) {
+        loop_timer_start(sock->stream.loop, &sock->timer,
+                         mono_add_ms(loop_now(sock->stream.loop), STREAM_FLUSH_STALL_MS));
     }
-    return !p->blocked && p->out.bytes > 0;
+    return !sock->blocked && sock->out.bytes > 0;
 }
 
-static void write_out(struct plain *p)
+static void write_out(struct socket_stream *sock)
 {
-    bool more = p->out.bytes > 0 && !p->blocked;
+    bool more = sock->out.bytes > 0 && !sock->blocked;
 
-    for (unsigned i = 0; more && i < WRITES_PER_TURN; i++) {
-        more = write_some(p);
+    for (unsigned i = 0; more && i < WRITES_PER_ITERATION; i++) {
+        more = write_some(sock);
     }
     if (more) {
-        loop_at_end(p->stream.loop, LOOP_STAGE_STREAM, &p->task);
+        loop_at_end(sock->stream.loop, LOOP_STAGE_STREAM, &sock->task);
     }
 }
 
 static void run_task(struct loop *loop, struct loop_task *task)
 {
-    struct plain *p = CONTAINER_OF(task, struct plain, task);
-    bool leaves = p->leaves;
+    struct socket_stream *sock = CONTAINER_OF(task, struct socket_stream, task);
+    bool close_deferred = sock->close_deferred;
 
-    p->leaves = false;
-    if (state(p) == STREAM_OPEN && p->flush_wanted) {
-        p->flush_wanted = false;
-        p->stream.handler->on_flush(&p->stream);
+    sock->close_deferred = false;
+    if (state(sock) == STREAM_OPEN && sock->flush_wanted) {
+        sock->flush_wanted = false;
+        sock->stream.handler->on_flush(&sock->stream);
     }
-    if (state(p) == STREAM_OPEN || state(p) == STREAM_FLUSHING) {
-        write_out(p);
+    if (state(sock) == STREAM_OPEN || state(sock) == STREAM_FLUSHING) {
+        write_out(sock);
     }
-    if (p->out.bytes == 0) {
-        output_clear(&p->out, loop); /* what was reserved and not used */
+    if (sock->out.bytes == 0) {
+        output_clear(&sock->out, loop); /* what was reserved and not used */
     }
-    if (state(p) == STREAM_OPEN && p->above_high && p->out.bytes <= STREAM_LOW_BYTES) {
-        p->above_high = false;
-        if (p->stream.handler->on_drain != NULL) {
-            p->stream.handler->on_drain(&p->stream);
+    if (state(sock) == STREAM_OPEN && sock->above_high && sock->out.bytes <= STREAM_LOW_BYTES) {
+        sock->above_high = false;
+        if (sock->stream.handler->on_drain != NULL) {
+            sock->stream.handler->on_drain(&sock->stream);
         }
     }
-    if (may_leave(p) && !leaves) {
-        leave_soon(p);
+    if (is_ready_to_close(sock) && !close_deferred) {
+        defer_close(sock);
         return;
     }
-    if (may_leave(p)) {
-        leave(p);
+    if (is_ready_to_close(sock)) {
+        shut_down_or_close(sock);
     }
-    watch(p);
-    if (p->handle_gone && !p->task.queued) {
-        finish(p);
+    update_poll(sock);
+    if (sock->poll_closed && !sock->task.queued) {
+        notify_and_free(sock);
     }
 }
 
-static uint8_t *plain_reserve(struct stream *stream, size_t min, size_t *room)
+static uint8_t *socket_reserve(struct stream *stream, size_t min, size_t *capacity)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    if (state(p) != STREAM_NEW && state(p) != STREAM_OPEN) {
-        *room = LOOP_CHUNK_BYTES;
+    if (state(sock) != STREAM_NEW && state(sock) != STREAM_OPEN) {
+        *capacity = LOOP_CHUNK_BYTES;
         return loop_scratch(stream->loop);
     }
-    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &p->task);
-    return output_reserve(&p->out, stream->loop, min, room);
+    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &sock->task);
+    return output_reserve(&sock->out, stream->loop, min, capacity);
 }
 
-static void plain_commit(struct stream *stream, size_t n)
+static void socket_commit(struct stream *stream, size_t n)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    if (state(p) == STREAM_NEW || state(p) == STREAM_OPEN) {
-        output_commit(&p->out, n);
-        p->above_high = p->above_high || p->out.bytes > STREAM_HIGH_BYTES;
+    if (state(sock) == STREAM_NEW || state(sock) == STREAM_OPEN) {
+        output_commit(&sock->out, n);
+        sock->above_high = sock->above_high || sock->out.bytes > STREAM_HIGH_BYTES;
     }
 }
 
-static size_t plain_backlog(const struct stream *stream)
+static size_t socket_backlog(const struct stream *stream)
 {
-    return plain_of(stream)->out.bytes;
+    return socket_of(stream)->out.bytes;
 }
 
-static void plain_flush_later(struct stream *stream)
+static void socket_flush_later(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    if (state(p) == STREAM_OPEN && stream->handler->on_flush != NULL) {
-        p->flush_wanted = true;
-        loop_at_end(stream->loop, LOOP_STAGE_STREAM, &p->task);
+    if (state(sock) == STREAM_OPEN && stream->handler->on_flush != NULL) {
+        sock->flush_wanted = true;
+        loop_at_end(stream->loop, LOOP_STAGE_STREAM, &sock->task);
     }
 }
 
-static void plain_expect_drain(struct stream *stream)
+static void socket_expect_drain(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    p->above_high = true;
-    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &p->task);
+    sock->above_high = true;
+    loop_at_end(stream->loop, LOOP_STAGE_STREAM, &sock->task);
 }
 
 /* --- input --- */
 
-static void peer_ended(struct plain *p)
+static void handle_eof(struct socket_stream *sock)
 {
-    p->ended = true;
-    if (state(p) == STREAM_LINGERING) {
-        die(p, (enum err)p->reason, false);
-    } else if (state(p) == STREAM_OPEN && p->stream.handler->on_end != NULL) {
-        p->stream.handler->on_end(&p->stream);
-    } else if (state(p) == STREAM_OPEN) {
-        begin_close(p, EA_CLOSED);
+    sock->peer_ended = true;
+    if (state(sock) == STREAM_LINGERING) {
+        enter_dead(sock, (enum err)sock->reason, false);
+    } else if (state(sock) == STREAM_OPEN && sock->stream.handler->on_end != NULL) {
+        sock->stream.handler->on_end(&sock->stream);
+    } else if (state(sock) == STREAM_OPEN) {
+        begin_close(sock, EA_CLOSED);
     }
 }
 
 /* What is read of it at a time. */
-static size_t share(const struct plain *p)
+static size_t read_limit(const struct socket_stream *sock)
 {
-    struct read_fairness *fairness = loop_read_fairness(p->stream.loop);
+    struct read_fairness *fairness = loop_read_fairness(sock->stream.loop);
 
-    if (!p->shares) {
+    if (!sock->is_fair) {
         return LOOP_READ_BYTES;
     }
     /* Also after a stall: reading all busy connections in full would take long enough to count as the next stall. */
-    if (p->busy_reads > 0) {
+    if (sock->busy_reads > 0) {
         return fairness->share;
     }
-    if (loop_was_stalled(p->stream.loop)) {
+    if (loop_was_stalled(sock->stream.loop)) {
         return LOOP_READ_BYTES; /* a request and its cancellation should be seen together */
     }
-    fairness->other = loop_now(p->stream.loop);
+    fairness->last_normal_read = loop_now(sock->stream.loop);
     return READ_FAIRNESS_SHARE_BYTES;
 }
 
 /* One recv(). False when there is nothing more to get now. */
-static bool read_some(struct plain *p)
+static bool read_some(struct socket_stream *sock)
 {
-    uint8_t *buffer = loop_read_buffer(p->stream.loop);
-    size_t most = share(p);
-    ssize_t n = recv(p->fd, buffer, most, 0);
+    uint8_t *buffer = loop_read_buffer(sock->stream.loop);
+    size_t limit = read_limit(sock);
+    ssize_t n = recv(sock->fd, buffer, limit, 0);
 
-    if (n == (ssize_t)most) {
-        p->busy_reads = BUSY_READS;
-    } else if (p->busy_reads > 0) {
-        p->busy_reads--;
+    if (n == (ssize_t)limit) {
+        sock->busy_reads = BUSY_READS;
+    } else if (sock->busy_reads > 0) {
+        sock->busy_reads--;
     }
     if (n > 0) {
-        if (state(p) == STREAM_OPEN) {
-            p->stream.handler->on_data(&p->stream, buffer, (size_t)n);
+        if (state(sock) == STREAM_OPEN) {
+            sock->stream.handler->on_data(&sock->stream, buffer, (size_t)n);
         }
         return true;
     }
     if (n == 0) {
-        peer_ended(p);
+        handle_eof(sock);
     } else if (errno != EAGAIN && errno != EINTR) {
         /* Once all is written and our side has ended, how the peer ends does not matter any more. */
-        die(p, state(p) == STREAM_LINGERING ? (enum err)p->reason : what_broke(errno), false);
+        enter_dead(sock, state(sock) == STREAM_LINGERING ? (enum err)sock->reason : close_reason_of(errno),
+                   false);
     }
     return false;
 }
 
 /* The socket has an error; what came before it is still there to be read. */
-static void on_broken(struct plain *p)
+static void on_broken(struct socket_stream *sock)
 {
     int errnum = 0;
     socklen_t size = sizeof errnum;
 
-    for (unsigned i = 0; i < LAST_READS && state(p) == STREAM_OPEN && !p->paused && !p->ended; i++) {
-        if (!read_some(p)) {
+    for (unsigned i = 0; i < LAST_READS && state(sock) == STREAM_OPEN && !sock->paused && !sock->peer_ended;
+         i++) {
+        if (!read_some(sock)) {
             break;
         }
     }
-    if (state(p) != STREAM_DEAD) {
-        (void)getsockopt(p->fd, SOL_SOCKET, SO_ERROR, &errnum, &size);
-        die(p,
-            state(p) == STREAM_LINGERING ? (enum err)p->reason
-                                         : what_broke(errnum != 0 ? errnum : ECONNRESET),
-            false);
+    if (state(sock) != STREAM_DEAD) {
+        (void)getsockopt(sock->fd, SOL_SOCKET, SO_ERROR, &errnum, &size);
+        enter_dead(sock,
+                   state(sock) == STREAM_LINGERING ? (enum err)sock->reason
+                                                   : close_reason_of(errnum != 0 ? errnum : ECONNRESET),
+                   false);
     }
 }
 
 /* If not, libuv tells again in the next turn. */
-static bool is_its_turn(const struct plain *p)
+static bool may_read_now(const struct socket_stream *sock)
 {
-    return !p->shares || p->busy_reads == 0 || read_fairness_may_read(loop_read_fairness(p->stream.loop));
+    return !sock->is_fair || sock->busy_reads == 0 ||
+           read_fairness_may_read(loop_read_fairness(sock->stream.loop));
 }
 
 static void on_poll(uv_poll_t *handle, int status, int events)
 {
-    struct plain *p = handle->data;
+    struct socket_stream *sock = handle->data;
 
-    loop_enter(p->stream.loop);
-    if (state(p) == STREAM_DEAD) {
+    loop_enter(sock->stream.loop);
+    if (state(sock) == STREAM_DEAD) {
         (void)uv_poll_stop(handle);
         return;
     }
     if (status < 0) {
-        p->events = 0; /* libuv has stopped watching */
-        on_broken(p);
+        sock->events = 0; /* libuv has stopped watching */
+        on_broken(sock);
         return;
     }
     if (events & UV_WRITABLE) {
-        p->blocked = false;
-        loop_at_end(p->stream.loop, LOOP_STAGE_STREAM, &p->task);
+        sock->blocked = false;
+        loop_at_end(sock->stream.loop, LOOP_STAGE_STREAM, &sock->task);
     }
     if (events & UV_READABLE) {
-        if (p->ended || (state(p) == STREAM_OPEN && p->paused)) {
-            watch(p); /* only now that something came: most pauses, and most streams, end before */
-        } else if (is_its_turn(p)) {
-            (void)read_some(p);
+        if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
+            update_poll(sock); /* only now that something came: most pauses, and most streams, end before */
+        } else if (may_read_now(sock)) {
+            (void)read_some(sock);
         }
     }
 }
 
-static void plain_start(struct stream *stream)
+static void socket_start(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    if (state(p) == STREAM_NEW) {
-        sm_move(&p->sm, STREAM_OPEN);
-        watch(p);
-        if (p->out.bytes > 0) {
-            loop_at_end(stream->loop, LOOP_STAGE_STREAM, &p->task);
+    if (state(sock) == STREAM_NEW) {
+        sm_move(&sock->sm, STREAM_OPEN);
+        update_poll(sock);
+        if (sock->out.bytes > 0) {
+            loop_at_end(stream->loop, LOOP_STAGE_STREAM, &sock->task);
         }
     }
 }
 
-static void plain_pause(struct stream *stream)
+static void socket_pause(struct stream *stream)
 {
-    plain_of(stream)->paused = true;
+    socket_of(stream)->paused = true;
 }
 
-static void plain_resume(struct stream *stream)
+static void socket_resume(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    p->paused = false;
-    if (state(p) == STREAM_OPEN) {
-        watch(p);
+    sock->paused = false;
+    if (state(sock) == STREAM_OPEN) {
+        update_poll(sock);
     }
 }
 
 /* --- closing --- */
 
-static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
+static void on_close_timeout(struct loop *loop, struct loop_timer *timer)
 {
-    struct plain *p = CONTAINER_OF(timer, struct plain, timer);
+    struct socket_stream *sock = CONTAINER_OF(timer, struct socket_stream, timer);
 
-    if (state(p) == STREAM_LINGERING) {
-        die(p, (enum err)p->reason, false);
+    if (state(sock) == STREAM_LINGERING) {
+        enter_dead(sock, (enum err)sock->reason, false);
     } else {
-        die(p, EA_TIMEOUT, true);
+        enter_dead(sock, EA_TIMEOUT, true);
     }
 }
 
-static void plain_close(struct stream *stream)
+static void socket_close(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    if (state(p) == STREAM_NEW || state(p) == STREAM_OPEN) {
-        begin_close(p, EA_OK);
+    if (state(sock) == STREAM_NEW || state(sock) == STREAM_OPEN) {
+        begin_close(sock, EA_OK);
     }
 }
 
-static void plain_abort(struct stream *stream)
+static void socket_abort(struct stream *stream)
 {
-    die(plain_of(stream), EA_OK, true);
+    enter_dead(socket_of(stream), EA_OK, true);
 }
 
-void plain_stream_share(struct stream *stream)
+void socket_stream_enable_fairness(struct stream *stream)
 {
-    plain_of(stream)->shares = true;
+    socket_of(stream)->is_fair = true;
 }
 
-void plain_stream_drop(struct stream *stream)
+void socket_stream_discard(struct stream *stream)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
 
-    sm_move(&p->sm, STREAM_DEAD);
-    close_socket(p); /* at once: who comes over a limit must not add to it */
+    sm_move(&sock->sm, STREAM_DEAD);
+    close_socket(sock); /* at once: who comes over a limit must not add to it */
 }
 
 /* --- facts --- */
 
-static bool plain_has_ended(const struct stream *stream)
+static bool socket_has_ended(const struct stream *stream)
 {
     char byte;
-    ssize_t n = recv(plain_of(stream)->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    ssize_t n = recv(socket_of(stream)->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
 
     return n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
 }
 
-static bool plain_has_more(const struct stream *stream)
+static bool socket_has_more(const struct stream *stream)
 {
-    return plain_of(stream)->busy_reads == BUSY_READS;
+    return socket_of(stream)->busy_reads == BUSY_READS;
 }
 
-static size_t plain_peer(const struct stream *stream, char *out, size_t cap)
+static size_t socket_peer(const struct stream *stream, char *out, size_t cap)
 {
     struct sockaddr_storage address = {.ss_family = AF_UNSPEC};
     socklen_t size = sizeof address;
 
     assert(cap > 0);
-    if (getpeername(plain_of(stream)->fd, (struct sockaddr *)&address, &size) != 0) {
+    if (getpeername(socket_of(stream)->fd, (struct sockaddr *)&address, &size) != 0) {
         address.ss_family = AF_UNSPEC;
     }
     return address_text((const struct sockaddr *)&address, out, cap);
 }
 
-static void plain_patience(struct stream *stream, int64_t ms)
+static void socket_set_ack_timeout(struct stream *stream, int64_t ms)
 {
-    struct plain *p = plain_of(stream);
+    struct socket_stream *sock = socket_of(stream);
     unsigned timeout = (unsigned)ms;
-    if (p->fd >= 0) { /* not for unix sockets, whose peers do not vanish */
-        (void)setsockopt(p->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
+    if (sock->fd >= 0) { /* not for unix sockets, whose peers do not vanish */
+        (void)setsockopt(sock->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
     }
 }
 
-static const struct stream_ops plain_ops = {
-    .start = plain_start,
-    .reserve = plain_reserve,
-    .commit = plain_commit,
-    .backlog = plain_backlog,
-    .flush_later = plain_flush_later,
-    .pause = plain_pause,
-    .resume = plain_resume,
-    .close = plain_close,
-    .abort = plain_abort,
-    .has_ended = plain_has_ended,
-    .has_more = plain_has_more,
-    .patience = plain_patience,
-    .peer = plain_peer,
+static const struct stream_ops socket_ops = {
+    .start = socket_start,
+    .reserve = socket_reserve,
+    .commit = socket_commit,
+    .backlog = socket_backlog,
+    .flush_later = socket_flush_later,
+    .pause = socket_pause,
+    .resume = socket_resume,
+    .close = socket_close,
+    .abort = socket_abort,
+    .has_ended = socket_has_ended,
+    .has_more = socket_has_more,
+    .set_ack_timeout = socket_set_ack_timeout,
+    .peer = socket_peer,
     .alpn = NULL,
-    .expect_drain = plain_expect_drain,
+    .expect_drain = socket_expect_drain,
     .tls = false,
 };
 
-_Static_assert(sizeof(struct plain) <= 320, "an idle connection costs little");
+_Static_assert(sizeof(struct socket_stream) <= 320, "an idle connection costs little");
 
-enum err plain_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error)
+enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error)
 {
-    struct slab *slab = loop_stream_slab(loop, sizeof(struct plain));
-    struct plain *p = slab_alloc(slab);
+    struct slab *slab = loop_stream_slab(loop, sizeof(struct socket_stream));
+    struct socket_stream *sock = slab_alloc(slab);
     int rc;
 
-    *p = (struct plain){.stream = {.ops = &plain_ops, .loop = loop}, .fd = fd};
-    rc = uv_poll_init(loop_uv(loop), &p->poll, fd);
+    *sock = (struct socket_stream){.stream = {.ops = &socket_ops, .loop = loop}, .fd = fd};
+    rc = uv_poll_init(loop_uv(loop), &sock->poll, fd);
     if (rc != 0) {
-        slab_free(slab, p);
+        slab_free(slab, sock);
         (void)close(fd);
         *out = NULL;
         return error_set_errno(error, EA_IO, -rc, "cannot poll connection");
     }
-    p->poll.data = p;
-    p->task.run = run_task;
-    p->timer.fire = on_time_is_up;
-    sm_init(&p->sm, stream_states, STREAM_STATES, STREAM_NEW);
-    *out = &p->stream;
+    sock->poll.data = sock;
+    sock->task.run = run_task;
+    sock->timer.fire = on_close_timeout;
+    sm_init(&sock->sm, stream_states, STREAM_STATES, STREAM_NEW);
+    *out = &sock->stream;
     return EA_OK;
 }

@@ -21,9 +21,9 @@ void stream_start(struct stream *stream, const struct stream_handler *handler, v
     stream->ops->start(stream);
 }
 
-uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *room)
+uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *capacity)
 {
-    return stream->ops->reserve(stream, min, room);
+    return stream->ops->reserve(stream, min, capacity);
 }
 
 void stream_commit(struct stream *stream, size_t n)
@@ -36,9 +36,9 @@ void stream_write(struct stream *stream, const void *bytes, size_t n)
     const uint8_t *from = bytes;
 
     while (n > 0) {
-        size_t room;
-        uint8_t *to = stream->ops->reserve(stream, 1, &room);
-        size_t part = n < room ? n : room;
+        size_t capacity;
+        uint8_t *to = stream->ops->reserve(stream, 1, &capacity);
+        size_t part = n < capacity ? n : capacity;
 
         memcpy(to, from, part);
         stream->ops->commit(stream, part);
@@ -89,8 +89,8 @@ bool stream_has_more(const struct stream *stream)
 
 void stream_set_ack_timeout(struct stream *stream, int64_t ms)
 {
-    if (stream->ops->patience != NULL) {
-        stream->ops->patience(stream, ms);
+    if (stream->ops->set_ack_timeout != NULL) {
+        stream->ops->set_ack_timeout(stream, ms);
     }
 }
 

@@ -53,7 +53,7 @@ void stream_start(struct stream *stream, const struct stream_handler *handler, v
 /* Room for at least `min` (<= 16 KiB) contiguous bytes of output; *room says how many there are. The bytes
  * count when committed, before any other call on the stream. After stream_close() the bytes are taken and
  * thrown away. */
-uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *room) __attribute__((returns_nonnull));
+uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *capacity) __attribute__((returns_nonnull));
 void stream_commit(struct stream *stream, size_t n);
 
 /* The same by copy, any length. */

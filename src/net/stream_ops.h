@@ -6,7 +6,7 @@
 
 struct stream_ops {
     void (*start)(struct stream *stream);
-    uint8_t *(*reserve)(struct stream *stream, size_t min, size_t *room);
+    uint8_t *(*reserve)(struct stream *stream, size_t min, size_t *capacity);
     void (*commit)(struct stream *stream, size_t n);
     size_t (*backlog)(const struct stream *stream);
     void (*flush_later)(struct stream *stream);
@@ -14,9 +14,9 @@ struct stream_ops {
     void (*resume)(struct stream *stream);
     void (*close)(struct stream *stream);
     void (*abort)(struct stream *stream);
-    bool (*has_ended)(const struct stream *stream);      /* NULL: cannot be seen */
-    bool (*has_more)(const struct stream *stream);       /* NULL: never */
-    void (*patience)(struct stream *stream, int64_t ms); /* NULL: nothing can be lost on the way */
+    bool (*has_ended)(const struct stream *stream);             /* NULL: cannot be seen */
+    bool (*has_more)(const struct stream *stream);              /* NULL: never */
+    void (*set_ack_timeout)(struct stream *stream, int64_t ms); /* NULL: nothing can be lost on the way */
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);
     /* on_drain once the backlog is at STREAM_LOW_BYTES or less, also if it was not above HIGH; for a stream

@@ -32,10 +32,10 @@ static void run_next(struct tasks *tasks, struct loop *loop, struct task_list *l
         list->tail = NULL;
     }
     task->queued = false;
-    tasks->running = task;
+    tasks->current = task;
     tasks->ran++;
     task->run(loop, task); /* may free the task */
-    tasks->running = NULL;
+    tasks->current = NULL;
 }
 
 static void run_all(struct tasks *tasks, struct loop *loop, struct task_list *list)
@@ -45,36 +45,36 @@ static void run_all(struct tasks *tasks, struct loop *loop, struct task_list *li
     }
 }
 
-void tasks_begin_turn(struct tasks *tasks, struct loop *loop)
+void tasks_run_starts(struct tasks *tasks, struct loop *loop)
 {
     struct task_list starts = take(&tasks->starts);
 
     run_all(tasks, loop, &starts);
 }
 
-void tasks_end_turn(struct tasks *tasks, struct loop *loop)
+void tasks_run_stages(struct tasks *tasks, struct loop *loop)
 {
     for (unsigned stage = 0; stage < LOOP_STAGES; stage++) {
         run_all(tasks, loop, &tasks->stages[stage]);
-        tasks->stages[stage] = take(&tasks->again[stage]);
+        tasks->stages[stage] = take(&tasks->requeued[stage]);
     }
-    if (tasks->leisure.head != NULL) {
+    if (tasks->deferred.head != NULL) {
         struct mono end = loop_time_budget(loop);
 
         do {
-            run_next(tasks, loop, &tasks->leisure);
-        } while (tasks->leisure.head != NULL && !loop_time_budget_is_spent(loop, end));
+            run_next(tasks, loop, &tasks->deferred);
+        } while (tasks->deferred.head != NULL && !loop_time_budget_is_spent(loop, end));
     }
 }
 
-bool tasks_wait(const struct tasks *tasks)
+bool tasks_are_pending(const struct tasks *tasks)
 {
-    bool wait = tasks->starts.head != NULL || tasks->leisure.head != NULL;
+    bool pending = tasks->starts.head != NULL || tasks->deferred.head != NULL;
 
     for (unsigned stage = 0; stage < LOOP_STAGES; stage++) {
-        wait = wait || tasks->stages[stage].head != NULL;
+        pending = pending || tasks->stages[stage].head != NULL;
     }
-    return wait;
+    return pending;
 }
 
 void loop_at_start(struct loop *loop, struct loop_task *task)
@@ -91,7 +91,7 @@ void loop_at_end(struct loop *loop, enum loop_stage stage, struct loop_task *tas
     struct tasks *tasks = loop_tasks(loop);
 
     if (!task->queued) {
-        push(tasks, task == tasks->running ? &tasks->again[stage] : &tasks->stages[stage], task);
+        push(tasks, task == tasks->current ? &tasks->requeued[stage] : &tasks->stages[stage], task);
     }
 }
 
@@ -100,11 +100,11 @@ void loop_defer(struct loop *loop, struct loop_task *task)
     struct tasks *tasks = loop_tasks(loop);
 
     if (!task->queued) {
-        push(tasks, &tasks->leisure, task);
+        push(tasks, &tasks->deferred, task);
     }
 }
 
-bool loop_is_behind(struct loop *loop)
+bool loop_has_deferred_tasks(struct loop *loop)
 {
-    return loop_tasks(loop)->leisure.head != NULL;
+    return loop_tasks(loop)->deferred.head != NULL;
 }

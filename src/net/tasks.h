@@ -11,15 +11,15 @@ struct task_list {
 struct tasks {
     struct task_list starts;
     struct task_list stages[LOOP_STAGES];
-    struct task_list again[LOOP_STAGES]; /* queued by themselves while they ran: for the next turn */
-    struct task_list leisure;
-    const struct loop_task *running;
+    struct task_list requeued[LOOP_STAGES]; /* queued by themselves while they ran: for the next turn */
+    struct task_list deferred;
+    const struct loop_task *current;
     uint64_t queued; /* ever */
     uint64_t ran;
 };
 
-void tasks_begin_turn(struct tasks *tasks, struct loop *loop);
-void tasks_end_turn(struct tasks *tasks, struct loop *loop);
+void tasks_run_starts(struct tasks *tasks, struct loop *loop);
+void tasks_run_stages(struct tasks *tasks, struct loop *loop);
 
 /* The loop must not sleep. */
-bool tasks_wait(const struct tasks *tasks);
+bool tasks_are_pending(const struct tasks *tasks);

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void on_candidate(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
-    assert(candidate.n > 0 && candidate.n < REMOTE_NAME_BYTES && priority >= 0 && age_us >= 0);
+    assert(candidate.n > 0 && candidate.n < AGENT_NAME_BYTES && priority >= 0 && age_us >= 0);
 }
 
 static void read_json(struct str json)
@@ -51,15 +51,15 @@ static struct result take(struct str text, size_t step)
 {
     struct result result = {.err = EA_OK};
     struct buf body = BUF_EMPTY;
-    struct h1_reply reply;
-    struct sse_reader events = {.begun = false};
-    h1_reply_init(&reply, on_piece, &body);
-    while (result.err == EA_OK && text.n > 0 && !reply.over) {
+    struct http_response_parser reply;
+    struct sse_reader events = {.past_first_line = false};
+    http_response_parser_init(&reply, on_piece, &body);
+    while (result.err == EA_OK && text.n > 0 && !reply.complete) {
         size_t n = step < text.n ? step : text.n;
-        result.err = h1_reply_read(&reply, str_from(text.p, n));
+        result.err = http_response_parser_read(&reply, str_from(text.p, n));
         text = str_from(text.p + n, text.n - n);
     }
-    result.err = result.err == EA_OK ? h1_reply_end(&reply) : result.err;
+    result.err = result.err == EA_OK ? http_response_parser_finish(&reply) : result.err;
     result.status = reply.status;
     result.body = body.n;
     read_json(buf_str(&body));

@@ -53,7 +53,7 @@ static void try_text(struct str text)
     if (grpc_timeout_us(text, &us) == EA_OK) {
         assert(us >= 0);
     }
-    struct str cut = grpc_cut(text, 100);
+    struct str cut = grpc_truncate(text, 100);
     assert(cut.n <= 100);
     char encoded[300];
     size_t n = grpc_percent_encode(cut, encoded);

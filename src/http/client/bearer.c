@@ -14,11 +14,11 @@
 /* The token becomes part of a header line. */
 enum err http_check_token(struct str token, struct error *error)
 {
-    bool plain = token.n <= TOKEN_BYTES_MAX;
-    for (size_t i = 0; plain && i < token.n; i++) {
-        plain = token.p[i] > ' ' && token.p[i] < 0x7f;
+    bool is_allowed = token.n <= TOKEN_BYTES_MAX;
+    for (size_t i = 0; is_allowed && i < token.n; i++) {
+        is_allowed = token.p[i] > ' ' && token.p[i] < 0x7f;
     }
-    if (!plain) {
+    if (!is_allowed) {
         return error_set(
             error, EA_CONFIG,
             "invalid bearer token: must be at most %d printable ASCII characters, without spaces or newlines",

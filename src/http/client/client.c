@@ -19,8 +19,8 @@
 #include "net/tls/identity.h"
 
 /* Servers and proxies close a connection that is idle for a minute, some sooner. */
-#define KEEP_US    INT64_C(15000000)
-#define SPARES_MAX 2
+#define IDLE_TIMEOUT_US INT64_C(15000000)
+#define IDLE_MAX        2
 
 struct http_client {
     struct http_client_options options;
@@ -29,9 +29,9 @@ struct http_client {
     struct http_bearer bearer;
     struct http_endpoint servers[HTTP_CLIENT_SERVERS_MAX];
     unsigned n;
-    unsigned present;   /* asked first */
-    struct list spares; /* connections without a request: transfers that are over */
-    unsigned n_spares;
+    unsigned current; /* asked first */
+    struct list idle; /* connections without a request: transfers that are over */
+    unsigned n_idle;
 };
 
 struct http_transfer {
@@ -44,18 +44,18 @@ struct http_transfer {
     struct buf path;
     struct buf json;
     struct buf body;
-    struct h1_reply reply;
+    struct http_response_parser response;
     struct sse_reader events;
-    struct list spare; /* in client->spares */
+    struct list idle_link; /* in client->spares */
     unsigned server;
     unsigned tried;
-    bool telling; /* the answer is a stream of events */
-    bool reused;  /* the connection had another request before; it may be closed by now */
+    bool is_event_stream; /* the answer is a stream of events */
+    bool reused;          /* the connection had another request before; it may be closed by now */
 };
 
 /* --- the end --- */
 
-static void release(struct http_transfer *t)
+static void transfer_free(struct http_transfer *t)
 {
     buf_fini(&t->path);
     buf_fini(&t->json);
@@ -65,7 +65,7 @@ static void release(struct http_transfer *t)
 }
 
 /* Nothing of it reaches the caller any more. Its memory stays as long as there is a stream. */
-static void let_go(struct http_transfer *t)
+static void detach_request(struct http_transfer *t)
 {
     loop_timer_stop(t->loop, &t->timer);
     t->request->transfer = NULL;
@@ -79,66 +79,66 @@ static void let_go(struct http_transfer *t)
     }
 }
 
-static void turn_away(struct http_client *client, unsigned from)
+static void skip_server(struct http_client *client, unsigned from)
 {
-    if (client->present == from) { /* else another request has done so */
-        client->present = (from + 1) % client->n;
+    if (client->current == from) { /* else another request has done so */
+        client->current = (from + 1) % client->n;
     }
 }
 
 /* The connection stays for the next request, which may begin while this one is told of its answer. */
-static void keep(struct http_transfer *t)
+static void finish_and_keep_alive(struct http_transfer *t)
 {
     struct http_request *request = t->request;
     struct http_client *client = t->client;
     struct buf body = t->body;
     t->body = BUF_EMPTY;
     t->request = NULL;
-    list_insert(&client->spares, &t->spare);
-    client->n_spares++;
-    loop_timer_start(t->loop, &t->timer, mono_add_us(loop_now(t->loop), KEEP_US));
+    list_insert(&client->idle, &t->idle_link);
+    client->n_idle++;
+    loop_timer_start(t->loop, &t->timer, mono_add_us(loop_now(t->loop), IDLE_TIMEOUT_US));
     request->transfer = NULL;
     request->err = EA_OK;
-    request->status = t->reply.status;
+    request->status = t->response.status;
     request->body = buf_str(&body);
     request->done(request);
     buf_fini(&body);
 }
 
 /* It is none of the client's any more. */
-static void take_out(struct http_transfer *t)
+static void remove_from_idle(struct http_transfer *t)
 {
-    if (!list_is_empty(&t->spare)) {
-        list_remove(&t->spare);
-        t->client->n_spares--;
+    if (!list_is_empty(&t->idle_link)) {
+        list_remove(&t->idle_link);
+        t->client->n_idle--;
         loop_timer_stop(t->loop, &t->timer);
     }
 }
 
-static void drop_spare(struct http_transfer *t)
+static void close_idle(struct http_transfer *t)
 {
-    take_out(t);
+    remove_from_idle(t);
     stream_abort(t->stream); /* which releases it */
 }
 
 static void finish(struct http_transfer *t, enum err err)
 {
     struct http_request *request = t->request;
-    bool open = t->stream != NULL;
-    if (err == EA_OK && request->again && t->reply.stays && t->client->n_spares < SPARES_MAX) {
-        keep(t);
+    bool has_stream = t->stream != NULL;
+    if (err == EA_OK && request->again && t->response.keep_alive && t->client->n_idle < IDLE_MAX) {
+        finish_and_keep_alive(t);
         return;
     }
     request->err = err;
-    request->status = t->reply.status;
+    request->status = t->response.status;
     request->body = buf_str(&t->body);
     if (err != EA_OK) {
-        turn_away(t->client, t->server);
+        skip_server(t->client, t->server);
     }
-    let_go(t);
+    detach_request(t);
     request->done(request);
-    if (!open) {
-        release(t);
+    if (!has_stream) {
+        transfer_free(t);
     }
 }
 
@@ -147,12 +147,12 @@ void http_client_endpoint(const struct http_client *client, unsigned server, str
     http_endpoint_format(&client->servers[server], out);
 }
 
-static void fail(struct http_transfer *t, enum err err, const char *words)
+static void fail(struct http_transfer *t, enum err err, const char *message)
 {
-    struct buf place = BUF_EMPTY;
-    http_client_endpoint(t->client, t->server, &place);
-    (void)error_set(&t->request->error, err, "%.*s: %s", STR_ARG(buf_str(&place)), words);
-    buf_fini(&place);
+    struct buf endpoint = BUF_EMPTY;
+    http_client_endpoint(t->client, t->server, &endpoint);
+    (void)error_set(&t->request->error, err, "%.*s: %s", STR_ARG(buf_str(&endpoint)), message);
+    buf_fini(&endpoint);
     finish(t, err);
 }
 
@@ -161,7 +161,7 @@ static void fail(struct http_transfer *t, enum err err, const char *words)
 static void on_piece(void *user, struct str piece)
 {
     struct http_transfer *t = user;
-    if (t->telling || t->body.n <= HTTP_CLIENT_BODY_MAX) {
+    if (t->is_event_stream || t->body.n <= HTTP_CLIENT_BODY_MAX) {
         buf_add_str(&t->body, piece);
     }
 }
@@ -174,7 +174,7 @@ static bool on_event(void *user, const struct sse_event *event)
 }
 
 /* What has arrived of a stream of events. False: the transfer is over. */
-static bool tell_events(struct http_transfer *t)
+static bool deliver_events(struct http_transfer *t)
 {
     enum err err = sse_reader_read(&t->events, buf_str(&t->body), on_event, t);
     buf_clear(&t->body);
@@ -188,36 +188,36 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
 {
     struct http_transfer *t = stream->user;
     struct str data = str_from(bytes, n);
-    if (!list_is_empty(&t->spare)) {
-        drop_spare(t); /* nobody has asked */
+    if (!list_is_empty(&t->idle_link)) {
+        close_idle(t); /* nobody has asked */
         return;
     }
-    if (t->request == NULL || t->reply.over) {
+    if (t->request == NULL || t->response.complete) {
         return;
     }
     t->reused = false;
-    enum err err =
-        t->request->status_only ? h1_reply_glance(&t->reply, data) : h1_reply_read(&t->reply, data);
+    enum err err = t->request->status_only ? http_response_parser_read_status(&t->response, data)
+                                           : http_response_parser_read(&t->response, data);
     if (err != EA_OK) {
         fail(t, err, "invalid HTTP/1.1 response");
         return;
     }
-    if (t->request->event != NULL && t->reply.status == 200) {
-        if (!t->telling && !str_starts(str_of(t->reply.type), STR("text/event-stream"))) {
+    if (t->request->event != NULL && t->response.status == 200) {
+        if (!t->is_event_stream && !str_starts(str_of(t->response.type), STR("text/event-stream"))) {
             fail(t, EA_PROTOCOL, "response is not an event stream");
             return;
         }
-        t->telling = true;
+        t->is_event_stream = true;
         loop_timer_start(t->loop, &t->timer, mono_add_ms(loop_now(t->loop), t->request->silence_ms));
-        if (!tell_events(t)) {
+        if (!deliver_events(t)) {
             return;
         }
     }
     if (t->body.n > HTTP_CLIENT_BODY_MAX) {
         fail(t, EA_TOO_LARGE, "response is too large");
-    } else if (t->reply.over && t->telling) {
+    } else if (t->response.complete && t->is_event_stream) {
         fail(t, EA_CLOSED, "event stream ended");
-    } else if (t->reply.over) {
+    } else if (t->response.complete) {
         finish(t, EA_OK);
     }
 }
@@ -225,8 +225,8 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
 static void on_end(struct stream *stream)
 {
     struct http_transfer *t = stream->user;
-    if (!list_is_empty(&t->spare)) {
-        drop_spare(t);
+    if (!list_is_empty(&t->idle_link)) {
+        close_idle(t);
         return;
     }
     if (t->request == NULL) {
@@ -234,9 +234,9 @@ static void on_end(struct stream *stream)
     }
     if (t->reused) {
         stream_abort(stream); /* see on_closed() */
-    } else if (t->telling) {
+    } else if (t->is_event_stream) {
         fail(t, EA_CLOSED, "event stream ended");
-    } else if (h1_reply_end(&t->reply) != EA_OK) {
+    } else if (http_response_parser_finish(&t->response) != EA_OK) {
         fail(t, EA_CLOSED, "connection closed before the response was complete");
     } else {
         finish(t, EA_OK);
@@ -249,11 +249,11 @@ static void on_closed(struct stream *stream, enum err reason)
 {
     struct http_transfer *t = stream->user;
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
-    char words[160] = "connection lost";
+    char message[160] = "connection lost";
     t->stream = NULL;
     if (t->request == NULL) {
-        take_out(t);
-        release(t);
+        remove_from_idle(t);
+        transfer_free(t);
         return;
     }
     if (t->reused) { /* it was closed before the request came: on to a new one */
@@ -263,17 +263,17 @@ static void on_closed(struct stream *stream, enum err reason)
         return;
     }
     if (tls[0] != '\0') {
-        (void)snprintf(words, sizeof words, "TLS: %s", tls);
+        (void)snprintf(message, sizeof message, "TLS: %s", tls);
         t->request->sent = t->request->sent && reason != EA_UNAUTHENTICATED; /* it was told nothing */
     }
-    fail(t, tls[0] != '\0' ? reason : EA_CLOSED, words); /* releases it */
+    fail(t, tls[0] != '\0' ? reason : EA_CLOSED, message); /* releases it */
 }
 
 static const struct stream_handler handler = {.on_data = on_data, .on_end = on_end, .on_closed = on_closed};
 
 /* --- the question --- */
 
-static void ask(struct http_transfer *t)
+static void write_request(struct http_transfer *t)
 {
     const struct http_request *request = t->request;
     const struct http_endpoint *server = &t->client->servers[t->server];
@@ -303,7 +303,7 @@ static void ask(struct http_transfer *t)
     buf_fini(&out);
 }
 
-static void connected(void *user, struct stream *stream, enum err err, const struct error *error)
+static void on_connected(void *user, struct stream *stream, enum err err, const struct error *error)
 {
     struct http_transfer *t = user;
     t->connect = NULL;
@@ -311,12 +311,12 @@ static void connected(void *user, struct stream *stream, enum err err, const str
         t->stream = stream;
         t->request->sent = true;
         stream_start(stream, &handler, t);
-        ask(t);
+        write_request(t);
         return;
     }
     t->request->error = *error;
     if (t->tried < t->client->n && mono_before(loop_now(t->loop), t->request->deadline)) {
-        turn_away(t->client, t->server);
+        skip_server(t->client, t->server);
         t->server = (t->server + 1) % t->client->n;
         try_server(t);
     } else {
@@ -342,32 +342,32 @@ static void try_server(struct http_transfer *t)
                                                         .tls = tls,
                                                         .server_name = str_of(t->client->server_name),
                                                         .deadline = deadline,
-                                                        .done = connected,
+                                                        .done = on_connected,
                                                         .user = t});
     if (tls != NULL) {
         tls_context_release(tls);
     }
 }
 
-static void too_late(struct loop *loop, struct loop_timer *timer)
+static void on_timeout(struct loop *loop, struct loop_timer *timer)
 {
     struct http_transfer *t = CONTAINER_OF(timer, struct http_transfer, timer);
     if (t->request == NULL) {
-        drop_spare(t);
+        close_idle(t);
         return;
     }
     fail(t, EA_TIMEOUT,
-         t->telling ? "event stream timed out; if a proxy is in the path, disable response buffering"
-                    : "request timed out");
+         t->is_event_stream ? "event stream timed out; if a proxy is in the path, disable response buffering"
+                            : "request timed out");
 }
 
 /* A connection to the present server; NULL: there is none left over. */
-static struct http_transfer *take_spare(struct http_client *client)
+static struct http_transfer *take_idle(struct http_client *client)
 {
-    for (struct list *at = client->spares.next; at != &client->spares; at = at->next) {
-        struct http_transfer *t = CONTAINER_OF(at, struct http_transfer, spare);
-        if (t->server == client->present) {
-            take_out(t);
+    for (struct list *at = client->idle.next; at != &client->idle; at = at->next) {
+        struct http_transfer *t = CONTAINER_OF(at, struct http_transfer, idle_link);
+        if (t->server == client->current) {
+            remove_from_idle(t);
             buf_clear(&t->path);
             buf_clear(&t->json);
             return t;
@@ -378,19 +378,19 @@ static struct http_transfer *take_spare(struct http_client *client)
 
 void http_send(struct http_client *client, struct http_request *request)
 {
-    struct http_transfer *spare = request->again ? take_spare(client) : NULL;
-    struct http_transfer *t = spare != NULL ? spare : mem_zalloc(sizeof *t);
+    struct http_transfer *idle = request->again ? take_idle(client) : NULL;
+    struct http_transfer *t = idle != NULL ? idle : mem_zalloc(sizeof *t);
     t->loop = client->options.loop;
     t->client = client;
     t->request = request;
-    t->server = client->present;
+    t->server = client->current;
     t->tried = 0;
-    t->reused = spare != NULL;
-    t->timer.fire = too_late;
-    list_init(&t->spare);
+    t->reused = idle != NULL;
+    t->timer.fire = on_timeout;
+    list_init(&t->idle_link);
     buf_add_str(&t->path, request->path);
     buf_add_str(&t->json, request->json);
-    h1_reply_init(&t->reply, on_piece, t);
+    http_response_parser_init(&t->response, on_piece, t);
     request->transfer = t;
     request->error = ERROR_NONE;
     request->status = 0;
@@ -398,7 +398,7 @@ void http_send(struct http_client *client, struct http_request *request)
     loop_timer_start(t->loop, &t->timer, request->deadline);
     if (t->reused) {
         request->server = t->server;
-        ask(t);
+        write_request(t);
     } else {
         try_server(t);
     }
@@ -410,16 +410,16 @@ void http_cancel(struct http_request *request)
     if (t == NULL) {
         return;
     }
-    bool open = t->stream != NULL;
-    let_go(t);
-    if (!open) {
-        release(t);
+    bool has_stream = t->stream != NULL;
+    detach_request(t);
+    if (!has_stream) {
+        transfer_free(t);
     }
 }
 
 /* --- servers --- */
 
-static enum err take_tls(struct http_client *client, const struct http_client_options *options,
+static enum err init_tls(struct http_client *client, const struct http_client_options *options,
                          struct error *error)
 {
     bool wanted = false;
@@ -441,11 +441,11 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
                           struct error *error)
 {
     struct http_client *client = mem_zalloc(sizeof *client);
-    list_init(&client->spares);
+    list_init(&client->idle);
     client->options = *options;
     enum err err = http_endpoints_parse(client->servers, &client->n, options->servers, options->port, error);
     err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
-    err = err == EA_OK ? take_tls(client, options, error) : err;
+    err = err == EA_OK ? init_tls(client, options, error) : err;
     /* Not kept. */
     client->options.servers = client->options.server_name = client->options.token = STR("");
     client->options.tls = NULL;
@@ -460,8 +460,8 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
 
 void http_client_close(struct http_client *client)
 {
-    while (!list_is_empty(&client->spares)) {
-        drop_spare(CONTAINER_OF(client->spares.next, struct http_transfer, spare));
+    while (!list_is_empty(&client->idle)) {
+        close_idle(CONTAINER_OF(client->idle.next, struct http_transfer, idle_link));
     }
     http_bearer_fini(&client->bearer);
     identity_free(client->tls);
@@ -475,16 +475,16 @@ unsigned http_client_servers(const struct http_client *client)
 
 void http_client_avoid(struct http_client *client, const struct http_request *request)
 {
-    turn_away(client, request->server);
+    skip_server(client, request->server);
 }
 
 void http_escape(struct buf *out, struct str text)
 {
     for (size_t i = 0; i < text.n; i++) {
         unsigned char c = (unsigned char)text.p[i];
-        bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-                     c == '_' || c == '.' || c == '~';
-        if (plain) {
+        bool is_allowed = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+                          c == '-' || c == '_' || c == '.' || c == '~';
+        if (is_allowed) {
             buf_add(out, &text.p[i], 1);
         } else {
             buf_format(out, "%%%02X", c);

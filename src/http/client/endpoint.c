@@ -8,7 +8,7 @@
 #define UNIX_BYTES 107 /* of a path: what the kernel takes */
 
 /* Takes the scheme off, which tells the port. */
-static void take_scheme(struct http_endpoint *place, struct str *text, int32_t *port)
+static void strip_scheme(struct http_endpoint *endpoint, struct str *text, int32_t *port)
 {
     static const struct {
         struct str scheme;
@@ -20,16 +20,16 @@ static void take_scheme(struct http_endpoint *place, struct str *text, int32_t *
             *text = str_from(text->p + schemes[i].scheme.n, text->n - schemes[i].scheme.n);
             text->n -= text->n > 0 && text->p[text->n - 1] == '/';
             *port = schemes[i].port;
-            place->tls = schemes[i].tls;
+            endpoint->tls = schemes[i].tls;
         }
     }
 }
 
 /* NULL, or what is wrong. */
-static const char *take_place(struct http_endpoint *place, struct str text, int32_t port)
+static const char *parse_endpoint(struct http_endpoint *endpoint, struct str text, int32_t port)
 {
     struct str host = text;
-    int32_t said = 0;
+    int32_t given_port = 0;
     if (str_starts(text, STR("unix:"))) {
         port = 0;
         if (text.n < sizeof "unix:/" || text.p[sizeof "unix:" - 1] != '/' ||
@@ -37,12 +37,12 @@ static const char *take_place(struct http_endpoint *place, struct str text, int3
             return "expected unix:/path of at most 107 bytes";
         }
     } else {
-        take_scheme(place, &text, &port);
-        const char *wrong = str_split_host(text, &host, &said);
-        if (wrong != NULL) {
-            return wrong;
+        strip_scheme(endpoint, &text, &port);
+        const char *problem = str_split_host(text, &host, &given_port);
+        if (problem != NULL) {
+            return problem;
         }
-        port = said < 0 ? port : said;
+        port = given_port < 0 ? port : given_port;
         if (port == 0 || memchr(host.p, '/', host.n) != NULL || memchr(host.p, ' ', host.n) != NULL) {
             return "expected host:port";
         }
@@ -50,14 +50,15 @@ static const char *take_place(struct http_endpoint *place, struct str text, int3
     if (host.n == 0 || host.n >= HTTP_HOST_BYTES || str_has_control(host)) {
         return "expected host:port";
     }
-    memcpy(place->host, host.p, host.n);
-    place->port = (uint16_t)port;
+    memcpy(endpoint->host, host.p, host.n);
+    endpoint->port = (uint16_t)port;
     return NULL;
 }
 
-static enum err add_place(struct http_endpoint *place, struct str text, uint16_t port, struct error *error)
+static enum err add_endpoint(struct http_endpoint *endpoint, struct str text, uint16_t port,
+                             struct error *error)
 {
-    *place = (struct http_endpoint){.port = 0};
+    *endpoint = (struct http_endpoint){.port = 0};
     if (text.n > 0 && memchr(text.p, '@', text.n) != NULL) {
         struct buf shown = BUF_EMPTY;
         secret_add_url(&shown, text);
@@ -66,12 +67,12 @@ static enum err add_place(struct http_endpoint *place, struct str text, uint16_t
         buf_fini(&shown);
         return EA_CONFIG;
     }
-    const char *wrong = take_place(place, text, port);
-    return wrong != NULL ? error_set_str(error, EA_CONFIG, wrong, text) : EA_OK;
+    const char *problem = parse_endpoint(endpoint, text, port);
+    return problem != NULL ? error_set_str(error, EA_CONFIG, problem, text) : EA_OK;
 }
 
-enum err http_endpoints_parse(struct http_endpoint places[HTTP_ENDPOINTS_MAX], unsigned *n, struct str list,
-                              uint16_t port, struct error *error)
+enum err http_endpoints_parse(struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX], unsigned *n,
+                              struct str list, uint16_t port, struct error *error)
 {
     struct str part;
     *n = 0;
@@ -80,7 +81,7 @@ enum err http_endpoints_parse(struct http_endpoint places[HTTP_ENDPOINTS_MAX], u
             return error_set(error, EA_CONFIG, "too many servers: at most %d are supported",
                              HTTP_ENDPOINTS_MAX);
         }
-        enum err err = add_place(&places[*n], str_trim(part), port, error);
+        enum err err = add_endpoint(&endpoints[*n], str_trim(part), port, error);
         if (err != EA_OK) {
             return err;
         }
@@ -89,11 +90,11 @@ enum err http_endpoints_parse(struct http_endpoint places[HTTP_ENDPOINTS_MAX], u
     return *n > 0 ? EA_OK : error_set(error, EA_CONFIG, "expected host:port");
 }
 
-void http_endpoint_format(const struct http_endpoint *place, struct buf *out)
+void http_endpoint_format(const struct http_endpoint *endpoint, struct buf *out)
 {
-    bool v6 = place->port != 0 && strchr(place->host, ':') != NULL;
-    buf_format(out, "%s%s%s", v6 ? "[" : "", place->host, v6 ? "]" : "");
-    if (place->port != 0) {
-        buf_format(out, ":%u", (unsigned)place->port);
+    bool v6 = endpoint->port != 0 && strchr(endpoint->host, ':') != NULL;
+    buf_format(out, "%s%s%s", v6 ? "[" : "", endpoint->host, v6 ? "]" : "");
+    if (endpoint->port != 0) {
+        buf_format(out, ":%u", (unsigned)endpoint->port);
     }
 }

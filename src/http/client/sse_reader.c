@@ -14,15 +14,16 @@ void sse_reader_fini(struct sse_reader *reader)
 static bool dispatch(struct sse_reader *reader, bool (*event)(void *user, const struct sse_event *event),
                      void *user)
 {
-    bool go_on = true;
+    bool wants_more = true;
     if (reader->data.n > 0) {
         struct str data = str_from(reader->data.p, reader->data.n - 1); /* without the last line's end */
-        go_on = event(user, &(struct sse_event){
-                                .id = buf_str(&reader->id), .name = buf_str(&reader->name), .data = data});
+        wants_more = event(
+            user,
+            &(struct sse_event){.id = buf_str(&reader->id), .name = buf_str(&reader->name), .data = data});
     }
     buf_clear(&reader->name);
     buf_clear(&reader->data);
-    return go_on;
+    return wants_more;
 }
 
 static void set(struct buf *to, struct str value)
@@ -31,7 +32,7 @@ static void set(struct buf *to, struct str value)
     buf_add_str(to, value);
 }
 
-static void take_field(struct sse_reader *reader, struct str line)
+static void parse_field(struct sse_reader *reader, struct str line)
 {
     struct str name = line;
     struct str value = STR("");
@@ -57,18 +58,18 @@ static bool end_line(struct sse_reader *reader, bool (*event)(void *user, const 
                      void *user)
 {
     struct str line = buf_str(&reader->line);
-    if (!reader->begun && str_starts(line, STR("\xef\xbb\xbf"))) {
+    if (!reader->past_first_line && str_starts(line, STR("\xef\xbb\xbf"))) {
         line = str_from(line.p + 3, line.n - 3);
     }
-    reader->begun = true;
-    bool go_on = true;
+    reader->past_first_line = true;
+    bool wants_more = true;
     if (line.n == 0) {
-        go_on = dispatch(reader, event, user);
+        wants_more = dispatch(reader, event, user);
     } else {
-        take_field(reader, line);
+        parse_field(reader, line);
     }
     buf_clear(&reader->line);
-    return go_on;
+    return wants_more;
 }
 
 enum err sse_reader_read(struct sse_reader *reader, struct str bytes,

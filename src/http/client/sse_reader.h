@@ -18,9 +18,9 @@ struct sse_reader {
     struct buf line;
     struct buf name;
     struct buf data;
-    struct buf id; /* of the last event that had one */
-    bool after_cr; /* an LF belongs to the line that is over */
-    bool begun;    /* its first line is over */
+    struct buf id;        /* of the last event that had one */
+    bool after_cr;        /* an LF belongs to the line that is over */
+    bool past_first_line; /* its first line is over */
 };
 
 void sse_reader_fini(struct sse_reader *reader);

@@ -47,7 +47,7 @@ void grpc_server_free(struct grpc_server *server)
     mem_free(server);
 }
 
-static const struct grpc_method *find(const struct grpc_server *server, struct str path)
+static const struct grpc_method *find_method(const struct grpc_server *server, struct str path)
 {
     size_t at = (size_t)str_hash(path, TABLE_SEED) & server->mask;
     while (server->slots[at] != NULL && !str_eq(server->slots[at]->path, path)) {
@@ -58,18 +58,18 @@ static const struct grpc_method *find(const struct grpc_server *server, struct s
 
 bool grpc_server_has(const struct grpc_server *server, struct str path)
 {
-    return find(server, path) != NULL;
+    return find_method(server, path) != NULL;
 }
 
 /* --- input --- */
 
-static void enter(struct grpc_state *state)
+static void begin_callback(struct grpc_state *state)
 {
     state->in_callback = true;
 }
 
 /* The message the callback worked on may go now. */
-static void leave(struct grpc_state *state)
+static void end_callback(struct grpc_state *state)
 {
     state->in_callback = false;
     mem_free(state->inflated);
@@ -80,7 +80,7 @@ static void leave(struct grpc_state *state)
 }
 
 /* Uncompressed, or the call is ended and false is returned. */
-static bool unpack(struct grpc_state *state, struct str *message, bool compressed)
+static bool decompress(struct grpc_state *state, struct str *message, bool compressed)
 {
     if (!compressed) {
         return true;
@@ -106,7 +106,7 @@ static bool unpack(struct grpc_state *state, struct str *message, bool compresse
 }
 
 /* What reading came to, if it is no message. True if the call goes on. */
-static bool carry_on(struct grpc_call *call, enum grpc_read read)
+static bool check_read_result(struct grpc_call *call, enum grpc_read read)
 {
     switch (read) {
     case GRPC_READ_BAD_FLAG:
@@ -126,38 +126,38 @@ static void unary_call(struct grpc_state *state)
 {
     struct grpc_call *call = &state->call;
     struct str message = state->message;
-    if (!unpack(state, &message, state->compressed)) {
+    if (!decompress(state, &message, state->compressed)) {
         return;
     }
     call->client_closed = true;
     /* From here on it is the deadline's timer alone. */
-    grpc_call_time(state, call->deadline);
-    enter(state);
+    grpc_call_set_timer(state, call->deadline);
+    begin_callback(state);
     call->method->on_call(call, message);
-    leave(state);
+    end_callback(state);
     grpc_reader_fini(&state->reader); /* no other message comes; the call may live long */
-    exchange_consumed(call->ex, state->owed);
-    state->owed = 0;
+    exchange_consumed(call->ex, state->unconsumed);
+    state->unconsumed = 0;
 }
 
 static void unary_data(struct grpc_state *state, struct str piece, bool last)
 {
     struct grpc_call *call = &state->call;
-    state->owed += (uint32_t)piece.n;
-    if (piece.n > 0 && !state->whole) {
+    state->unconsumed += (uint32_t)piece.n;
+    if (piece.n > 0 && !state->has_message) {
         enum grpc_read read = grpc_reader_next(&state->reader, &piece, &state->message, &state->compressed);
-        if (!carry_on(call, read)) {
+        if (!check_read_result(call, read)) {
             return;
         }
-        state->whole = read == GRPC_READ_MESSAGE;
-        if (state->whole && !last && state->message.n > 0 && state->reader.n == 0) {
+        state->has_message = read == GRPC_READ_MESSAGE;
+        if (state->has_message && !last && state->message.n > 0 && state->reader.n == 0) {
             state->message = arena_str(&call->ex->arena, state->message); /* it is in the read buffer */
         }
     }
     /* Status codes for what follows: grpc/doc/statuscodes.md. */
-    if (state->whole && piece.n > 0) {
+    if (state->has_message && piece.n > 0) {
         grpc_finish(call, GRPC_UNIMPLEMENTED, STR("expected one request message, got several"));
-    } else if (last && state->whole) {
+    } else if (last && state->has_message) {
         unary_call(state);
     } else if (last && grpc_reader_partial(&state->reader)) {
         grpc_finish(call, GRPC_INTERNAL, truncated);
@@ -170,30 +170,30 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
  * The service gives back what it got, message by message; the windows want what was on the wire. What the
  * wire has more is given back here, and what it has less is kept as a debt of the service's.
  */
-static void settle_credit(struct grpc_state *state, size_t wire, size_t message)
+static void adjust_flow_control(struct grpc_state *state, size_t wire, size_t message)
 {
     if (wire >= message) {
         exchange_consumed(state->call.ex, wire - message);
     } else {
-        state->debt += (uint32_t)(message - wire);
+        state->inflated_excess += (uint32_t)(message - wire);
     }
 }
 
-static void give_message(struct grpc_state *state, struct str message, bool compressed)
+static void deliver_message(struct grpc_state *state, struct str message, bool compressed)
 {
     struct grpc_call *call = &state->call;
     size_t wire = GRPC_PREFIX_BYTES + message.n;
-    if (!unpack(state, &message, compressed)) {
+    if (!decompress(state, &message, compressed)) {
         return;
     }
-    settle_credit(state, wire, message.n);
-    enter(state);
+    adjust_flow_control(state, wire, message.n);
+    begin_callback(state);
     if (call->on_message != NULL) {
         call->on_message(call, message);
     } else {
         grpc_consumed(call, message.n);
     }
-    leave(state);
+    end_callback(state);
 }
 
 static void stream_data(struct grpc_state *state, struct str piece, bool last)
@@ -203,11 +203,11 @@ static void stream_data(struct grpc_state *state, struct str piece, bool last)
         struct str message = {NULL, 0};
         bool compressed = false;
         enum grpc_read read = grpc_reader_next(&state->reader, &piece, &message, &compressed);
-        if (!carry_on(call, read)) {
+        if (!check_read_result(call, read)) {
             return;
         }
         if (read == GRPC_READ_MESSAGE) {
-            give_message(state, message, compressed);
+            deliver_message(state, message, compressed);
         }
     }
     if (!last || call->ended) {
@@ -255,7 +255,7 @@ static void on_drain(struct exchange *ex)
         call->on_drain(call);
     } else if (!ex->lasts && (call->method->client_streams || call->method->server_streams)) {
         grpc_finish(call, GRPC_UNAVAILABLE, STR("connection is closing; reopen the stream"));
-        grpc_call_cancelled(state);
+        grpc_call_notify_cancel(state);
     }
 }
 
@@ -264,7 +264,7 @@ static void on_gone(struct exchange *ex)
     struct grpc_state *state = ex->user;
     if (!state->call.ended) {
         grpc_call_end(state);
-        grpc_call_cancelled(state);
+        grpc_call_notify_cancel(state);
     }
 }
 
@@ -282,7 +282,7 @@ bool grpc_is(const struct exchange *ex)
 }
 
 /* TE: trailers shows that no proxy on the way would lose the status. */
-static bool takes_trailers(struct str te)
+static bool accepts_trailers(struct str te)
 {
     struct str part = {NULL, 0};
     while (str_split(&te, ',', &part)) {
@@ -294,7 +294,7 @@ static bool takes_trailers(struct str te)
 }
 
 /* What HTTP itself says no to. */
-static bool http_refuses(struct exchange *ex)
+static bool reject_bad_transport(struct exchange *ex)
 {
     const struct http_field fields[] = {
         {STR("content-type"), STR("text/plain; charset=utf-8")},
@@ -316,14 +316,14 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
 {
     struct grpc_call *call = &state->call;
     struct exchange *ex = call->ex;
-    call->method = find(server, ex->path);
+    call->method = find_method(server, ex->path);
     if (call->method == NULL) {
         grpc_finish(
             call, GRPC_UNIMPLEMENTED,
-            arena_format(&ex->arena, "unknown method %.*s", (int)grpc_cut(ex->path, 200).n, ex->path.p));
+            arena_format(&ex->arena, "unknown method %.*s", (int)grpc_truncate(ex->path, 200).n, ex->path.p));
         return false;
     }
-    if (!takes_trailers(ex->header[HTTP_TE])) {
+    if (!accepts_trailers(ex->header[HTTP_TE])) {
         grpc_finish(call, GRPC_INTERNAL, STR("missing header te: trailers"));
         return false;
     }
@@ -339,7 +339,7 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
     struct str encoding = ex->header[HTTP_GRPC_ENCODING];
     state->gzip = str_eq(encoding, STR("gzip"));
     if (encoding.p != NULL && !state->gzip && !str_eq(encoding, STR("identity"))) {
-        state->tell_encodings = true;
+        state->advertise_encodings = true;
         grpc_finish(call, GRPC_UNIMPLEMENTED, STR("unsupported grpc-encoding; use identity or gzip"));
         return false;
     }
@@ -347,20 +347,20 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
 }
 
 /* The call goes on without its request, which may be much larger than itself. */
-static struct grpc_state *settle_down(struct grpc_state *state)
+static struct grpc_state *discard_request(struct grpc_state *state)
 {
     struct exchange *ex = state->call.ex;
-    struct grpc_state kept = *state;
+    struct grpc_state copy = *state;
     exchange_discard_request(ex);
     state = arena_alloc(&ex->arena, sizeof *state);
-    *state = kept;
+    *state = copy;
     ex->user = state;
     return state;
 }
 
 enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex)
 {
-    if (http_refuses(ex)) {
+    if (reject_bad_transport(ex)) {
         return HTTP_DONE;
     }
     struct grpc_state *state = arena_zalloc(&ex->arena, sizeof *state);
@@ -375,9 +375,9 @@ enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex)
         return HTTP_DONE;
     }
     /* Clients that say what they understand are told what we do. */
-    state->tell_encodings = ex->header[HTTP_GRPC_ACCEPT_ENCODING].p != NULL;
+    state->advertise_encodings = ex->header[HTTP_GRPC_ACCEPT_ENCODING].p != NULL;
     if (call->method->server_streams) {
-        state = settle_down(state);
+        state = discard_request(state);
         call = &state->call;
     }
     ex->on_data = on_data;
@@ -385,13 +385,13 @@ enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex)
     ex->on_drain = on_drain;
     ex->on_gone = on_gone;
     if (call->method->client_streams) {
-        grpc_call_time(state, call->deadline);
+        grpc_call_set_timer(state, call->deadline);
         call->method->on_call(call, (struct str){NULL, 0});
         return call->ended ? HTTP_DONE : HTTP_STREAM;
     }
     /* Until the message is there, it must come in the time a body has. */
     int64_t body_us = http_server_limits(ex->server)->body_us;
-    struct mono late = body_us > 0 ? mono_add_us(loop_now(ex->loop), body_us) : MONO_NEVER;
-    grpc_call_time(state, mono_min(call->deadline, late));
+    struct mono message_deadline = body_us > 0 ? mono_add_us(loop_now(ex->loop), body_us) : MONO_NEVER;
+    grpc_call_set_timer(state, mono_min(call->deadline, message_deadline));
     return HTTP_STREAM;
 }

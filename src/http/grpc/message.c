@@ -25,9 +25,9 @@ void grpc_reader_fini(struct grpc_reader *reader)
     reader->cap = 0;
 }
 
-static struct str take(struct str *input, size_t most)
+static struct str take(struct str *input, size_t max)
 {
-    size_t n = input->n < most ? input->n : most;
+    size_t n = input->n < max ? input->n : max;
     struct str part = {input->p, n};
     input->p += n;
     input->n -= n;
@@ -129,12 +129,12 @@ size_t grpc_percent_encode(struct str text, char *out)
     return n;
 }
 
-struct str grpc_cut(struct str text, size_t most)
+struct str grpc_truncate(struct str text, size_t max)
 {
-    if (text.n <= most) {
+    if (text.n <= max) {
         return text;
     }
-    size_t n = most;
+    size_t n = max;
     for (int i = 1; i < UTF8_CHARACTER_BYTES && n > 0; i++) {
         if (((uint8_t)text.p[n] & UTF8_CONTINUATION_OF) != UTF8_CONTINUATION) {
             return str_from(text.p, n);
@@ -144,7 +144,7 @@ struct str grpc_cut(struct str text, size_t most)
     if (n > 0 && ((uint8_t)text.p[n] & UTF8_CONTINUATION_OF) != UTF8_CONTINUATION) {
         return str_from(text.p, n);
     }
-    return str_from(text.p, most); /* not UTF-8: anywhere will do */
+    return str_from(text.p, max); /* not UTF-8: anywhere will do */
 }
 
 enum err grpc_timeout_us(struct str value, int64_t *us)

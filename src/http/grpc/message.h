@@ -51,5 +51,5 @@ void grpc_prefix(uint8_t out[GRPC_PREFIX_BYTES], bool compressed, size_t length)
 /* Bytes outside of 0x20..0x7E and '%' become %XX. `out` has 3 * text.n bytes. Returns the length. */
 size_t grpc_percent_encode(struct str text, char *out);
 
-/* At most `most` bytes of text, cut between two characters if it is UTF-8. */
-struct str grpc_cut(struct str text, size_t most);
+/* At most `max` bytes of text, cut between two characters if it is UTF-8. */
+struct str grpc_truncate(struct str text, size_t max);

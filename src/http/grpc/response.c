@@ -26,7 +26,7 @@ void grpc_call_end(struct grpc_state *state)
     }
 }
 
-void grpc_call_cancelled(struct grpc_state *state)
+void grpc_call_notify_cancel(struct grpc_state *state)
 {
     struct grpc_call *call = &state->call;
     void (*on_cancel)(struct grpc_call * call) = call->on_cancel;
@@ -36,19 +36,19 @@ void grpc_call_cancelled(struct grpc_state *state)
     }
 }
 
-static void time_fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct grpc_call *call = CONTAINER_OF(timer, struct grpc_call, timer);
     bool deadline = !mono_before(loop_now(loop), call->deadline);
     grpc_finish(call, GRPC_DEADLINE_EXCEEDED,
                 deadline ? STR("deadline exceeded") : STR("timed out waiting for the request message"));
-    grpc_call_cancelled(state_of(call));
+    grpc_call_notify_cancel(state_of(call));
 }
 
-void grpc_call_time(struct grpc_state *state, struct mono at)
+void grpc_call_set_timer(struct grpc_state *state, struct mono at)
 {
     struct grpc_call *call = &state->call;
-    call->timer.fire = time_fire;
+    call->timer.fire = on_timer;
     if (at.us == MONO_NEVER.us) {
         loop_timer_stop(call->ex->loop, &call->timer);
     } else {
@@ -62,10 +62,10 @@ static const struct http_field type_field = {STR_INIT("content-type"), STR_INIT(
 static const struct http_field encodings_field = {STR_INIT("grpc-accept-encoding"),
                                                   STR_INIT("identity,gzip")};
 
-static void start(struct grpc_state *state)
+static void send_headers(struct grpc_state *state)
 {
     const struct http_field fields[] = {type_field, encodings_field};
-    exchange_start(state->call.ex, 200, fields, state->tell_encodings ? 2 : 1);
+    exchange_start(state->call.ex, 200, fields, state->advertise_encodings ? 2 : 1);
 }
 
 static size_t send_message(struct grpc_call *call, struct str message)
@@ -83,7 +83,7 @@ void grpc_answer(struct grpc_call *call, struct str message)
     }
     assert(!call->ex->started);
     static const struct http_field ok = {STR_INIT("grpc-status"), STR_INIT("0")};
-    start(state_of(call));
+    send_headers(state_of(call));
     send_message(call, message);
     grpc_call_end(state_of(call));
     exchange_finish(call->ex, &ok, 1);
@@ -95,7 +95,7 @@ size_t grpc_send(struct grpc_call *call, struct str message)
         return 0;
     }
     if (!call->ex->started) {
-        start(state_of(call));
+        send_headers(state_of(call));
     }
     return send_message(call, message);
 }
@@ -110,7 +110,7 @@ void grpc_finish(struct grpc_call *call, enum grpc_status status, struct str mes
     size_t n = 0;
     if (!ex->started) {
         fields[n++] = type_field;
-        if (state_of(call)->tell_encodings) {
+        if (state_of(call)->advertise_encodings) {
             fields[n++] = encodings_field;
         }
     }
@@ -119,7 +119,7 @@ void grpc_finish(struct grpc_call *call, enum grpc_status status, struct str mes
     fields[n++] =
         (struct http_field){STR("grpc-status"), str_from(digits, str_from_u64((uint64_t)status, digits))};
     if (message.n > 0) {
-        struct str text = grpc_cut(message, STATUS_TEXT_BYTES_MAX);
+        struct str text = grpc_truncate(message, STATUS_TEXT_BYTES_MAX);
         char *encoded = arena_alloc(&ex->arena, 3 * text.n);
         fields[n++] =
             (struct http_field){STR("grpc-message"), str_from(encoded, grpc_percent_encode(text, encoded))};
@@ -132,7 +132,7 @@ void grpc_finish(struct grpc_call *call, enum grpc_status status, struct str mes
 void grpc_consumed(struct grpc_call *call, size_t message_bytes)
 {
     struct grpc_state *state = state_of(call);
-    size_t unpaid = message_bytes < state->debt ? message_bytes : state->debt;
-    state->debt -= (uint32_t)unpaid;
-    exchange_consumed(call->ex, message_bytes - unpaid);
+    size_t excess = message_bytes < state->inflated_excess ? message_bytes : state->inflated_excess;
+    state->inflated_excess -= (uint32_t)excess;
+    exchange_consumed(call->ex, message_bytes - excess);
 }

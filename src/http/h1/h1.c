@@ -28,8 +28,8 @@
 static const struct sm_state states[H1_STATES] = {
     [H1_IDLE] = {"idle", SM_TO(H1_HEAD) | SM_TO(H1_CLOSING), false},
     [H1_HEAD] = {"head", SM_TO(H1_BODY) | SM_TO(H1_CLOSING), false},
-    [H1_BODY] = {"body", SM_TO(H1_ANSWER) | SM_TO(H1_CLOSING), false},
-    [H1_ANSWER] = {"answer", SM_TO(H1_IDLE) | SM_TO(H1_CLOSING), false},
+    [H1_BODY] = {"body", SM_TO(H1_RESPONSE) | SM_TO(H1_CLOSING), false},
+    [H1_RESPONSE] = {"answer", SM_TO(H1_IDLE) | SM_TO(H1_CLOSING), false},
     [H1_CLOSING] = {"closing", 0, true},
 };
 
@@ -45,7 +45,7 @@ void h1_set_deadline(struct h1_conn *h1, int64_t us)
     h1->deadline = us > 0 ? mono_add_us(loop_now(h1_loop(h1)), us) : MONO_NEVER;
 }
 
-void h1_watch_deadline(struct h1_conn *h1)
+void h1_arm_timer(struct h1_conn *h1)
 {
     struct loop_timer *timer = &h1->conn.timer;
     if (h1->deadline.us != MONO_NEVER.us &&
@@ -63,13 +63,13 @@ static void closing(struct h1_conn *h1)
     /* `pending` stays until the stream is closed: the request in hand may point into it. */
 }
 
-void h1_close_gently(struct h1_conn *h1)
+void h1_close(struct h1_conn *h1)
 {
     closing(h1);
     stream_close(h1->conn.stream);
 }
 
-void h1_close_hard(struct h1_conn *h1)
+void h1_abort(struct h1_conn *h1)
 {
     closing(h1);
     stream_abort(h1->conn.stream);
@@ -78,35 +78,35 @@ void h1_close_hard(struct h1_conn *h1)
 /* The request is read and answered. */
 static void request_end(struct h1_conn *h1)
 {
-    h1_let_go(h1);
+    h1_detach_exchange(h1);
     bool last = !h1->keep_alive || http_server_draining(h1->conn.server);
-    if (last || (h1->ended && h1->pending == NULL)) {
-        h1_close_gently(h1);
+    if (last || (h1->peer_ended && h1->pending == NULL)) {
+        h1_close(h1);
         return;
     }
     sm_move(&h1->state, H1_IDLE);
     h1_set_deadline(h1, h1_limits(h1)->idle1_us);
-    h1_watch_deadline(h1);
+    h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
         stream_flush_later(h1->conn.stream); /* not now: we may be deep in a store's callback */
     }
 }
 
-void h1_settle(struct h1_conn *h1)
+void h1_complete_if_finished(struct h1_conn *h1)
 {
     if (h1->in_handler || h1->hx == NULL) {
         return;
     }
     if (h1_state(h1) == H1_CLOSING) {
-        h1_let_go(h1);
-    } else if (h1_state(h1) == H1_ANSWER && h1->hx->ex.finished) {
+        h1_detach_exchange(h1);
+    } else if (h1_state(h1) == H1_RESPONSE && h1->hx->ex.finished) {
         request_end(h1);
     }
 }
 
 /* --- input and its end --- */
 
-void h1_gate(struct h1_conn *h1)
+void h1_update_pause(struct h1_conn *h1)
 {
     if (h1_state(h1) == H1_CLOSING) {
         return;
@@ -128,7 +128,7 @@ static void h1_data(struct http_conn *conn, const uint8_t *bytes, size_t n)
 {
     struct h1_conn *h1 = h1_of(conn);
     assert(h1->pending == NULL); /* it pauses the stream */
-    size_t used = h1_take(h1, bytes, n);
+    size_t used = h1_read(h1, bytes, n);
     if (h1_state(h1) == H1_CLOSING) {
         return;
     }
@@ -136,7 +136,7 @@ static void h1_data(struct http_conn *conn, const uint8_t *bytes, size_t n)
         h1->pending_bytes = n - used;
         h1->pending = mem_dup(bytes + used, h1->pending_bytes);
     }
-    h1_gate(h1);
+    h1_update_pause(h1);
 }
 
 /* The peer sends no more, and all it has sent was taken. */
@@ -144,20 +144,20 @@ static void input_ended(struct h1_conn *h1)
 {
     switch (h1_state(h1)) {
     case H1_IDLE:
-        h1_close_gently(h1);
+        h1_close(h1);
         break;
     case H1_HEAD:
     case H1_BODY:
-        h1_refuse(h1, H1_CUT_OFF);
+        h1_reject(h1, FAULT_INCOMPLETE);
         break;
-    case H1_ANSWER:
+    case H1_RESPONSE:
         if (h1->hx->ex.started || h1->hx->ex.lasts) {
             h1->hx->ex.left = true;
-            h1_close_hard(h1); /* whoever reads a stream keeps its side open */
-            h1_let_go(h1);
+            h1_abort(h1); /* whoever reads a stream keeps its side open */
+            h1_detach_exchange(h1);
         } else if (!h1->hx->probing) {
             h1_set_deadline(h1, HALF_CLOSED_US);
-            h1_watch_deadline(h1);
+            h1_arm_timer(h1);
         }
         break;
     case H1_CLOSING:
@@ -172,7 +172,7 @@ static void input_ended(struct h1_conn *h1)
  * something. Every answer begins with the same bytes: they are sent before the request is carried out, and whoever
  * is gone resets the connection.
  */
-bool h1_probe(struct h1_conn *h1)
+bool h1_start_probe(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
     if (http_method_is_safe(hx->ex.method) || !loop_was_stalled(h1_loop(h1)) ||
@@ -182,19 +182,19 @@ bool h1_probe(struct h1_conn *h1)
     exchange_keep(&hx->ex);
     hx->probing = true;
     hx->probed = true;
-    stream_write(h1->conn.stream, H1_ANSWER_BEGINS, sizeof H1_ANSWER_BEGINS - 1);
+    stream_write(h1->conn.stream, H1_RESPONSE_PREFIX, sizeof H1_RESPONSE_PREFIX - 1);
     h1_set_deadline(h1, HTTP_PROBE_US);
-    h1_watch_deadline(h1);
+    h1_arm_timer(h1);
     return true;
 }
 
 /* Nobody reset the connection: somebody reads. */
-static void probe_over(struct h1_conn *h1)
+static void finish_probe(struct h1_conn *h1)
 {
     h1->hx->probing = false;
     h1->deadline = MONO_NEVER;
-    h1_handle(h1);
-    if (h1->ended && h1->pending == NULL) {
+    h1_dispatch(h1);
+    if (h1->peer_ended && h1->pending == NULL) {
         input_ended(h1);
     }
 }
@@ -202,19 +202,19 @@ static void probe_over(struct h1_conn *h1)
 static void h1_end(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
-    h1->ended = true;
+    h1->peer_ended = true;
     if (h1->pending == NULL) {
         input_ended(h1);
     }
 }
 
 /* Goes on with what was read too early. */
-static void take_pending(struct h1_conn *h1)
+static void read_pending(struct h1_conn *h1)
 {
     if (h1->pending == NULL || h1_state(h1) != H1_IDLE) {
         return;
     }
-    h1->pending_at += h1_take(h1, h1->pending + h1->pending_at, h1->pending_bytes - h1->pending_at);
+    h1->pending_at += h1_read(h1, h1->pending + h1->pending_at, h1->pending_bytes - h1->pending_at);
     if (h1_state(h1) == H1_CLOSING || h1->pending_at < h1->pending_bytes) {
         return;
     }
@@ -222,7 +222,7 @@ static void take_pending(struct h1_conn *h1)
     h1->pending = NULL;
     h1->pending_at = 0;
     h1->pending_bytes = 0;
-    if (h1->ended) {
+    if (h1->peer_ended) {
         input_ended(h1);
     }
 }
@@ -230,8 +230,8 @@ static void take_pending(struct h1_conn *h1)
 static void h1_flush(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
-    take_pending(h1);
-    h1_gate(h1);
+    read_pending(h1);
+    h1_update_pause(h1);
 }
 
 /* --- the rest of the connection --- */
@@ -244,38 +244,38 @@ static void h1_writable(struct http_conn *conn)
         h1->in_handler = true;
         ex->on_writable(ex);
         h1->in_handler = false;
-        h1_settle(h1);
+        h1_complete_if_finished(h1);
     }
-    take_pending(h1);
-    h1_gate(h1);
+    read_pending(h1);
+    h1_update_pause(h1);
 }
 
 static void h1_timeout(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
     if (mono_before(loop_now(h1_loop(h1)), h1->deadline)) {
-        h1_watch_deadline(h1); /* it was moved since */
+        h1_arm_timer(h1); /* it was moved since */
         return;
     }
     switch (h1_state(h1)) {
     case H1_IDLE:
         if (h1->pending == NULL) { /* else it waits for the client to read: ../server.c looks after that */
-            h1_close_gently(h1);
+            h1_close(h1);
         }
         break;
     case H1_HEAD:
-        h1_refuse(h1, H1_HEAD_LATE);
+        h1_reject(h1, FAULT_HEAD_TIMEOUT);
         break;
     case H1_BODY:
-        h1_refuse(h1, H1_BODY_LATE);
+        h1_reject(h1, FAULT_BODY_TIMEOUT);
         break;
-    case H1_ANSWER:
+    case H1_RESPONSE:
         if (h1->hx->probing) {
-            probe_over(h1);
+            finish_probe(h1);
             break;
         }
-        h1_close_hard(h1);
-        h1_let_go(h1);
+        h1_abort(h1);
+        h1_detach_exchange(h1);
         break;
     case H1_CLOSING:
     default:
@@ -289,27 +289,27 @@ static void h1_drain(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
     if (h1_state(h1) == H1_IDLE && h1->pending == NULL && http_server_draining(conn->server)) {
-        h1_set_deadline(h1, HTTP_FAREWELL_US);
+        h1_set_deadline(h1, HTTP_DRAIN_IDLE_US);
         loop_timer_start(h1_loop(h1), &conn->timer, h1->deadline);
     } else if (h1->hx != NULL) {
         h1->in_handler = true;
         http_exchange_drain(&h1->hx->ex);
         h1->in_handler = false;
-        h1_settle(h1);
+        h1_complete_if_finished(h1);
     }
 }
 
 static bool h1_overdue(const struct http_conn *conn, struct mono since)
 {
     const struct h1_conn *h1 = CONTAINER_OF(conn, struct h1_conn, conn);
-    return h1_state(h1) == H1_ANSWER && !h1->hx->ex.lasts && mono_before(h1->hx->ex.arrived, since);
+    return h1_state(h1) == H1_RESPONSE && !h1->hx->ex.lasts && mono_before(h1->hx->ex.arrived, since);
 }
 
 static void h1_closed(struct http_conn *conn, enum err reason)
 {
     (void)reason;
     struct h1_conn *h1 = h1_of(conn);
-    h1_let_go(h1);
+    h1_detach_exchange(h1);
     mem_free(h1->pending);
     mem_free(h1);
 }
@@ -337,6 +337,6 @@ struct http_conn *http1_conn_new(struct http_server *server, struct stream *stre
     /* Empty lines have told the version, but begin no request: the first has the time of a head to begin. */
     const struct http_limits *limits = h1_limits(h1);
     h1_set_deadline(h1, limits->header_us > 0 ? limits->header_us : limits->idle1_us);
-    h1_watch_deadline(h1);
+    h1_arm_timer(h1);
     return &h1->conn;
 }

@@ -14,7 +14,7 @@
 #include "http/h1/body.h"
 #include "http/h1/response.h"
 
-enum h1_state { H1_IDLE, H1_HEAD, H1_BODY, H1_ANSWER, H1_CLOSING, H1_STATES };
+enum h1_state { H1_IDLE, H1_HEAD, H1_BODY, H1_RESPONSE, H1_CLOSING, H1_STATES };
 
 /* Of an exchange's arena, in the slab. Enough for an election's request and answer. */
 #define H1_ARENA_BYTES 2048
@@ -30,7 +30,7 @@ struct h1_conn {
     struct mono deadline; /* of the present state */
     struct sm state;
     bool keep_alive; /* another request may follow this one */
-    bool ended;      /* the peer sends no more */
+    bool peer_ended; /* the peer sends no more */
     bool paused;
     bool in_handler; /* what was finished is cleaned up when the handler returns */
 };
@@ -44,7 +44,7 @@ struct h1_exchange {
     struct h1_body body;
     char *gathered; /* pieces of the head, then of the body; in the arena */
     size_t gathered_bytes;
-    size_t gathered_room;
+    size_t gathered_capacity;
     size_t unconsumed; /* HTTP_STREAM: given to the handler, not given back */
     size_t discarded;  /* of a body that nobody wants */
     enum http_intake intake;
@@ -77,37 +77,37 @@ static inline const struct http_limits *h1_limits(const struct h1_conn *h1)
 /* The present state may last so long; 0: for ever. The timer is not started yet. */
 void h1_set_deadline(struct h1_conn *h1, int64_t us);
 /* Makes the timer fire no later than the deadline. */
-void h1_watch_deadline(struct h1_conn *h1);
+void h1_arm_timer(struct h1_conn *h1);
 
 /* Lets the answers go out and closes. */
-void h1_close_gently(struct h1_conn *h1);
+void h1_close(struct h1_conn *h1);
 /* Throws away what was not sent: the client must not take a half for the whole. */
-void h1_close_hard(struct h1_conn *h1);
+void h1_abort(struct h1_conn *h1);
 
 /* After everything that can finish an exchange: ends the request, unless its handler is still running. The
  * exchange may be gone after it. */
-void h1_settle(struct h1_conn *h1);
+void h1_complete_if_finished(struct h1_conn *h1);
 
 /* The exchange is no longer the connection's; if it was not finished, its client is gone. */
-void h1_let_go(struct h1_conn *h1);
+void h1_detach_exchange(struct h1_conn *h1);
 
 /* Stops or resumes the stream, as things are now. A last call: input may come before it returns. */
-void h1_gate(struct h1_conn *h1);
+void h1_update_pause(struct h1_conn *h1);
 
 /* Whether the handler has to wait, because the client may have given up meanwhile. */
-bool h1_probe(struct h1_conn *h1);
+bool h1_start_probe(struct h1_conn *h1);
 
 /* --- input.c --- */
 
 /* The whole request is there, and goes to its handler. */
-void h1_handle(struct h1_conn *h1);
+void h1_dispatch(struct h1_conn *h1);
 
 /* Takes bytes as long as they are wanted; returns how many. */
-size_t h1_take(struct h1_conn *h1, const uint8_t *bytes, size_t n);
+size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n);
 
 /* --- output.c --- */
 
 extern const struct exchange_ops h1_exchange_ops;
 
 /* The request broke a rule: answers if that is still possible, lets the exchange go, and closes. */
-void h1_refuse(struct h1_conn *h1, enum h1_fault fault);
+void h1_reject(struct h1_conn *h1, enum http_fault fault);

@@ -12,7 +12,7 @@
 #include "http/h1/scan.h"
 
 /* While the fields come in. */
-struct fields {
+struct h1_fields {
     struct str *header;
     struct arena *arena;
     struct str host;
@@ -29,15 +29,15 @@ struct fields {
 #define JOINED_BYTES_MAX ((size_t)16 * 1024)
 
 /* RFC 9110, 5.3: fields of one name are one list. */
-static enum h1_fault join(struct fields *fields, struct str *list, struct str value)
+static enum http_fault join(struct h1_fields *fields, struct str *list, struct str value)
 {
     if (list->p == NULL) {
         *list = value;
-        return H1_FINE;
+        return FAULT_NONE;
     }
     fields->joined += list->n + 2 + value.n;
     if (fields->joined > JOINED_BYTES_MAX) {
-        return H1_LISTS_TOO_LARGE;
+        return FAULT_LISTS_TOO_LARGE;
     }
     char *joined = arena_alloc(fields->arena, list->n + 2 + value.n);
     memcpy(joined, list->p, list->n);
@@ -47,20 +47,20 @@ static enum h1_fault join(struct fields *fields, struct str *list, struct str va
         memcpy(joined + list->n + 2, value.p, value.n);
     }
     *list = str_from(joined, list->n + 2 + value.n);
-    return H1_FINE;
+    return FAULT_NONE;
 }
 
-static enum h1_fault take_field(void *user, struct str name, struct str value)
+static enum http_fault on_field_complete(void *user, struct str name, struct str value)
 {
-    struct fields *fields = user;
+    struct h1_fields *fields = user;
     if (name.n == 0) {
-        return H1_BAD_FIELD;
+        return FAULT_BAD_FIELD;
     }
     if (value.p == NULL) {
         value.p = ""; /* p NULL says: not there */
     }
     if (name.n > NAME_BYTES_MAX) {
-        return H1_FINE;
+        return FAULT_NONE;
     }
     /* Names are tokens: among their characters, setting this bit makes the letters lower-case and nothing
      * else one of our names'. */
@@ -75,13 +75,13 @@ static enum h1_fault take_field(void *user, struct str name, struct str value)
     } else if (str_eq(lower_name, STR("host"))) {
         fields->two_hosts = fields->host.p != NULL;
         fields->host = value;
-        return fields->two_hosts ? H1_TWO_HOSTS : H1_FINE;
+        return fields->two_hosts ? FAULT_TWO_HOSTS : FAULT_NONE;
     } else if (str_eq(lower_name, STR("expect"))) {
         return join(fields, &fields->expect, value);
     } else if (str_eq(lower_name, STR("transfer-encoding"))) {
         return join(fields, &fields->coding, value);
     }
-    return H1_FINE;
+    return FAULT_NONE;
 }
 
 /* --- target and host --- */
@@ -161,15 +161,15 @@ static bool split_target(struct h1_head *head, struct str target)
         }
         target = str_from(rest.p + n, rest.n - n);
     }
-    const char *question = target.n > 0 ? memchr(target.p, '?', target.n) : NULL;
+    const char *query_mark = target.n > 0 ? memchr(target.p, '?', target.n) : NULL;
     head->path = target;
-    if (question != NULL) {
-        head->path.n = (size_t)(question - target.p);
-        head->query = str_from(question + 1, target.n - head->path.n - 1);
+    if (query_mark != NULL) {
+        head->path.n = (size_t)(query_mark - target.p);
+        head->query = str_from(query_mark + 1, target.n - head->path.n - 1);
     }
     if (head->path.n == 0) {
         /* RFC 9112, 3.2.4: OPTIONS of an absolute-form without path and query is of the server as such. */
-        head->path = head->method == HTTP_METHOD_OPTIONS && question == NULL ? STR("*") : STR("/");
+        head->path = head->method == HTTP_METHOD_OPTIONS && query_mark == NULL ? STR("*") : STR("/");
     }
     return true;
 }
@@ -183,37 +183,37 @@ static struct str method_of(struct str line)
     while (n < line.n && h1_is_token_char((uint8_t)line.p[n])) {
         n++;
     }
-    bool well = n > 0 && n + 1 < line.n && line.p[n] == ' ' && line.p[n + 1] != ' ';
-    return str_from(line.p, well ? n : 0);
+    bool well_formed = n > 0 && n + 1 < line.n && line.p[n] == ' ' && line.p[n + 1] != ' ';
+    return str_from(line.p, well_formed ? n : 0);
 }
 
 /* llhttp also takes "RTSP/1.1", several spaces, and no version at all. */
-static enum h1_fault check_version(const struct h1_llhttp_head *parsed, const char *end)
+static enum http_fault check_version(const struct h1_llhttp_head *parsed, const char *end)
 {
     const char *at = parsed->target.p + parsed->target.n;
     if (end - at < 9 || memcmp(at, " HTTP/", 6) != 0) {
-        return H1_BAD_LINE;
+        return FAULT_BAD_LINE;
     }
-    return parsed->major == 1 && parsed->minor <= 1 ? H1_FINE : H1_BAD_VERSION;
+    return parsed->major == 1 && parsed->minor <= 1 ? FAULT_NONE : FAULT_BAD_VERSION;
 }
 
 /* RFC 9112, 6.1 and 6.3 */
-static enum h1_fault check_coding(const struct h1_llhttp_head *parsed, struct str coding)
+static enum http_fault check_coding(const struct h1_llhttp_head *parsed, struct str coding)
 {
     if (!parsed->coded) {
-        return H1_FINE;
+        return FAULT_NONE;
     }
     if (parsed->minor == 0) {
-        return H1_BAD_CODING;
+        return FAULT_BAD_CODING;
     }
     if (!str_eq_nocase(coding, STR("chunked"))) {
-        return H1_UNKNOWN_CODING;
+        return FAULT_UNKNOWN_CODING;
     }
-    return parsed->chunked ? H1_FINE : H1_BAD_CODING;
+    return parsed->chunked ? FAULT_NONE : FAULT_BAD_CODING;
 }
 
-enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, const uint8_t *bytes, size_t n,
-                            struct str header[HTTP_HEADERS], struct arena *arena)
+enum http_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, const uint8_t *bytes, size_t n,
+                              struct str header[HTTP_HEADERS], struct arena *arena)
 {
     struct str text = str_from(bytes, n);
     while (text.n > 0 && text.p[0] == '\r') { /* empty lines, which h1_scan() has counted */
@@ -221,34 +221,34 @@ enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, cons
     }
     struct str method = method_of(text);
     if (method.n == 0) {
-        return H1_BAD_LINE;
+        return FAULT_BAD_LINE;
     }
     if (str_eq(method, STR("CONNECT"))) {
-        return H1_CONNECT;
+        return FAULT_CONNECT;
     }
     *head = (struct h1_head){.method = http_method_find(method)};
 
-    struct fields fields = {.header = header, .arena = arena};
+    struct h1_fields fields = {.header = header, .arena = arena};
     struct h1_llhttp_head parsed = {0};
-    enum h1_fault fault =
+    enum http_fault fault =
         h1_llhttp_head(parser, text.p, text.n, head->method == HTTP_METHOD_OTHER ? method.n : 0, &parsed,
-                       take_field, &fields);
-    if (fault == H1_FINE) {
+                       on_field_complete, &fields);
+    if (fault == FAULT_NONE) {
         fault = check_version(&parsed, text.p + text.n);
     }
-    if (fault == H1_FINE && !split_target(head, parsed.target)) {
-        fault = H1_BAD_TARGET;
+    if (fault == FAULT_NONE && !split_target(head, parsed.target)) {
+        fault = FAULT_BAD_TARGET;
     }
-    if (fault == H1_FINE) {
+    if (fault == FAULT_NONE) {
         fault = check_coding(&parsed, fields.coding);
     }
-    if (fault == H1_FINE && fields.host.p == NULL && parsed.minor == 1) {
-        fault = H1_NO_HOST;
+    if (fault == FAULT_NONE && fields.host.p == NULL && parsed.minor == 1) {
+        fault = FAULT_NO_HOST;
     }
-    if (fault == H1_FINE && !is_host(fields.host)) {
-        fault = H1_BAD_HOST;
+    if (fault == FAULT_NONE && !is_host(fields.host)) {
+        fault = FAULT_BAD_HOST;
     }
-    if (fault != H1_FINE) {
+    if (fault != FAULT_NONE) {
         return fault;
     }
     if (head->host.p == NULL) { /* RFC 9112, 3.2.2: a host in the target overrides the field */
@@ -259,5 +259,5 @@ enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, cons
     head->chunked = parsed.chunked;
     head->keep_alive = parsed.keep_alive;
     head->minor = parsed.minor;
-    return H1_FINE;
+    return FAULT_NONE;
 }

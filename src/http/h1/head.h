@@ -25,5 +25,5 @@ struct h1_head {
  * The fields that the service looks at go to `header` (all zero before); one that came several times is
  * joined in the arena.
  */
-enum h1_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, const uint8_t *bytes, size_t n,
-                            struct str header[HTTP_HEADERS], struct arena *arena);
+enum http_fault h1_head_parse(struct h1_head *head, struct h1_llhttp *parser, const uint8_t *bytes, size_t n,
+                              struct str header[HTTP_HEADERS], struct arena *arena);

@@ -20,7 +20,7 @@ static void hx_new(struct h1_conn *h1)
     hx->ex.secure = stream_is_tls(h1->conn.stream);
     hx->ex.peer = h1->conn.peer;
     hx->ex.stream = h1->conn.stream;
-    hx->ex.guest = &h1->conn.guest;
+    hx->ex.guest = &h1->conn.caller;
     hx->ex.names = tls_stream_names(h1->conn.stream);
     hx->h1 = h1;
     h1->hx = hx;
@@ -31,17 +31,17 @@ static void hx_new(struct h1_conn *h1)
 /* Adds to what the arena has gathered; `hint` is how much it may become. */
 static void gather(struct h1_exchange *hx, const void *bytes, size_t n, size_t hint)
 {
-    if (hx->gathered_bytes + n > hx->gathered_room) {
-        size_t room = hx->gathered_room * 2;
-        room = room < GATHER_BYTES ? GATHER_BYTES : room;
-        room = room < hint ? hint : room;
-        room = room < hx->gathered_bytes + n ? hx->gathered_bytes + n : room;
-        char *bigger = arena_alloc(&hx->ex.arena, room);
+    if (hx->gathered_bytes + n > hx->gathered_capacity) {
+        size_t capacity = hx->gathered_capacity * 2;
+        capacity = capacity < GATHER_BYTES ? GATHER_BYTES : capacity;
+        capacity = capacity < hint ? hint : capacity;
+        capacity = capacity < hx->gathered_bytes + n ? hx->gathered_bytes + n : capacity;
+        char *bigger = arena_alloc(&hx->ex.arena, capacity);
         if (hx->gathered_bytes > 0) {
             memcpy(bigger, hx->gathered, hx->gathered_bytes);
         }
         hx->gathered = bigger;
-        hx->gathered_room = room;
+        hx->gathered_capacity = capacity;
     }
     memcpy(hx->gathered + hx->gathered_bytes, bytes, n);
     hx->gathered_bytes += n;
@@ -66,7 +66,7 @@ static void head_end(struct h1_conn *h1, const struct h1_head *head)
     h1_set_deadline(h1, h1_limits(h1)->body_us);
     if (head->expect.p != NULL) { /* RFC 9110, 10.1.1 */
         if (!str_eq_nocase(head->expect, STR("100-continue"))) {
-            h1_refuse(h1, H1_EXPECTATION);
+            h1_reject(h1, FAULT_EXPECTATION);
             return;
         }
         hx->awaits_continue = !hx->body.done;
@@ -79,11 +79,11 @@ static void head_end(struct h1_conn *h1, const struct h1_head *head)
     h1->in_handler = false;
     hx->discard = hx->intake == HTTP_DONE || ex->finished;
     if (!hx->discard && hx->intake == HTTP_BUFFER && head->length > h1_limits(h1)->body_bytes) {
-        h1_refuse(h1, H1_BODY_TOO_LARGE);
+        h1_reject(h1, FAULT_BODY_TOO_LARGE);
         return;
     }
     if (hx->intake == HTTP_BUFFER) {
-        hx->body.room = h1_limits(h1)->body_bytes;
+        hx->body.allowance = h1_limits(h1)->body_bytes;
     }
     if (hx->awaits_continue && !hx->discard) {
         hx->awaits_continue = false;
@@ -94,19 +94,19 @@ static void head_end(struct h1_conn *h1, const struct h1_head *head)
     }
 }
 
-static size_t take_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
+static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 {
     struct h1_exchange *hx = h1->hx;
     const struct http_limits *limits = h1_limits(h1);
-    enum h1_fault fault;
+    enum http_fault fault;
     size_t used = h1_scan(&hx->scan, limits, bytes, n, &fault);
-    if (fault == H1_FINE && !hx->scan.done) {
+    if (fault == FAULT_NONE && !hx->scan.done) {
         gather(hx, bytes, used, 0);
-        h1_watch_deadline(h1);
+        h1_arm_timer(h1);
         return used;
     }
     struct h1_head head;
-    if (fault == H1_FINE) {
+    if (fault == FAULT_NONE) {
         const uint8_t *whole = bytes;
         size_t whole_bytes = used;
         if (hx->gathered_bytes > 0) {
@@ -114,13 +114,13 @@ static size_t take_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             whole = (const uint8_t *)hx->gathered;
             whole_bytes = hx->gathered_bytes;
             hx->gathered = NULL; /* the next is the body's */
-            hx->gathered_bytes = hx->gathered_room = 0;
+            hx->gathered_bytes = hx->gathered_capacity = 0;
             hx->ex.stable = true;
         }
         fault = h1_head_parse(&head, &hx->parser, whole, whole_bytes, hx->ex.header, &hx->ex.arena);
     }
-    if (fault != H1_FINE) {
-        h1_refuse(h1, fault);
+    if (fault != FAULT_NONE) {
+        h1_reject(h1, fault);
     } else {
         head_end(h1, &head);
     }
@@ -138,39 +138,39 @@ static void give_piece(struct h1_conn *h1, struct str piece, bool last)
     h1->in_handler = false;
 }
 
-static enum h1_fault take_piece(void *user, struct str piece)
+static enum http_fault on_body_piece(void *user, struct str piece)
 {
     struct h1_conn *h1 = user;
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
     if (hx->intake == HTTP_STREAM && !hx->discard) {
         give_piece(h1, piece, false);
-        return H1_FINE;
+        return FAULT_NONE;
     }
     size_t had = hx->discard ? hx->discarded : hx->gathered_bytes;
     if (had + piece.n > h1_limits(h1)->body_bytes) {
-        return H1_BODY_TOO_LARGE;
+        return FAULT_BODY_TOO_LARGE;
     }
     if (hx->discard) {
         hx->discarded += piece.n;
-    } else if (!hx->body.chunked && hx->body.left == 0 && hx->gathered_bytes == 0) {
+    } else if (!hx->body.chunked && hx->body.remaining == 0 && hx->gathered_bytes == 0) {
         ex->body = piece; /* all of it, in the read buffer */
         ex->stable = false;
     } else {
-        size_t hint = hx->body.chunked ? 0 : piece.n + (size_t)hx->body.left;
+        size_t hint = hx->body.chunked ? 0 : piece.n + (size_t)hx->body.remaining;
         gather(hx, piece.p, piece.n, hint);
     }
-    return H1_FINE;
+    return FAULT_NONE;
 }
 
-void h1_handle(struct h1_conn *h1)
+void h1_dispatch(struct h1_conn *h1)
 {
     void *user;
     const struct http_handler *handler = http_server_handler(h1->conn.server, &user);
     h1->in_handler = true;
     handler->on_request(&h1->hx->ex, user);
     h1->in_handler = false;
-    h1_settle(h1);
+    h1_complete_if_finished(h1);
 }
 
 /* The whole request is there. */
@@ -178,7 +178,7 @@ static void body_end(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
-    sm_move(&h1->state, H1_ANSWER);
+    sm_move(&h1->state, H1_RESPONSE);
     h1->deadline = MONO_NEVER;
     ex->arrived = loop_now(ex->loop);
     if (hx->gathered_bytes > 0) {
@@ -187,21 +187,21 @@ static void body_end(struct h1_conn *h1)
     if (!hx->discard && hx->intake == HTTP_STREAM) {
         give_piece(h1, STR(""), true);
     } else if (!hx->discard) {
-        if (!h1_probe(h1)) {
-            h1_handle(h1);
+        if (!h1_start_probe(h1)) {
+            h1_dispatch(h1);
         }
         return;
     }
-    h1_settle(h1);
+    h1_complete_if_finished(h1);
 }
 
-static size_t take_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)
+static size_t read_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 {
     struct h1_exchange *hx = h1->hx;
-    enum h1_fault fault;
-    size_t used = h1_body_take(&hx->body, &hx->parser, h1_limits(h1), bytes, n, take_piece, h1, &fault);
-    if (fault != H1_FINE) {
-        h1_refuse(h1, fault);
+    enum http_fault fault;
+    size_t used = h1_body_read(&hx->body, &hx->parser, h1_limits(h1), bytes, n, on_body_piece, h1, &fault);
+    if (fault != FAULT_NONE) {
+        h1_reject(h1, fault);
     } else if (hx->body.done) {
         body_end(h1);
     }
@@ -225,7 +225,7 @@ static size_t skip_empty_lines(const uint8_t *bytes, size_t n)
     return at;
 }
 
-size_t h1_take(struct h1_conn *h1, const uint8_t *bytes, size_t n)
+size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 {
     size_t at = 0;
     while (at < n) {
@@ -242,12 +242,12 @@ size_t h1_take(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             }
             break;
         case H1_HEAD:
-            at += take_head(h1, bytes + at, n - at);
+            at += read_head(h1, bytes + at, n - at);
             break;
         case H1_BODY:
-            at += take_body(h1, bytes + at, n - at);
+            at += read_body(h1, bytes + at, n - at);
             break;
-        case H1_ANSWER:
+        case H1_RESPONSE:
             /* What waits pauses the stream, which then can't tell that the client leaves: not for these. */
             return at + skip_empty_lines(bytes + at, n - at);
         case H1_CLOSING:
@@ -256,7 +256,7 @@ size_t h1_take(struct h1_conn *h1, const uint8_t *bytes, size_t n)
         }
     }
     if (h1_state(h1) == H1_BODY) { /* the rest comes with another read */
-        h1_watch_deadline(h1);
+        h1_arm_timer(h1);
         if (!h1->hx->discard) {
             exchange_keep(&h1->hx->ex);
         }

@@ -6,7 +6,7 @@
 #include "http/h1/h1.h"
 
 /* Head and body of an answer up to this size are written together. */
-#define TOGETHER_BYTES ((size_t)8 * 1024)
+#define COALESCE_BYTES ((size_t)8 * 1024)
 
 const size_t http1_exchange_bytes = sizeof(struct h1_exchange);
 
@@ -22,7 +22,7 @@ static void hx_free(struct h1_exchange *hx)
     slab_free(slab, hx);
 }
 
-void h1_let_go(struct h1_conn *h1)
+void h1_detach_exchange(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
     if (hx == NULL) {
@@ -56,72 +56,73 @@ static uint32_t alive_s(const struct h1_conn *h1)
 }
 
 /* Writes the head, and `body` if it is short enough; returns how much of the body it wrote. */
-static size_t write_head(struct h1_conn *h1, struct h1_answer *answer, struct str body)
+static size_t write_head(struct h1_conn *h1, struct h1_response *response, struct str body)
 {
-    if (h1->conn.draining || h1->conn.guest.over != NULL || h1->hx->awaits_continue) {
+    if (h1->conn.draining || h1->conn.caller.over != NULL || h1->hx->awaits_continue) {
         h1->keep_alive = false;
     }
-    answer->date = http_server_date(h1->conn.server);
-    answer->close = !h1->keep_alive;
-    answer->alive_s = alive_s(h1);
-    size_t room = h1_answer_room(answer);
-    assert(room <= TOGETHER_BYTES);
-    size_t together = room + body.n <= TOGETHER_BYTES ? body.n : 0;
+    response->date = http_server_date(h1->conn.server);
+    response->close = !h1->keep_alive;
+    response->alive_s = alive_s(h1);
+    size_t capacity = h1_response_max_bytes(response);
+    assert(capacity <= COALESCE_BYTES);
+    size_t coalesced = capacity + body.n <= COALESCE_BYTES ? body.n : 0;
     size_t had;
-    char *out = (char *)stream_reserve(h1->conn.stream, room + together, &had);
-    size_t n = h1_answer_write(answer, out);
+    char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &had);
+    size_t n = h1_response_write(response, out);
     if (h1->hx->probed) { /* it has begun already */
-        n -= sizeof H1_ANSWER_BEGINS - 1;
-        memmove(out, out + sizeof H1_ANSWER_BEGINS - 1, n);
+        n -= sizeof H1_RESPONSE_PREFIX - 1;
+        memmove(out, out + sizeof H1_RESPONSE_PREFIX - 1, n);
     }
-    if (together > 0) {
-        memcpy(out + n, body.p, together);
+    if (coalesced > 0) {
+        memcpy(out + n, body.p, coalesced);
     }
-    stream_commit(h1->conn.stream, n + together);
-    return together;
+    stream_commit(h1->conn.stream, n + coalesced);
+    return coalesced;
 }
 
-static void write_answer(struct h1_conn *h1, int status, const struct http_field *fields, size_t n,
-                         struct str body)
+static void write_response(struct h1_conn *h1, int status, const struct http_field *fields, size_t n,
+                           struct str body)
 {
-    struct h1_answer answer = {
+    struct h1_response response = {
         .status = status, .framing = H1_BY_LENGTH, .length = body.n, .fields = fields, .n_fields = n};
-    if (!h1_answer_has_body(status) || h1->hx->ex.method == HTTP_METHOD_HEAD) {
+    if (!h1_status_has_body(status) || h1->hx->ex.method == HTTP_METHOD_HEAD) {
         body.n = 0;
     }
-    size_t wrote = write_head(h1, &answer, body);
+    size_t wrote = write_head(h1, &response, body);
     if (wrote < body.n) {
         stream_write(h1->conn.stream, body.p + wrote, body.n - wrote);
     }
 }
 
-void h1_refuse(struct h1_conn *h1, enum h1_fault fault)
+void h1_reject(struct h1_conn *h1, enum http_fault fault)
 {
     struct exchange *ex = &h1->hx->ex;
     bool began = ex->started;
-    bool torn = began && !ex->finished;
+    bool partial = began && !ex->finished;
     h1->keep_alive = false;
     if (!began) {
-        const struct http_field type = {STR("content-type"), H1_FAULT_TYPE};
-        write_answer(h1, h1_fault_status(fault), &type, 1, h1_fault_body(fault, h1_limits(h1), &ex->arena));
+        const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
+        write_response(h1, http_fault_status(fault), &type, 1,
+                       http_fault_body(fault, h1_limits(h1), &ex->arena));
     }
-    if (torn) {
-        h1_close_hard(h1); /* the client must not take the half for the whole */
+    if (partial) {
+        h1_abort(h1); /* the client must not take the half for the whole */
     } else {
-        h1_close_gently(h1);
+        h1_close(h1);
     }
-    h1_let_go(h1);
-    http_server_refused(h1->conn.server);
+    h1_detach_exchange(h1);
+    http_server_count_rejection(h1->conn.server);
 }
 
-static void hx_answer(struct exchange *ex, int status, const struct http_field *fields, size_t n,
-                      struct str body)
+static void hx_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
+                       struct str body)
 {
     struct h1_exchange *hx = hx_of(ex);
     struct h1_conn *h1 = hx->h1;
     hx->discard = true;
-    write_answer(h1, status, fields, n, body);
-    h1_settle(h1);
+    write_response(h1, status, fields, n, body);
+    h1_complete_if_finished(h1);
 }
 
 static void hx_start(struct exchange *ex, int status, const struct http_field *fields, size_t n)
@@ -133,9 +134,9 @@ static void hx_start(struct exchange *ex, int status, const struct http_field *f
     } else {
         hx->framing = H1_BY_CHUNKS;
     }
-    struct h1_answer answer = {.status = status, .framing = hx->framing, .fields = fields, .n_fields = n};
-    write_head(hx->h1, &answer, STR(""));
-    if (!h1_answer_has_body(status) || ex->method == HTTP_METHOD_HEAD) {
+    struct h1_response response = {.status = status, .framing = hx->framing, .fields = fields, .n_fields = n};
+    write_head(hx->h1, &response, STR(""));
+    if (!h1_status_has_body(status) || ex->method == HTTP_METHOD_HEAD) {
         hx->framing = H1_BY_LENGTH; /* of 0: what is written is dropped */
     }
 }
@@ -151,14 +152,14 @@ static void write_chunk(struct stream *stream, struct str bytes)
         size[--at] = "0123456789abcdef"[n & 15];
     }
     size_t size_bytes = sizeof size - at;
-    if (bytes.n > TOGETHER_BYTES) {
+    if (bytes.n > COALESCE_BYTES) {
         stream_write(stream, size + at, size_bytes);
         stream_write(stream, bytes.p, bytes.n);
         stream_write(stream, "\r\n", 2);
         return;
     }
-    size_t room;
-    uint8_t *out = stream_reserve(stream, size_bytes + bytes.n + 2, &room);
+    size_t capacity;
+    uint8_t *out = stream_reserve(stream, size_bytes + bytes.n + 2, &capacity);
     memcpy(out, size + at, size_bytes);
     memcpy(out + size_bytes, bytes.p, bytes.n);
     out[size_bytes + bytes.n] = '\r';
@@ -186,11 +187,11 @@ static void hx_finish(struct exchange *ex, const struct http_field *trailers, si
     struct h1_conn *h1 = hx->h1;
     hx->discard = true;
     if (!ex->started) {
-        write_answer(h1, 200, NULL, 0, STR(""));
+        write_response(h1, 200, NULL, 0, STR(""));
     } else if (hx->framing == H1_BY_CHUNKS) {
         stream_write(h1->conn.stream, "0\r\n\r\n", 5);
     }
-    h1_settle(h1);
+    h1_complete_if_finished(h1);
 }
 
 static void hx_consumed(struct exchange *ex, size_t n)
@@ -199,21 +200,21 @@ static void hx_consumed(struct exchange *ex, size_t n)
     assert(n <= hx->unconsumed);
     hx->unconsumed -= n;
     if (hx->h1 != NULL && !hx->h1->in_handler) {
-        h1_gate(hx->h1);
+        h1_update_pause(hx->h1);
     }
 }
 
-static void hx_patience(struct exchange *ex, int64_t ms)
+static void hx_set_ack_timeout(struct exchange *ex, int64_t ms)
 {
     stream_set_ack_timeout(hx_of(ex)->h1->conn.stream, ms);
 }
 
 const struct exchange_ops h1_exchange_ops = {
     .start = hx_start,
-    .answer = hx_answer,
+    .answer = hx_respond,
     .write = hx_write,
     .finish = hx_finish,
     .consumed = hx_consumed,
-    .patience = hx_patience,
+    .patience = hx_set_ack_timeout,
     .released = hx_released,
 };

@@ -29,24 +29,24 @@ struct h1_llhttp_head {
     bool chunked; /* and ended in "chunked" */
 };
 
-typedef enum h1_fault h1_on_field(void *user, struct str name, struct str value);
-typedef enum h1_fault h1_on_piece(void *user, struct str piece);
+typedef enum http_fault h1_on_field(void *user, struct str name, struct str value);
+typedef enum http_fault h1_on_piece(void *user, struct str piece);
 
 /*
  * Parses one whole head, n bytes from the method to the empty line. `method_bytes` is the length of a method
  * that llhttp need not know (another is put in its place), or 0. Each field goes to on_field, whose fault
  * ends it. Slices point into `bytes`.
  */
-enum h1_fault h1_llhttp_head(struct h1_llhttp *parser, const char *bytes, size_t n, size_t method_bytes,
-                             struct h1_llhttp_head *head, h1_on_field *on_field, void *user);
+enum http_fault h1_llhttp_head(struct h1_llhttp *parser, const char *bytes, size_t n, size_t method_bytes,
+                               struct h1_llhttp_head *head, h1_on_field *on_field, void *user);
 
 /*
  * After a chunked head: takes chunks, until one begins that is larger than what is left of *room. Returns the
  * bytes it took: all, unless *last was set (the chunk of size 0 was seen, and trailers follow), or *fault by
  * what comes behind them.
  */
-size_t h1_llhttp_chunks(struct h1_llhttp *parser, const char *bytes, size_t n, uint64_t *room,
-                        h1_on_piece *on_piece, void *user, bool *last, enum h1_fault *fault);
+size_t h1_llhttp_chunks(struct h1_llhttp *parser, const char *bytes, size_t n, uint64_t *capacity,
+                        h1_on_piece *on_piece, void *user, bool *last, enum http_fault *fault);
 
 /* After the last chunk: checks n bytes of trailers. *end: and those were all. */
-enum h1_fault h1_llhttp_trailers(struct h1_llhttp *parser, const char *bytes, size_t n, bool *end);
+enum http_fault h1_llhttp_trailers(struct h1_llhttp *parser, const char *bytes, size_t n, bool *end);

@@ -65,7 +65,7 @@ struct str h1_reason(int status)
     }
 }
 
-bool h1_answer_has_body(int status)
+bool h1_status_has_body(int status)
 {
     return status >= 200 && status != 204 && status != 304;
 }
@@ -78,61 +78,61 @@ static char *put(char *out, struct str s)
     return out + s.n;
 }
 
-size_t h1_answer_room(const struct h1_answer *answer)
+size_t h1_response_max_bytes(const struct h1_response *response)
 {
-    size_t room = FIXED_BYTES;
-    for (size_t i = 0; i < answer->n_fields; i++) {
-        room += answer->fields[i].name.n + answer->fields[i].value.n + 4;
+    size_t capacity = FIXED_BYTES;
+    for (size_t i = 0; i < response->n_fields; i++) {
+        capacity += response->fields[i].name.n + response->fields[i].value.n + 4;
     }
-    return room;
+    return capacity;
 }
 
 static char *put_status(char *out, int status)
 {
     if (status == 200) {
-        return put(out, STR(H1_ANSWER_BEGINS "200 OK\r\n"));
+        return put(out, STR(H1_RESPONSE_PREFIX "200 OK\r\n"));
     }
     assert(status >= 100 && status <= 999);
-    out = put(out, STR(H1_ANSWER_BEGINS));
+    out = put(out, STR(H1_RESPONSE_PREFIX));
     out += str_from_u64((uint64_t)status, out);
     *out++ = ' ';
     out = put(out, h1_reason(status));
     return put(out, STR("\r\n"));
 }
 
-static char *put_framing(char *out, const struct h1_answer *answer)
+static char *put_framing(char *out, const struct h1_response *response)
 {
-    if (!h1_answer_has_body(answer->status) || answer->framing == H1_BY_CLOSE) {
+    if (!h1_status_has_body(response->status) || response->framing == H1_BY_CLOSE) {
         return out;
     }
-    if (answer->framing == H1_BY_CHUNKS) {
+    if (response->framing == H1_BY_CHUNKS) {
         return put(out, STR("transfer-encoding: chunked\r\n"));
     }
     out = put(out, STR("content-length: "));
-    out += str_from_u64(answer->length, out);
+    out += str_from_u64(response->length, out);
     return put(out, STR("\r\n"));
 }
 
-size_t h1_answer_write(const struct h1_answer *answer, char *out)
+size_t h1_response_write(const struct h1_response *response, char *out)
 {
-    char *at = put_status(out, answer->status);
+    char *at = put_status(out, response->status);
     at = put(at, STR("date: "));
-    at = put(at, answer->date);
+    at = put(at, response->date);
     at = put(at, STR("\r\n"));
-    for (size_t i = 0; i < answer->n_fields; i++) {
-        at = put(at, answer->fields[i].name);
+    for (size_t i = 0; i < response->n_fields; i++) {
+        at = put(at, response->fields[i].name);
         at = put(at, STR(": "));
-        at = put(at, answer->fields[i].value);
+        at = put(at, response->fields[i].value);
         at = put(at, STR("\r\n"));
     }
-    at = put_framing(at, answer);
-    if (answer->close) {
+    at = put_framing(at, response);
+    if (response->close) {
         at = put(at, STR("connection: close\r\n"));
     } else {
         at = put(at, STR("connection: keep-alive\r\n"));
-        if (answer->alive_s > 0) {
+        if (response->alive_s > 0) {
             at = put(at, STR("keep-alive: timeout="));
-            at += str_from_u64(answer->alive_s, at);
+            at += str_from_u64(response->alive_s, at);
             at = put(at, STR("\r\n"));
         }
     }

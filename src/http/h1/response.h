@@ -10,9 +10,9 @@ enum h1_framing {
 };
 
 /* What every answer begins with. */
-#define H1_ANSWER_BEGINS "HTTP/1.1 "
+#define H1_RESPONSE_PREFIX "HTTP/1.1 "
 
-struct h1_answer {
+struct h1_response {
     int status;
     enum h1_framing framing;
     uint64_t length;
@@ -23,14 +23,14 @@ struct h1_answer {
     uint32_t alive_s; /* else: says that the connection stays open for so long; 0: does not say how long */
 };
 
-/* How many bytes h1_answer_write() needs at most. */
-size_t h1_answer_room(const struct h1_answer *answer);
+/* How many bytes h1_response_write() needs at most. */
+size_t h1_response_max_bytes(const struct h1_response *response);
 
 /* Returns how many it wrote. */
-size_t h1_answer_write(const struct h1_answer *answer, char *out);
+size_t h1_response_write(const struct h1_response *response, char *out);
 
 /* Whether an answer with this status has a body at all (RFC 9112, 6.3). */
-bool h1_answer_has_body(int status);
+bool h1_status_has_body(int status);
 
 /* "Not Found"; empty for a status that has no registered name. */
 struct str h1_reason(int status);

@@ -33,7 +33,7 @@ struct h1_scan {
 /* Looks at n more bytes. Returns how many belong here: all, unless scan->done was set, or *fault by what
  * comes behind them. */
 size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes, size_t n,
-               enum h1_fault *fault);
+               enum http_fault *fault);
 
 /* What methods and field names are made of (RFC 9110, 5.6.2). */
 bool h1_is_token_char(uint8_t c);

@@ -12,43 +12,43 @@ void h2_guard_init(struct h2_guard *guard, int64_t ping_min_us, uint32_t streams
     *guard = (struct h2_guard){
         .ping_min_us = ping_min_us,
         .last_ping = {INT64_MIN / 2},
-        .filled = now,
-        .quiet = H2_GUARD_QUIET_MAX,
+        .last_refill = now,
+        .overhead = H2_GUARD_OVERHEAD_MAX,
         .resets = resets,
         .resets_max = resets,
     };
 }
 
-static uint32_t raised(uint32_t allowance, int64_t by, uint32_t most)
+static uint32_t add_capped(uint32_t allowance, int64_t by, uint32_t max)
 {
-    return by >= most - allowance ? most : allowance + (uint32_t)by;
+    return by >= max - allowance ? max : allowance + (uint32_t)by;
 }
 
 /* Whole grains of time only, so that many calls a millisecond lose nothing to rounding. */
-static void fill(struct h2_guard *guard, struct mono now)
+static void refill(struct h2_guard *guard, struct mono now)
 {
-    const int64_t grain_us = SECOND_US / H2_GUARD_QUIET_PER_SECOND;
-    _Static_assert(H2_GUARD_RESETS_PER_SECOND == H2_GUARD_QUIET_PER_SECOND,
+    const int64_t grain_us = SECOND_US / H2_GUARD_OVERHEAD_PER_SECOND;
+    _Static_assert(H2_GUARD_RESETS_PER_SECOND == H2_GUARD_OVERHEAD_PER_SECOND,
                    "one grain of time adds one of each");
-    int64_t grains = mono_sub(now, guard->filled) / grain_us;
+    int64_t grains = mono_sub(now, guard->last_refill) / grain_us;
     if (grains > 0) {
-        guard->filled = mono_add_us(guard->filled, grains * grain_us);
-        guard->quiet = raised(guard->quiet, grains, H2_GUARD_QUIET_MAX);
-        guard->resets = raised(guard->resets, grains, guard->resets_max);
+        guard->last_refill = mono_add_us(guard->last_refill, grains * grain_us);
+        guard->overhead = add_capped(guard->overhead, grains, H2_GUARD_OVERHEAD_MAX);
+        guard->resets = add_capped(guard->resets, grains, guard->resets_max);
     }
 }
 
-enum h2_verdict h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t flags, size_t length,
-                               struct mono now)
+enum h2_violation h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t flags, size_t length,
+                                 struct mono now)
 {
     uint32_t cost = 1;
     switch (type) {
     case NGHTTP2_HEADERS:
-        guard->quiet = raised(guard->quiet, H2_GUARD_QUIET_PER_REQUEST, H2_GUARD_QUIET_MAX);
-        return H2_FINE;
+        guard->overhead = add_capped(guard->overhead, H2_GUARD_OVERHEAD_PER_REQUEST, H2_GUARD_OVERHEAD_MAX);
+        return H2_NO_VIOLATION;
     case NGHTTP2_DATA:
         if (length > 0 || (flags & NGHTTP2_FLAG_END_STREAM) != 0) {
-            return H2_FINE;
+            return H2_NO_VIOLATION;
         }
         break;
     case NGHTTP2_SETTINGS:
@@ -58,17 +58,17 @@ enum h2_verdict h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t fla
     default:
         break;
     }
-    if (guard->quiet < cost) {
-        fill(guard, now);
-        if (guard->quiet < cost) {
+    if (guard->overhead < cost) {
+        refill(guard, now);
+        if (guard->overhead < cost) {
             return H2_TOO_MANY_FRAMES;
         }
     }
-    guard->quiet -= cost;
-    return H2_FINE;
+    guard->overhead -= cost;
+    return H2_NO_VIOLATION;
 }
 
-enum h2_verdict h2_guard_ping(struct h2_guard *guard, struct mono now)
+enum h2_violation h2_guard_ping(struct h2_guard *guard, struct mono now)
 {
     /* A tenth is forgiven: the network does not delay every ping by the same time. */
     bool early = mono_sub(now, guard->last_ping) < guard->ping_min_us - guard->ping_min_us / 10;
@@ -76,35 +76,35 @@ enum h2_verdict h2_guard_ping(struct h2_guard *guard, struct mono now)
     if (early && ++guard->strikes > H2_GUARD_PING_STRIKES) {
         return H2_TOO_MANY_PINGS;
     }
-    return H2_FINE;
+    return H2_NO_VIOLATION;
 }
 
-enum h2_verdict h2_guard_reset(struct h2_guard *guard, struct mono now)
+enum h2_violation h2_guard_reset(struct h2_guard *guard, struct mono now)
 {
-    fill(guard, now);
+    refill(guard, now);
     if (guard->resets == 0) {
         return H2_TOO_MANY_RESETS;
     }
     guard->resets--;
-    return H2_FINE;
+    return H2_NO_VIOLATION;
 }
 
-void h2_guard_answered(struct h2_guard *guard)
+void h2_guard_response_sent(struct h2_guard *guard)
 {
     guard->strikes = 0;
     guard->last_ping = (struct mono){INT64_MIN / 2};
-    guard->quiet = raised(guard->quiet, H2_GUARD_QUIET_PER_ANSWER, H2_GUARD_QUIET_MAX);
+    guard->overhead = add_capped(guard->overhead, H2_GUARD_OVERHEAD_PER_RESPONSE, H2_GUARD_OVERHEAD_MAX);
 }
 
-const char *h2_verdict_text(enum h2_verdict verdict)
+const char *h2_violation_text(enum h2_violation violation)
 {
-    static const char *const texts[H2_VERDICTS] = {
-        [H2_FINE] = "",
+    static const char *const texts[H2_VIOLATION_COUNT] = {
+        [H2_NO_VIOLATION] = "",
         [H2_TOO_MANY_PINGS] = "too_many_pings",
         [H2_TOO_MANY_RESETS] = "too_many_resets",
         [H2_TOO_MANY_FRAMES] = "too_many_frames",
         [H2_TOO_MANY_HEADERS] = "too_many_headers",
     };
-    assert(verdict < H2_VERDICTS);
-    return texts[verdict];
+    assert(violation < H2_VIOLATION_COUNT);
+    return texts[violation];
 }

@@ -29,27 +29,27 @@
 #define H2_GUARD_RESETS_PER_SECOND 100
 /* The allowance of quiet frames: its most, what a second adds, what a request, and a frame of an answer add.
  */
-#define H2_GUARD_QUIET_MAX         1000
-#define H2_GUARD_QUIET_PER_SECOND  100
-#define H2_GUARD_QUIET_PER_REQUEST 8
-#define H2_GUARD_QUIET_PER_ANSWER  2
+#define H2_GUARD_OVERHEAD_MAX          1000
+#define H2_GUARD_OVERHEAD_PER_SECOND   100
+#define H2_GUARD_OVERHEAD_PER_REQUEST  8
+#define H2_GUARD_OVERHEAD_PER_RESPONSE 2
 /* A SETTINGS frame costs more: it is acknowledged, and may make us rebuild a table. */
 #define H2_GUARD_SETTINGS_COST 10
 
-enum h2_verdict {
-    H2_FINE,
+enum h2_violation {
+    H2_NO_VIOLATION,
     H2_TOO_MANY_PINGS,
     H2_TOO_MANY_RESETS,
     H2_TOO_MANY_FRAMES,
     H2_TOO_MANY_HEADERS, /* far more header bytes than the limit, though it was told */
-    H2_VERDICTS
+    H2_VIOLATION_COUNT
 };
 
 struct h2_guard {
     int64_t ping_min_us; /* 0: pings are free */
     struct mono last_ping;
-    struct mono filled; /* when the allowances last grew */
-    uint32_t quiet;     /* allowances left */
+    struct mono last_refill; /* when the allowances last grew */
+    uint32_t overhead;       /* allowances left */
     uint32_t resets;
     uint32_t resets_max;
     uint8_t strikes;
@@ -59,15 +59,15 @@ struct h2_guard {
 void h2_guard_init(struct h2_guard *guard, int64_t ping_min_us, uint32_t streams, struct mono now);
 
 /* A frame's header has come. Not for RST_STREAM, see below; PING also has a rule of its own. */
-enum h2_verdict h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t flags, size_t length,
-                               struct mono now);
-enum h2_verdict h2_guard_ping(struct h2_guard *guard, struct mono now);
+enum h2_violation h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t flags, size_t length,
+                                 struct mono now);
+enum h2_violation h2_guard_ping(struct h2_guard *guard, struct mono now);
 
 /* A stream was reset: by the client, or by us for what the client did to it. */
-enum h2_verdict h2_guard_reset(struct h2_guard *guard, struct mono now);
+enum h2_violation h2_guard_reset(struct h2_guard *guard, struct mono now);
 
 /* A frame of an answer (HEADERS, DATA) was sent. */
-void h2_guard_answered(struct h2_guard *guard);
+void h2_guard_response_sent(struct h2_guard *guard);
 
 /* The debug data of GOAWAY ENHANCE_YOUR_CALM. gRPC's clients know "too_many_pings" and ping less. */
-const char *h2_verdict_text(enum h2_verdict verdict);
+const char *h2_violation_text(enum h2_violation violation);

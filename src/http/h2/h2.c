@@ -27,8 +27,8 @@ struct http2_shared *http2_shared_new(struct loop *loop)
 {
     struct http2_shared *shared = mem_zalloc(sizeof *shared);
     shared->loop = loop;
-    slab_init(&shared->exchanges, sizeof(struct h2_stream) + H2_REST_BYTES, EXCHANGES_KEEP);
-    slab_init(&shared->requests, sizeof(struct h2_memory), EXCHANGES_KEEP);
+    slab_init(&shared->exchanges, sizeof(struct h2_stream) + H2_SMALL_ARENA_BYTES, EXCHANGES_KEEP);
+    slab_init(&shared->requests, sizeof(struct h2_request_memory), EXCHANGES_KEEP);
     h2_mem_init(&shared->mem);
     int rv = nghttp2_session_callbacks_new(&shared->callbacks);
     assert(rv == 0);
@@ -60,10 +60,10 @@ void http2_shared_free(struct http2_shared *shared)
 
 /* --- the end --- */
 
-void h2_conn_condemn(struct h2_conn *conn, enum h2_verdict verdict)
+void h2_conn_set_violation(struct h2_conn *conn, enum h2_violation violation)
 {
-    if (conn->verdict == H2_FINE) {
-        conn->verdict = (uint8_t)verdict;
+    if (conn->violation == H2_NO_VIOLATION) {
+        conn->violation = (uint8_t)violation;
     }
 }
 
@@ -76,7 +76,7 @@ static uint8_t *put_u32(uint8_t *p, uint32_t v)
     return p;
 }
 
-void h2_conn_goodbye(struct h2_conn *conn, uint32_t code, const char *text)
+void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text)
 {
     assert(!conn->in_session);
     if (conn->closing) {
@@ -93,13 +93,13 @@ void h2_conn_goodbye(struct h2_conn *conn, uint32_t code, const char *text)
     p = put_u32(p, code);
     memcpy(p, text, n);
     stream_write(conn->http.stream, frame, FRAME_HEADER_BYTES + GOAWAY_FIXED_BYTES + n);
-    http_server_refused(conn->http.server);
+    http_server_count_rejection(conn->http.server);
     stream_close(conn->http.stream);
 }
 
-static void end_condemned(struct h2_conn *conn)
+static void fail_for_violation(struct h2_conn *conn)
 {
-    h2_conn_goodbye(conn, NGHTTP2_ENHANCE_YOUR_CALM, h2_verdict_text((enum h2_verdict)conn->verdict));
+    h2_conn_fail(conn, NGHTTP2_ENHANCE_YOUR_CALM, h2_violation_text((enum h2_violation)conn->violation));
 }
 
 static uint32_t code_of(int rv)
@@ -122,9 +122,9 @@ static void close_if_done(struct h2_conn *conn)
     if (conn->closing) {
         return;
     }
-    bool left = conn->drain == H2_LEAVING && conn->n_streams == 0;
-    bool wants = nghttp2_session_want_read(conn->nghttp2) != 0;
-    if ((left || !wants) && nghttp2_session_want_write(conn->nghttp2) == 0) {
+    bool drained = conn->drain == H2_LEAVING && conn->n_streams == 0;
+    bool wants_read = nghttp2_session_want_read(conn->nghttp2) != 0;
+    if ((drained || !wants_read) && nghttp2_session_want_write(conn->nghttp2) == 0) {
         conn->closing = true;
         stream_close(conn->http.stream);
     }
@@ -163,28 +163,28 @@ static void h2_flush(struct http_conn *http)
     if (conn->closing) {
         return;
     }
-    if (http->guest.over != NULL && conn->last_stream > 0 && conn->drain == H2_OPEN) {
-        h2_time_send_off(conn);
+    if (http->caller.over != NULL && conn->last_stream > 0 && conn->drain == H2_OPEN) {
+        h2_drain_now(conn);
     }
-    bool fine = send_frames(conn);
-    if (fine && conn->writable != NULL) {
-        h2_answer_call_writable(conn); /* what they write goes out in the next turn */
+    bool ok = send_frames(conn);
+    if (ok && conn->writable != NULL) {
+        h2_notify_writable(conn); /* what they write goes out in the next turn */
     }
-    if (fine) {
+    if (ok) {
         h2_request_run_waiting(conn);
     }
-    if (conn->verdict != H2_FINE) {
-        end_condemned(conn);
+    if (conn->violation != H2_NO_VIOLATION) {
+        fail_for_violation(conn);
         return;
     }
-    if (!fine) {
-        h2_conn_goodbye(conn, NGHTTP2_INTERNAL_ERROR, "");
+    if (!ok) {
+        h2_conn_fail(conn, NGHTTP2_INTERNAL_ERROR, "");
         return;
     }
     close_if_done(conn);
     int64_t stall_us = http_server_limits(http->server)->write_stall_us;
     if (conn->pending_bytes > 0 && stall_us > 0) {
-        h2_time_arm(conn, mono_add_us(conn->moved, stall_us));
+        h2_timer_arm(conn, mono_add_us(conn->last_progress, stall_us));
     }
 }
 
@@ -196,26 +196,26 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     if (conn->closing) {
         return;
     }
-    conn->heard = h2_conn_now(conn);
+    conn->last_input = h2_conn_now(conn);
     if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
-        conn->hold =
-            mono_add_us(conn->heard, H2_MORE_US); /* more is behind, perhaps the end of these requests */
+        conn->hold_until =
+            mono_add_us(conn->last_input, H2_MORE_US); /* more is behind, perhaps the end of these requests */
     }
     conn->in_session = true;
     ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
-    h2_conn_settle_chunk(conn);
+    h2_conn_deliver_chunk(conn);
     conn->in_session = false;
-    if (conn->verdict != H2_FINE) {
-        end_condemned(conn);
+    if (conn->violation != H2_NO_VIOLATION) {
+        fail_for_violation(conn);
         return;
     }
     if (rv < 0) {
-        h2_conn_goodbye(conn, code_of((int)rv), "");
+        h2_conn_fail(conn, code_of((int)rv), "");
         return;
     }
     /* mem_recv takes all, unless the session is over. */
-    bool turn = conn->waiting != NULL && !h2_conn_congested(conn);
-    if (turn || nghttp2_session_want_write(conn->nghttp2) != 0 ||
+    bool can_dispatch = conn->waiting != NULL && !h2_conn_congested(conn);
+    if (can_dispatch || nghttp2_session_want_write(conn->nghttp2) != 0 ||
         nghttp2_session_want_read(conn->nghttp2) == 0) {
         h2_conn_flush_later(conn);
     }
@@ -231,7 +231,7 @@ static void h2_end(struct http_conn *http)
      * open. */
     conn->drain = H2_LEAVING;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
-        struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, of_conn);
+        struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
         if (stream->ex.lasts || (stream->input != H2_IN_END && stream->input != H2_IN_WAIT_END)) {
             int rv = nghttp2_submit_rst_stream(conn->nghttp2, NGHTTP2_FLAG_NONE, stream->id, NGHTTP2_CANCEL);
             assert(rv == 0);
@@ -249,19 +249,19 @@ static void h2_writable(struct http_conn *http)
 
 static void h2_timeout(struct http_conn *http)
 {
-    h2_time_fired(h2_of(http));
+    h2_timer_fired(h2_of(http));
 }
 
 static void h2_drain(struct http_conn *http)
 {
-    h2_time_drain(h2_of(http));
+    h2_drain_start(h2_of(http));
 }
 
 static bool h2_overdue(const struct http_conn *http, struct mono since)
 {
     const struct h2_conn *conn = CONTAINER_OF(http, struct h2_conn, http);
     for (const struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
-        const struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, of_conn);
+        const struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
         if (!stream->ex.lasts && mono_before(stream->opened, since)) {
             return true;
         }
@@ -277,7 +277,7 @@ static void h2_closed(struct http_conn *http, enum err reason)
     conn->closing = true;
     loop_timer_stop(conn->shared->loop, &http->timer);
     while (!list_is_empty(&conn->streams)) {
-        h2_stream_detach(CONTAINER_OF(conn->streams.next, struct h2_stream, of_conn));
+        h2_stream_detach(CONTAINER_OF(conn->streams.next, struct h2_stream, conn_link));
     }
     nghttp2_session_del(conn->nghttp2);
     mem_free(conn);
@@ -296,7 +296,7 @@ static const struct http_conn_ops h2_conn_ops = {
     .closed = h2_closed,
 };
 
-static void greet(struct h2_conn *conn, const struct http_limits *limits)
+static void submit_settings(struct h2_conn *conn, const struct http_limits *limits)
 {
     const nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, limits->streams},
@@ -323,17 +323,17 @@ struct http_conn *http2_conn_new(struct http_server *server, struct stream *stre
     list_init(&conn->streams);
     conn->armed = MONO_NEVER;
     conn->head_since = MONO_NEVER;
-    conn->pinged = MONO_NEVER;
-    conn->leaves = MONO_NEVER;
-    conn->heard = now;
+    conn->ping_sent = MONO_NEVER;
+    conn->final_goaway_at = MONO_NEVER;
+    conn->last_input = now;
     conn->opened = now;
     conn->idle_since = now;
-    conn->moved = now;
+    conn->last_progress = now;
     h2_guard_init(&conn->guard, limits->ping_min_us, limits->streams, now);
     conn->nghttp2 =
         h2_mem_session(&conn->mem, &conn->shared->mem, conn->shared->callbacks, conn, conn->shared->option);
-    greet(conn, limits);
-    h2_time_arm(conn, now);
+    submit_settings(conn, limits);
+    h2_timer_arm(conn, now);
     stream_flush_later(stream);
     return &conn->http;
 }

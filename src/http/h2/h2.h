@@ -38,7 +38,7 @@
  * any more, so that no bodies come, and requests wait. They wait, too, when so many streams were answered and
  * are still open: each has memory of its request. */
 #define H2_PENDING_BYTES_HIGH ((size_t)1024 * 1024)
-#define H2_ANSWERED_MAX       128
+#define H2_FINISHING_MAX      128
 /* What is kept of the header fields of all open streams. HPACK makes a field out of a byte, so the peer's
  * bytes don't bound it. */
 #define H2_HEADS_BYTES_MAX ((size_t)1024 * 1024)
@@ -50,7 +50,7 @@
 struct http2_shared {
     struct loop *loop;
     struct slab exchanges;
-    struct slab requests; /* struct h2_memory */
+    struct slab requests; /* struct h2_request_memory */
     struct h2_mem mem;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
@@ -78,28 +78,29 @@ struct h2_conn {
     struct h2_stream *waiting; /* list of those that no handler has seen yet, in order */
     struct h2_stream *last_waiting;
     size_t n_streams;
-    size_t n_answered;    /* of them; their answers are not all sent */
+    size_t n_finishing;   /* of them; their answers are not all sent */
     size_t head_bytes;    /* of header fields, kept in all streams */
     size_t withheld;      /* bytes not given back to the connection's window while too much is pending */
     size_t pending_bytes; /* of answers, in all streams */
     struct h2_guard guard;
 
-    struct mono armed; /* what the timer is set to; MONO_NEVER if not */
-    struct mono heard; /* last input */
+    struct mono armed;      /* what the timer is set to; MONO_NEVER if not */
+    struct mono last_input; /* last input */
     struct mono opened;
     struct mono idle_since; /* since when there is no stream */
     struct mono head_since; /* a header block is coming; MONO_NEVER if not */
-    struct mono moved;      /* when answers that wait last got smaller; none wait: when anything was said */
-    struct mono pinged;     /* our PING is out; MONO_NEVER if not */
-    struct mono leaves;     /* when the drain's second step is due */
-    struct mono hold;       /* requests that wait are not looked at before */
-    int32_t last_stream;    /* the greatest number the client used */
-    uint8_t drain;          /* enum h2_drain */
-    bool settled;           /* the client's SETTINGS have come */
-    bool stale;             /* what waits may be of a client that has given up */
-    bool in_session;        /* inside nghttp2: its functions that send or free must not be called */
-    bool closing;           /* stream_close() was called: nothing goes out or in any more */
-    uint8_t verdict;        /* enum h2_verdict: why the guard ends it */
+    struct mono
+        last_progress;     /* when answers that wait last got smaller; none wait: when anything was said */
+    struct mono ping_sent; /* our PING is out; MONO_NEVER if not */
+    struct mono final_goaway_at; /* when the drain's second step is due */
+    struct mono hold_until;      /* requests that wait are not looked at before */
+    int32_t last_stream;         /* the greatest number the client used */
+    uint8_t drain;               /* enum h2_drain */
+    bool has_settings;           /* the client's SETTINGS have come */
+    bool maybe_abandoned;        /* what waits may be of a client that has given up */
+    bool in_session;             /* inside nghttp2: its functions that send or free must not be called */
+    bool closing;                /* stream_close() was called: nothing goes out or in any more */
+    uint8_t violation;           /* enum h2_violation: why the guard ends it */
 };
 
 enum h2_input {
@@ -113,7 +114,7 @@ enum h2_input {
 };
 
 /* What a request needs, and an answer that lasts for hours does not. */
-struct h2_memory {
+struct h2_request_memory {
     struct str header[HTTP_HEADERS];
     struct {
         char *bytes; /* on the heap; until the handler has seen it */
@@ -124,10 +125,10 @@ struct h2_memory {
 };
 
 struct h2_stream {
-    struct exchange ex;       /* first */
-    struct h2_memory *memory; /* NULL: the request is forgotten */
-    struct h2_conn *conn;     /* NULL: the stream is closed */
-    struct list of_conn;
+    struct exchange ex;               /* first */
+    struct h2_request_memory *memory; /* NULL: the request is forgotten */
+    struct h2_conn *conn;             /* NULL: the stream is closed */
+    struct list conn_link;
     struct h2_stream *next; /* in conn->waiting; later, with queued_writable, in conn->writable */
     struct mono opened;
     int32_t id;
@@ -140,7 +141,7 @@ struct h2_stream {
     bool queued_writable;
     bool head_only;
     bool awaits_continue; /* the client sends the body when it is told to */
-    uint8_t refused;      /* enum h1_fault: what was wrong with the head */
+    uint8_t fault;        /* enum http_fault: what was wrong with the head */
     bool out_on_heap;
     bool out_arena_used; /* the arena gives a piece once: a stream may live for days */
     uint8_t n_trailers;
@@ -160,24 +161,24 @@ struct h2_stream {
     nghttp2_nv *trailers; /* in the arena */
 
     /* What the arena gives first when the request is forgotten: enough for a gRPC call. */
-    _Alignas(16) char rest[];
+    _Alignas(16) char small_arena[];
 };
 
-#define H2_REST_BYTES ((size_t)368)
+#define H2_SMALL_ARENA_BYTES ((size_t)368)
 
 /* The timer fires at `at` or before. */
-void h2_time_arm(struct h2_conn *conn, struct mono at);
+void h2_timer_arm(struct h2_conn *conn, struct mono at);
 
 /* --- h2.c */
 
 /* The guard's verdict ends the connection, at the latest when nghttp2 returns. */
-void h2_conn_condemn(struct h2_conn *conn, enum h2_verdict verdict);
+void h2_conn_set_violation(struct h2_conn *conn, enum h2_violation violation);
 /* GOAWAY with our own frame (whatever state the session is in), then close. */
-void h2_conn_goodbye(struct h2_conn *conn, uint32_t code, const char *text);
+void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text);
 /* Output is due at the turn's end. */
 void h2_conn_flush_later(struct h2_conn *conn);
 /* Hands the piece in the read buffer to whom it belongs, before the buffer is used again. */
-void h2_conn_settle_chunk(struct h2_conn *conn);
+void h2_conn_deliver_chunk(struct h2_conn *conn);
 static inline struct mono h2_conn_now(const struct h2_conn *conn)
 {
     return loop_now(conn->shared->loop);
@@ -191,14 +192,14 @@ void h2_request_run_waiting(struct h2_conn *conn);
 /* The client takes its answers too slowly for more of them. */
 static inline bool h2_conn_congested(const struct h2_conn *conn)
 {
-    return conn->pending_bytes > H2_PENDING_BYTES_HIGH || conn->n_answered > H2_ANSWERED_MAX;
+    return conn->pending_bytes > H2_PENDING_BYTES_HIGH || conn->n_finishing > H2_FINISHING_MAX;
 }
 /* Gives n bytes back to the connection's window, now or when its answers have been taken. */
 void h2_conn_consume(struct h2_conn *conn, size_t n);
 /* The stream is closed, or the connection: tells the exchange and lets it go. */
 void h2_stream_detach(struct h2_stream *stream);
 /* Answers a request that broke a rule, and drops the rest of its body. */
-void h2_stream_refuse(struct h2_stream *stream, enum h1_fault fault);
+void h2_stream_reject(struct h2_stream *stream, enum http_fault fault);
 
 /* --- head.c */
 
@@ -210,15 +211,15 @@ int h2_head_field(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_
 
 extern const struct exchange_ops h2_exchange_ops;
 /* on_writable for those whose output fits again. Outside of nghttp2 only. */
-void h2_answer_call_writable(struct h2_conn *conn);
+void h2_notify_writable(struct h2_conn *conn);
 
 /* --- timeouts.c */
 
-void h2_time_fired(struct h2_conn *conn);
-void h2_time_drain(struct h2_conn *conn);
+void h2_timer_fired(struct h2_conn *conn);
+void h2_drain_start(struct h2_conn *conn);
 /* The connection came over a limit, and has had its request: a GOAWAY that says so. Outside of nghttp2 only. */
-void h2_time_send_off(struct h2_conn *conn);
+void h2_drain_now(struct h2_conn *conn);
 /* A GOAWAY was sent. */
-void h2_time_announced(struct h2_conn *conn);
+void h2_on_goaway_sent(struct h2_conn *conn);
 /* A PING of ours was acknowledged. */
-void h2_time_pong(struct h2_conn *conn, const uint8_t opaque[8]);
+void h2_on_ping_ack(struct h2_conn *conn, const uint8_t opaque[8]);

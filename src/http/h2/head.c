@@ -83,20 +83,20 @@ int h2_head_field(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_
     stream->header_count++;
     stream->header_bytes += (uint32_t)(name_bytes.len + value_bytes.len + FIELD_OVERHEAD_BYTES);
     if (stream->header_bytes > H2_HEADER_EXCESS * limits->header_bytes) {
-        h2_conn_condemn(conn, H2_TOO_MANY_HEADERS);
+        h2_conn_set_violation(conn, H2_TOO_MANY_HEADERS);
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     if (stream->header_bytes > limits->header_bytes) {
-        stream->refused = H1_FIELDS_TOO_LARGE;
+        stream->fault = FAULT_FIELDS_TOO_LARGE;
     } else if (stream->header_count > limits->header_count) {
-        stream->refused = H1_TOO_MANY_FIELDS;
-    } else if (stream->refused == H1_FINE && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
-        size_t kept = set_field(stream, str_from(name_bytes.base, name_bytes.len),
-                                str_from(value_bytes.base, value_bytes.len));
-        stream->head_bytes += (uint32_t)kept;
-        conn->head_bytes += kept;
+        stream->fault = FAULT_TOO_MANY_FIELDS;
+    } else if (stream->fault == FAULT_NONE && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
+        size_t stored = set_field(stream, str_from(name_bytes.base, name_bytes.len),
+                                  str_from(value_bytes.base, value_bytes.len));
+        stream->head_bytes += (uint32_t)stored;
+        conn->head_bytes += stored;
         if (stream->head_bytes > limits->header_bytes || conn->head_bytes > H2_HEADS_BYTES_MAX) {
-            stream->refused = H1_FIELDS_TOO_LARGE;
+            stream->fault = FAULT_FIELDS_TOO_LARGE;
         }
     }
     return 0;

@@ -16,7 +16,7 @@
 
 /* Ahead of each block that nghttp2 gets, but for the frame buffer: it frees without naming a size. */
 struct block {
-    alignas(max_align_t) size_t room; /* what follows; up to SMALL_BYTES_MAX it is of a slab */
+    alignas(max_align_t) size_t capacity; /* what follows; up to SMALL_BYTES_MAX it is of a slab */
 };
 
 #define SMALL_BYTES_MAX (H2_MEM_STEPS * H2_MEM_STEP_BYTES)
@@ -40,31 +40,31 @@ void h2_mem_fini(struct h2_mem *mem)
 
 /* --- blocks --- */
 
-static void *small_take(struct h2_mem *mem, size_t n)
+static void *small_alloc(struct h2_mem *mem, size_t n)
 {
     size_t step = n > 0 ? (n - 1) / H2_MEM_STEP_BYTES : 0;
     struct block *block = slab_alloc(&mem->small[step]);
-    block->room = (step + 1) * H2_MEM_STEP_BYTES;
+    block->capacity = (step + 1) * H2_MEM_STEP_BYTES;
     return block + 1;
 }
 
-static void *block_take(struct h2_mem *mem, size_t n, bool zeros)
+static void *block_alloc(struct h2_mem *mem, size_t n, bool zeros)
 {
     if (n <= SMALL_BYTES_MAX) {
-        void *p = small_take(mem, n);
+        void *p = small_alloc(mem, n);
         return zeros ? memset(p, 0, n) : p;
     }
     assert(n < SIZE_MAX / 2);
     struct block *block = zeros ? mem_zalloc(sizeof *block + n) : mem_alloc(sizeof *block + n);
-    block->room = n;
+    block->capacity = n;
     return block + 1;
 }
 
-static void block_give(struct h2_mem *mem, void *p)
+static void block_free(struct h2_mem *mem, void *p)
 {
     struct block *block = (struct block *)p - 1;
-    if (block->room <= SMALL_BYTES_MAX) {
-        slab_free(&mem->small[block->room / H2_MEM_STEP_BYTES - 1], block);
+    if (block->capacity <= SMALL_BYTES_MAX) {
+        slab_free(&mem->small[block->capacity / H2_MEM_STEP_BYTES - 1], block);
     } else {
         mem_free(block);
     }
@@ -75,7 +75,7 @@ static void block_give(struct h2_mem *mem, void *p)
 static void *h2_malloc(size_t n, void *user)
 {
     struct h2_session_mem *session_mem = user;
-    return block_take(session_mem->mem, n, false);
+    return block_alloc(session_mem->mem, n, false);
 }
 
 static void *h2_calloc(size_t count, size_t n, void *user)
@@ -85,7 +85,7 @@ static void *h2_calloc(size_t count, size_t n, void *user)
     if (__builtin_mul_overflow(count, n, &total)) {
         return NULL;
     }
-    return block_take(session_mem->mem, total, true);
+    return block_alloc(session_mem->mem, total, true);
 }
 
 static void h2_free(void *p, void *user)
@@ -94,16 +94,16 @@ static void h2_free(void *p, void *user)
     if (p == NULL || p == session_mem->mem->frame) {
         return;
     }
-    block_give(session_mem->mem, p);
+    block_free(session_mem->mem, p);
 }
 
 /* nghttp2 does not grow the frame buffer; if a version did, it gets a block. */
-static size_t room_of(const struct h2_session_mem *session_mem, const void *p)
+static size_t capacity_of(const struct h2_session_mem *session_mem, const void *p)
 {
     if (p == session_mem->mem->frame) {
         return session_mem->mem->frame_bytes;
     }
-    return ((const struct block *)p - 1)->room;
+    return ((const struct block *)p - 1)->capacity;
 }
 
 static void *h2_realloc(void *p, size_t n, void *user)
@@ -120,14 +120,14 @@ static void *h2_realloc(void *p, size_t n, void *user)
         }
     }
     if (p == NULL) {
-        return block_take(mem, n, false);
+        return block_alloc(mem, n, false);
     }
-    size_t room = room_of(session_mem, p);
-    if (n <= room) {
+    size_t capacity = capacity_of(session_mem, p);
+    if (n <= capacity) {
         return p;
     }
-    void *moved = block_take(mem, n, false);
-    memcpy(moved, p, room);
+    void *moved = block_alloc(mem, n, false);
+    memcpy(moved, p, capacity);
     h2_free(p, user);
     return moved;
 }

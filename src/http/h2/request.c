@@ -16,7 +16,7 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     struct http2_shared *shared = conn->shared;
     struct h2_stream *stream = slab_alloc(&shared->exchanges);
     *stream = (struct h2_stream){.memory = slab_alloc(&shared->requests)};
-    memset(stream->memory, 0, offsetof(struct h2_memory, block));
+    memset(stream->memory, 0, offsetof(struct h2_request_memory, block));
     struct exchange *ex = &stream->ex;
     ex->ops = &h2_exchange_ops;
     ex->server = conn->http.server;
@@ -25,14 +25,14 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     ex->secure = stream_is_tls(conn->http.stream);
     ex->peer = conn->http.peer;
     ex->stream = conn->http.stream;
-    ex->guest = &conn->http.guest;
+    ex->guest = &conn->http.caller;
     ex->names = tls_stream_names(conn->http.stream);
     ex->header = stream->memory->header;
     arena_init(&ex->arena, stream->memory->block, sizeof stream->memory->block);
     stream->conn = conn;
     stream->id = id;
     stream->opened = h2_conn_now(conn);
-    list_insert(&conn->streams, &stream->of_conn);
+    list_insert(&conn->streams, &stream->conn_link);
     conn->n_streams++;
     exchange_hold(ex); /* the connection's */
     return stream;
@@ -70,7 +70,7 @@ static void waiting_remove(struct h2_conn *conn, struct h2_stream *stream)
 
 static void unlink_stream(struct h2_conn *conn, struct h2_stream *stream)
 {
-    list_remove(&stream->of_conn);
+    list_remove(&stream->conn_link);
     if (stream->queued_writable) {
         struct h2_stream **at = &conn->writable;
         while (*at != stream) {
@@ -85,7 +85,7 @@ static void unlink_stream(struct h2_conn *conn, struct h2_stream *stream)
         waiting_remove(conn, stream);
     }
     conn->n_streams--;
-    conn->n_answered -= stream->finishing;
+    conn->n_finishing -= stream->finishing;
     conn->head_bytes -= stream->head_bytes;
     conn->pending_bytes -= stream->out_n - stream->out_at;
 }
@@ -111,7 +111,7 @@ void h2_stream_detach(struct h2_stream *stream)
         conn->idle_since = h2_conn_now(conn);
         int64_t idle_us = http_server_limits(conn->http.server)->idle_us;
         if (idle_us > 0) {
-            h2_time_arm(conn, mono_add_us(conn->idle_since, idle_us));
+            h2_timer_arm(conn, mono_add_us(conn->idle_since, idle_us));
         }
     }
     struct exchange *ex = &stream->ex;
@@ -121,7 +121,7 @@ void h2_stream_detach(struct h2_stream *stream)
     exchange_release(ex);
 }
 
-void h2_stream_refuse(struct h2_stream *stream, enum h1_fault fault)
+void h2_stream_reject(struct h2_stream *stream, enum http_fault fault)
 {
     struct exchange *ex = &stream->ex;
     struct http_server *server = ex->server;
@@ -129,19 +129,19 @@ void h2_stream_refuse(struct h2_stream *stream, enum h1_fault fault)
         stream->input = H2_IN_DISCARD;
     }
     if (!ex->started && !ex->gone) {
-        const struct http_field type = {STR("content-type"), H1_FAULT_TYPE};
-        h2_exchange_ops.answer(ex, h1_fault_status(fault), &type, 1,
-                               h1_fault_body(fault, http_server_limits(server), &ex->arena));
+        const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
+        h2_exchange_ops.answer(ex, http_fault_status(fault), &type, 1,
+                               http_fault_body(fault, http_server_limits(server), &ex->arena));
         http_exchange_gone(ex); /* for its handler, this is the end */
     }
-    http_server_refused(server);
+    http_server_count_rejection(server);
 }
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *user)
 {
     struct h2_conn *conn = user;
     conn->head_since = h2_conn_now(conn);
-    h2_time_arm(conn, mono_add_us(conn->head_since, http_server_limits(conn->http.server)->header_us));
+    h2_timer_arm(conn, mono_add_us(conn->head_since, http_server_limits(conn->http.server)->header_us));
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
         return 0;
     }
@@ -153,7 +153,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
 /* --- from head to end --- */
 
 /* Asks the handler. */
-static void begin(struct h2_conn *conn, struct h2_stream *stream)
+static void dispatch_head(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct exchange *ex = &stream->ex;
     ex->arrived = h2_conn_now(conn);
@@ -165,7 +165,7 @@ static void begin(struct h2_conn *conn, struct h2_stream *stream)
     case HTTP_BUFFER:
         stream->input = H2_IN_BUFFER;
         if (limits->body_us > 0) {
-            h2_time_arm(conn, mono_add_us(stream->opened, limits->body_us));
+            h2_timer_arm(conn, mono_add_us(stream->opened, limits->body_us));
         }
         break;
     case HTTP_STREAM:
@@ -178,7 +178,7 @@ static void begin(struct h2_conn *conn, struct h2_stream *stream)
 }
 
 /* RFC 9110, 10.1.1. Whoever sends a body without waiting for this needs it no more. */
-static void tell_to_continue(struct h2_stream *stream)
+static void send_continue(struct h2_stream *stream)
 {
     bool wants = stream->awaits_continue && stream->body_bytes == 0 &&
                  (stream->input == H2_IN_BUFFER || stream->input == H2_IN_STREAM);
@@ -193,31 +193,31 @@ static void tell_to_continue(struct h2_stream *stream)
     h2_conn_flush_later(stream->conn);
 }
 
-static void head_came(struct h2_conn *conn, struct h2_stream *stream)
+static void on_head_complete(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct exchange *ex = &stream->ex;
-    if (stream->refused != H1_FINE) {
-        h2_stream_refuse(stream, (enum h1_fault)stream->refused);
+    if (stream->fault != FAULT_NONE) {
+        h2_stream_reject(stream, (enum http_fault)stream->fault);
         return;
     }
     bool asterisk = ex->method == HTTP_METHOD_OPTIONS && str_eq(ex->path, STR("*"));
     if (ex->path.n == 0 || (ex->path.p[0] != '/' && !asterisk)) {
-        h2_stream_refuse(stream, H1_BAD_TARGET);
+        h2_stream_reject(stream, FAULT_BAD_TARGET);
         return;
     }
     /* Behind a request that was not read for long may be the RST_STREAM of a client whose time was up. */
     bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
-    conn->stale = conn->stale || stale;
+    conn->maybe_abandoned = conn->maybe_abandoned || stale;
     if (stale || conn->waiting != NULL || h2_conn_congested(conn)) {
         stream->input = H2_IN_WAIT;
         waiting_add(conn, stream);
         return;
     }
-    begin(conn, stream);
-    tell_to_continue(stream);
+    dispatch_head(conn, stream);
+    send_continue(stream);
 }
 
-static void append_body(struct h2_memory *memory, struct str piece)
+static void append_body(struct h2_request_memory *memory, struct str piece)
 {
     if (memory->body.n + piece.n > memory->body.cap) {
         size_t cap = memory->body.cap > 0 ? memory->body.cap : BODY_BYTES_FIRST;
@@ -231,7 +231,7 @@ static void append_body(struct h2_memory *memory, struct str piece)
     memory->body.n += piece.n;
 }
 
-static void give_piece(struct h2_conn *conn, struct h2_stream *stream, struct str piece, bool last)
+static void deliver_piece(struct h2_conn *conn, struct h2_stream *stream, struct str piece, bool last)
 {
     stream->ex.arrived = h2_conn_now(conn);
     if (!stream->ex.finished && stream->ex.on_data != NULL) {
@@ -239,7 +239,7 @@ static void give_piece(struct h2_conn *conn, struct h2_stream *stream, struct st
     }
 }
 
-void h2_conn_settle_chunk(struct h2_conn *conn)
+void h2_conn_deliver_chunk(struct h2_conn *conn)
 {
     struct h2_stream *stream = conn->chunk_owner;
     if (stream == NULL) {
@@ -256,19 +256,19 @@ void h2_conn_settle_chunk(struct h2_conn *conn)
         int rv = nghttp2_session_consume_stream(conn->nghttp2, stream->id, piece.n);
         assert(rv == 0);
     } else if (stream->input == H2_IN_STREAM) {
-        give_piece(conn, stream, piece, false);
+        deliver_piece(conn, stream, piece, false);
     } else {
         h2_conn_consume(conn, stream->unconsumed);
         stream->unconsumed = 0;
     }
 }
 
-static void body_came(struct h2_conn *conn, struct h2_stream *stream)
+static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct exchange *ex = &stream->ex;
     ex->arrived = h2_conn_now(conn);
     bool chunk = conn->chunk_owner == stream;
-    struct h2_memory *memory = stream->memory; /* it is forgotten only where the body is a stream */
+    struct h2_request_memory *memory = stream->memory; /* it is forgotten only where the body is a stream */
     if (chunk && memory->body.n == 0) {
         ex->body = conn->chunk;
     } else {
@@ -296,14 +296,14 @@ static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
 {
     uint8_t was = stream->input;
     if (was == H2_IN_WAIT) {
-        h2_conn_settle_chunk(conn);
+        h2_conn_deliver_chunk(conn);
         stream->input = H2_IN_WAIT_END;
         return;
     }
     stream->input = H2_IN_END;
     switch (was) {
     case H2_IN_BUFFER:
-        body_came(conn, stream);
+        on_body_complete(conn, stream);
         break;
     case H2_IN_STREAM: {
         struct str piece = {"", 0};
@@ -311,7 +311,7 @@ static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
             conn->chunk_owner = NULL;
             piece = conn->chunk;
         }
-        give_piece(conn, stream, piece, true);
+        deliver_piece(conn, stream, piece, true);
         break;
     }
     default:
@@ -319,7 +319,7 @@ static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
     }
 }
 
-static bool body_is_too_large(struct h2_conn *conn, struct h2_stream *stream)
+static bool reject_if_too_large(struct h2_conn *conn, struct h2_stream *stream)
 {
     if (stream->input != H2_IN_BUFFER ||
         stream->body_bytes <= http_server_limits(conn->http.server)->body_bytes) {
@@ -327,47 +327,47 @@ static bool body_is_too_large(struct h2_conn *conn, struct h2_stream *stream)
     }
     h2_conn_consume(conn, stream->unconsumed);
     stream->unconsumed = 0;
-    h2_stream_refuse(stream, H1_BODY_TOO_LARGE);
+    h2_stream_reject(stream, FAULT_BODY_TOO_LARGE);
     return true;
 }
 
 /* As if all that came while it waited came now, in one piece. */
-static void resume(struct h2_conn *conn, struct h2_stream *stream)
+static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
 {
-    bool whole = stream->input == H2_IN_WAIT_END;
+    bool complete = stream->input == H2_IN_WAIT_END;
     char *bytes = stream->memory->body.bytes;
     struct str piece = {bytes, stream->memory->body.n};
     stream->memory->body.bytes = NULL;
     stream->memory->body.n = 0;
     stream->memory->body.cap = 0;
-    begin(conn, stream);
-    if (!whole) {
-        tell_to_continue(stream);
+    dispatch_head(conn, stream);
+    if (!complete) {
+        send_continue(stream);
     }
-    if (piece.n > 0 && !body_is_too_large(conn, stream)) {
+    if (piece.n > 0 && !reject_if_too_large(conn, stream)) {
         conn->chunk = piece;
         conn->chunk_owner = stream;
     }
-    if (whole) {
+    if (complete) {
         input_ended(conn, stream);
     }
-    h2_conn_settle_chunk(conn);
+    h2_conn_deliver_chunk(conn);
     mem_free(bytes);
 }
 
 /* Whether the client has left, or has only ended its side: in 200 ms this is known, since it was sent a PING. */
-static bool is_held(struct h2_conn *conn)
+static bool must_hold_requests(struct h2_conn *conn)
 {
     struct mono now = h2_conn_now(conn);
-    if (conn->stale && stream_has_ended(conn->http.stream)) {
+    if (conn->maybe_abandoned && stream_has_ended(conn->http.stream)) {
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, NULL);
         assert(rv == 0);
-        conn->hold = mono_add_us(now, HTTP_PROBE_US);
+        conn->hold_until = mono_add_us(now, HTTP_PROBE_US);
         h2_conn_flush_later(conn);
     }
-    conn->stale = false;
-    if (mono_before(now, conn->hold)) {
-        h2_time_arm(conn, conn->hold);
+    conn->maybe_abandoned = false;
+    if (mono_before(now, conn->hold_until)) {
+        h2_timer_arm(conn, conn->hold_until);
         return true;
     }
     return false;
@@ -376,13 +376,13 @@ static bool is_held(struct h2_conn *conn)
 void h2_request_run_waiting(struct h2_conn *conn)
 {
     assert(!conn->in_session);
-    if (conn->waiting == NULL || is_held(conn)) {
+    if (conn->waiting == NULL || must_hold_requests(conn)) {
         return;
     }
     while (conn->waiting != NULL && !h2_conn_congested(conn)) {
         struct h2_stream *stream = conn->waiting;
         waiting_remove(conn, stream);
-        resume(conn, stream);
+        dispatch_waiting(conn, stream);
     }
 }
 
@@ -397,10 +397,10 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
         h2_conn_consume(conn, n);
         return 0;
     }
-    h2_conn_settle_chunk(conn);
+    h2_conn_deliver_chunk(conn);
     stream->body_bytes += n;
     stream->unconsumed += n;
-    if (body_is_too_large(conn, stream)) {
+    if (reject_if_too_large(conn, stream)) {
         return 0;
     }
     /* It stays where it is: mostly this is the whole body, and the frame says so in a moment. */
@@ -411,12 +411,12 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
 
 /* --- frames --- */
 
-static int judge(struct h2_conn *conn, enum h2_verdict verdict)
+static int check_violation(struct h2_conn *conn, enum h2_violation violation)
 {
-    if (verdict == H2_FINE) {
+    if (violation == H2_NO_VIOLATION) {
         return 0;
     }
-    h2_conn_condemn(conn, verdict);
+    h2_conn_set_violation(conn, violation);
     return NGHTTP2_ERR_CALLBACK_FAILURE;
 }
 
@@ -430,7 +430,8 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, 
     if (hd->type == NGHTTP2_RST_STREAM) {
         return 0; /* judged when it is whole */
     }
-    return judge(conn, h2_guard_frame(&conn->guard, hd->type, hd->flags, hd->length, h2_conn_now(conn)));
+    return check_violation(conn,
+                           h2_guard_frame(&conn->guard, hd->type, hd->flags, hd->length, h2_conn_now(conn)));
 }
 
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *user)
@@ -450,7 +451,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         bool ends = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
         if (head && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
             stream->awaits_continue = stream->awaits_continue && !ends;
-            head_came(conn, stream);
+            on_head_complete(conn, stream);
         }
         if (ends) {
             input_ended(conn, stream);
@@ -458,16 +459,16 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         return 0;
     }
     case NGHTTP2_SETTINGS:
-        conn->settled = true;
+        conn->has_settings = true;
         return 0;
     case NGHTTP2_PING:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
-            h2_time_pong(conn, frame->ping.opaque_data);
+            h2_on_ping_ack(conn, frame->ping.opaque_data);
             return 0;
         }
-        return judge(conn, h2_guard_ping(&conn->guard, h2_conn_now(conn)));
+        return check_violation(conn, h2_guard_ping(&conn->guard, h2_conn_now(conn)));
     case NGHTTP2_RST_STREAM:
-        return judge(conn, h2_guard_reset(&conn->guard, h2_conn_now(conn)));
+        return check_violation(conn, h2_guard_reset(&conn->guard, h2_conn_now(conn)));
     default:
         return 0;
     }
@@ -490,7 +491,7 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     switch (frame->hd.type) {
     case NGHTTP2_HEADERS:
     case NGHTTP2_DATA: {
-        h2_guard_answered(&conn->guard);
+        h2_guard_response_sent(&conn->guard);
         if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) {
             return 0;
         }
@@ -505,15 +506,15 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     case NGHTTP2_RST_STREAM: {
         struct h2_stream *stream = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
         if (frame->rst_stream.error_code != NGHTTP2_NO_ERROR && (stream == NULL || !stream->reset_by_us)) {
-            return judge(conn, h2_guard_reset(&conn->guard, h2_conn_now(conn)));
+            return check_violation(conn, h2_guard_reset(&conn->guard, h2_conn_now(conn)));
         }
         return 0;
     }
     case NGHTTP2_GOAWAY:
         if (frame->goaway.error_code != NGHTTP2_NO_ERROR) {
-            http_server_refused(conn->http.server);
+            http_server_count_rejection(conn->http.server);
         } else {
-            h2_time_announced(conn);
+            h2_on_goaway_sent(conn);
         }
         return 0;
     default:

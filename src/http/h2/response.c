@@ -20,7 +20,7 @@ static inline struct h2_stream *h2_stream_of(struct exchange *ex)
 
 /* --- output that waits --- */
 
-static size_t waiting(const struct h2_stream *stream)
+static size_t pending_output(const struct h2_stream *stream)
 {
     return stream->out_n - stream->out_at;
 }
@@ -35,7 +35,7 @@ static void out_grow(struct h2_stream *stream, size_t need)
     bool first = !stream->out_arena_used && cap <= OUT_BYTES_ARENA && stream->memory != NULL;
     stream->out_arena_used = true;
     char *larger = first ? arena_alloc(&stream->ex.arena, cap) : mem_alloc(cap);
-    size_t n = waiting(stream);
+    size_t n = pending_output(stream);
     if (stream->out != NULL && n > 0) {
         memcpy(larger, stream->out + stream->out_at, n);
     }
@@ -52,7 +52,7 @@ static void out_grow(struct h2_stream *stream, size_t need)
 static void out_append(struct h2_stream *stream, struct str bytes)
 {
     if (bytes.n > stream->out_cap - stream->out_n) {
-        size_t n = waiting(stream);
+        size_t n = pending_output(stream);
         if (stream->out != NULL && bytes.n <= stream->out_cap - n) {
             memmove(stream->out, stream->out + stream->out_at, n);
             stream->out_at = 0;
@@ -65,7 +65,7 @@ static void out_append(struct h2_stream *stream, struct str bytes)
     stream->out_n += (uint32_t)bytes.n;
     struct h2_conn *conn = stream->conn;
     if (conn->pending_bytes == 0) {
-        conn->moved = h2_conn_now(conn);
+        conn->last_progress = h2_conn_now(conn);
     }
     conn->pending_bytes += bytes.n;
 }
@@ -83,12 +83,12 @@ static void out_emptied(struct h2_stream *stream)
 }
 
 /* nghttp2 takes output: the data source of every answer. */
-static ssize_t take_out(nghttp2_session *session, int32_t id, uint8_t *to, size_t n, uint32_t *flags,
-                        nghttp2_data_source *source, void *user)
+static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *to, size_t n, uint32_t *flags,
+                           nghttp2_data_source *source, void *user)
 {
     struct h2_stream *stream = source->ptr;
     struct h2_conn *conn = user;
-    size_t left = waiting(stream);
+    size_t left = pending_output(stream);
     n = n < left ? n : left;
     if (n == 0 && !stream->finishing) {
         stream->deferred = true;
@@ -98,10 +98,10 @@ static ssize_t take_out(nghttp2_session *session, int32_t id, uint8_t *to, size_
         memcpy(to, stream->out + stream->out_at, n);
         stream->out_at += (uint32_t)n;
         conn->pending_bytes -= n;
-        conn->moved = h2_conn_now(conn);
+        conn->last_progress = h2_conn_now(conn);
         h2_conn_consume(conn, 0);
     }
-    if (waiting(stream) == 0) {
+    if (pending_output(stream) == 0) {
         out_emptied(stream);
         if (stream->finishing) {
             *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -112,7 +112,7 @@ static ssize_t take_out(nghttp2_session *session, int32_t id, uint8_t *to, size_
             }
         }
     }
-    if (stream->was_full && waiting(stream) <= EXCHANGE_HIGH_BYTES / 2) {
+    if (stream->was_full && pending_output(stream) <= EXCHANGE_HIGH_BYTES / 2) {
         stream->was_full = false;
         if (!stream->queued_writable) {
             stream->queued_writable = true;
@@ -123,7 +123,7 @@ static ssize_t take_out(nghttp2_session *session, int32_t id, uint8_t *to, size_
     return (ssize_t)n;
 }
 
-void h2_answer_call_writable(struct h2_conn *conn)
+void h2_notify_writable(struct h2_conn *conn)
 {
     assert(!conn->in_session);
     while (conn->writable != NULL) {
@@ -208,7 +208,7 @@ static size_t add_head(struct exchange *ex, nghttp2_nv *nva, int status, const s
 
 static void submit(struct h2_stream *stream, const nghttp2_nv *nva, size_t n, bool with_data)
 {
-    const nghttp2_data_provider provider = {.source = {.ptr = stream}, .read_callback = take_out};
+    const nghttp2_data_provider provider = {.source = {.ptr = stream}, .read_callback = read_output};
     int rv = nghttp2_submit_response(stream->conn->nghttp2, stream->id, nva, n, with_data ? &provider : NULL);
     assert(rv == 0);
     stream->submitted = true;
@@ -218,7 +218,7 @@ static void submit(struct h2_stream *stream, const nghttp2_nv *nva, size_t n, bo
 /* --- the operations --- */
 
 /* Nothing can be sent any more; only the exchange doesn't know it yet. */
-static bool mute(const struct h2_stream *stream)
+static bool is_closed(const struct h2_stream *stream)
 {
     return stream->conn == NULL || stream->conn->closing;
 }
@@ -226,13 +226,13 @@ static bool mute(const struct h2_stream *stream)
 static void set_finishing(struct h2_stream *stream)
 {
     stream->finishing = true;
-    stream->conn->n_answered++;
+    stream->conn->n_finishing++;
 }
 
 static void h2_start(struct exchange *ex, int status, const struct http_field *fields, size_t n)
 {
     struct h2_stream *stream = h2_stream_of(ex);
-    if (mute(stream)) {
+    if (is_closed(stream)) {
         return;
     }
     nghttp2_nv nva[FIELDS_MAX];
@@ -241,11 +241,11 @@ static void h2_start(struct exchange *ex, int status, const struct http_field *f
     submit(stream, nva, at, !stream->head_only);
 }
 
-static void h2_answer(struct exchange *ex, int status, const struct http_field *fields, size_t n,
-                      struct str body)
+static void h2_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
+                       struct str body)
 {
     struct h2_stream *stream = h2_stream_of(ex);
-    if (mute(stream)) {
+    if (is_closed(stream)) {
         return;
     }
     nghttp2_nv nva[FIELDS_MAX];
@@ -264,7 +264,7 @@ static void h2_answer(struct exchange *ex, int status, const struct http_field *
 }
 
 /* nghttp2 asks for output again. */
-static void wake(struct h2_stream *stream)
+static void resume_output(struct h2_stream *stream)
 {
     if (stream->deferred) {
         stream->deferred = false;
@@ -277,12 +277,12 @@ static void wake(struct h2_stream *stream)
 static size_t h2_write(struct exchange *ex, struct str bytes)
 {
     struct h2_stream *stream = h2_stream_of(ex);
-    if (mute(stream) || stream->head_only || bytes.n == 0) {
-        return waiting(stream);
+    if (is_closed(stream) || stream->head_only || bytes.n == 0) {
+        return pending_output(stream);
     }
     out_append(stream, bytes);
-    wake(stream);
-    size_t n = waiting(stream);
+    resume_output(stream);
+    size_t n = pending_output(stream);
     stream->was_full = stream->was_full || n > EXCHANGE_HIGH_BYTES;
     return n;
 }
@@ -290,7 +290,7 @@ static size_t h2_write(struct exchange *ex, struct str bytes)
 static void h2_finish(struct exchange *ex, const struct http_field *trailers, size_t n)
 {
     struct h2_stream *stream = h2_stream_of(ex);
-    if (mute(stream)) {
+    if (is_closed(stream)) {
         return;
     }
     set_finishing(stream);
@@ -304,13 +304,13 @@ static void h2_finish(struct exchange *ex, const struct http_field *trailers, si
         stream->trailers = arena_alloc(&ex->arena, n * sizeof *stream->trailers);
         stream->n_trailers = (uint8_t)add_fields(ex, stream->trailers, 0, trailers, n);
     }
-    wake(stream);
+    resume_output(stream);
 }
 
 static void h2_consumed(struct exchange *ex, size_t n)
 {
     struct h2_stream *stream = h2_stream_of(ex);
-    if (mute(stream)) {
+    if (is_closed(stream)) {
         return;
     }
     /* Of an exchange that was reset or refused, all has been given back already. */
@@ -327,7 +327,7 @@ static void h2_consumed(struct exchange *ex, size_t n)
     }
 }
 
-static void h2_forget(struct exchange *ex)
+static void h2_discard_request(struct exchange *ex)
 {
     static struct str none[HTTP_HEADERS];
     struct h2_stream *stream = h2_stream_of(ex);
@@ -339,7 +339,7 @@ static void h2_forget(struct exchange *ex)
     ex->path = ex->query = ex->host = ex->body = (struct str){NULL, 0};
     ex->header = none;
     arena_reset(&ex->arena);
-    arena_init_exact(&ex->arena, stream->rest, H2_REST_BYTES);
+    arena_init_exact(&ex->arena, stream->small_arena, H2_SMALL_ARENA_BYTES);
     slab_free(&http_server_http2(ex->server)->requests, stream->memory);
     stream->memory = NULL;
 }
@@ -362,10 +362,10 @@ static void h2_released(struct exchange *ex)
 
 const struct exchange_ops h2_exchange_ops = {
     .start = h2_start,
-    .answer = h2_answer,
+    .answer = h2_respond,
     .write = h2_write,
     .finish = h2_finish,
     .consumed = h2_consumed,
-    .forget = h2_forget,
+    .forget = h2_discard_request,
     .released = h2_released,
 };

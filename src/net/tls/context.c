@@ -16,23 +16,22 @@ static const char ciphers_tls12[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 /* Sessions resumed by ticket belong to this service; needed as soon as clients are verified. */
 static const unsigned char session_context[] = "election-agent";
 
-static const char *words_of(unsigned long code, const char *otherwise)
+static const char *error_text_of(unsigned long code, const char *fallback)
 {
-    const char *words = NULL;
+    const char *text = NULL;
 
     if (code != 0) {
-        words =
-            ERR_SYSTEM_ERROR(code) ? strerrordesc_np(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
+        text = ERR_SYSTEM_ERROR(code) ? strerrordesc_np(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
     }
-    return words != NULL ? words : otherwise;
+    return text != NULL ? text : fallback;
 }
 
-const char *tls_error_words(const char *otherwise)
+const char *tls_take_error_text(const char *fallback)
 {
-    const char *words = words_of(ERR_get_error(), otherwise);
+    const char *text = error_text_of(ERR_get_error(), fallback);
 
     ERR_clear_error();
-    return words;
+    return text;
 }
 
 /* Empties OpenSSL's error queue. A failed allocation may be anywhere in it, or missing because recording it failed too. */
@@ -47,12 +46,12 @@ static bool ran_out_of_memory(void)
     return memory;
 }
 
-static enum err setup_failed(struct error *error, const char *what)
+static enum err setup_failed(struct error *error, const char *action)
 {
-    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+    const char *cause = error_text_of(ERR_peek_error(), "unknown reason");
 
-    return ran_out_of_memory() ? error_set(error, EA_NOMEM, "cannot %s: out of memory", what)
-                               : error_set(error, EA_CONFIG, "cannot %s: %s", what, cause);
+    return ran_out_of_memory() ? error_set(error, EA_NOMEM, "cannot %s: out of memory", action)
+                               : error_set(error, EA_CONFIG, "cannot %s: %s", action, cause);
 }
 
 static enum err load_failed(struct error *error, enum tls_file type, const char *file)
@@ -60,7 +59,7 @@ static enum err load_failed(struct error *error, enum tls_file type, const char 
     static const char *const names[] = {
         [TLS_FILE_CERTIFICATE] = "certificate", [TLS_FILE_KEY] = "key", [TLS_FILE_CA] = "CA file"};
     int reason = ERR_GET_REASON(ERR_peek_error());
-    const char *cause = words_of(ERR_peek_error(), "unknown reason");
+    const char *cause = error_text_of(ERR_peek_error(), "unknown reason");
 
     if (ran_out_of_memory()) {
         return error_set(error, EA_NOMEM, "cannot load %s \"%s\": out of memory", names[type], file);
@@ -137,7 +136,7 @@ static enum err load_identity(SSL_CTX *ctx, const struct tls_options *options, s
     return EA_OK;
 }
 
-static int64_t end_of(const X509 *certificate)
+static int64_t expiry_of(const X509 *certificate)
 {
     struct tm tm;
 
@@ -145,19 +144,19 @@ static int64_t end_of(const X509 *certificate)
 }
 
 /* The first to end, of the certificate and of those that it stands on. */
-static int64_t first_end(SSL_CTX *ctx)
+static int64_t earliest_expiry(SSL_CTX *ctx)
 {
-    const X509 *own = SSL_CTX_get0_certificate(ctx);
+    const X509 *leaf = SSL_CTX_get0_certificate(ctx);
     STACK_OF(X509) *chain = NULL;
-    int64_t first = own != NULL ? end_of(own) : 0;
+    int64_t earliest = leaf != NULL ? expiry_of(leaf) : 0;
 
     (void)SSL_CTX_get0_chain_certs(ctx, &chain);
-    for (int i = 0; own != NULL && i < sk_X509_num(chain); i++) {
-        int64_t end = end_of(sk_X509_value(chain, i));
+    for (int i = 0; leaf != NULL && i < sk_X509_num(chain); i++) {
+        int64_t expiry = expiry_of(sk_X509_value(chain, i));
 
-        first = end < first ? end : first;
+        earliest = expiry < earliest ? expiry : earliest;
     }
-    return first;
+    return earliest;
 }
 
 static bool is_expired(const X509 *certificate)
@@ -225,7 +224,7 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
     return EA_OK;
 }
 
-static bool set_rules(SSL_CTX *ctx)
+static bool set_protocol_options(SSL_CTX *ctx)
 {
     SSL_CTX_set_default_passwd_cb(ctx, no_password);
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
@@ -253,13 +252,13 @@ enum err tls_context_new(struct tls_context **out, const struct tls_options *opt
     context->plain = options->plain;
     context->bio = tls_bio_method();
     context->ctx = SSL_CTX_new(options->server ? TLS_server_method() : TLS_client_method());
-    if (context->bio == NULL || context->ctx == NULL || !set_rules(context->ctx)) {
+    if (context->bio == NULL || context->ctx == NULL || !set_protocol_options(context->ctx)) {
         err = setup_failed(error, "set up TLS");
         goto fail;
     }
     err = load_identity(context->ctx, options, error);
     if (err == EA_OK) {
-        context->expiry = first_end(context->ctx);
+        context->expiry = earliest_expiry(context->ctx);
         err = load_trust(context->ctx, options, error);
     }
     if (err == EA_OK) {

@@ -11,24 +11,24 @@
 #include "net/tls/internal.h"
 
 /* Steps of servers' handshakes, see struct loop_handshake_budget. One with a key of RSA 2048 takes 1 ms. */
-#define STEPS_PER_TURN 4
+#define STEPS_PER_ITERATION 4
 
 #define RECORD_HANDSHAKE 22 /* RFC 8446, 5.1: what a client of TLS begins with */
 #define PLAIN_BYTES      512
 
-bool tls_refuses_plain(struct tls *t)
+bool tls_reject_plaintext(struct tls *t)
 {
-    char answer[PLAIN_BYTES];
+    char response[PLAIN_BYTES];
 
-    if (t->spoken || !t->context->server) {
+    if (t->input_seen || !t->context->server) {
         return false;
     }
-    t->spoken = true;
+    t->input_seen = true;
     if (t->in[0] == RECORD_HANDSHAKE) {
         return false;
     }
     if (t->context->plain != NULL) {
-        stream_write(t->inner, answer, t->context->plain(t->in, t->in_n, answer, sizeof answer));
+        stream_write(t->inner, response, t->context->plain(t->in, t->in_n, response, sizeof response));
     }
     return true;
 }
@@ -46,37 +46,38 @@ void tls_report_rejection(struct tls *t)
     }
 }
 
-bool tls_must_wait(struct tls *t)
+bool tls_postpone_handshake(struct tls *t)
 {
     struct loop *loop = t->stream.loop;
-    struct loop_handshake_budget *toil = loop_handshake_budget(loop);
-    bool waits = t->early != NULL;
+    struct loop_handshake_budget *budget = loop_handshake_budget(loop);
+    bool was_postponed = t->postponed != NULL;
 
     if (sm_now(&t->sm) != TLS_HANDSHAKE || !t->context->server) {
         return false;
     }
-    if (toil->done == 0) {
-        toil->end = loop_time_budget(loop);
+    if (budget->steps == 0) {
+        budget->end = loop_time_budget(loop);
     }
-    if ((toil->done == 0 || (toil->done < STEPS_PER_TURN && !loop_time_budget_is_spent(loop, toil->end))) &&
-        (waits || toil->waiting == 0)) {
-        toil->done++;
+    if ((budget->steps == 0 ||
+         (budget->steps < STEPS_PER_ITERATION && !loop_time_budget_is_spent(loop, budget->end))) &&
+        (was_postponed || budget->waiting == 0)) {
+        budget->steps++;
         return false;
     }
-    if (!waits) {
-        t->early = mem_dup(t->in, t->in_n);
-        t->in = t->early;
-        toil->waiting++;
+    if (!was_postponed) {
+        t->postponed = mem_dup(t->in, t->in_n);
+        t->in = t->postponed;
+        budget->waiting++;
     }
     return true;
 }
 
-void tls_forget_early(struct tls *t)
+void tls_free_postponed_input(struct tls *t)
 {
-    if (t->early != NULL) {
+    if (t->postponed != NULL) {
         loop_handshake_budget(t->stream.loop)->waiting--;
-        mem_free(t->early);
-        t->early = NULL;
+        mem_free(t->postponed);
+        t->postponed = NULL;
     }
 }
 

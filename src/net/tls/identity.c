@@ -19,7 +19,7 @@ struct identity {
     struct tls_context *context;
 };
 
-static void look(const struct identity *identity, struct stamp stamps[FILES])
+static void stat_files(const struct identity *identity, struct stamp stamps[FILES])
 {
     for (unsigned i = 0; i < FILES; i++) {
         stamps[i] = stamp_of(identity->files[i]);
@@ -55,7 +55,7 @@ static enum err check_expiry(const struct identity *identity, const struct tls_c
 }
 
 /* With the lock. */
-static void renew(struct identity *identity, const struct stamp stamps[FILES])
+static void reload_locked(struct identity *identity, const struct stamp stamps[FILES])
 {
     struct tls_context *fresh;
     struct error error = ERROR_NONE;
@@ -95,7 +95,7 @@ enum err identity_new(struct identity **out, const struct tls_options *options, 
         identity_free(identity);
         return error_set(error, EA_IO, "cannot create mutex: %s", uv_strerror(failed));
     }
-    look(identity, identity->stamps);
+    stat_files(identity, identity->stamps);
     enum err err = read_files(identity, &identity->context, error);
     if (err != EA_OK) {
         uv_mutex_destroy(&identity->lock);
@@ -126,9 +126,9 @@ struct tls_context *identity_now(struct identity *identity)
 {
     struct stamp stamps[FILES];
     uv_mutex_lock(&identity->lock);
-    look(identity, stamps);
+    stat_files(identity, stamps);
     if (have_changed(identity, stamps)) {
-        renew(identity, stamps);
+        reload_locked(identity, stamps);
     }
     struct tls_context *context = identity->context;
     tls_context_hold(context);
@@ -140,8 +140,8 @@ void identity_reload(struct identity *identity)
 {
     struct stamp stamps[FILES];
     uv_mutex_lock(&identity->lock);
-    look(identity, stamps);
-    renew(identity, stamps);
+    stat_files(identity, stamps);
+    reload_locked(identity, stamps);
     uv_mutex_unlock(&identity->lock);
 }
 

@@ -11,7 +11,7 @@
 #define NAMES_BYTES_MAX 4096
 
 /* Names are told apart by newlines, and are shown in logs: one with control characters, or not ASCII, is none. */
-static void add(struct buf *out, const unsigned char *text, int n)
+static void add_text(struct buf *out, const unsigned char *text, int n)
 {
     if (n <= 0 || out->n + (size_t)n + 1 > NAMES_BYTES_MAX) {
         return;
@@ -34,7 +34,7 @@ static void add_address(struct buf *out, const ASN1_OCTET_STRING *address)
         return;
     }
     if (inet_ntop(family, ASN1_STRING_get0_data(address), text, sizeof text) != NULL) {
-        add(out, (const unsigned char *)text, (int)strlen(text));
+        add_text(out, (const unsigned char *)text, (int)strlen(text));
     }
 }
 
@@ -44,7 +44,7 @@ static void add_name(struct buf *out, const GENERAL_NAME *name)
     const void *value = GENERAL_NAME_get0_value(name, &type);
 
     if (type == GEN_DNS || type == GEN_URI || type == GEN_EMAIL) {
-        add(out, ASN1_STRING_get0_data(value), ASN1_STRING_length(value));
+        add_text(out, ASN1_STRING_get0_data(value), ASN1_STRING_length(value));
     } else if (type == GEN_IPADD) {
         add_address(out, value);
     }
@@ -58,7 +58,7 @@ static void add_common_name(struct buf *out, const X509 *certificate)
     if (at >= 0) {
         const ASN1_STRING *text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at));
 
-        add(out, ASN1_STRING_get0_data(text), ASN1_STRING_length(text));
+        add_text(out, ASN1_STRING_get0_data(text), ASN1_STRING_length(text));
     }
 }
 

@@ -39,7 +39,7 @@ static const struct sm_state states[TLS_STATES] = {
 };
 
 /* What TLS itself answers (key updates, alerts) without the peer reading it: then no more is read. */
-#define ANSWERS_MAX_BYTES (2 * STREAM_HIGH_BYTES)
+#define BACKLOG_MAX_BYTES (2 * STREAM_HIGH_BYTES)
 
 /* Longest time a client has for the handshake. */
 #define HANDSHAKE_MS 10000
@@ -121,9 +121,9 @@ BIO_METHOD *tls_bio_method(void)
 
 /* --- the end --- */
 
-static void run_gone(struct loop *loop, struct loop_task *task)
+static void run_free(struct loop *loop, struct loop_task *task)
 {
-    struct tls *t = CONTAINER_OF(task, struct tls, gone);
+    struct tls *t = CONTAINER_OF(task, struct tls, free_task);
 
     if (t->write.queued || t->read.queued) {
         loop_at_end(loop, LOOP_STAGE_FREE, task);
@@ -140,7 +140,7 @@ static void run_gone(struct loop *loop, struct loop_task *task)
 }
 
 /* Nothing goes in or out any more; the inner stream's end is under way. */
-static void to_ending(struct tls *t, enum err reason)
+static void enter_ending(struct tls *t, enum err reason)
 {
     struct loop *loop = t->stream.loop;
 
@@ -148,25 +148,25 @@ static void to_ending(struct tls *t, enum err reason)
     t->reason = reason;
     output_clear(&t->out, loop);
     output_clear(&t->held, loop);
-    tls_forget_early(t);
+    tls_free_postponed_input(t);
     t->in_n = 0;
     loop_timer_stop(loop, &t->timer);
 }
 
-static void note_failure(struct tls *t, const char *words)
+static void record_failure(struct tls *t, const char *text)
 {
     mem_free(t->failure);
-    t->failure = mem_dup(words, strlen(words) + 1);
+    t->failure = mem_dup(text, strlen(text) + 1);
 }
 
 /* What OpenSSL wrote last, an alert most likely, still goes out. */
-static void fail(struct tls *t, enum err reason, const char *words)
+static void fail(struct tls *t, enum err reason, const char *text)
 {
-    note_failure(t, words);
+    record_failure(t, text);
     if (t->context->server && state(t) == TLS_HANDSHAKE && reason != EA_CLOSED) {
         tls_report_rejection(t);
     }
-    to_ending(t, reason);
+    enter_ending(t, reason);
     stream_close(t->inner);
 }
 
@@ -180,7 +180,7 @@ static void fail_by_openssl(struct tls *t)
         ERR_clear_error();
         fail(t, EA_UNAUTHENTICATED, X509_verify_cert_error_string(verified));
     } else {
-        fail(t, EA_PROTOCOL, tls_error_words("unknown TLS error"));
+        fail(t, EA_PROTOCOL, tls_take_error_text("unknown TLS error"));
     }
 }
 
@@ -194,14 +194,14 @@ static void begin_close(struct tls *t, enum err reason)
     loop_at_end(loop, LOOP_STAGE_STREAM, &t->write);
 }
 
-static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
+static void on_timeout(struct loop *loop, struct loop_timer *timer)
 {
     struct tls *t = CONTAINER_OF(timer, struct tls, timer);
 
     if (state(t) == TLS_HANDSHAKE) {
-        note_failure(t, "handshake timed out");
+        record_failure(t, "handshake timed out");
     }
-    to_ending(t, EA_TIMEOUT);
+    enter_ending(t, EA_TIMEOUT);
     stream_abort(t->inner);
 }
 
@@ -209,12 +209,13 @@ static void on_time_is_up(struct loop *loop, struct loop_timer *timer)
 
 static bool may_read(const struct tls *t)
 {
-    return state(t) == TLS_OPEN && !t->paused && !t->ended && stream_backlog(t->inner) <= ANSWERS_MAX_BYTES;
+    return state(t) == TLS_OPEN && !t->paused && !t->peer_ended &&
+           stream_backlog(t->inner) <= BACKLOG_MAX_BYTES;
 }
 
-static void peer_ended(struct tls *t)
+static void handle_close_notify(struct tls *t)
 {
-    t->ended = true;
+    t->peer_ended = true;
     if (t->stream.handler->on_end != NULL) {
         t->stream.handler->on_end(&t->stream);
     } else {
@@ -223,7 +224,7 @@ static void peer_ended(struct tls *t)
 }
 
 /* True once the handshake is over and well. */
-static bool shake_hands(struct tls *t)
+static bool continue_handshake(struct tls *t)
 {
     int rc;
 
@@ -262,7 +263,7 @@ static bool read_record(struct tls *t, uint8_t *chunk)
     case SSL_ERROR_WANT_READ:
         break;
     case SSL_ERROR_ZERO_RETURN:
-        peer_ended(t);
+        handle_close_notify(t);
         break;
     default:
         fail_by_openssl(t);
@@ -270,13 +271,13 @@ static bool read_record(struct tls *t, uint8_t *chunk)
     return false;
 }
 
-static void process(struct tls *t)
+static void decrypt_input(struct tls *t)
 {
     struct loop *loop = t->stream.loop;
     uint8_t *chunk;
 
-    if ((state(t) != TLS_HANDSHAKE && state(t) != TLS_OPEN && state(t) != TLS_CLOSING) || !shake_hands(t) ||
-        !may_read(t)) {
+    if ((state(t) != TLS_HANDSHAKE && state(t) != TLS_OPEN && state(t) != TLS_CLOSING) ||
+        !continue_handshake(t) || !may_read(t)) {
         return;
     }
     chunk = loop_chunk_borrow(loop);
@@ -286,25 +287,25 @@ static void process(struct tls *t)
 }
 
 /* Works on what is at `in`. */
-static void take(struct tls *t)
+static void handle_input(struct tls *t)
 {
-    if (tls_refuses_plain(t)) {
+    if (tls_reject_plaintext(t)) {
         fail(t, EA_PROTOCOL, "client sent plaintext to a TLS port");
         return;
     }
-    if (tls_must_wait(t)) {
+    if (tls_postpone_handshake(t)) {
         loop_at_start(t->stream.loop, &t->read);
         t->inner_paused = true;
         stream_pause(t->inner);
         return;
     }
-    process(t);
-    if (t->in_n > 0 && state(t) == TLS_OPEN && !t->ended) {
+    decrypt_input(t);
+    if (t->in_n > 0 && state(t) == TLS_OPEN && !t->peer_ended) {
         output_write(&t->held, t->stream.loop, t->in, t->in_n);
         t->inner_paused = true;
         stream_pause(t->inner);
     }
-    tls_forget_early(t);
+    tls_free_postponed_input(t);
     t->in = NULL;
     t->in_n = 0; /* what else is there came after close_notify or after our close */
 }
@@ -315,20 +316,20 @@ static void inner_on_data(struct stream *inner, const uint8_t *bytes, size_t n)
 
     t->in = bytes;
     t->in_n = n;
-    take(t);
+    handle_input(t);
 }
 
 static void run_read(struct loop *loop, struct loop_task *task)
 {
     struct tls *t = CONTAINER_OF(task, struct tls, read);
 
-    if (t->early != NULL) {
-        take(t);
+    if (t->postponed != NULL) {
+        handle_input(t);
     } else {
-        process(t);
+        decrypt_input(t);
     }
-    if (t->inner_paused && t->early == NULL && t->inner != NULL &&
-        (may_read(t) || t->ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
+    if (t->inner_paused && t->postponed == NULL && t->inner != NULL &&
+        (may_read(t) || t->peer_ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
         t->inner_paused = false;
         output_clear(&t->held, loop); /* empty, unless nobody wants it any more */
         stream_resume(t->inner);
@@ -341,7 +342,7 @@ static void inner_on_end(struct stream *inner)
 
     if (state(t) == TLS_HANDSHAKE) {
         fail(t, EA_CLOSED, "the peer closed the connection during the handshake");
-    } else if (state(t) == TLS_OPEN && !t->ended) {
+    } else if (state(t) == TLS_OPEN && !t->peer_ended) {
         /* Bytes may have been cut off by somebody in between. */
         fail(t, EA_CLOSED, "the peer closed the connection without close_notify");
     }
@@ -363,11 +364,11 @@ static void inner_on_closed(struct stream *inner, enum err reason)
 
     t->inner = NULL;
     if (state(t) != TLS_ENDING) {
-        to_ending(t, reason);
+        enter_ending(t, reason);
     } else if (t->reason == EA_OK) {
         t->reason = reason;
     }
-    loop_at_end(t->stream.loop, LOOP_STAGE_FREE, &t->gone);
+    loop_at_end(t->stream.loop, LOOP_STAGE_FREE, &t->free_task);
 }
 
 static const struct stream_handler inner_handler = {
@@ -388,7 +389,7 @@ static void tls_start(struct stream *stream)
         if (t->context->server) {
             loop_timer_start(stream->loop, &t->timer, mono_add_ms(loop_now(stream->loop), HANDSHAKE_MS));
         } else {
-            process(t); /* a client speaks first */
+            decrypt_input(t); /* a client speaks first */
         }
     }
 }
@@ -412,7 +413,7 @@ static void tls_resume(struct stream *stream)
 
 static void encrypt(struct tls *t)
 {
-    bool moved = false;
+    bool progressed = false;
 
     while (t->out.bytes > 0 && stream_backlog(t->inner) <= STREAM_HIGH_BYTES) {
         struct iovec piece;
@@ -425,9 +426,9 @@ static void encrypt(struct tls *t)
             return;
         }
         output_consume(&t->out, t->stream.loop, n);
-        moved = true;
+        progressed = true;
     }
-    if (moved && state(t) == TLS_CLOSING) {
+    if (progressed && state(t) == TLS_CLOSING) {
         loop_timer_start(t->stream.loop, &t->timer,
                          mono_add_ms(loop_now(t->stream.loop), STREAM_FLUSH_STALL_MS));
     }
@@ -440,7 +441,7 @@ static size_t tls_backlog(const struct stream *stream)
     return t->out.bytes + (t->inner != NULL ? stream_backlog(t->inner) : 0);
 }
 
-static void see_to_drain(struct tls *t)
+static void notify_if_drained(struct tls *t)
 {
     if (state(t) != TLS_OPEN || !t->above_high) {
         return;
@@ -455,14 +456,14 @@ static void see_to_drain(struct tls *t)
     }
 }
 
-static void end_our_side(struct tls *t)
+static void send_close_notify(struct tls *t)
 {
     if (SSL_is_init_finished(t->ssl)) {
         ERR_clear_error();
         (void)SSL_shutdown(t->ssl); /* only writes close_notify; the peer's answer is not waited for */
         ERR_clear_error();
     }
-    to_ending(t, t->reason);
+    enter_ending(t, t->reason);
     stream_close(t->inner);
 }
 
@@ -480,34 +481,34 @@ static void run_write(struct loop *loop, struct loop_task *task)
     if (t->out.bytes == 0) {
         output_clear(&t->out, loop); /* what was reserved and not used */
     }
-    see_to_drain(t);
+    notify_if_drained(t);
     if (state(t) == TLS_CLOSING && t->out.bytes == 0) {
-        end_our_side(t);
+        send_close_notify(t);
     }
 }
 
-static bool takes_output(const struct tls *t)
+static bool accepts_output(const struct tls *t)
 {
     return state(t) == TLS_NEW || state(t) == TLS_HANDSHAKE || state(t) == TLS_OPEN;
 }
 
-static uint8_t *tls_reserve(struct stream *stream, size_t min, size_t *room)
+static uint8_t *tls_reserve(struct stream *stream, size_t min, size_t *capacity)
 {
     struct tls *t = tls_of(stream);
 
-    if (!takes_output(t)) {
-        *room = LOOP_CHUNK_BYTES;
+    if (!accepts_output(t)) {
+        *capacity = LOOP_CHUNK_BYTES;
         return loop_scratch(stream->loop);
     }
     loop_at_end(stream->loop, LOOP_STAGE_STREAM, &t->write);
-    return output_reserve(&t->out, stream->loop, min, room);
+    return output_reserve(&t->out, stream->loop, min, capacity);
 }
 
 static void tls_commit(struct stream *stream, size_t n)
 {
     struct tls *t = tls_of(stream);
 
-    if (takes_output(t)) {
+    if (accepts_output(t)) {
         output_commit(&t->out, n);
         t->above_high = t->above_high || tls_backlog(stream) > STREAM_HIGH_BYTES;
     }
@@ -534,7 +535,7 @@ static void tls_expect_drain(struct stream *stream)
 /* --- closing --- */
 
 /* Before the start: so that the inner stream has somebody to tell its end to. */
-static void take_inner(struct tls *t)
+static void start_inner_if_new(struct tls *t)
 {
     if (state(t) == TLS_NEW) {
         stream_start(t->inner, &inner_handler, t);
@@ -551,8 +552,8 @@ static void tls_close(struct stream *stream)
             loop_at_start(stream->loop, &t->read);
         }
     } else if (state(t) == TLS_NEW) {
-        take_inner(t);
-        to_ending(t, EA_OK);
+        start_inner_if_new(t);
+        enter_ending(t, EA_OK);
         stream_close(t->inner);
     }
 }
@@ -561,9 +562,9 @@ static void tls_abort(struct stream *stream)
 {
     struct tls *t = tls_of(stream);
 
-    take_inner(t);
+    start_inner_if_new(t);
     if (state(t) != TLS_ENDING) {
-        to_ending(t, EA_OK);
+        enter_ending(t, EA_OK);
     }
     if (t->inner != NULL) {
         stream_abort(t->inner);
@@ -584,7 +585,7 @@ static bool tls_has_more(const struct stream *stream)
     return t->inner != NULL && stream_has_more(t->inner);
 }
 
-static void tls_patience(struct stream *stream, int64_t ms)
+static void tls_set_ack_timeout(struct stream *stream, int64_t ms)
 {
     struct tls *t = tls_of(stream);
     if (t->inner != NULL) {
@@ -625,7 +626,7 @@ static const struct stream_ops tls_ops = {
     .abort = tls_abort,
     .has_ended = tls_has_ended,
     .has_more = tls_has_more,
-    .patience = tls_patience,
+    .set_ack_timeout = tls_set_ack_timeout,
     .peer = tls_peer,
     .alpn = tls_alpn,
     .expect_drain = tls_expect_drain,
@@ -673,8 +674,8 @@ struct stream *tls_stream(struct stream *inner, struct tls_context *context, str
     tls_context_hold(context);
     t->write.run = run_write;
     t->read.run = run_read;
-    t->gone.run = run_gone;
-    t->timer.fire = on_time_is_up;
+    t->free_task.run = run_free;
+    t->timer.fire = on_timeout;
     sm_init(&t->sm, states, TLS_STATES, TLS_NEW);
     t->ssl = SSL_new(context->ctx);
     assert(t->ssl != NULL && bio != NULL); /* out of memory ends the daemon, see base/mem.h */

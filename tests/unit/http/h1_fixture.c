@@ -300,9 +300,9 @@ const char *refusal(int status, const char *reason, const char *message)
              "HTTP/1.1 %d %s\r\ndate: " TEST_DATE "\r\ncontent-type: application/json; charset=utf-8\r\n"
              "content-length: %zu\r\nconnection: close\r\n\r\n{\"code\":\"%s\",\"message\":\"%s\"}\n",
              status, reason,
-             strlen(message) + strlen(h1_fault_code(status)) + sizeof "{\"code\":\"\",\"message\":\"\"}\n" -
+             strlen(message) + strlen(http_fault_code(status)) + sizeof "{\"code\":\"\",\"message\":\"\"}\n" -
                  1,
-             h1_fault_code(status), message);
+             http_fault_code(status), message);
     return text;
 }
 

@@ -159,8 +159,8 @@ static void socket_pair(struct loop *loop, bool tcp, struct stream **a, struct s
     } else {
         assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
     }
-    assert_int_equal(plain_stream_new(a, loop, fds[0], NULL), EA_OK);
-    assert_int_equal(plain_stream_new(b, loop, fds[1], NULL), EA_OK);
+    assert_int_equal(socket_stream_new(a, loop, fds[0], NULL), EA_OK);
+    assert_int_equal(socket_stream_new(b, loop, fds[1], NULL), EA_OK);
 }
 
 void pair_make(struct loop *loop, enum kind kind, struct tls_context *client, struct tls_context *server,

@@ -97,7 +97,7 @@ static void a_crowd_that_leaves_is_let_go_little_by_little(void **state)
 
         tcp_pair(fds);
         peers[f->n] = fds[0];
-        assert_int_equal(plain_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
+        assert_int_equal(socket_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
         end_start_without_end(&f->ends[f->n], stream);
     }
     for (size_t i = 0; i < CROWD / 2; i++) {
@@ -196,8 +196,8 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
         assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
         peers[f->n] = fds[0];
         assert_int_equal(write(fds[0], input, sizeof input), sizeof input);
-        assert_int_equal(plain_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
-        plain_stream_share(stream);
+        assert_int_equal(socket_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
+        socket_stream_enable_fairness(stream);
         end_start(&f->ends[f->n], stream);
     }
     (void)loop_step(f->loop);
@@ -243,13 +243,13 @@ static void timers_that_take_long_fire_little_by_little(void **state)
 static void take_turns(struct read_fairness *fairness, struct mono *now, int64_t us, bool other)
 {
     for (unsigned i = 0; i < 200; i++) {
-        read_fairness_begin_turn(fairness, *now);
+        read_fairness_begin_iteration(fairness, *now);
         if (other) {
-            fairness->other = *now;
+            fairness->last_normal_read = *now;
         }
         assert_true(read_fairness_may_read(fairness));
         *now = mono_add_us(*now, us * (int64_t)fairness->share / 1024);
-        read_fairness_end_turn(fairness, *now);
+        read_fairness_end_iteration(fairness, *now);
     }
 }
 

@@ -26,7 +26,7 @@ static int setup(void **state)
     f->loop = loop_make(&f->clock);
     tcp_pair(fds);
     f->peer = fds[0];
-    assert_int_equal(plain_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
+    assert_int_equal(socket_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
     end_start(&f->end, stream);
     *state = f;
     return 0;
@@ -111,7 +111,7 @@ static void a_write_that_would_raise_a_signal_raises_none(void **state)
     int fds[2];
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
-    assert_int_equal(plain_stream_new(&stream, f->loop, fds[0], NULL), EA_OK);
+    assert_int_equal(socket_stream_new(&stream, f->loop, fds[0], NULL), EA_OK);
     end_start(&end, stream);
     (void)close(fds[1]);
     end_write(&end, "x", 1); /* written before the poll that would tell of the end: EPIPE */

@@ -16,18 +16,18 @@ static void on_piece(void *user, struct str piece)
 }
 
 /* Reads it in pieces of `step` bytes, and then the server ends its side. */
-static enum err read_reply(struct h1_reply *reply, const char *text, size_t step)
+static enum err read_reply(struct http_response_parser *reply, const char *text, size_t step)
 {
     struct str rest = str_of(text);
     enum err err = EA_OK;
     buf_clear(&body);
-    h1_reply_init(reply, on_piece, NULL);
-    while (err == EA_OK && rest.n > 0 && !reply->over) {
+    http_response_parser_init(reply, on_piece, NULL);
+    while (err == EA_OK && rest.n > 0 && !reply->complete) {
         size_t n = step < rest.n ? step : rest.n;
-        err = h1_reply_read(reply, str_from(rest.p, n));
+        err = http_response_parser_read(reply, str_from(rest.p, n));
         rest = str_from(rest.p + n, rest.n - n);
     }
-    return err == EA_OK ? h1_reply_end(reply) : err;
+    return err == EA_OK ? http_response_parser_finish(reply) : err;
 }
 
 static void an_answer_is_read_however_it_arrives(void **state)
@@ -51,7 +51,7 @@ static void an_answer_is_read_however_it_arrives(void **state)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t step = 1; step < 200; step += step < 8 ? 1 : 190) {
-            struct h1_reply reply;
+            struct http_response_parser reply;
             assert_int_equal(read_reply(&reply, rows[i].text, step), EA_OK);
             assert_int_equal(reply.status, rows[i].status);
             assert_string_equal(reply.type, rows[i].type);
@@ -77,7 +77,7 @@ static void what_is_none_or_incomplete_is_said(void **state)
         {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", EA_PROTOCOL},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct h1_reply reply;
+        struct http_response_parser reply;
         enum err err = read_reply(&reply, rows[i].text, 1000);
         if (err != rows[i].err) {
             fail_msg("%s: %s", rows[i].text, err_name(err));
@@ -88,12 +88,12 @@ static void what_is_none_or_incomplete_is_said(void **state)
 static void a_long_field_is_cut_and_hurts_nobody(void **state)
 {
     struct buf text = BUF_EMPTY;
-    struct h1_reply reply;
+    struct http_response_parser reply;
     buf_format(&text, "HTTP/1.1 200 OK\r\n%0500d: 1\r\nContent-Type: %0500d\r\nContent-Length: 0\r\n\r\n", 0,
                1);
     buf_add(&text, "", 1);
     assert_int_equal(read_reply(&reply, text.p, 7), EA_OK);
-    assert_int_equal(strlen(reply.type), H1_REPLY_WORD_BYTES - 1);
+    assert_int_equal(strlen(reply.type), HTTP_RESPONSE_TEXT_BYTES - 1);
     buf_fini(&text);
 }
 

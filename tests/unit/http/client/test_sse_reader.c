@@ -19,7 +19,7 @@ static bool on_event(void *user, const struct sse_event *event)
 /* Reads it in pieces of `step` bytes. */
 static const char *events_of(const char *text, size_t step)
 {
-    struct sse_reader reader = {.begun = false};
+    struct sse_reader reader = {.past_first_line = false};
     struct str rest = str_of(text);
     buf_clear(&seen);
     most = 100;
@@ -71,7 +71,7 @@ static void what_was_encoded_comes_back(void **state)
 
 static void who_has_enough_gets_no_more(void **state)
 {
-    struct sse_reader reader = {.begun = false};
+    struct sse_reader reader = {.past_first_line = false};
     buf_clear(&seen);
     most = 1;
     assert_int_equal(sse_reader_read(&reader, STR("data: a\n\ndata: b\n\n"), on_event, NULL), EA_OK);
@@ -81,7 +81,7 @@ static void who_has_enough_gets_no_more(void **state)
 
 static void an_event_has_a_limit(void **state)
 {
-    struct sse_reader reader = {.begun = false};
+    struct sse_reader reader = {.past_first_line = false};
     enum err err = EA_OK;
     size_t lines = 0;
     for (; err == EA_OK; lines++) {

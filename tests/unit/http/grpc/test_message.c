@@ -145,16 +145,16 @@ static void status_texts_are_percent_encoded(void **state)
 static void long_texts_are_cut_between_characters(void **state)
 {
     (void)state;
-    assert_true(str_eq(grpc_cut(STR("short"), 5), STR("short")));
-    assert_true(str_eq(grpc_cut(STR("longer"), 4), STR("long")));
+    assert_true(str_eq(grpc_truncate(STR("short"), 5), STR("short")));
+    assert_true(str_eq(grpc_truncate(STR("longer"), 4), STR("long")));
     /* a, e acute, snowman, clef */
     const struct str text = STR("a\xc3\xa9\xe2\x98\x83\xf0\x9d\x84\x9e");
     const size_t expected[] = {0, 1, 1, 3, 3, 3, 6, 6, 6, 6, 10};
     for (size_t most = 0; most < ARRAY_LENGTH(expected); most++) {
-        assert_int_equal(grpc_cut(text, most).n, expected[most]);
+        assert_int_equal(grpc_truncate(text, most).n, expected[most]);
     }
     /* Not UTF-8: cut where it is. */
-    assert_int_equal(grpc_cut(STR("\x80\x80\x80\x80\x80\x80\x80\x80"), 6).n, 6);
+    assert_int_equal(grpc_truncate(STR("\x80\x80\x80\x80\x80\x80\x80\x80"), 6).n, 6);
 }
 
 static void timeouts_are_read_in_all_units(void **state)

@@ -13,10 +13,10 @@ static struct {
     struct h1_body body;
     struct h1_llhttp parser;
     struct buf content;
-    enum h1_fault piece_fault; /* what on_piece returns */
+    enum http_fault piece_fault; /* what on_piece returns */
 } t;
 
-static enum h1_fault on_piece(void *user, struct str piece)
+static enum http_fault on_piece(void *user, struct str piece)
 {
     assert_ptr_equal(user, &t);
     assert_true(piece.n > 0);
@@ -31,11 +31,11 @@ static void begin(const char *text)
     struct arena arena;
     arena_init(&arena, NULL, 0);
     assert_int_equal(h1_head_parse(&head, &t.parser, (const uint8_t *)text, strlen(text), header, &arena),
-                     H1_FINE);
+                     FAULT_NONE);
     h1_body_init(&t.body, &head);
     arena_reset(&arena);
     buf_clear(&t.content);
-    t.piece_fault = H1_FINE;
+    t.piece_fault = FAULT_NONE;
 }
 
 static void begin_chunks(void)
@@ -43,9 +43,9 @@ static void begin_chunks(void)
     begin("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n");
 }
 
-static size_t take(struct str text, enum h1_fault *fault)
+static size_t take(struct str text, enum http_fault *fault)
 {
-    return h1_body_take(&t.body, &t.parser, &http_limits_default, (const uint8_t *)text.p, text.n, on_piece,
+    return h1_body_read(&t.body, &t.parser, &http_limits_default, (const uint8_t *)text.p, text.n, on_piece,
                         &t, fault);
 }
 
@@ -59,7 +59,7 @@ static int teardown(void **state)
 static void a_counted_body_ends_at_its_length(void **state)
 {
     (void)state;
-    enum h1_fault fault;
+    enum http_fault fault;
     begin("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n");
     assert_int_equal(take(STR("hel"), &fault), 3);
     assert_false(t.body.done);
@@ -87,10 +87,10 @@ static void chunks_end_behind_the_trailers_however_they_are_cut(void **state)
         begin_chunks();
         size_t at = 0;
         while (!t.body.done) {
-            enum h1_fault fault;
+            enum http_fault fault;
             size_t n = text.n - at < step ? text.n - at : step;
             at += take(str_from(text.p + at, n), &fault);
-            assert_int_equal(fault, H1_FINE);
+            assert_int_equal(fault, FAULT_NONE);
         }
         assert_int_equal(at, text.n - 5);
         assert_true(str_eq(buf_str(&t.content), STR("hello")));
@@ -101,11 +101,11 @@ static void chunks_end_behind_the_trailers_however_they_are_cut(void **state)
 static void a_fault_of_the_taker_ends_it(void **state)
 {
     (void)state;
-    enum h1_fault fault;
+    enum http_fault fault;
     begin_chunks();
-    t.piece_fault = H1_BODY_TOO_LARGE;
+    t.piece_fault = FAULT_BODY_TOO_LARGE;
     take(STR("2\r\nhi\r\n2\r\nho\r\n0\r\n\r\n"), &fault);
-    assert_int_equal(fault, H1_BODY_TOO_LARGE);
+    assert_int_equal(fault, FAULT_BODY_TOO_LARGE);
     assert_true(str_eq(buf_str(&t.content), STR("hi")));
 }
 
@@ -115,13 +115,13 @@ static void a_chunk_that_is_too_large_is_refused_before_it_comes(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t cut = 1; cut < strlen(rows[i]); cut++) {
-            enum h1_fault fault;
+            enum http_fault fault;
             begin_chunks();
-            t.body.room = 3;
+            t.body.allowance = 3;
             take(str_from(rows[i], cut), &fault);
-            assert_int_equal(fault, H1_FINE);
+            assert_int_equal(fault, FAULT_NONE);
             take(str_from(rows[i] + cut, strlen(rows[i]) - cut), &fault);
-            assert_int_equal(fault, H1_BODY_TOO_LARGE);
+            assert_int_equal(fault, FAULT_BODY_TOO_LARGE);
         }
     }
 }
@@ -129,16 +129,16 @@ static void a_chunk_that_is_too_large_is_refused_before_it_comes(void **state)
 static void extensions_without_end_are_a_fault_even_of_one_chunk(void **state)
 {
     (void)state;
-    enum h1_fault fault;
+    enum http_fault fault;
     size_t sent = 2;
     begin_chunks();
     take(STR("1;"), &fault);
-    while (fault == H1_FINE) {
+    while (fault == FAULT_NONE) {
         assert_true(sent <= http_limits_default.header_bytes);
         sent += 1;
         take(STR("x"), &fault);
     }
-    assert_int_equal(fault, H1_CHUNK_OVERHEAD);
+    assert_int_equal(fault, FAULT_CHUNK_OVERHEAD);
     assert_int_equal(sent, http_limits_default.header_bytes + 1);
     assert_int_equal(t.content.n, 0);
 }
@@ -146,13 +146,13 @@ static void extensions_without_end_are_a_fault_even_of_one_chunk(void **state)
 static void a_size_of_zeros_without_end_is_a_fault(void **state)
 {
     (void)state;
-    enum h1_fault fault = H1_FINE;
+    enum http_fault fault = FAULT_NONE;
     begin_chunks();
-    for (size_t sent = 0; fault == H1_FINE; sent++) {
+    for (size_t sent = 0; fault == FAULT_NONE; sent++) {
         assert_true(sent <= http_limits_default.header_bytes);
         take(STR("0"), &fault);
     }
-    assert_int_equal(fault, H1_CHUNK_OVERHEAD);
+    assert_int_equal(fault, FAULT_CHUNK_OVERHEAD);
 }
 
 int main(void)

@@ -10,7 +10,7 @@
 #include "http/h1/head.h"
 
 struct parsed {
-    enum h1_fault fault;
+    enum http_fault fault;
     struct h1_head head;
     struct h1_llhttp parser;
     struct str header[HTTP_HEADERS];
@@ -19,7 +19,7 @@ struct parsed {
 
 static struct parsed parsed;
 
-static enum h1_fault parse(const char *text)
+static enum http_fault parse(const char *text)
 {
     arena_reset(&parsed.arena);
     memset(&parsed, 0, sizeof parsed);
@@ -39,7 +39,7 @@ static void slices_point_into_the_head_itself(void **state)
 {
     (void)state;
     static const char text[] = "GET /path?query HTTP/1.1\r\nHost: a:1\r\nAccept: b\r\n\r\n";
-    assert_int_equal(parse(text), H1_FINE);
+    assert_int_equal(parse(text), FAULT_NONE);
     assert_ptr_equal(parsed.head.path.p, text + 4);
     assert_int_equal(parsed.head.path.n, 5);
     assert_ptr_equal(parsed.head.query.p, text + 10);
@@ -53,14 +53,14 @@ static void slices_point_into_the_head_itself(void **state)
 static void fields_of_one_name_become_a_list(void **state)
 {
     (void)state;
-    assert_int_equal(parse("GET / HTTP/1.1\r\nHost: a\r\nTE: x\r\nte:\r\nTe: y, z\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("GET / HTTP/1.1\r\nHost: a\r\nTE: x\r\nte:\r\nTe: y, z\r\n\r\n"), FAULT_NONE);
     assert_true(str_eq(parsed.header[HTTP_TE], STR("x, , y, z")));
 }
 
 static void an_empty_field_is_there(void **state)
 {
     (void)state;
-    assert_int_equal(parse("GET / HTTP/1.1\r\nHost: a\r\nOrigin:  \r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("GET / HTTP/1.1\r\nHost: a\r\nOrigin:  \r\n\r\n"), FAULT_NONE);
     assert_non_null(parsed.header[HTTP_ORIGIN].p);
     assert_int_equal(parsed.header[HTTP_ORIGIN].n, 0);
 }
@@ -69,11 +69,11 @@ static void the_framing_of_the_body_is_told(void **state)
 {
     (void)state;
     assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 18446744073709551615\r\n\r\n"),
-                     H1_FINE);
+                     FAULT_NONE);
     assert_true(parsed.head.length == UINT64_MAX && !parsed.head.chunked);
-    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: Chunked\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: Chunked\r\n\r\n"), FAULT_NONE);
     assert_true(parsed.head.length == 0 && parsed.head.chunked);
-    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\n\r\n"), FAULT_NONE);
     assert_true(parsed.head.length == 0 && !parsed.head.chunked);
 }
 
@@ -93,7 +93,7 @@ static void persistence_follows_version_and_connection_field(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        assert_int_equal(parse(rows[i].text), H1_FINE);
+        assert_int_equal(parse(rows[i].text), FAULT_NONE);
         assert_int_equal(parsed.head.minor, rows[i].minor);
         assert_int_equal(parsed.head.keep_alive, rows[i].keep_alive);
     }
@@ -102,16 +102,16 @@ static void persistence_follows_version_and_connection_field(void **state)
 static void expectations_of_http_1_0_are_ignored(void **state)
 {
     (void)state;
-    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\nExpect: x\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("PUT / HTTP/1.1\r\nHost: a\r\nExpect: x\r\n\r\n"), FAULT_NONE);
     assert_true(str_eq(parsed.head.expect, STR("x")));
-    assert_int_equal(parse("PUT / HTTP/1.0\r\nExpect: x\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("PUT / HTTP/1.0\r\nExpect: x\r\n\r\n"), FAULT_NONE);
     assert_null(parsed.head.expect.p);
 }
 
 static void a_method_that_llhttp_does_not_know_is_parsed_all_the_same(void **state)
 {
     (void)state;
-    assert_int_equal(parse("X'y /p?q HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\n"), H1_FINE);
+    assert_int_equal(parse("X'y /p?q HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\n"), FAULT_NONE);
     assert_int_equal(parsed.head.method, HTTP_METHOD_OTHER);
     assert_true(str_eq(parsed.head.path, STR("/p")) && str_eq(parsed.head.query, STR("q")));
     assert_int_equal(parsed.head.length, 3);

@@ -201,8 +201,8 @@ static void check_row(const struct row *row, size_t fragment)
     char wanted[512];
     bool refused = row->status >= 400 && row->closes;
     if (refused) {
-        snprintf(wanted, sizeof wanted, "{\"code\":\"%s\",\"message\":\"%s\"}\n", h1_fault_code(row->status),
-                 row->body);
+        snprintf(wanted, sizeof wanted, "{\"code\":\"%s\",\"message\":\"%s\"}\n",
+                 http_fault_code(row->status), row->body);
     } else {
         snprintf(wanted, sizeof wanted, "%s", row->body);
     }

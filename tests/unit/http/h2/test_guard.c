@@ -18,11 +18,11 @@ static void the_third_early_ping_is_one_too_many(void **state)
     (void)state;
     struct h2_guard guard;
     h2_guard_init(&guard, 10 * SECOND_US, 100, start);
-    assert_int_equal(h2_guard_ping(&guard, start), H2_FINE);
-    assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, 1)), H2_FINE);
-    assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, 2)), H2_FINE);
+    assert_int_equal(h2_guard_ping(&guard, start), H2_NO_VIOLATION);
+    assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, 1)), H2_NO_VIOLATION);
+    assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, 2)), H2_NO_VIOLATION);
     assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, 3)), H2_TOO_MANY_PINGS);
-    assert_string_equal(h2_verdict_text(H2_TOO_MANY_PINGS), "too_many_pings");
+    assert_string_equal(h2_violation_text(H2_TOO_MANY_PINGS), "too_many_pings");
 }
 
 static void pings_at_the_allowed_distance_never_end_it(void **state)
@@ -31,7 +31,7 @@ static void pings_at_the_allowed_distance_never_end_it(void **state)
     struct h2_guard guard;
     h2_guard_init(&guard, 10 * SECOND_US, 100, start);
     for (int64_t i = 0; i < 100; i++) {
-        assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, i * 10 * SECOND_US)), H2_FINE);
+        assert_int_equal(h2_guard_ping(&guard, mono_add_us(start, i * 10 * SECOND_US)), H2_NO_VIOLATION);
     }
 }
 
@@ -42,13 +42,13 @@ static void a_ping_may_be_a_tenth_too_early_and_not_more(void **state)
     h2_guard_init(&guard, 10 * SECOND_US, 100, start);
     struct mono now = start;
     for (int i = 0; i < 100; i++) {
-        assert_int_equal(h2_guard_ping(&guard, now), H2_FINE);
+        assert_int_equal(h2_guard_ping(&guard, now), H2_NO_VIOLATION);
         now = mono_add_us(now, 9 * SECOND_US);
     }
     now = mono_add_us(now, -1);
-    assert_int_equal(h2_guard_ping(&guard, now), H2_FINE);
+    assert_int_equal(h2_guard_ping(&guard, now), H2_NO_VIOLATION);
     now = mono_add_us(now, 9 * SECOND_US - 1);
-    assert_int_equal(h2_guard_ping(&guard, now), H2_FINE);
+    assert_int_equal(h2_guard_ping(&guard, now), H2_NO_VIOLATION);
     now = mono_add_us(now, 9 * SECOND_US - 1);
     assert_int_equal(h2_guard_ping(&guard, now), H2_TOO_MANY_PINGS);
 }
@@ -59,9 +59,9 @@ static void an_answer_forgives_early_pings(void **state)
     struct h2_guard guard;
     h2_guard_init(&guard, 10 * SECOND_US, 100, start);
     for (int i = 0; i < 100; i++) {
-        assert_int_equal(h2_guard_ping(&guard, start), H2_FINE);
-        assert_int_equal(h2_guard_ping(&guard, start), H2_FINE);
-        h2_guard_answered(&guard);
+        assert_int_equal(h2_guard_ping(&guard, start), H2_NO_VIOLATION);
+        assert_int_equal(h2_guard_ping(&guard, start), H2_NO_VIOLATION);
+        h2_guard_response_sent(&guard);
     }
 }
 
@@ -71,7 +71,7 @@ static void pings_are_free_when_no_distance_is_set(void **state)
     struct h2_guard guard;
     h2_guard_init(&guard, 0, 100, start);
     for (int i = 0; i < 100; i++) {
-        assert_int_equal(h2_guard_ping(&guard, start), H2_FINE);
+        assert_int_equal(h2_guard_ping(&guard, start), H2_NO_VIOLATION);
     }
 }
 
@@ -81,12 +81,13 @@ static void assert_resets(uint32_t streams, int at_once)
     struct h2_guard guard;
     h2_guard_init(&guard, 0, streams, start);
     for (int i = 0; i < at_once; i++) {
-        assert_int_equal(h2_guard_reset(&guard, start), H2_FINE);
+        assert_int_equal(h2_guard_reset(&guard, start), H2_NO_VIOLATION);
     }
     assert_int_equal(h2_guard_reset(&guard, start), H2_TOO_MANY_RESETS);
     for (int64_t i = 1; i <= 500; i++) {
         assert_int_equal(
-            h2_guard_reset(&guard, mono_add_us(start, i * SECOND_US / H2_GUARD_RESETS_PER_SECOND)), H2_FINE);
+            h2_guard_reset(&guard, mono_add_us(start, i * SECOND_US / H2_GUARD_RESETS_PER_SECOND)),
+            H2_NO_VIOLATION);
     }
     assert_int_equal(h2_guard_reset(&guard, mono_add_us(start, 5 * SECOND_US)), H2_TOO_MANY_RESETS);
 }
@@ -101,7 +102,7 @@ static void all_calls_of_a_client_may_end_at_once_and_then_a_hundred_a_second(vo
 static int frames_until_verdict(struct h2_guard *guard, uint8_t type, uint8_t flags, struct mono now)
 {
     for (int i = 0; i < 100000; i++) {
-        if (h2_guard_frame(guard, type, flags, 0, now) != H2_FINE) {
+        if (h2_guard_frame(guard, type, flags, 0, now) != H2_NO_VIOLATION) {
             return i;
         }
     }
@@ -116,7 +117,7 @@ static void quiet_frames_use_up_the_allowance(void **state)
     for (size_t i = 0; i < sizeof types; i++) {
         struct h2_guard guard;
         h2_guard_init(&guard, 0, 100, start);
-        assert_int_equal(frames_until_verdict(&guard, types[i], 0, start), H2_GUARD_QUIET_MAX);
+        assert_int_equal(frames_until_verdict(&guard, types[i], 0, start), H2_GUARD_OVERHEAD_MAX);
     }
 }
 
@@ -126,10 +127,10 @@ static void settings_cost_ten_times_as_much_and_their_acknowledgements_do_not(vo
     struct h2_guard guard;
     h2_guard_init(&guard, 0, 100, start);
     assert_int_equal(frames_until_verdict(&guard, NGHTTP2_SETTINGS, 0, start),
-                     H2_GUARD_QUIET_MAX / H2_GUARD_SETTINGS_COST);
+                     H2_GUARD_OVERHEAD_MAX / H2_GUARD_SETTINGS_COST);
     h2_guard_init(&guard, 0, 100, start);
     assert_int_equal(frames_until_verdict(&guard, NGHTTP2_SETTINGS, NGHTTP2_FLAG_ACK, start),
-                     H2_GUARD_QUIET_MAX);
+                     H2_GUARD_OVERHEAD_MAX);
 }
 
 static void empty_data_is_quiet_unless_it_ends_a_stream(void **state)
@@ -137,9 +138,9 @@ static void empty_data_is_quiet_unless_it_ends_a_stream(void **state)
     (void)state;
     struct h2_guard guard;
     h2_guard_init(&guard, 0, 100, start);
-    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_DATA, 0, start), H2_GUARD_QUIET_MAX);
+    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_DATA, 0, start), H2_GUARD_OVERHEAD_MAX);
     assert_int_equal(frames_until_verdict(&guard, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, start), -1);
-    assert_int_equal(h2_guard_frame(&guard, NGHTTP2_DATA, 0, 1, start), H2_FINE);
+    assert_int_equal(h2_guard_frame(&guard, NGHTTP2_DATA, 0, 1, start), H2_NO_VIOLATION);
 }
 
 static void the_allowance_grows_with_time_requests_and_answers(void **state)
@@ -148,14 +149,15 @@ static void the_allowance_grows_with_time_requests_and_answers(void **state)
     struct h2_guard guard;
     h2_guard_init(&guard, 0, 100, start);
     (void)frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, start);
-    assert_int_equal(h2_guard_frame(&guard, NGHTTP2_HEADERS, 0, 1, start), H2_FINE);
-    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, start), H2_GUARD_QUIET_PER_REQUEST);
-    h2_guard_answered(&guard);
-    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, start), H2_GUARD_QUIET_PER_ANSWER);
+    assert_int_equal(h2_guard_frame(&guard, NGHTTP2_HEADERS, 0, 1, start), H2_NO_VIOLATION);
+    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, start), H2_GUARD_OVERHEAD_PER_REQUEST);
+    h2_guard_response_sent(&guard);
+    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, start),
+                     H2_GUARD_OVERHEAD_PER_RESPONSE);
     struct mono later = mono_add_us(start, SECOND_US);
-    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, later), H2_GUARD_QUIET_PER_SECOND);
+    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, later), H2_GUARD_OVERHEAD_PER_SECOND);
     struct mono much_later = mono_add_us(start, 3600 * SECOND_US);
-    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, much_later), H2_GUARD_QUIET_MAX);
+    assert_int_equal(frames_until_verdict(&guard, NGHTTP2_PRIORITY, 0, much_later), H2_GUARD_OVERHEAD_MAX);
 }
 
 int main(void)

@@ -463,7 +463,7 @@ static void answered_requests_are_kept_in_small_number(void **state)
     for (const char *at = peer_heard(peer); (at = strstr(at, "GET")) != NULL; at++) {
         heard++;
     }
-    assert_int_equal(heard, H2_ANSWERED_MAX + 1);
+    assert_int_equal(heard, H2_FINISHING_MAX + 1);
     /* Those that wait go with the connection, in whatever order. */
     peer_reset(peer, 999, NGHTTP2_CANCEL);
     peer_reset(peer, 501, NGHTTP2_CANCEL);
