@@ -7,7 +7,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#define SILENCE_MS        35000 /* the agent sends a comment every 15 s */
+/* An event stream that is silent for this long is broken. The agent sends a keepalive every 15 s. */
+#define SILENCE_MS        35000
 #define SHORT_TIMEOUT_US  INT64_C(3000000)
 #define REOPEN_DELAY_US   INT64_C(500000)
 #define REJECTED_DELAY_US INT64_C(5000000)
@@ -17,16 +18,16 @@
 struct agent_client {
     struct agent_client_options options;
     struct http_client *http_client;
-    struct agent_watch *watch; /* NULL: nobody watches */
+    struct agent_watch *watch; /* The active watch, or NULL. */
     enum agent_client_state state;
-    enum err failure; /* of the last request */
+    enum err failure; /* The error of the last call, or EA_OK. */
     char reason[REASON_BYTES];
-    struct election_heartbeat heartbeat; /* the last one; its texts are gone */
+    struct election_heartbeat heartbeat; /* The last heartbeat sent. Its strings are no longer valid. */
     struct http_request heartbeat_request;
-    bool warned_no_heartbeats; /* an agent that does not know of signs of life was told of */
+    bool warned_no_heartbeats; /* The warning about an agent without heartbeat support has been logged. */
 };
 
-/* --- whether they help: told when it changes, not at every try and not for each agent --- */
+/* --- health: only changes are logged, not every failed attempt --- */
 
 static void set_state(struct agent_client *client, enum agent_client_state state, enum err failure,
                       const char *reason)
@@ -65,7 +66,7 @@ bool agent_client_is_rejected(const struct agent_client *client)
     return is_permanent(client->failure);
 }
 
-/* --- changes --- */
+/* --- watching an election --- */
 
 static void reopen_watch_after(struct agent_watch *watch, int64_t after_us)
 {
@@ -117,10 +118,10 @@ static void on_watch_closed(struct http_request *http)
     if (watch->broken != NULL) {
         watch->broken(watch, http);
     }
-    if (http->err == EA_OK) { /* it refuses */
+    if (http->err == EA_OK) { /* The agent responded with an error status, so try another agent. */
         http_client_avoid(watch->client->http_client, http);
     }
-    /* What is refused as wrong is wrong a moment later, too. */
+    /* A client error such as 403 is unlikely to clear quickly, so wait longer before retrying. */
     bool rejected = http->err == EA_OK && http->status < 500 && http->status != err_http(EA_UNAVAILABLE);
     reopen_watch_after(watch, rejected ? REJECTED_DELAY_US : REOPEN_DELAY_US);
 }
@@ -165,9 +166,9 @@ void agent_watch_stop(struct agent_watch *watch)
     }
 }
 
-/* --- questions --- */
+/* --- calls --- */
 
-/* The second time would say the same as the first. */
+/* Returns true if executing the request twice has the same effect as executing it once. */
 static bool is_idempotent(const struct election_request *request)
 {
     return request->op == OP_GET || request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT ||
@@ -183,7 +184,10 @@ static void send_request(struct agent_call *call)
     struct buf path = BUF_EMPTY;
     struct buf json = BUF_EMPTY;
     call->sent = loop_refresh(client->options.http.loop);
-    /* An agent that hangs leaves time to ask another one. */
+    /*
+     * If a retry is possible, use only half of the remaining time, so that an unresponsive agent leaves time
+     * to try another.
+     */
     bool last = ++call->tries >= http_client_servers(client->http_client) || !is_idempotent(request);
     struct mono deadline =
         last ? request->deadline : mono_add_us(call->sent, mono_sub(request->deadline, call->sent) / 2);
@@ -200,7 +204,7 @@ static void send_request(struct agent_call *call)
     buf_fini(&json);
 }
 
-/* Parses the response into `response` and returns the result of the call. */
+/* Parses the body into `response` and returns the result of the call. */
 static enum err read_response(const struct agent_call *call, struct agent_response *response)
 {
     const struct http_request *http = &call->http;
@@ -211,11 +215,14 @@ static enum err read_response(const struct agent_call *call, struct agent_respon
     enum err err =
         agent_response_result(agent_response_parse(response, http->body) ? response : NULL, http->status);
     if (op == OP_CAMPAIGN && (err == EA_NOT_FOUND || err == EA_HELD)) {
-        return EA_PROTOCOL; /* an agent never responds to a campaign this way */
+        return EA_PROTOCOL; /* An agent never responds to a campaign with these errors. */
     }
     if ((op == OP_GET_CHECKPOINT || op == OP_SET_CHECKPOINT) && err == EA_NOT_FOUND &&
         response->code == EA_OK) {
-        return EA_UNKNOWN_METHOD; /* an older agent's 404 must not pass for "no checkpoint" */
+        /*
+         * An older agent returns 404 for the unknown route, which must not be mistaken for "no checkpoint".
+         */
+        return EA_UNKNOWN_METHOD;
     }
     return err;
 }
@@ -232,7 +239,10 @@ static void format_rejection(char reason[REASON_BYTES], const struct agent_clien
     buf_fini(&endpoint);
 }
 
-/* True: it is asked again, elsewhere. */
+/*
+ * Handles a failed call. Retries it at the next agent and returns true if possible. Otherwise records the
+ * failure and returns false.
+ */
 static bool retry_or_report(struct agent_call *call, enum err err, const char *message)
 {
     struct agent_client *client = call->client;
@@ -245,9 +255,13 @@ static bool retry_or_report(struct agent_call *call, enum err err, const char *m
     }
     struct agent_watch *watch = client->watch;
     if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
-        reopen_watch_after(watch, REOPEN_DELAY_US); /* where questions go now */
+        /* The watch uses the agent that just failed. Move it to the next one. */
+        reopen_watch_after(watch, REOPEN_DELAY_US);
     }
-    /* Another agent may already have loaded a rotated token. */
+    /*
+     * Authentication errors are retried too, because another agent may already have loaded a rotated bearer
+     * token.
+     */
     if (err != EA_INVALID && is_idempotent(call->request) &&
         call->tries < http_client_servers(client->http_client) &&
         mono_before(loop_refresh(client->options.http.loop), call->request->deadline)) {
@@ -314,7 +328,7 @@ void agent_client_inspect(struct agent_client *client, struct http_request *requ
     http_send(client->http_client, request);
 }
 
-/* --- signs of life --- */
+/* --- heartbeats --- */
 
 static void end_heartbeat(struct agent_client *client)
 {
@@ -366,7 +380,7 @@ void agent_client_heartbeat(struct agent_client *client, const struct election_h
     buf_fini(&json);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 enum err agent_client_open(struct agent_client **out, const struct agent_client_options *options,
                            struct error *error)
@@ -381,7 +395,7 @@ enum err agent_client_open(struct agent_client **out, const struct agent_client_
         mem_free(client);
         return err;
     }
-    /* Copied there. */
+    /* The HTTP client has copied the options. Drop our pointers into the caller's memory. */
     client->options.http = (struct http_client_options){.loop = options->http.loop};
     *out = client;
     return EA_OK;

@@ -1,10 +1,12 @@
 /*
- * Elections at an agent, asked over HTTP (docs/clients/protocol.md): the one client of our API, for libelection, elector and electctl.
- * Loop thread.
+ * A client for the agent's HTTP API (docs/clients/protocol.md), used by libelection, elector and electctl. It
+ * accepts the same requests as a store (core/request.h).
  *
- * Questions are those that a store is asked (core/request.h). Several agents that share a store are as good as each other:
- * one is asked until it fails, then the next, and what may be asked twice is asked again there while there is time. Tenures
- * and tokens are the store's, so that a leader goes on with them at any agent.
+ * Agents that share a store are interchangeable, because leases and fencing tokens are kept in the store. The
+ * client uses one agent until a request fails, and then moves to the next. Idempotent requests are retried
+ * there until their deadline.
+ *
+ * The caller owns the client, its calls and its watch. Use them only on the loop's thread.
  */
 #pragma once
 
@@ -13,70 +15,85 @@
 #include "core/request.h"
 #include "http/client/client.h"
 
-#define AGENT_DEFAULT_PORT 8080 /* of agents, where none is said */
+#define AGENT_DEFAULT_PORT 8080 /* Used if an agent's address has no port. */
 
 struct agent_client;
 
 struct agent_client_options {
-    struct http_client_options http; /* see there; `port` may be 0: AGENT_DEFAULT_PORT */
-    /* Whether an agent helps has changed: see remote_trouble(). NULL: not wanted. */
+    struct http_client_options http; /* If `http.port` is 0, AGENT_DEFAULT_PORT is used. */
+    /* Optional. Called when agent_client_state() or the kind of error changes. */
     void (*changed)(void *user);
     void *user;
 };
 
-/* EA_CONFIG: as http_client_open(). */
+/* Returns EA_CONFIG for invalid options, like http_client_open(). */
 enum err agent_client_open(struct agent_client **out, const struct agent_client_options *options,
                            struct error *error) EA_MUST_CHECK;
 
-/* Its questions are answered or cancelled, nobody watches. */
+/* All calls must be complete or canceled, and any watch stopped, before closing the client. */
 void agent_client_close(struct agent_client *client);
 
 enum agent_client_state {
-    AGENT_CLIENT_UNKNOWN, /* none has answered yet */
+    AGENT_CLIENT_UNKNOWN, /* No call has completed yet. */
     AGENT_CLIENT_HEALTHY,
     AGENT_CLIENT_FAILING
 };
 
-/* Of the last answer. *why in words, without secrets, until the next one; empty if it helps. */
+/*
+ * Returns the state after the last completed call. Sets *reason to a description of the failure, or to an
+ * empty string. The text contains no secrets and is valid until the next call completes.
+ */
 enum agent_client_state agent_client_state(const struct agent_client *client, const char **reason);
 
 /* True if the last request failed for a reason that retrying cannot fix, such as rejected credentials. */
 bool agent_client_is_rejected(const struct agent_client *client);
 
-/* --- questions --- */
+/* --- calls --- */
 
-/* The caller's memory from agent_client_send() until `done` or agent_call_cancel(). */
+/*
+ * One request to an agent. The caller allocates it and must keep it valid from agent_client_send() until
+ * `done` or agent_call_cancel().
+ */
 struct agent_call {
     /*
-     * The question, and where the answer goes; its own `done` is not called. Any operation that agent_request_encode() supports.
-     * Of the tenure the answer has the leader (valid during the call; not if it is another's that keeps us from
-     * extending), the token, and for a granted one in `expires` until when to believe in it, counted from before it was
-     * asked for.
+     * The request, which also receives the result. Its own `done` callback is not used. Any operation that
+     * agent_request_encode() supports is allowed.
      *
-     * Besides the errors of a store: EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED, and with `reason` those of the way.
+     * On success, request->lease has the leader's name (valid during `done`) and the fencing token. If the
+     * lease was granted or renewed, `expires` is its deadline, counted from the time the request was sent. A
+     * renewal that fails with EA_HELD does not report the other leader.
+     *
+     * In addition to a store's errors, the result can be EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED or a
+     * network error.
      */
     struct election_request *request;
     struct agent_request_fields fields;
     void (*done)(struct agent_call *call);
     void *user;
 
-    bool unsure;           /* it may have been carried out, whatever the error says */
-    const char *successor; /* named by a renewal, or empty; valid during `done` */
+    bool unsure;           /* The agent may have executed the request even though the call failed. */
+    const char *successor; /* The successor named by a renewal response, or empty. Valid during `done`. */
 
-    /* --- its own --- */
+    /* --- private --- */
     struct agent_client *client;
     struct http_request http;
     struct mono sent;
     unsigned tries;
 };
 
-/* `done` is not called inside. */
+/* Sends the request. Never calls `done` before returning. */
 void agent_client_send(struct agent_client *client, struct agent_call *call);
 
-/* Harmless if it is not under way. `unsure` says whether it may be carried out. */
+/*
+ * Cancels the call if it is in progress, and records in the call whether the agent may have received the
+ * request.
+ */
 void agent_call_cancel(struct agent_call *call);
 
-/* As store_heartbeat(), on the way of the questions. A sign that the agent has not answered by the next one is forgotten. */
+/*
+ * Sends a candidate's heartbeat to the current agent, like store_heartbeat(). Cancels the previous heartbeat
+ * if that is still pending.
+ */
 void agent_client_heartbeat(struct agent_client *client, const struct election_heartbeat *heartbeat);
 
 /*
@@ -85,19 +102,23 @@ void agent_client_heartbeat(struct agent_client *client, const struct election_h
  */
 void agent_client_inspect(struct agent_client *client, struct http_request *request, struct str path);
 
-/* --- changes --- */
+/* --- watching an election --- */
 
 /*
- * What happens to an election, from the agent that questions go to. When the stream breaks it is begun anew by itself. One
- * at a time; the caller's memory until agent_watch_stop().
+ * A subscription to an election's events at the current agent. It reconnects automatically if the stream
+ * breaks. A client has at most one watch. The caller allocates it and must keep it valid until
+ * agent_watch_stop().
  */
 struct agent_watch {
-    struct str kind; /* both outlive it */
+    struct str kind; /* `kind` and `election` must outlive the watch. */
     struct str election;
-    /* The present state, at the beginning and after a break; empty, 0: nobody leads. */
+    /*
+     * Reports the current leader, at the start and after each reconnect. If there is no leader, `leader` is
+     * empty and `token` is 0.
+     */
     void (*state)(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata);
     void (*event)(struct agent_watch *watch, const struct election_event *event);
-    /* Nothing is heard until there is a state again. NULL: not wanted. */
+    /* Optional. The stream was lost. Changes go unreported until the next `state` call. */
     void (*deaf)(struct agent_watch *watch);
     /* Optional. Receives each event's JSON in place of `state` and `event`. A broken stream then resumes after the last
      * event, and `election` may be empty to watch a whole kind. */
@@ -106,7 +127,7 @@ struct agent_watch {
     void (*broken)(struct agent_watch *watch, const struct http_request *http);
     void *user;
 
-    /* --- its own --- */
+    /* --- private --- */
     struct agent_client *client;
     struct http_request http;
     struct loop_timer again;
@@ -114,4 +135,4 @@ struct agent_watch {
 };
 
 void agent_watch_start(struct agent_client *client, struct agent_watch *watch);
-void agent_watch_stop(struct agent_watch *watch); /* harmless if it does not watch */
+void agent_watch_stop(struct agent_watch *watch); /* Does nothing if the watch is not running. */

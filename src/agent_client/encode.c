@@ -46,7 +46,7 @@ static void add_number(struct buf *json, const char *name, int64_t value)
     }
 }
 
-/* 64-bit integers are strings in JSON. */
+/* The API encodes 64-bit fencing tokens as JSON strings. */
 static void add_token(struct buf *json, const char *name, uint64_t value)
 {
     if (value != 0) {

@@ -1,4 +1,7 @@
-/* Encodes election requests for the agent's HTTP API. */
+/*
+ * Encodes election requests for the agent's HTTP API, into buffers that the caller owns. Stateless; any
+ * thread.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -6,19 +9,21 @@
 
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
 struct agent_request_fields {
-    int64_t wait_ms;           /* campaign: long poll */
-    int64_t waited_ms;         /* campaign: duration of the candidacy so far */
-    bool exclusive;            /* campaign: never adopt a lease of another process with the same name */
-    bool preemptible;          /* renewal: send the priority, so that the response can name a successor */
-    int64_t retries;           /* renewal */
-    int64_t retry_interval_ms; /* renewal */
-    int64_t drain_ms;          /* handover */
+    int64_t wait_ms;           /* Campaign: how long the agent may wait for the lease before responding. */
+    int64_t waited_ms;         /* Campaign: how long the candidate has already been waiting. */
+    bool exclusive;            /* Campaign: never adopt the lease of another process with the same name. */
+    bool preemptible;          /* Renewal: send the priority, so that the response can name a successor. */
+    int64_t retries;           /* Renewal: how often the agent retries while the store is unavailable. */
+    int64_t retry_interval_ms; /* Renewal: the delay between those retries. */
+    int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
 };
 
-/* Appends "/ROOT/KIND/ELECTION", escaped. An empty election is omitted. */
+/* Appends "/ROOT/KIND/ELECTION", percent-encoded. An empty election is omitted. */
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election);
 
-/* Appends the path and the body, if any, and returns the HTTP method. Not for paged operations. */
+/*
+ * Appends the path and the JSON body, if any, and returns the HTTP method. List operations are not supported.
+ */
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,
                                  struct buf *json);

@@ -1,4 +1,4 @@
-/* Parses an agent's JSON responses. */
+/* Parses an agent's JSON responses into structs that the caller owns. Stateless; any thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,11 +9,11 @@
 #include "core/names.h"
 #include "core/request.h"
 
-#define AGENT_NAME_BYTES 254 /* of a leader, with a terminator */
+#define AGENT_NAME_BYTES 254 /* The longest candidate name, plus the terminating NUL. */
 
 struct agent_response {
     bool elected;
-    char action[16]; /* of an event */
+    char action[16]; /* The event type, if this is an event. */
     char leader[AGENT_NAME_BYTES];
     uint64_t token;
     int64_t expires_in_ms;
@@ -24,19 +24,28 @@ struct agent_response {
     enum election_block blocked;
     int64_t blocked_for_ms;
     char store_id[32];
-    enum err code;      /* EA_OK: the body has no known error code, as with older agents */
-    char message[1200]; /* of an error; empty if it is longer */
+    /* The error code in the body, or EA_OK if there is no known one. Older agents send none. */
+    enum err code;
+    char message[1200]; /* The error message, or empty if it does not fit. */
 };
 
-/* What is not said is empty. False: this is none, or something in it is of another kind or too long. */
+/*
+ * Parses a response or an event. Missing fields are left empty or zero. Returns false if the text is not a
+ * JSON object, or if an essential field has the wrong type or is too long.
+ */
 bool agent_response_parse(struct agent_response *response, struct str json)
     __attribute__((warn_unused_result));
 
-/* The result of a response. `response` is NULL if the body could not be parsed. EA_PROTOCOL: not an agent's response. */
+/*
+ * Maps a response to an error code. Pass NULL for `response` if the body could not be parsed. Returns
+ * EA_PROTOCOL if the response does not appear to come from an agent.
+ */
 enum err agent_response_result(const struct agent_response *response, int status);
 
-/* What it says to a sign of life: each candidate that lives, its name terminated. False: this is no such answer, and perhaps
- * some of it was told. */
+/*
+ * Parses a heartbeat response and calls `seen` for each live candidate, with a NUL-terminated name. Returns
+ * false if the response is malformed, possibly after some calls to `seen`.
+ */
 bool agent_candidates_parse(struct str json,
                             void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us),
                             void *user) __attribute__((warn_unused_result));

@@ -28,7 +28,9 @@ enum http_method http_method_find(struct str name)
 
 enum http_header http_header_find(struct str name)
 {
-    /* A bit for each length that one of ours has: most other names end here. */
+    /*
+     * A bitmap of the lengths of the known names. It rejects most other headers without a string comparison.
+     */
 #define H(id, text) | (UINT32_C(1) << (sizeof(text) - 1))
     static const uint32_t lengths = 0
 #include "http/headers.def"
@@ -46,7 +48,7 @@ enum http_header http_header_find(struct str name)
     return HTTP_HEADERS;
 }
 
-/* Over: the client has got everything, or is not there to get it. */
+/* Returns true if no more output can be sent, because the response is complete or the client is gone. */
 static bool is_done(const struct exchange *ex)
 {
     return ex->finished || ex->gone;
@@ -56,7 +58,7 @@ static void check_fields(const struct http_field *fields, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         struct str value = fields[i].value;
-        /* A line break in a value would let whoever chose it write fields of his own. */
+        /* A line break in a value would allow header injection. */
         for (size_t at = 0; at < value.n; at++) {
             assert(value.p[at] != '\r' && value.p[at] != '\n' && value.p[at] != '\0');
         }
@@ -166,7 +168,7 @@ void http_exchange_gone(struct exchange *ex)
 {
     assert(!is_done(ex));
     ex->gone = true;
-    /* The handler may let its holds go in on_gone. */
+    /* Hold the exchange during the callback, because the handler may release its own holds there. */
     exchange_hold(ex);
     if (ex->on_gone != NULL) {
         ex->on_gone(ex);
@@ -174,14 +176,14 @@ void http_exchange_gone(struct exchange *ex)
     exchange_release(ex);
 }
 
-/* Copies *s to `to` and points it there; returns what is behind the copy. */
+/* Copies *s to `to` and points *s at the copy. Returns the address after the copy. */
 static char *relocate(struct str *s, char *to)
 {
     if (s->n > 0) {
         memcpy(to, s->p, s->n);
         s->p = to;
     } else if (s->p != NULL) {
-        s->p = ""; /* there, but empty */
+        s->p = ""; /* Keep an empty value distinct from an absent one, which has p == NULL. */
     }
     return to + s->n;
 }

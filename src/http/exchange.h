@@ -1,11 +1,13 @@
 /*
- * An exchange: one request and its answer, whatever version of HTTP carries it. HTTP/1.1 and HTTP/2 make
- * exchanges; REST, gRPC and event streams live on them and do not know which version it is.
+ * An exchange is one HTTP request and its response. HTTP/1.1 and HTTP/2 create exchanges. REST, gRPC and
+ * event streams use them without depending on the HTTP version.
  *
- * Loop thread. The exchange's memory is the connection's slab; everything that belongs to the request
- * (slices, body, decoded message, the store's request) lives in its arena and ends with it. It lives until
- * the answer is finished, or the client is gone, *and* all holds are released: whoever waits for a store
- * holds it, and may answer a client that has gone (nothing happens then).
+ * The server allocates each exchange. Memory that belongs to the request, such as its body and the decoded
+ * message, comes from the exchange's arena. The exchange is freed when the response is finished or the client
+ * is gone, and all holds have been released. A handler that waits for a store calls exchange_hold(). It can
+ * then respond safely even if the client is gone.
+ *
+ * Use an exchange only on its loop's thread.
  */
 #pragma once
 
@@ -30,16 +32,16 @@ enum http_method {
     HTTP_METHOD_PATCH,
     HTTP_METHOD_DELETE,
     HTTP_METHOD_OPTIONS,
-    HTTP_METHOD_OTHER /* a well-formed method that nobody here knows */
+    HTTP_METHOD_OTHER /* Any other well-formed method. */
 };
 
 const char *http_method_name(enum http_method method);
-/* Whether it changes nothing (RFC 9110, 9.2.1). */
+/* Returns true if the method is read-only (RFC 9110, 9.2.1). */
 static inline bool http_method_is_safe(enum http_method method)
 {
     return method == HTTP_METHOD_GET || method == HTTP_METHOD_HEAD || method == HTTP_METHOD_OPTIONS;
 }
-/* HTTP_METHOD_OTHER if none of ours; names are case-sensitive (RFC 9110, 9.1). */
+/* Returns HTTP_METHOD_OTHER for an unknown name. Names are case-sensitive (RFC 9110, 9.1). */
 enum http_method http_method_find(struct str name);
 
 enum http_header {
@@ -49,19 +51,19 @@ enum http_header {
     HTTP_HEADERS
 };
 
-/* Which field this (lower-case) name is; HTTP_HEADERS if none of ours. */
+/* Looks up a lowercase header name. Returns HTTP_HEADERS if it is not in headers.def. */
 enum http_header http_header_find(struct str name);
 
-/* A field of an answer. Names are lower-case literals. Values are copied. */
+/* A response header. The name must be a lowercase string literal. The value is copied. */
 struct http_field {
     struct str name;
     struct str value;
 };
 
 /*
- * What a version of HTTP provides. exchange.c keeps the rules before it calls one: nothing of a gone or
- * finished exchange gets here, and `started` and `finished` are set already (finish: `started` tells whether
- * start came before). An operation may free the exchange unless it is held.
+ * The operations that each HTTP version implements. exchange.c never calls an output operation after the
+ * exchange is finished or gone, and it sets `started` and `finished` before the call. In `finish`, `started`
+ * shows whether `start` was called. An operation may free the exchange unless it is held.
  */
 struct exchange_ops {
     void (*start)(struct exchange *ex, int status, const struct http_field *fields, size_t n);
@@ -70,18 +72,29 @@ struct exchange_ops {
     size_t (*write)(struct exchange *ex, struct str bytes);
     void (*finish)(struct exchange *ex, const struct http_field *trailers, size_t n);
     void (*consumed)(struct exchange *ex, size_t n);
-    void (*patience)(struct exchange *ex, int64_t ms); /* NULL: none is needed */
-    void (*forget)(struct exchange *ex);               /* NULL: its request's memory stays */
-    /* The exchange is over and the last hold was let go: free it, unless it is still needed to read the rest
-     * of its request. Over without any hold, the version frees it by itself. */
+    void (*patience)(struct exchange *ex, int64_t ms); /* Optional. */
+    /* Optional. Frees the request's memory for exchange_discard_request(). */
+    void (*forget)(struct exchange *ex);
+    /*
+     * Called when the last hold on a finished or gone exchange is released. Frees the exchange, unless the
+     * connection still needs it to read the rest of the request. If an exchange is never held, the connection
+     * frees it without this call.
+     */
     void (*released)(struct exchange *ex);
 };
 
-/* Whom a connection is counted for, as its server's user counts. */
+/*
+ * Identifies the client of a connection, for connection limits. The server's user fills it in and may update
+ * it when a request is authenticated.
+ */
 struct http_caller {
-    uint64_t who;     /* a hash of its address, unless its requests say better */
-    const char *over; /* the setting whose limit it met: its first answer is its last. NULL: none */
-    uint8_t counted;  /* the user's */
+    uint64_t who; /* A hash of the client's IP address, or of its identity once that is known. */
+    /*
+     * The name of the connection limit that this connection exceeds, or NULL. If set, the connection closes
+     * after its first response.
+     */
+    const char *over;
+    uint8_t counted; /* Records how the server's user counted this connection. Opaque to http/. */
 };
 
 struct exchange {
@@ -90,107 +103,135 @@ struct exchange {
     struct loop *loop;
     struct arena arena;
 
-    /* The request. Slices point into the arena or, until the handler returns, into the read buffer (see
-     * `stable`). They may move between on_head and on_request: keep none from the one to the other. */
+    /*
+     * The request. Its strings point into the arena or, until the handler returns, into the loop's read
+     * buffer (see `stable`). They can move between on_head and on_request, so do not save pointers in
+     * on_head.
+     */
     enum http_method method;
-    uint8_t version;  /* 1 or 2 */
-    bool secure;      /* over TLS */
-    bool stable;      /* slices outlive the handler's call; else exchange_keep() makes them so */
-    struct str path;  /* raw, begins with '/', without query; "*" for OPTIONS * */
-    struct str query; /* raw, without '?' */
-    struct str host;  /* :authority or Host */
-    uint64_t peer;    /* a hash of its address, without the port */
-    struct str names; /* in the client's certificate, see tls_stream_names(); the connection's */
-    struct str
-        *header;     /* HTTP_HEADERS of them; p NULL: not there. What came several times is joined by ", " */
-    struct str body; /* on_request: all of it */
-    struct mono arrived; /* when its last needed byte was read: validity counts from here */
+    uint8_t version;  /* 1 for HTTP/1.1, 2 for HTTP/2. */
+    bool secure;      /* The connection uses TLS. */
+    bool stable;      /* The request's strings stay valid after the handler returns. See exchange_keep(). */
+    struct str path;  /* Still percent-encoded, without the query. Starts with '/', or is "*" for OPTIONS. */
+    struct str query; /* Still percent-encoded, without the '?'. */
+    struct str host;  /* The :authority or Host header. */
+    uint64_t peer;    /* A hash of the client's IP address. */
+    /* The names in the client's certificate (tls_stream_names()). Owned by the connection. */
+    struct str names;
+    /* Indexed by enum http_header. An absent header has p == NULL. Repeated headers are joined with ", ". */
+    struct str *header;
+    struct str body; /* The complete body, available in on_request. */
+    /* When the most recent part of the request was read. Lease durations are counted from this time. */
+    struct mono arrived;
 
-    /* The connection's: for on_head and on_request. */
+    /* Owned by the connection. Use it only in on_head and on_request. */
     struct http_caller *guest;
-    const struct stream *stream; /* valid until the exchange is gone or finished */
+    const struct stream *stream; /* Valid until the exchange is finished or gone. */
 
-    /* --- the handler's, set in on_head or on_request --- */
+    /* --- set by the handler, in on_head or on_request --- */
     void *user;
-    struct str
-        caller; /* who asks, as the handler wrote it down in the arena; outlives exchange_discard_request() */
-    bool no_date; /* the answer carries no Date field (gRPC) */
-    bool
-        lasts; /* goes on for as long as its client wants: its connection's age does not end it, and a client that
-                     ends its side has left */
-    /* Streaming input (only if on_head returned HTTP_STREAM): pieces in order, `last` with the final (maybe
-     * empty) one. Each byte must be given back by exchange_consumed(), which is what bounds memory. */
+    /* The authenticated caller's name, allocated in the arena. It survives exchange_discard_request(). */
+    struct str caller;
+    bool no_date; /* Omit the Date header from the response, as gRPC does. */
+    /*
+     * The exchange may stay open indefinitely, like an event stream. The connection's maximum age does not
+     * abort it, and a half-close counts as a disconnect.
+     */
+    bool lasts;
+    /*
+     * Receives the body in pieces if on_head returned HTTP_STREAM. `last` marks the final piece, which may be
+     * empty. The handler must acknowledge every byte with exchange_consumed(), which drives flow control.
+     */
     void (*on_data)(struct exchange *ex, struct str piece, bool last);
-    /* Output that was refused fits again. */
+    /* Called when the output backlog has fallen after exceeding EXCHANGE_HIGH_BYTES. */
     void (*on_writable)(struct exchange *ex);
-    /* The connection is too old, or the server goes: its client was told to ask elsewhere from now on. An answer that
-     * has no end of its own ends now, and its client asks for a new one; what is left when the grace is over is cut
-     * off. NULL: it ends soon by itself. */
+    /*
+     * Optional. The connection is closing gracefully, because of its age or a shutdown. An open-ended
+     * response should finish now so that the client reconnects. Responses still running after the grace
+     * period are aborted.
+     */
     void (*on_drain)(struct exchange *ex);
-    /* The client is gone (reset, closed). Called once, never after the answer is finished. Calls are still
-     * allowed and do nothing. */
+    /*
+     * The client has disconnected or reset the stream. Called at most once, and never after the response is
+     * finished. Later calls that write a response do nothing.
+     */
     void (*on_gone)(struct exchange *ex);
 
-    /* --- http's own --- */
+    /* --- maintained by http/ --- */
     uint32_t holds;
-    bool started;  /* the answer has begun */
-    bool finished; /* and ended */
+    bool started;  /* The response has started. */
+    bool finished; /* The response is complete. */
+    /* The client can no longer receive the response. */
     bool gone;
-    bool left; /* gone by its client's own doing: it closed the connection or the stream */
+    bool left; /* The exchange is gone because the client closed it, not because of a timeout or an error. */
 };
 
 enum http_intake {
-    HTTP_BUFFER, /* collect the body (bounded), then on_request */
-    HTTP_STREAM, /* on_data gets it */
-    HTTP_DONE    /* answered already; what else comes is thrown away */
+    HTTP_BUFFER, /* Collect the body, up to the size limit, and then call on_request. */
+    HTTP_STREAM, /* Pass the body to on_data as it arrives. HTTP/2 only. */
+    HTTP_DONE    /* The handler has already responded. Discard the body. */
 };
 
-/* Who answers. One table for a server. */
+/* The application's callbacks. Each server has one set. */
 struct http_handler {
-    /* The head has come. Method, path and headers are there. */
+    /* Called when the method, path and headers have arrived. Returns how to receive the body. */
     enum http_intake (*on_head)(struct exchange *ex, void *user);
-    /* The whole request has come (HTTP_BUFFER). */
+    /* Called when the whole request has arrived, if on_head returned HTTP_BUFFER. */
     void (*on_request)(struct exchange *ex, void *user);
 };
 
 /*
- * --- answering ---
+ * --- responding ---
  *
- * Content-Length (or chunking), Date and connection management are http's; HEAD answers lose their body
- * there. A header value with CR, LF or NUL is a bug and asserted against; so are more than 8 KiB of fields
- * (HTTP/1.1).
+ * The server adds the framing, Date and Connection headers, and omits the body in responses to HEAD. Header
+ * values must not contain CR, LF or NUL, and on HTTP/1.1 the headers must fit in 8 KiB. Assertions check
+ * both.
  */
 
-/* The whole answer at once; the body is copied into the connection's output. */
+/* Sends a complete response. The body is copied. */
 void exchange_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
                       struct str body);
 
-/* In pieces: start, write..., finish. */
+/* Starts a streamed response. Continue with exchange_write() and end with exchange_finish(). */
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n);
-/* All of it is taken (copied); returns the bytes that now wait for the client. A producer of unbounded output
- * stops when that is over EXCHANGE_HIGH_BYTES and goes on at on_writable; nobody's memory grows otherwise. */
+/*
+ * exchange_write() copies all bytes and returns the size of the output backlog. When that exceeds
+ * EXCHANGE_HIGH_BYTES, a producer of unbounded output must stop until on_writable. Nothing else limits the
+ * backlog.
+ */
 #define EXCHANGE_HIGH_BYTES ((size_t)64 * 1024)
 size_t exchange_write(struct exchange *ex, struct str bytes);
-/* Trailers: HTTP/2 only, ignored by HTTP/1.1. Without a start before it, it is the trailers-only answer of
- * gRPC: `trailers` come with :status 200 and end of stream. */
+/*
+ * Ends a streamed response. HTTP/1.1 ignores `trailers`. Without a preceding exchange_start(), this sends
+ * gRPC's trailers-only response: status 200 with `trailers` as its headers.
+ */
 void exchange_finish(struct exchange *ex, const struct http_field *trailers, size_t n);
 
-/* What this client is sent it has to confirm (its system does) within so long, or it is gone; see stream_set_ack_timeout(). */
+/*
+ * Disconnects the client if it does not acknowledge sent data within `ms`; see stream_set_ack_timeout().
+ * HTTP/1.1 only.
+ */
 void exchange_set_ack_timeout(struct exchange *ex, int64_t ms);
 
-/* n bytes of streamed input were dealt with. */
+/* Acknowledges n bytes received through on_data, so that the client can send more. */
 void exchange_consumed(struct exchange *ex, size_t n);
 
-/* Keeps the exchange and its arena beyond its answer or the client's leaving. */
+/*
+ * Take and release a hold. A hold keeps the exchange and its arena allocated after the response is finished
+ * or the client is gone.
+ */
 void exchange_hold(struct exchange *ex);
 void exchange_release(struct exchange *ex);
 
 /*
- * An answer that lasts begins, and its request is understood: slices, and all that the arena gave, may be gone. What the
- * arena gives from now on takes no more room than it needs. Before anything was answered.
+ * Frees the request's memory before a long-lived response. This invalidates the request's strings and all
+ * arena allocations except `caller`. Later arena allocations reserve no spare space. Must be called before
+ * the response starts.
  */
 void exchange_discard_request(struct exchange *ex);
 
-/* Copies what `path`, `query`, `host`, `header` and `body` point to into the arena unless it is stable
- * already. Call before returning from a handler without having answered. */
+/*
+ * Copies `path`, `query`, `host`, `header` and `body` into the arena, unless they are already stable. A
+ * handler must call this before returning if it has not responded yet.
+ */
 void exchange_keep(struct exchange *ex);

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "http/server.h"
 
-/* `%` in a text stands for the limit that was broken. */
+/* http_fault_text() replaces `%` in a message with the limit that was exceeded. */
 static const struct {
     int status;
     const char *text;

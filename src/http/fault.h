@@ -1,4 +1,7 @@
-/* What can be wrong with a request of HTTP/1.1 (some of it over HTTP/2, too), and what the client is told. */
+/*
+ * The protocol errors for which the server rejects a request, with their statuses and messages. Most apply
+ * only to HTTP/1.1. Stateless; any thread. Results go into the caller's buffer or arena.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -40,17 +43,19 @@ enum http_fault {
     FAULT_COUNT
 };
 
-/* The status that answers it. */
+/* Returns the HTTP status of the error response. */
 int http_fault_status(enum http_fault fault);
-/* The `code` in the error body of a fault with this status. */
+/* Returns the `code` field of the error body for this HTTP status. */
 const char *http_fault_code(int status);
 
-/* ASCII without quotes, backslashes and control characters; names the limit that was broken. Returns the
- * length. */
+/*
+ * http_fault_text() writes the error message, including any exceeded limit, and returns its length. The text
+ * is ASCII and needs no JSON escaping.
+ */
 #define HTTP_FAULT_TEXT_BYTES 160
 size_t http_fault_text(enum http_fault fault, const struct http_limits *limits,
                        char out[HTTP_FAULT_TEXT_BYTES]);
 
-/* The same as the JSON body that answers it, in both versions of HTTP. */
+/* http_fault_body() returns the JSON body of the error response, which has this content type. */
 #define HTTP_FAULT_TYPE STR("application/json; charset=utf-8")
 struct str http_fault_body(enum http_fault fault, const struct http_limits *limits, struct arena *arena);

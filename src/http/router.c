@@ -5,21 +5,23 @@
 #include "base/mem.h"
 
 struct route_segment {
-    struct str literal; /* p NULL: a parameter */
+    struct str literal; /* If literal.p is NULL, the segment is a parameter. */
 };
 
-/* A pattern, with the routes of all its methods. */
+/* A path pattern, with its route for each method. */
 struct route_pattern {
     struct route_pattern *next;
     size_t n;
     struct route_segment segments[ROUTE_SEGMENTS_MAX];
-    bool has[HTTP_METHOD_OTHER]; /* by method */
+    bool has[HTTP_METHOD_OTHER]; /* Whether the pattern has a route for each method. */
     int route[HTTP_METHOD_OTHER];
     char allow[64];
 };
 
-/* Places by number of segments; in a list, those with a literal come before those that have a parameter in
- * the same position, so the first that matches is the right one. */
+/*
+ * Holds one list of patterns for each number of segments. Each list sorts literals before parameters in the
+ * same position, so the first match is the most specific.
+ */
 struct router {
     struct route_pattern *patterns[ROUTE_SEGMENTS_MAX + 1];
 };
@@ -40,7 +42,10 @@ void router_free(struct router *router)
     mem_free(router);
 }
 
-/* <0: a before b, 0: the same pattern (names of parameters do not matter). */
+/*
+ * Orders patterns of equal length, with literals before parameters. Returns 0 if they differ only in their
+ * parameter names.
+ */
 static int compare(const struct route_pattern *a, const struct route_pattern *b)
 {
     for (size_t i = 0; i < a->n; i++) {
@@ -118,8 +123,10 @@ void router_add(struct router *router, enum http_method method, const char *text
     write_allow(pattern);
 }
 
-/* Splits the path behind its first '/' and decodes. Returns the number of segments, SIZE_MAX for a malformed
- * escape; paths with too many segments give ROUTE_SEGMENTS_MAX + 1. */
+/*
+ * Splits the path after its leading '/', and decodes the segments. Returns their number, ROUTE_SEGMENTS_MAX +
+ * 1 if there are too many, or SIZE_MAX for a malformed escape.
+ */
 static size_t split(struct str path, struct arena *arena, struct str segments[ROUTE_SEGMENTS_MAX])
 {
     bool escaped = memchr(path.p, '%', path.n) != NULL;

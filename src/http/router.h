@@ -1,7 +1,9 @@
 /*
- * REST routes: patterns such as "/election/{kind}/{name}" to a number, percent-decoded segments out. A
- * pattern of n segments is matched only by paths of n segments; a literal segment wins over a parameter.
- * Deciding code; the table is built once and shared by loops.
+ * Matches request paths against patterns such as "/election/{kind}/{name}", and extracts the percent-decoded
+ * parameters. A path must have as many segments as the pattern. A literal segment takes precedence over a
+ * parameter.
+ *
+ * The caller owns the router. After all routes have been added, any thread can call router_match().
  */
 #pragma once
 
@@ -16,26 +18,31 @@
 struct router;
 
 struct route_match {
-    int route; /* what router_add() was given */
-    struct str
-        params[ROUTE_PARAMS_MAX]; /* in order of the pattern; decoded, in the arena or the path itself */
+    int route; /* The number passed to router_add(). */
+    /* The decoded parameters, in pattern order. They point into the arena or the path. */
+    struct str params[ROUTE_PARAMS_MAX];
     size_t n_params;
-    const char *allow; /* EA_BAD_METHOD and OPTIONS: the methods there are, for the Allow header; the
-                          router's */
+    /* The value for the Allow header, set on EA_BAD_METHOD and for OPTIONS. Owned by the router. */
+    const char *allow;
 };
 
-/* Without routes. Free it when no match is in use. */
+/* Creates an empty router. It must outlive all of its matches. */
 struct router *router_new(void);
 void router_free(struct router *router);
 
-/* `pattern` must outlive the router. Conflicting patterns are a bug and asserted against. */
+/*
+ * Adds a route. `pattern` must outlive the router. Adding the same method and pattern twice fails an
+ * assertion.
+ */
 void router_add(struct router *router, enum http_method method, const char *pattern, int route);
 
 /*
- * EA_OK; EA_UNKNOWN_METHOD: no such path (404); EA_BAD_METHOD: path known, method not (405 with allow);
- * EA_INVALID: a malformed escape. HEAD matches GET. A parameter is never empty, so that a trailing slash is
- * another path. A segment is decoded after the path was split: "%2F" stays inside a name, and "%65" is an "e"
- * in literals too. Allocates (in the arena) only where there is something to decode.
+ * Finds the route for a request. Returns EA_UNKNOWN_METHOD if no pattern matches (404), EA_BAD_METHOD if the
+ * pattern does not support the method (405), and EA_INVALID for a malformed percent escape.
+ *
+ * HEAD matches GET routes. A parameter never matches an empty segment, so a trailing slash makes a different
+ * path. Segments are decoded after splitting: "%2F" stays inside a parameter, and "%65" matches a literal
+ * "e". The arena is used only for segments that need decoding.
  */
 enum err router_match(const struct router *router, enum http_method method, struct str path,
                       struct arena *arena, struct route_match *match, struct error *error) EA_MUST_CHECK;

@@ -1,9 +1,9 @@
 /*
- * A connection's way through here:
+ * The life cycle of a connection. "Sniffing" reads the first bytes to detect the HTTP version.
  *
- *     accept ──► sniff ──► HTTP/1.1 | HTTP/2 ──► drain (age, shutdown) ──► closed
- *                  │              │                    │
- *                  └── timeout ───┴── write stall ─────┴── grace over ──► aborted
+ *   accept ──► sniff ──► HTTP/1.1 | HTTP/2 ──► drain (age, shutdown) ──► closed
+ *                │              │                    │
+ *                └── timeout ───┴── write stall ─────┴── grace period expired ──► aborted
  */
 #include "http/server.h"
 
@@ -19,21 +19,27 @@
 #include "http/conn.h"
 #include "net/tls/tls.h"
 
-/* RFC 9113, 3.4: what a client of HTTP/2 with prior knowledge sends first. */
+/* The first bytes that an HTTP/2 client sends (RFC 9113, 3.4). */
 static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define PREFACE_BYTES (sizeof preface - 1)
 
-/* A backlog that has not fallen in so many looks, write_stall_us / STALL_CHECKS apart, is a stalled client. */
+/*
+ * A connection is stalled if its output backlog has not fallen in this many consecutive checks. The checks
+ * run every write_stall_us / STALL_CHECKS.
+ */
 #define STALL_CHECKS 4
 
-/* Calls under way have this time in any case before their connection is closed by force. */
+/* The minimum time that running requests get before a draining connection is aborted. */
 #define GRACE_MIN_US SECOND_US
 
-/* Who comes over a limit has so long for its first words, and for all. */
+/*
+ * A connection that exceeds a connection limit is on probation. It must send its first byte within the first
+ * time, and is aborted after the second unless the handler has admitted it.
+ */
 #define PROBATION_FIRST_BYTE_US (SECOND_US * 3 / 10)
 #define PROBATION_US            (5 * SECOND_US)
 
-/* Exchanges kept for the next requests when traffic falls. */
+/* The number of free exchanges that the slab keeps for reuse. */
 #define EXCHANGES_KEPT 64
 
 #define SECOND_US INT64_C(1000000)
@@ -56,8 +62,10 @@ const struct http_limits http_limits_default = {
     .streams = 1000,
 };
 
-/* A stream of which it is not known yet what it speaks. The bytes read so far are `matched` bytes of the
- * preface, so they need not be kept. */
+/*
+ * A connection whose HTTP version is not known yet. Its input so far equals the first `matched` bytes of the
+ * HTTP/2 preface, so it need not be buffered.
+ */
 struct sniff {
     struct http_server *server;
     struct stream *stream;
@@ -77,9 +85,9 @@ struct http_server {
     struct http_counts counts;
     struct list conns;
     struct list sniffs;
-    struct slab exchanges; /* HTTP/1.1's */
+    struct slab exchanges; /* For HTTP/1.1 only. */
     struct http2_shared *http2;
-    size_t held; /* exchanges with a hold; they may outlive their connection */
+    size_t held; /* The number of held exchanges. They can outlive their connections. */
     struct loop_timer stall_timer;
     struct loop_task stall_check;
     int64_t date_second;
@@ -92,14 +100,14 @@ struct http_server {
     void *drained_user;
 };
 
-/* Only the loop's thread writes a count, so it need not be a locked addition. */
+/* Only the loop's thread writes the counters, so an atomic read-modify-write is not needed. */
 static void add_to_counter(_Atomic uint64_t *counter, uint64_t change)
 {
     uint64_t now = atomic_load_explicit(counter, memory_order_relaxed);
     atomic_store_explicit(counter, now + change, memory_order_relaxed);
 }
 
-/* A drain is over when nothing is left that could touch the server. */
+/* Completes a drain once no connection or held exchange refers to the server. */
 static void check_drained(struct http_server *server)
 {
     if (server->draining && list_is_empty(&server->conns) && list_is_empty(&server->sniffs) &&
@@ -108,7 +116,7 @@ static void check_drained(struct http_server *server)
     }
 }
 
-/* --- the server's own times --- */
+/* --- connection age and write stalls --- */
 
 static void grace_start(struct http_conn *conn)
 {
@@ -126,7 +134,8 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     (void)loop;
     struct http_conn *conn = CONTAINER_OF(timer, struct http_conn, age_timer);
     if (conn->on_probation && conn->caller.over == NULL) {
-        conn->on_probation = false; /* its requests have shown that there is room for it */
+        /* The handler has admitted the connection, so the normal maximum age applies. */
+        conn->on_probation = false;
         age_start(conn);
     } else if (conn->on_probation) {
         stream_abort(conn->stream);
@@ -137,11 +146,14 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     } else if (conn->ops->overdue(conn, conn->drained_at)) {
         stream_abort(conn->stream);
     } else {
-        grace_start(conn); /* who is idle, or asked only now, has done nothing wrong */
+        grace_start(conn); /* No request has outlasted the grace period, so extend it instead of aborting. */
     }
 }
 
-/* ±10 %, so that clients that came together do not return together. */
+/*
+ * Starts the timer for the probation or the maximum age. The age has ± 10% jitter, so that clients that
+ * connected together do not reconnect together.
+ */
 static void age_start(struct http_conn *conn)
 {
     struct http_server *server = conn->server;
@@ -163,9 +175,9 @@ static void stall_start(struct http_server *server)
 }
 
 /*
- * Looks at every connection a few times in the stall time. A timer per connection would be started with each
- * answer; this costs nothing on the way of a request. A producer stops above EXCHANGE_HIGH_BYTES, so a
- * backlog that never falls is one of which the client takes (next to) nothing.
+ * Aborts connections whose client has stopped reading. One periodic scan is cheaper than restarting a timer
+ * for every response. Producers stop at EXCHANGE_HIGH_BYTES, so a backlog that never falls means that the
+ * client reads almost nothing.
  */
 static void stall_check(struct loop *loop, struct loop_task *task)
 {
@@ -186,13 +198,16 @@ static void stall_check(struct loop *loop, struct loop_task *task)
     stall_start(server);
 }
 
-/* When the turn's answers are written: of a client that asks without a pause there is always one under way before. */
+/*
+ * Runs the check after this iteration's output has been written. Before that, a healthy but busy connection
+ * always has a backlog.
+ */
 static void stall_fire(struct loop *loop, struct loop_timer *timer)
 {
     loop_at_end(loop, LOOP_STAGE_FREE, &CONTAINER_OF(timer, struct http_server, stall_timer)->stall_check);
 }
 
-/* --- a connection whose version is known --- */
+/* --- connections with a known HTTP version --- */
 
 static void conn_data(struct stream *stream, const uint8_t *bytes, size_t n)
 {
@@ -286,7 +301,7 @@ static struct http_conn *conn_new(struct http_server *server, const struct sniff
     return conn;
 }
 
-/* --- sniffing: which version is it? --- */
+/* --- detecting the HTTP version --- */
 
 static void sniff_free(struct sniff *sniff)
 {
@@ -297,7 +312,10 @@ static void sniff_free(struct sniff *sniff)
     mem_free(sniff);
 }
 
-/* The version is known: hands the stream over, with what was read of it before. */
+/*
+ * Creates the connection for the detected version, and replays the `read_before` preface bytes that earlier
+ * reads consumed.
+ */
 static struct http_conn *sniff_finish(struct sniff *sniff, uint8_t version, size_t read_before)
 {
     struct http_conn *conn = conn_new(sniff->server, sniff, version);
@@ -345,7 +363,8 @@ static void sniff_data(struct stream *stream, const uint8_t *bytes, size_t n)
     if (version != 0) {
         struct http_conn *conn = sniff_finish(sniff, version, read_before);
         conn->ops->data(conn, bytes, n);
-        if (conn->server->draining && version == 2) { /* HTTP/1.1 says so in its answer */
+        /* HTTP/1.1 needs no call: it closes after the response if the server is draining. */
+        if (conn->server->draining && version == 2) {
             conn->draining = true;
             conn->ops->drain(conn);
         }
@@ -384,7 +403,7 @@ static const struct stream_handler sniff_handler = {
     .on_closed = sniff_closed,
 };
 
-/* No answer: what would be understood is not known. */
+/* Closes without an error response, because the client's protocol is unknown. */
 static void sniff_timeout(struct loop *loop, struct loop_timer *timer)
 {
     (void)loop;
@@ -408,7 +427,10 @@ void http_server_accept_guest(struct http_server *server, struct stream *stream,
     sniff->timer.fire = sniff_timeout;
     list_insert(&server->sniffs, &sniff->server_link);
     add_to_counter(&server->counts.undecided, 1);
-    /* Browsers and balancers connect in advance: such a connection is an idle one. (TLS sees to its own beginning.) */
+    /*
+     * Browsers and load balancers connect in advance, so a silent connection gets the idle timeout. TLS has
+     * its own handshake timeout.
+     */
     sniff_set_timeout(sniff, caller->over != NULL ? PROBATION_FIRST_BYTE_US : server->limits.idle1_us);
     stream_start(stream, &sniff_handler, sniff);
     if (server->draining) {
@@ -421,20 +443,21 @@ void http_server_accept(struct http_server *server, struct stream *stream)
     http_server_accept_guest(server, stream, &(struct http_caller){.who = http_peer(stream)});
 }
 
-/* --- drain --- */
+/* --- graceful shutdown --- */
 
 static void drained_run(struct loop *loop, struct loop_task *task)
 {
     struct http_server *server = CONTAINER_OF(task, struct http_server, drained_task);
     if (server->stall_check.queued) {
-        loop_at_end(loop, LOOP_STAGE_FREE, task); /* behind it */
+        /* Run after the queued stall check, which still needs the server. */
+        loop_at_end(loop, LOOP_STAGE_FREE, task);
         return;
     }
     void (*drained)(void *user) = server->drained;
     server->drained = NULL;
     loop_timer_stop(loop, &server->drain_timer);
     if (drained != NULL) {
-        drained(server->drained_user); /* may free the server */
+        drained(server->drained_user); /* The callback may free the server. */
     }
 }
 
@@ -475,7 +498,7 @@ void http_server_drain(struct http_server *server, struct mono deadline, void (*
     check_drained(server);
 }
 
-/* --- what the versions ask --- */
+/* --- services for HTTP/1.1 and HTTP/2 --- */
 
 struct loop *http_server_loop(const struct http_server *server)
 {
@@ -519,7 +542,7 @@ static void two_digits(char *out, int value)
     out[1] = (char)('0' + value % 10);
 }
 
-/* By hand: strftime() would ask the locale for the names. */
+/* Formats the date without strftime(), whose day and month names depend on the locale. */
 static void date_format(int64_t second, char out[HTTP_DATE_BYTES])
 {
     static const char form[HTTP_DATE_BYTES] = "Day, 00 Mon 0000 00:00:00 GMT";
@@ -549,7 +572,7 @@ struct str http_server_date(struct http_server *server)
     return str_from(server->date, HTTP_DATE_BYTES);
 }
 
-/* --- the server itself --- */
+/* --- creation and destruction --- */
 
 struct http_server *http_server_new(const struct http_server_options *options)
 {

@@ -1,79 +1,100 @@
 /*
- * The HTTP side of a listener: takes accepted streams, tells HTTP/2 (preface or ALPN) from HTTP/1.1, makes
- * exchanges, enforces limits and timeouts, drains. One per loop. Loop thread.
+ * The HTTP server. It takes accepted streams, detects HTTP/2 or HTTP/1.1, creates an exchange for each
+ * request, enforces limits and timeouts, and shuts down gracefully.
+ *
+ * Each loop has its own server, which owns its connections and exchanges. Use it only on that loop's thread.
+ * Only the counters can be read from other threads.
  */
 #pragma once
 
 #include "http/exchange.h"
 #include "net/stream.h"
 
-/* Times in microseconds, sizes in bytes; 0 in a time: none. */
+/* Limits and timeouts. A timeout of 0 is disabled. http_limits_default has the default values. */
 struct http_limits {
-    size_t request_line_bytes; /* 8 KiB: 414 */
-    size_t header_bytes;       /* 16 KiB, all fields: 431 */
-    size_t header_count;       /* 100: 431 */
-    size_t body_bytes;         /* 64 KiB: 413 */
-    int64_t header_us; /* 2 s from the first byte of a request to the end of its head: 408; also until the
-                                  version is known, from the first byte or the TLS handshake's beginning: closed */
-    int64_t body_us;   /* 10 s for the body: 408 */
-    int64_t idle_us;   /* 30 s (grpc.max_connection_idle) without a call: HTTP/2 GOAWAY */
-    int64_t
-        idle1_us; /* 75 s without a request: HTTP/1.1 closes, as it said in its answers; longer than the 60 s of
-                         usual balancers, which must be the first to close */
-    int64_t age_us; /* 300 s ± 10 % (grpc.max_connection_age): HTTP/2 GOAWAY, HTTP/1.1 "connection: close" */
-    int64_t age_grace_us; /* 30 s, then by force; 0: calls under way have a second */
-    int64_t ping_idle_us; /* 10 s: HTTP/2 PING to a quiet client */
-    int64_t
-        ping_timeout_us; /* 30 s without an answer: closed. Clients may be busy, and some look at a connection
-                                without calls every few seconds only */
-    int64_t ping_min_us; /* 10 s: more frequent client pings (two strikes allowed) get ENHANCE_YOUR_CALM */
-    int64_t write_stall_us; /* 20 s during which a client with a backlog takes nothing: closed */
-    uint32_t streams;       /* 1000 concurrent HTTP/2 streams */
+    size_t request_line_bytes; /* A longer request line gets status 414. */
+    size_t header_bytes;       /* The total size of the headers. More gets status 431. */
+    size_t header_count;       /* More headers get status 431. */
+    size_t body_bytes;         /* A larger body gets status 413. */
+    /*
+     * The time from the first byte of a request to the end of its headers. A slower request gets status 408.
+     * Also limits the time to detect the HTTP version.
+     */
+    int64_t header_us;
+    int64_t body_us; /* The time to receive a request body. A slower request gets status 408. */
+    /* An HTTP/2 connection without streams gets a GOAWAY after this time (grpc.max_connection_idle). */
+    int64_t idle_us;
+    /*
+     * An idle HTTP/1.1 connection is closed after this time. It should exceed the typical 60 s of load
+     * balancers, so that the balancer closes first.
+     */
+    int64_t idle1_us;
+    int64_t age_us; /* A connection starts to drain at this age, ± 10% (grpc.max_connection_age). */
+    /* How long requests may continue after that before the connection is aborted. At least 1 s is allowed. */
+    int64_t age_grace_us;
+    int64_t ping_idle_us; /* The server sends an HTTP/2 PING after this much silence. */
+    /*
+     * The connection is closed if that PING gets no reply in this time. The default is long because some
+     * clients service idle connections only every few seconds.
+     */
+    int64_t ping_timeout_us;
+    /* The minimum interval between a client's PINGs. The third violation gets ENHANCE_YOUR_CALM. */
+    int64_t ping_min_us;
+    /* A connection is aborted if the client accepts no pending output for this long. */
+    int64_t write_stall_us;
+    uint32_t streams; /* The maximum number of concurrent HTTP/2 streams per connection. */
 };
 
 extern const struct http_limits http_limits_default;
 
-/* Counted per loop, read from any thread. */
+/* The counters of one server. Any thread can read them. */
 struct http_counts {
-    _Atomic uint64_t connections[2][2]; /* [0: HTTP/1.1, 1: HTTP/2][0: plain, 1: TLS], open now */
-    _Atomic uint64_t undecided;         /* open, too; their version is not known yet */
-    _Atomic uint64_t refused;           /* requests and connections that broke a rule or a limit of HTTP */
+    _Atomic uint64_t connections[2][2]; /* Open connections, indexed by [HTTP version - 1][uses TLS]. */
+    _Atomic uint64_t undecided;         /* Open connections whose HTTP version is not known yet. */
+    _Atomic uint64_t refused; /* Requests and connections rejected for violating the protocol or a limit. */
 };
 
 struct http_server_options {
     struct loop *loop;
     struct http_limits limits;
     const struct http_handler *handler;
-    void *user; /* the handler's */
-    /* A connection is gone. NULL: nobody counts them. */
+    void *user; /* Passed to the handler and to on_leave. */
+    /* Optional. Called when a connection has closed, so that it can be removed from connection counts. */
     void (*on_leave)(void *user, const struct http_caller *caller);
 };
 
-/* Serves nothing before http_server_accept(). Options are copied, the handler outlives the server. Loop thread, as all
- * below but the counts. */
+/* Creates a server. The options are copied, but the handler must outlive the server. */
 struct http_server *http_server_new(const struct http_server_options *options);
 
-/* Takes over an accepted stream and starts it. */
+/* Takes ownership of an accepted stream and starts it. */
 void http_server_accept(struct http_server *server, struct stream *stream);
-/* The same of a guest that is counted. One that is over a limit has little time. */
+/*
+ * Like http_server_accept(), for a connection that counts toward connection limits. If it exceeds a limit, it
+ * gets only a short time to send a request.
+ */
 void http_server_accept_guest(struct http_server *server, struct stream *stream,
                               const struct http_caller *caller);
-/* What connections from one address have in common: a hash. */
+/* Returns a hash of the peer's IP address, without the port. */
 uint64_t http_peer(const struct stream *stream);
 
-/* Limits may change while running (reload); they hold from the next connection or request on. */
+/* Changes the limits of a running server. They apply to new connections and requests. */
 void http_server_set_limits(struct http_server *server, const struct http_limits *limits);
 
-/* Live as long as the server. */
+/* The counters are valid until the server is freed. */
 const struct http_counts *http_server_counts(const struct http_server *server);
 
-/* Graceful: idle connections are closed, busy ones finish their requests (GOAWAY, "connection: close").
- * `done` when none is left; those that remain at the deadline are aborted. */
+/*
+ * Shuts down gracefully. Idle connections are closed, and busy ones finish their requests first. Connections
+ * that remain at the deadline are aborted. Calls `done` when no connection or held exchange is left.
+ */
 void http_server_drain(struct http_server *server, struct mono deadline, void (*done)(void *user),
                        void *user);
 
-/* No connection may be left. */
+/* The server must have no connections or held exchanges. */
 void http_server_free(struct http_server *server);
 
-/* What a client is sent that speaks plain text where TLS is expected, in its own version of HTTP (tls_options.plain). */
+/*
+ * Writes an HTTP 400 response for a client that sends plaintext to a TLS port. Used as a callback in struct
+ * tls_options.
+ */
 size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap);

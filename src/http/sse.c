@@ -16,7 +16,7 @@ static bool is_one_line(struct str s)
                         memchr(s.p, '\0', s.n) == NULL);
 }
 
-/* Takes the first line of *rest, whatever ends it. False when there is none left. */
+/* Moves the first line of *rest to *line. Lines end with CR, LF or CRLF. Returns false if no line is left. */
 static bool next_line(struct str *rest, struct str *line)
 {
     if (rest->p == NULL) {
@@ -58,7 +58,7 @@ void sse_start(struct exchange *ex)
     static const struct http_field fields[] = {
         {STR_INIT("content-type"), STR_INIT("text/event-stream")},
         {STR_INIT("cache-control"), STR_INIT("no-cache")},
-        {STR_INIT("x-accel-buffering"), STR_INIT("no")}, /* nginx */
+        {STR_INIT("x-accel-buffering"), STR_INIT("no")}, /* Disables response buffering in nginx. */
     };
     ex->lasts = true;
     exchange_start(ex, 200, fields, sizeof fields / sizeof fields[0]);
@@ -75,7 +75,7 @@ size_t sse_send(struct exchange *ex, const struct sse_event *event)
 
 size_t sse_keep_awake(struct exchange *ex)
 {
-    /* A comment line alone: behind an empty line some clients see an event without data. */
+    /* No empty line follows the comment, because some clients would report it as an event without data. */
     return exchange_write(ex, STR(":\n"));
 }
 

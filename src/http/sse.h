@@ -1,11 +1,12 @@
 /*
- * Server-sent events (HTML standard, 9.2) on an exchange: an encoder, nothing more. Who has more events than a client
- * takes decides by what the writes return; see exchange_write().
+ * Sends server-sent events (HTML standard, 9.2) on an exchange, from its loop's thread. All data is copied,
+ * and no state is kept. The caller handles slow clients by checking the returned backlog; see
+ * exchange_write().
  *
- *     sse_start(ex);
- *     waiting = sse_send(ex, &(struct sse_event){.id = id, .data = json});
- *     ...
- *     exchange_finish(ex, NULL, 0);
+ *   sse_start(ex);
+ *   backlog = sse_send(ex, &(struct sse_event){.id = id, .data = json});
+ *   ...
+ *   exchange_finish(ex, NULL, 0);
  */
 #pragma once
 
@@ -13,21 +14,21 @@
 #include "http/exchange.h"
 
 struct sse_event {
-    struct str id;   /* empty: none; without CR, LF and NUL */
-    struct str name; /* "event:"; empty: none, the client's "message" */
-    struct str data; /* each of its lines becomes a line of "data:" */
+    struct str id;   /* Optional. Must not contain CR, LF or NUL. */
+    struct str name; /* Optional event type. Clients default to "message". */
+    struct str data; /* Each line is sent as a separate "data:" field. */
 };
 
-/* Adds the event as it goes over the wire. Line ends in data (CRLF, CR, LF) all arrive as LF. */
+/* Appends the event in wire format. The client receives all line endings in `data` as LF. */
 void sse_encode(struct buf *out, const struct sse_event *event);
 
-/* Begins the answer: 200, text/event-stream, not to be cached or buffered by proxies. */
+/* Starts a text/event-stream response, with headers that disable caching and proxy buffering. */
 void sse_start(struct exchange *ex);
 
-/* Both return the bytes that now wait for the client. */
+/* Sends an event. Returns the output backlog in bytes. */
 size_t sse_send(struct exchange *ex, const struct sse_event *event);
-/* A line that clients ignore and that keeps proxies awake. */
+/* Sends a comment line, which clients ignore, so that proxies do not time out. Returns the output backlog. */
 size_t sse_keep_awake(struct exchange *ex);
 
-/* The id of the last event that a client which comes back has seen; empty if it said none. */
+/* Returns the Last-Event-ID header that a reconnecting client sends, or an empty string. */
 struct str sse_last_id(const struct exchange *ex);

@@ -1,6 +1,8 @@
 /*
- * What a client is told that speaks plain text where TLS is expected, or TLS where plain text is. One of HTTP/2 is answered in HTTP/1.1, too: clients of gRPC
- * then give up at once and say what they got, while a GOAWAY makes them connect again and again until their deadline.
+ * Error responses for clients that send plaintext to a TLS port, or TLS to a plaintext port.
+ *
+ * Plaintext HTTP/2 clients also get an HTTP/1.1 response. gRPC clients then fail immediately and report what
+ * they received, whereas a GOAWAY would make them reconnect until their deadline.
  */
 #include <stdatomic.h>
 #include <stdio.h>
@@ -8,13 +10,15 @@
 #include "base/log.h"
 #include "http/conn.h"
 
-/* A client of TLS begins with a record that is a handshake, and in it a ClientHello, which up to its random bytes is so long
- * (RFC 8446, 4.1.2 and 5.1). */
+/*
+ * The minimum size of a TLS handshake record with a ClientHello, up to the end of its random bytes (RFC 8446,
+ * 4.1.2 and 5.1).
+ */
 #define HELLO_BYTES 43
 
 bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n)
 {
-    /* Fatal, "protocol version": none is spoken here (RFC 8446, 6.2). */
+    /* A TLS record with the fatal alert "protocol_version" (RFC 8446, 6.2). */
     static const uint8_t alert[] = {21, 3, 1, 0, 2, 2, 70};
     static atomic_bool logged;
     char client[64];
@@ -36,7 +40,7 @@ size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap)
     static const char body[] =
         "{\"code\":\"INVALID\",\"message\":\"this port requires TLS; use https://\"}\n";
     if (bytes[0] < 'A' || bytes[0] > 'Z') {
-        return 0; /* neither a method nor the preface of HTTP/2 */
+        return 0; /* Not HTTP: both a method and the HTTP/2 preface start with an uppercase letter. */
     }
     int length = snprintf(out, cap,
                           "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json; charset=utf-8\r\n"

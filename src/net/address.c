@@ -18,7 +18,7 @@ size_t address_text(const struct sockaddr *address, char *out, size_t cap)
     } else if (address->sa_family == AF_INET6) {
         const struct sockaddr_in6 *in = (const void *)address;
 
-        /* Whoever came by IPv4 to a dual-stack socket is shown as such. */
+        /* A dual-stack socket reports IPv4 clients as ::ffff:a.b.c.d. Show the plain IPv4 address. */
         if (IN6_IS_ADDR_V4MAPPED(&in->sin6_addr)) {
             (void)inet_ntop(AF_INET, in->sin6_addr.s6_addr + 12, host, sizeof host);
             n = snprintf(out, cap, "%s:%u", host, ntohs(in->sin6_port));

@@ -1,9 +1,9 @@
-/* A socket's address as people read it. */
+/* Formats socket addresses for logs and error messages. Stateless; any thread. */
 #pragma once
 
 #include <stddef.h>
 
 struct sockaddr;
 
-/* "1.2.3.4:80", "[::1]:80", "unix"; out is terminated. Returns the length. */
+/* Writes "1.2.3.4:80", "[::1]:80" or "unix" to `out`, NUL-terminated. Returns the length. */
 size_t address_text(const struct sockaddr *address, char *out, size_t cap);

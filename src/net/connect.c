@@ -1,10 +1,12 @@
 /*
- *     RESOLVING ──names──► CONNECTING ──an address answers──► HANDING_OVER ──► FINISHED ──► freed
- *         │                 │   ▲ │                                              ▲
- *         │                 │   └─┘ next address                                 │
- *         └─────────────────┴───── no address left, deadline, cancel ────────────┘
+ * The states of an outgoing connection:
  *
- * FINISHED waits for the handle that libuv still has of ours.
+ *   RESOLVING ──addresses──► CONNECTING ──connected──► HANDING_OVER ──► FINISHED ──► freed
+ *       │                     │   ▲ │                                      ▲
+ *       │                     │   └─┘ next address                         │
+ *       └─────────────────────┴───── no address left, deadline, cancel ────┘
+ *
+ * In FINISHED, the struct stays allocated until libuv has closed the poll handle.
  */
 #include "net/connect.h"
 
@@ -26,10 +28,9 @@
 #include "net/socket.h"
 #include "net/tls/internal.h"
 
-#define HOST_BYTES 256 /* a DNS name has at most 253 */
+#define HOST_BYTES 256 /* A DNS name has at most 253 characters. */
 
-/* An address that does not answer leaves the others their share of the time, and at most this much is waited
- * for it while there are others. */
+/* The longest wait for one address while other addresses remain to be tried. */
 #define ATTEMPT_MS 10000
 
 enum { RESOLVING, CONNECTING, HANDING_OVER, FINISHED, STATES };
@@ -50,25 +51,25 @@ struct connect {
     int64_t connect_ms;
     struct sm sm;
 
-    struct lookup *lookup;     /* RESOLVING, or NULL */
-    struct addrinfo *resolved; /* by it, or NULL */
-    struct addrinfo *next;     /* to be tried */
-    struct addrinfo literal;   /* where the host is an address or a path */
+    struct lookup *lookup;     /* The DNS lookup in progress, or NULL. */
+    struct addrinfo *resolved; /* The result of the lookup, or NULL. */
+    struct addrinfo *next;     /* The next address to try. */
+    struct addrinfo literal;   /* Used instead of a lookup if the host is an IP address or a path. */
     struct sockaddr_storage literal_address;
 
-    uv_poll_t poll; /* of the lookup, then of attempt after attempt */
-    bool poll_open; /* libuv has the handle */
-    int fd;         /* of the attempt, or -1 */
+    uv_poll_t poll; /* Polls the lookup first, and then the socket of each attempt. */
+    bool poll_open; /* `poll` is initialized, and libuv has not finished closing it. */
+    int fd;         /* The socket of the current attempt, or -1. */
     struct loop_timer timer;
-    struct loop_task start_task; /* so that done() is never called in connect_open() */
-    struct error error;          /* of the last attempt */
+    struct loop_task start_task; /* Defers the start, so that connect_open() never calls `done`. */
+    struct error error;          /* The error of the last attempt. */
 
     uint16_t port;
     char host[HOST_BYTES];
     char server_name[HOST_BYTES];
 };
 
-/* --- the end --- */
+/* --- completion and cleanup --- */
 
 static void free_if_unused(struct connect *c)
 {
@@ -101,7 +102,7 @@ static void close_lookup(struct connect *c)
 
 static void on_poll_closed(uv_handle_t *handle);
 
-/* 0, or libuv's error. */
+/* Returns 0 or a libuv error code. */
 static int start_polling(struct connect *c, int fd, int events, uv_poll_cb on_event)
 {
     int rc = uv_poll_init(loop_uv(c->loop), &c->poll, fd);
@@ -121,7 +122,7 @@ static void stop_polling(struct connect *c)
     }
 }
 
-/* Nothing is tried any more; what libuv has comes back. */
+/* Stops all activity. The poll handle closes asynchronously, in on_poll_closed(). */
 static void enter_finished(struct connect *c)
 {
     sm_move(&c->sm, FINISHED);
@@ -156,7 +157,7 @@ static void deliver_stream(struct connect *c)
     free_if_unused(c);
 }
 
-/* --- addresses, one after the other --- */
+/* --- connection attempts --- */
 
 static void record_error(struct connect *c, int errnum)
 {
@@ -175,7 +176,7 @@ static void set_port(struct addrinfo *address, uint16_t port)
     }
 }
 
-/* A socket on its way to the address, or -errno. */
+/* Starts a non-blocking connect(). Returns the socket, or -errno. */
 static int begin_connect(struct addrinfo *address, uint16_t port)
 {
     const int on = 1;
@@ -220,13 +221,13 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     } else {
         record_error(c, errnum);
     }
-    stop_polling(c); /* goes on when libuv has let go of the handle */
+    stop_polling(c); /* on_poll_closed() delivers the stream or tries the next address. */
     if (errnum != 0) {
         close_attempt(c);
     }
 }
 
-/* False: the address cannot be tried, the next may. */
+/* Returns false if the attempt failed immediately. */
 static bool start_attempt(struct connect *c, struct addrinfo *address)
 {
     int fd = begin_connect(address, c->port);
@@ -256,7 +257,10 @@ static unsigned count_addresses(const struct addrinfo *address)
     return n;
 }
 
-/* Until when the present address may take. */
+/*
+ * Returns the deadline for the current address. The remaining time is divided evenly among the remaining
+ * addresses.
+ */
 static struct mono attempt_deadline(const struct connect *c)
 {
     struct mono now = loop_now(c->loop);
@@ -348,7 +352,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* --- names --- */
+/* --- name resolution --- */
 
 static void on_resolved(uv_poll_t *handle, int status, int events)
 {
@@ -356,7 +360,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
 
     loop_enter(c->loop);
     if (sm_now(&c->sm) == RESOLVING) {
-        stop_polling(c); /* goes on when libuv has let go of the handle */
+        stop_polling(c); /* on_poll_closed() collects the result. */
     }
 }
 
@@ -376,7 +380,10 @@ static void resolve(struct connect *c)
     }
 }
 
-/* Whether the host is an address or a path, which needs no resolver. */
+/*
+ * Fills c->literal and returns true if the host is an IP address or a Unix socket path, which needs no DNS
+ * lookup.
+ */
 static bool parse_literal_address(struct connect *c)
 {
     struct sockaddr_in *in = (void *)&c->literal_address;
@@ -408,7 +415,7 @@ static void run_start(struct loop *loop, struct loop_task *task)
     if (sm_now(&c->sm) == FINISHED) {
         free_if_unused(c);
     } else if (c->error.code != EA_OK) {
-        fail(c); /* connect_open() did not like the host */
+        fail(c); /* connect_open() found the host name invalid. */
     } else if (parse_literal_address(c)) {
         begin_attempts(c, &c->literal);
     } else {
@@ -416,7 +423,7 @@ static void run_start(struct loop *loop, struct loop_task *task)
     }
 }
 
-/* --- life --- */
+/* --- public interface --- */
 
 static bool copy_name(char to[HOST_BYTES], struct str name)
 {

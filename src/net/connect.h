@@ -1,4 +1,8 @@
-/* Outgoing connections: names are looked up (dns.h) and their addresses tried one by one. Loop thread. */
+/*
+ * Opens outgoing connections. Resolves the host name (dns.h) and tries its addresses one at a time.
+ *
+ * A struct connect frees itself after `done` or connect_cancel(). Call these functions on the loop's thread.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -9,26 +13,32 @@ struct tls_context;
 struct connect;
 
 struct connect_options {
-    struct str host; /* name, address, or "unix:/path"; copied */
+    struct str host; /* A host name, an IP address or "unix:/path". Copied. */
     uint16_t port;
-    struct tls_context *tls; /* NULL: plain */
-    struct str server_name;  /* TLS: the name to verify; empty: host */
+    struct tls_context *tls; /* NULL for a plaintext connection. */
+    struct str server_name;  /* The name that the server's certificate must contain. Defaults to `host`. */
     struct mono deadline;
-    /* As soon as its addresses are known, no more than so long for them: a slow name server says nothing about the host. 0: until
-     * the deadline. */
+    /*
+     * A time limit for connecting that starts after the DNS lookup, so that a slow name server is not
+     * mistaken for an unreachable host. If 0, only `deadline` applies.
+     */
     int64_t connect_ms;
-    /* EA_OK and a stream that the callee starts before it returns; or an error and NULL. Never inside
-     * connect_open(). */
+    /*
+     * Receives EA_OK and a stream, or an error and NULL. On success, the callback must call stream_start()
+     * before it returns. It is never called from within connect_open().
+     */
     void (*done)(void *user, struct stream *stream, enum err err, const struct error *error);
     void *user;
 };
 
-/* Holds the TLS context. TLS begins when the stream is started: that it fails is said by on_closed and
- * tls_stream_failure(). */
+/*
+ * Starts connecting, and takes a reference to the TLS context. The TLS handshake begins with stream_start(),
+ * so handshake failures are reported through on_closed and tls_stream_failure().
+ */
 struct connect *connect_open(struct loop *loop, const struct connect_options *options);
 
-/* Its name server has not answered yet. */
+/* Returns true while the DNS lookup is pending. */
 bool connect_is_resolving(const struct connect *connect);
 
-/* done is not called any more. Only before it was, not inside it. */
+/* Cancels the attempt without calling `done`. Must not be called during or after `done`. */
 void connect_cancel(struct connect *connect);

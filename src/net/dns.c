@@ -15,10 +15,10 @@
 #include "base/fd.h"
 
 struct lookup {
-    atomic_uint references; /* who asked, and the thread; the last one frees */
-    int fd;                 /* written once, after what follows */
-    int status;             /* of getaddrinfo() */
-    int errnum;             /* EAI_SYSTEM */
+    atomic_uint references; /* The caller and the thread hold one reference each. */
+    int fd;     /* An eventfd. The thread signals it after storing the result in the fields below. */
+    int status; /* The return value of getaddrinfo(). */
+    int errnum; /* errno, if `status` is EAI_SYSTEM. */
     struct addrinfo *found;
     char host[];
 };
@@ -44,14 +44,17 @@ static void *run_lookup(void *arg)
     lookup->status = getaddrinfo(lookup->host, NULL, &hints, &lookup->found);
     lookup->errnum = errno;
     if (lookup->status != 0) {
-        lookup->found = NULL; /* POSIX does not say what it is then */
+        lookup->found = NULL; /* POSIX leaves the result unspecified on failure. */
     }
     (void)!write(lookup->fd, &one, sizeof one);
     release(lookup);
     return NULL;
 }
 
-/* 0 or an errno. The thread takes no signals: they are the program's. */
+/*
+ * Returns 0 or an errno value. The thread blocks all signals so that it never receives one meant for the
+ * application.
+ */
 static int start_thread(struct lookup *lookup)
 {
     pthread_attr_t attributes;
@@ -101,7 +104,8 @@ int lookup_fd(const struct lookup *lookup)
 struct addrinfo *lookup_take(struct lookup *lookup, struct error *error)
 {
     uint64_t ignored;
-    (void)!read(lookup->fd, &ignored, sizeof ignored); /* what the thread wrote before is seen from here on */
+    /* Reading the eventfd makes the lookup thread's writes visible to this thread. */
+    (void)!read(lookup->fd, &ignored, sizeof ignored);
     struct addrinfo *found = lookup->found;
     lookup->found = NULL;
     if (found == NULL) {

@@ -1,9 +1,12 @@
 /*
- * The addresses of a name. getaddrinfo() may wait for half a minute when DNS is away, and can't be called off: each
- * lookup has a thread of its own, which nobody waits for. (libuv's pool has to be waited for when a loop ends, ends the
- * program when its threads can't be made, and keeps them for the life of the process.)
+ * Asynchronous DNS lookups.
  *
- * Loop thread. Its memory is the heap's, since the thread outlives who asked.
+ * getaddrinfo() can block for half a minute when DNS is unreachable, and it cannot be canceled. Each lookup
+ * therefore runs on its own detached thread. libuv's thread pool is unsuitable: a loop cannot close while a
+ * job is running, the pool aborts the process if it cannot create its threads, and those threads never exit.
+ *
+ * Call these functions on the loop's thread. A lookup is allocated with calloc() and reference counted,
+ * because its thread can outlive the caller.
  */
 #pragma once
 
@@ -13,14 +16,20 @@
 
 struct lookup;
 
-/* EA_NOMEM, EA_IO: there is no memory, descriptor or thread for it; *out is NULL. */
+/*
+ * Starts a lookup. Returns EA_NOMEM or EA_IO, and sets *out to NULL, if memory, a file descriptor or a thread
+ * is not available.
+ */
 enum err lookup_open(struct lookup **out, const char *host, struct error *error) EA_MUST_CHECK;
 
-/* Readable (POLLIN) when it is over. */
+/* Returns a descriptor that becomes readable when the lookup has finished. */
 int lookup_fd(const struct lookup *lookup);
 
-/* When it is over: the addresses, the caller's to free with freeaddrinfo(); or NULL, and why. Once. */
+/*
+ * Returns the addresses, which the caller must free with freeaddrinfo(), or NULL and an error. Call it once,
+ * after lookup_fd() has become readable.
+ */
 struct addrinfo *lookup_take(struct lookup *lookup, struct error *error);
 
-/* At any time; does not wait. */
+/* Releases the lookup. May be called at any time, and does not block. */
 void lookup_close(struct lookup *lookup);

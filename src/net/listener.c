@@ -1,6 +1,6 @@
 /*
- * Sockets are opened here and watched with uv_poll: SO_REUSEPORT has to be set before bind(), and what to do
- * when the process runs out of file descriptors is for us to say.
+ * This file opens sockets itself and watches them with uv_poll instead of using uv_tcp. It needs to set
+ * SO_REUSEPORT before bind(), and to control what happens when the process runs out of file descriptors.
  */
 #include "net/listener.h"
 
@@ -24,12 +24,15 @@
 #include "net/tls/identity.h"
 #include "net/tls/tls.h"
 
-#define BACKLOG 4096 /* the kernel cuts it to net.core.somaxconn */
+#define BACKLOG 4096 /* The kernel caps this at net.core.somaxconn. */
 
-/* Connections taken at once before others have their turn. */
+/* Limits accept() calls per loop iteration, so that a burst of connections does not delay requests. */
 #define ACCEPTS_PER_ITERATION 64
 
-/* Out of file descriptors: connections wait in the kernel's queue so long. */
+/*
+ * How long to stop accepting after running out of file descriptors. New connections wait in the kernel's
+ * queue meanwhile.
+ */
 #define SHORTAGE_PAUSE_MS 100
 #define SHORTAGE_LOG_MS   1000
 
@@ -44,14 +47,14 @@ struct listener {
     void *user;
     int fd;
     bool closing;
-    bool inherited; /* the socket stays open elsewhere: who waits there goes on waiting */
+    bool inherited; /* Another process keeps the socket open, so queued connections survive our exit. */
     struct loop_timer pause;
     struct mono next_shortage_log;
     struct sockaddr_storage address;
     socklen_t address_bytes;
-    char text[160];        /* the address, for people */
-    struct stat file_stat; /* of the unix socket's file: what we may remove */
-    bool owns_file;        /* the first of siblings */
+    char text[160];        /* The address, formatted for messages. */
+    struct stat file_stat; /* Identifies the Unix socket file that this listener created. */
+    bool owns_file;        /* This listener created the Unix socket file, and removes it on close. */
 };
 
 /* --- addresses --- */
@@ -89,7 +92,10 @@ static enum err parse_address(struct listener *l, const struct listener_options 
         return parse_unix(l, str_from(options->address.p + UNIX_PREFIX.n, options->address.n - UNIX_PREFIX.n),
                           error);
     }
-    /* The one name that needs no look-up. Who connects to it tries 127.0.0.1 in any case. */
+    /*
+     * "localhost" is the only host name accepted. Clients that resolve it always try 127.0.0.1, so no lookup
+     * is needed.
+     */
     address = str_eq_nocase(address, STR("localhost")) ? STR("127.0.0.1") : address;
     if (address.n < sizeof host) {
         memcpy(host, address.p, address.n);
@@ -112,7 +118,10 @@ static enum err parse_address(struct listener *l, const struct listener_options 
     return error_set(error, EA_CONFIG, "cannot listen on \"%s\": not an IP address or \"unix:/path\"", shown);
 }
 
-/* Wildcard in both families; on a machine without IPv6 it means IPv4's. */
+/*
+ * Returns true for "::", the wildcard address for both IPv4 and IPv6. On a host without IPv6, the listener
+ * falls back to 0.0.0.0.
+ */
 static bool is_dual_stack(const struct listener *l)
 {
     return l->address.ss_family == AF_INET6 &&
@@ -157,16 +166,18 @@ static enum err listen_error(const struct listener *l, int errnum, struct error 
     }
 }
 
-/* A peer that has not confirmed what it was sent for so long is gone, without a word. */
+/*
+ * The kernel closes a connection whose peer has not acknowledged sent data for this long (TCP_USER_TIMEOUT).
+ */
 #define ACK_TIMEOUT_MS 20000
 
 static void set_flag(int fd, int level, int option, int value)
 {
-    /* None of these can fail on a socket of the right family; and none decides anything. */
+    /* Errors are ignored: these options cannot fail on a socket of the right family. */
     (void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
-/* Accepted sockets inherit these. */
+/* Sets options on the listening socket that accepted sockets inherit. */
 static void set_tcp_flags(int fd)
 {
     set_flag(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -174,7 +185,7 @@ static void set_tcp_flags(int fd)
     set_flag(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, ACK_TIMEOUT_MS);
 }
 
-/* A bound socket, or -errno. */
+/* Returns a bound socket, or -errno. `shared` enables SO_REUSEPORT. */
 static int bound_socket(const struct listener *l, bool shared)
 {
     int fd = socket(l->address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -199,8 +210,10 @@ static int bound_socket(const struct listener *l, bool shared)
     return fd;
 }
 
-/* SO_REUSEPORT would let a second agent of the same user take half of the connections: a bind() that does not
- * share must succeed first. 0 or -errno. */
+/*
+ * Checks that the port is free by binding to it without SO_REUSEPORT. Otherwise a second agent run by the
+ * same user could bind successfully and receive half of the connections. Returns 0 or -errno.
+ */
 static int check_port_unused(struct listener *l)
 {
     int fd = bound_socket(l, false);
@@ -216,7 +229,10 @@ static int check_port_unused(struct listener *l)
     return 0;
 }
 
-/* Removes a unix socket that nobody accepts on. 0 if the path is free now, or -errno. */
+/*
+ * Removes the Unix socket file if no process is listening on it. Returns 0 if the path is now free, or
+ * -errno.
+ */
 static int remove_stale_socket(const struct listener *l)
 {
     const struct sockaddr_un *un = (const void *)&l->address;
@@ -235,7 +251,7 @@ static int remove_stale_socket(const struct listener *l)
         return -errno;
     }
     if (connect(fd, (const struct sockaddr *)un, sizeof *un) == 0 || errno == EAGAIN) {
-        rc = -EADDRINUSE; /* somebody answers, or would if he had time */
+        rc = -EADDRINUSE; /* Another process is listening. EAGAIN means that its queue is full. */
     } else if (errno != ECONNREFUSED) {
         rc = -errno;
     } else if (unlink(un->sun_path) != 0 && errno != ENOENT) {
@@ -279,7 +295,7 @@ static int adopt_inherited(struct listener *l, int inherited_fd)
     return fd;
 }
 
-/* A listening socket, or -errno. */
+/* Returns a listening socket, or -errno. */
 static int open_socket(struct listener *l, const struct listener *sibling, int inherited_fd)
 {
     int fd;
@@ -366,7 +382,10 @@ static void on_poll(uv_poll_t *handle, int status, int events)
 
     loop_enter(l->loop);
     struct mono end = loop_time_budget(l->loop);
-    /* While others wait to be let go they come one by one: who comes and goes without end must not pile up. */
+    /*
+     * While closed connections are waiting for cleanup, accept only one per iteration. Otherwise clients that
+     * reconnect in a tight loop would open connections faster than they are closed.
+     */
     unsigned max_accepts = loop_has_deferred_tasks(l->loop) ? 1 : ACCEPTS_PER_ITERATION;
     for (unsigned i = 0;
          i < max_accepts && !l->closing && (i == 0 || !loop_time_budget_is_spent(l->loop, end)); i++) {
@@ -380,11 +399,11 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         } else if (errno == EAGAIN) {
             return;
         }
-        /* Else that one connection broke before it was taken (accept(2), "Error handling"). */
+        /* Any other error affects only that connection; see "Error handling" in accept(2). */
     }
 }
 
-/* --- life --- */
+/* --- public interface --- */
 
 enum err listener_open(struct listener **out, struct loop *loop, const struct listener_options *options,
                        struct error *error)
@@ -476,7 +495,7 @@ static void remove_file(const struct listener *l)
     const struct sockaddr_un *un = (const void *)&l->address;
     struct stat current;
 
-    /* Only if it is still ours: another process may have replaced it. */
+    /* Remove the file only if it is still the one we created. Another process may have replaced it. */
     if (lstat(un->sun_path, &current) == 0 && current.st_dev == l->file_stat.st_dev &&
         current.st_ino == l->file_stat.st_ino) {
         (void)unlink(un->sun_path);

@@ -1,6 +1,8 @@
 /*
- * Listening sockets. Each loop has a listener of its own on the same address (SO_REUSEPORT), and the kernel
- * spreads connections. For a unix socket, loops share the one socket.
+ * Listening sockets. For TCP, each loop has its own socket on the same address (SO_REUSEPORT), and the kernel
+ * distributes connections among them. For a Unix socket, all loops share one socket.
+ *
+ * The caller owns a listener from listener_open() until listener_close(), and uses it on its loop's thread.
  */
 #pragma once
 
@@ -13,45 +15,62 @@ struct identity;
 
 struct listener_options {
     struct str address; /* "::" (dual stack), "0.0.0.0", "127.0.0.1" or "localhost", "::1", or "unix:/path" */
-    uint16_t port;      /* 0: the kernel chooses; see listener_port(). Unused for unix. */
-    /* A listening socket that was passed to this process, and stays open elsewhere: its copy is used, and address and port are
-     * its own. Who comes waits until listener_begin(). 0: none. */
+    uint16_t port;      /* If 0, the kernel chooses a port; see listener_port(). Unused for a Unix socket. */
+    /*
+     * A listening socket that this process inherited, or 0. The listener uses a duplicate of it and ignores
+     * `address` and `port`. Connections stay in the kernel's queue until listener_begin().
+     */
     int passed;
-    struct identity *tls; /* NULL: plain. Must outlive the listener. */
-    /* A listener of another loop whose address, port and (unix) socket this one shares; address and port
-     * above are then not looked at. NULL: this is the first, and nobody else, not even another process of
-     * this user that would share, may have the address. Needed during listener_open() only; that listener
-     * must not be closed meanwhile. */
+    struct identity *tls; /* NULL for plaintext. Must outlive the listener. */
+    /*
+     * Another loop's listener, whose address is used instead of `address` and `port`. It must stay open until
+     * listener_open() returns. Pass NULL for the first listener on an address: opening then fails if any
+     * other socket uses the address, even with SO_REUSEPORT.
+     */
     const struct listener *sibling;
-    /* Whether this connection, which is plain yet, may be had; on_accept follows at once. False: it is closed. NULL: always. */
+    /*
+     * Optional. Decides whether to accept a connection, before TLS is set up. If it returns true, on_accept
+     * is called immediately. Otherwise the connection is closed.
+     */
     bool (*admit)(void *user, const struct stream *stream);
-    /* A connection; the callee calls stream_start() before it returns. With TLS it comes before the
-     * handshake. */
+    /*
+     * Receives a new connection, before any TLS handshake. The callback must call stream_start() before it
+     * returns.
+     */
     void (*on_accept)(struct stream *stream, void *user);
     void *user;
 };
 
-/* EA_BUSY (in use), EA_CONFIG (no such address, too long a path) or EA_IO (all else), with an error that
- * names the address and the cure. A stale unix socket (nobody accepts there) is
- * replaced. */
+/*
+ * Opens a listener. Replaces a stale Unix socket file on which no process accepts connections. Returns
+ * EA_BUSY if the address is in use, EA_CONFIG if it is invalid or not local, and EA_IO for other failures.
+ */
 enum err listener_open(struct listener **out, struct loop *loop, const struct listener_options *options,
                        struct error *error) EA_MUST_CHECK;
 
-/* Accepts from now on. Only passed sockets need it. */
+/* Starts accepting connections on an inherited socket. Other listeners start automatically. */
 void listener_begin(struct listener *listener);
 
-uint16_t listener_port(const struct listener *listener); /* 0 for unix */
+uint16_t listener_port(const struct listener *listener); /* Returns 0 for a Unix socket. */
 
-/* The IP address that the socket is bound to, or "unix". For a passed socket it can differ from the options. */
+/*
+ * listener_host() writes the IP address that the socket is bound to, or "unix". For an inherited socket, this
+ * can differ from the address in the options.
+ */
 #define LISTENER_HOST_BYTES 46
 void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES]);
 
-/* Whether it is on a loopback address or a Unix socket. */
+/* Returns true if the listener is bound to a loopback address or a Unix socket. */
 bool listener_is_local(const struct listener *listener);
 
-/* Takes the connections that wait already, which the kernel would reset, before listener_close(). */
+/*
+ * Accepts all queued connections. Call this before listener_close(), because the kernel resets connections
+ * that are still queued when the socket closes.
+ */
 void listener_take_last(struct listener *listener);
 
-/* Stops accepting; the listener's memory goes at the end of the turn. Accepted streams live on. The first
- * of siblings removes a unix socket from the file system. */
+/*
+ * Stops accepting, and frees the listener at the end of the loop iteration. Accepted streams stay open. The
+ * listener that created a Unix socket file also removes it.
+ */
 void listener_close(struct listener *listener);

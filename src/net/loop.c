@@ -1,13 +1,12 @@
 /*
- * The turn, in libuv's terms:
+ * How one loop iteration maps to libuv's phases:
  *
- *     prepare ──► poll (read what is ready) ──► check ──► closing callbacks ──► prepare ...
- *        │                │                        │
- *        │                │                        └ start tasks, due timers, the stages
- *        │                └ loop_enter(): the turn's time
- *        └ the stages again if closing callbacks queued something; how long to sleep
+ *   prepare  Runs the stages again if close callbacks queued tasks, and decides how long to sleep.
+ *   poll     Reads ready sockets. The first loop_enter() reads the clock.
+ *   check    Runs the start tasks, the due timers and the stages.
+ *   close    Runs libuv's close callbacks.
  *
- * One uv_timer stands for all timers: it only ends the sleep, the wheel says who fires.
+ * Our timers are kept in a timer wheel. A single uv_timer wakes the loop when the earliest one is due.
  */
 #include "net/loop.h"
 
@@ -22,14 +21,23 @@
 #include "net/read_fairness.h"
 #include "net/tasks.h"
 
-/* So many timers fire before sockets are looked at again, so that a crowd of expiries delays no answer. */
+/*
+ * At most this many timers fire before sockets are polled again, so that a burst of expirations does not
+ * delay responses.
+ */
 #define TIMERS_PER_ITERATION 256
-/* Or until they have left so much work to the turn's end: to answer a request takes longer than to fire. */
+/*
+ * Timers also stop firing once they have queued this many tasks, because a task such as writing a response
+ * costs more than the timer itself.
+ */
 #define TIMER_TASKS_MAX 4
 
 #define CHUNK_TRIM_MS 1000
 
-/* What waited for the loop is read within this time. */
+/*
+ * How long loop_was_stalled() stays true after a stall. Input that queued up during the stall is read within
+ * this time.
+ */
 #define CATCH_UP_MS 50
 
 struct loop {
@@ -38,31 +46,31 @@ struct loop {
     uv_check_t check;
     uv_async_t wake;
     uv_timer_t sleep;
-    bool stepping;       /* in loop_step(), not in loop_run() */
-    bool freeing;        /* in loop_free() */
-    bool has_due_timers; /* more of them are due than had their turn */
+    bool stepping;       /* The loop is driven by loop_step() instead of loop_run(). */
+    bool freeing;        /* loop_free() is in progress. */
+    bool has_due_timers; /* More timers were due than the last iteration could fire. */
 
     const struct clock *clock;
     struct mono now;
     struct wall wall;
-    bool now_known; /* now is this turn's */
+    bool now_known; /* `now` has been read in this iteration. */
     bool wall_known;
-    uint64_t uv_began_ms;    /* libuv's time when the turn began */
-    struct mono last_poll;   /* when sockets were last looked at */
-    struct mono stall_ended; /* when that was after a long time */
-    bool poll_pending;       /* they are, as soon as the next turn begins */
+    uint64_t uv_began_ms;    /* uv_now() at the start of this iteration. */
+    struct mono last_poll;   /* When sockets were last polled. */
+    struct mono stall_ended; /* When polling last resumed after a gap of LOOP_STALL_MS or more. */
+    bool poll_pending;       /* The next iteration starts with a poll. */
 
     struct wheel wheel;
-    struct mono sleep_until; /* when `sleep` ends; MONO_NEVER: not started */
+    struct mono sleep_until; /* When the `sleep` timer fires, or MONO_NEVER if it is not running. */
 
-    struct mono expected; /* the next turn should have begun by then */
-    int64_t late_us;      /* not yet told to the watchers */
+    struct mono expected; /* The time by which the next iteration should start. */
+    int64_t late_us;      /* A detected delay that has not been reported to the watchers yet. */
     struct loop_late *watchers;
 
     struct tasks tasks;
-    uint64_t activity; /* counts, so that loop_step() can tell */
+    uint64_t activity; /* Counts callbacks, so that loop_step() can report whether it did any work. */
 
-    _Atomic(struct loop_message *) posted; /* newest first */
+    _Atomic(struct loop_message *) posted; /* Messages from other threads, newest first. */
     atomic_bool stopping;
 
     struct chunk_pool chunks;
@@ -123,7 +131,7 @@ void loop_enter(struct loop *loop)
 struct mono loop_now(const struct loop *loop)
 {
     if (!loop->now_known) {
-        /* Asked for by a callback that did not enter; only what is remembered about the clock changes. */
+        /* The calling callback skipped loop_enter(). Casting away const only updates the cached time. */
         begin_iteration((struct loop *)loop);
     }
     return loop->now;
@@ -148,13 +156,16 @@ struct wall loop_wall(const struct loop *loop)
 
 struct mono loop_refresh(struct loop *loop)
 {
-    (void)loop_now(loop); /* lateness is measured once, where the turn begins */
+    (void)loop_now(loop); /* Start the iteration first, because that is where delays are measured. */
     loop->now = clock_mono(loop->clock);
     loop->wall_known = false;
     return loop->now;
 }
 
-/* So long, or a quarter of what the turn has taken already: in long turns, too, a crowd gets somewhere. */
+/*
+ * The minimum budget for background work per iteration. The budget grows to a quarter of the iteration so
+ * far, so that background work still makes progress under load.
+ */
 #define TIME_BUDGET_US 50
 
 struct mono loop_time_budget(const struct loop *loop)
@@ -190,7 +201,10 @@ void loop_timer_stop(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* Some of them close connections, see loop_time_budget(); others leave the work to the stages. */
+/*
+ * Fires due timers until the time budget is spent, which limits timers that do slow work directly, or until
+ * they have queued TIMER_TASKS_MAX tasks.
+ */
 static void fire_timers(struct loop *loop)
 {
     struct mono end = MONO_NEVER;
@@ -227,8 +241,10 @@ static void on_sleep_expired(uv_timer_t *handle)
     loop->sleep_until = MONO_NEVER;
 }
 
-/* Lets libuv sleep until `until` at the latest. A sleep that ends earlier stays: setting it again in every
- * turn would cost more than one turn too many. */
+/*
+ * Makes the loop wake at `until` or earlier. If the timer is already set to an earlier time, it is left
+ * alone: one spurious wakeup is cheaper than resetting the timer in every iteration.
+ */
 static void arm_sleep(struct loop *loop, struct mono until)
 {
     int64_t us;
@@ -239,13 +255,13 @@ static void arm_sleep(struct loop *loop, struct mono until)
     if (mono_before(loop->now, loop->sleep_until) && !mono_before(until, loop->sleep_until)) {
         return;
     }
-    /* The turn's time is as old as the turn; libuv's is new. */
+    /* loop->now was read at the start of the iteration, so subtract the time that has passed since. */
     us = mono_sub(until, loop->now) - (int64_t)(uv_now(&loop->uv) - loop->uv_began_ms) * 1000;
     loop->sleep_until = until;
     (void)uv_timer_start(&loop->sleep, on_sleep_expired, us > 0 ? (uint64_t)(us + 999) / 1000 : 0, 0);
 }
 
-/* --- the turn --- */
+/* --- one iteration --- */
 
 static void on_prepare(uv_prepare_t *handle)
 {
@@ -282,7 +298,7 @@ static void on_check(uv_check_t *handle)
     uint64_t activity = loop->activity;
 
     loop_enter(loop);
-    loop->activity = activity; /* that a turn takes place is no event */
+    loop->activity = activity; /* An empty iteration does not count as work for loop_step(). */
     tasks_run_starts(&loop->tasks, loop);
     fire_timers(loop);
     tasks_run_stages(&loop->tasks, loop);
@@ -334,7 +350,7 @@ void loop_post(struct loop *loop, struct loop_message *message)
         message->next = newest;
     } while (!atomic_compare_exchange_weak_explicit(&loop->posted, &newest, message, memory_order_release,
                                                     memory_order_relaxed));
-    /* Who finds the list empty wakes the loop; the others' messages ride along. */
+    /* Only the thread that finds the list empty wakes the loop. That wakeup delivers later messages too. */
     if (newest == NULL) {
         (void)uv_async_send(&loop->wake);
     }
@@ -347,7 +363,7 @@ static void on_wake(uv_async_t *handle)
     struct loop_message *oldest = NULL;
 
     if (loop->freeing) {
-        return; /* too late: whom they are for may be gone, and the messages with them */
+        return; /* The recipients may already be freed, along with the messages embedded in them. */
     }
     while (newest != NULL) {
         struct loop_message *next = newest->next;
@@ -358,7 +374,8 @@ static void on_wake(uv_async_t *handle)
     }
     loop_enter(loop);
     while (oldest != NULL) {
-        struct loop_message *next = oldest->next; /* the receiver owns it from here on */
+        /* Read this first, because deliver() may free the message. */
+        struct loop_message *next = oldest->next;
 
         loop->activity++;
         oldest->deliver(loop, oldest);
@@ -366,7 +383,7 @@ static void on_wake(uv_async_t *handle)
     }
 }
 
-/* --- borrowed memory --- */
+/* --- shared buffers --- */
 
 uint8_t *loop_read_buffer(struct loop *loop)
 {
@@ -426,7 +443,7 @@ struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes)
     return &loop->streams;
 }
 
-/* --- facts --- */
+/* --- accessors --- */
 
 const struct clock *loop_clock(const struct loop *loop)
 {
@@ -448,7 +465,7 @@ uv_loop_t *loop_uv(struct loop *loop)
     return &loop->uv;
 }
 
-/* --- life --- */
+/* --- creation and destruction --- */
 
 enum err loop_new(struct loop **out, const struct loop_options *options, struct error *error)
 {
@@ -456,7 +473,8 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     int rc;
 
     *out = NULL;
-    unsigned held = fd_hold_standard(); /* a library's process may have closed them */
+    /* If the host program has closed stdin, stdout or stderr, keep libuv from reusing those descriptors. */
+    unsigned held = fd_hold_standard();
     rc = uv_loop_init(&loop->uv);
     if (rc == 0) {
         rc = uv_async_init(&loop->uv, &loop->wake, on_wake);
@@ -502,7 +520,10 @@ static void find_child(uv_handle_t *handle, void *arg)
     *found = *found || (handle->type == UV_PROCESS && !uv_is_closing(handle));
 }
 
-/* A child process that was killed is still ours until the kernel has told of its end. */
+/*
+ * Returns true if a child process has not been reaped yet. Its libuv handle stays open until then, even after
+ * a kill.
+ */
 static bool has_child(struct loop *loop)
 {
     bool found = false;
@@ -515,7 +536,7 @@ void loop_free(struct loop *loop)
     int rc;
 
     loop->freeing = true;
-    /* What handles that just closed have queued. */
+    /* Run the tasks queued by handles that have just closed. */
     while (loop_step(loop)) {
     }
     while (has_child(loop)) {
@@ -528,7 +549,7 @@ void loop_free(struct loop *loop)
     uv_close((uv_handle_t *)&loop->sleep, NULL);
     (void)uv_run(&loop->uv, UV_RUN_NOWAIT);
     rc = uv_loop_close(&loop->uv);
-    assert(rc == 0); /* else somebody left a handle open */
+    assert(rc == 0); /* Fails if a module left a libuv handle open. */
     (void)rc;
     if (loop->streams.object_bytes != 0) {
         slab_fini(&loop->streams);

@@ -1,12 +1,13 @@
 /*
- * An event loop: one per thread, on libuv. What belongs to a loop is touched on its thread only; the one door
- * from outside is loop_post().
+ * The event loop, built on libuv. Each thread runs at most one. Objects that belong to a loop may be used
+ * only on its thread. Other threads may call only loop_post() and loop_stop().
  *
- * The turn: everything that is ready is read and decoded; services and stores run in those callbacks; then
- * the stages run, each to its end, in the order of `enum loop_stage`; then the loop sleeps. Under load one
- * flush carries the work of hundreds of clients. Time is read once a turn.
+ * One iteration reads the clock, handles all ready input, and fires timers. It then runs the stages in the
+ * order of enum loop_stage, and sleeps. Because output is deferred to the stages, one flush can carry the
+ * work of hundreds of clients.
  *
- * A loop made with a fake clock never sleeps longer than the test's hand moves the clock: see loop_step().
+ * The creator owns the loop. Timers, tasks and messages are allocated by their users. Tests give the loop a
+ * fake clock and drive it with loop_step().
  */
 #pragma once
 
@@ -24,45 +25,60 @@
 struct loop;
 
 struct loop_options {
-    unsigned index;            /* 0 is the first loop, which also runs what exists once */
-    const struct clock *clock; /* NULL: clock_system. Must outlive the loop. */
-    uint64_t seed;             /* of loop_rng(); 0: from the kernel */
+    unsigned index;            /* The worker number. Loop 0 also runs process-wide tasks. */
+    const struct clock *clock; /* Defaults to clock_system. Must outlive the loop. */
+    uint64_t seed;             /* The seed of loop_rng(), or 0 for a random seed. */
 };
 
-/* EA_IO if the kernel refuses (file descriptors). */
+/* Returns EA_IO if the loop cannot be created, usually for lack of file descriptors. */
 enum err loop_new(struct loop **out, const struct loop_options *options, struct error *error) EA_MUST_CHECK;
 
-/* All handles must be closed; runs the last stages. Calls on the loop's thread, after loop_run() returned. */
+/*
+ * Runs the remaining tasks and frees the loop. Call it on the loop's thread, after loop_run() has returned
+ * and all handles have been closed.
+ */
 void loop_free(struct loop *loop);
 
 /* Runs until loop_stop(). */
 void loop_run(struct loop *loop);
 
-/* Any thread. The loop ends after its present turn. */
+/* Makes loop_run() return after the current iteration. May be called from any thread. */
 void loop_stop(struct loop *loop);
 
-/* One turn without sleeping: fires timers due by the clock, reads what is ready, runs all stages. True if
- * anything happened. For tests and for programs with a loop of their own. */
+/*
+ * Runs one iteration without sleeping. Returns true if it did any work. For tests, and for programs that have
+ * their own event loop.
+ */
 bool loop_step(struct loop *loop);
 
-/* When loop_step() has something to do that no descriptor tells of; MONO_NEVER: nothing. */
+/*
+ * Returns when the next timer or task is due, or MONO_NEVER if there is none. The caller of loop_step() must
+ * not sleep past this time.
+ */
 struct mono loop_next(const struct loop *loop);
 
-/* --- facts --- */
+/* --- time and accessors --- */
 
-struct mono loop_now(const struct loop *loop); /* the turn's time */
+struct mono loop_now(const struct loop *loop); /* Returns the time cached at the start of this iteration. */
 struct wall loop_wall(const struct loop *loop);
 
-/* Whether what is read now may have waited unread for LOOP_STALL_MS or more: the loop was idle or the process stood
- * still for so long, a moment ago (a connection is accepted in one turn and read in a later one). */
+/*
+ * loop_was_stalled() returns true shortly after the loop went LOOP_STALL_MS or longer without polling,
+ * because it was idle or the process was paused. Input read now may then be old. The result stays true for
+ * several iterations, because a connection is accepted in one iteration and read in a later one.
+ */
 #define LOOP_STALL_MS 100
 bool loop_was_stalled(const struct loop *loop);
 
-/* Begins the turn if it has not begun: reads its time and tells those who watch for lateness. Callbacks of
- * libuv handles that are not net/'s own (signals, curl's sockets) call it first. */
+/*
+ * Starts the iteration if it has not started yet: reads the clock and calls the loop_on_late() watchers.
+ * Callbacks of libuv handles outside net/, such as signals and libcurl's sockets, must call this first.
+ */
 void loop_enter(struct loop *loop);
 
-/* Reads the clock again and makes it the turn's time; where a lease's validity starts or an answer is late.
+/*
+ * Reads the clock again, and updates and returns the cached time. Use it where a stale time is unsafe, such
+ * as when computing a lease deadline.
  */
 struct mono loop_refresh(struct loop *loop);
 const struct clock *loop_clock(const struct loop *loop);
@@ -72,73 +88,102 @@ uv_loop_t *loop_uv(struct loop *loop);
 
 /* --- timers --- */
 
-/* Caller's memory; zero it before first use. Fires on the loop's thread, at or after its time, once. */
+/*
+ * A one-shot timer that fires on the loop's thread, at or after its time. The caller allocates it and must
+ * zero it before first use.
+ */
 struct loop_timer {
     struct wheel_entry entry;
     void (*fire)(struct loop *loop, struct loop_timer *timer);
 };
 
-void loop_timer_start(struct loop *loop, struct loop_timer *timer, struct mono at); /* or moves it */
-void loop_timer_stop(struct loop *loop, struct loop_timer *timer); /* harmless if not started */
+/* Also reschedules a running timer. */
+void loop_timer_start(struct loop *loop, struct loop_timer *timer, struct mono at);
+/* Does nothing if the timer is not running. */
+void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
 
-/* More of them are due than fire in one turn: what they ask for can leave together. */
+/*
+ * Returns true if more timers were due than this iteration could fire. A store can then delay its flush
+ * briefly to batch the requests that those timers will make.
+ */
 bool loop_has_due_timers(const struct loop *loop);
 
-/* --- stages of the turn's end --- */
+/* --- tasks --- */
 
 enum loop_stage {
-    LOOP_STAGE_STORE,  /* stores send what they collected */
-    LOOP_STAGE_STREAM, /* connections produce and write their answers */
-    LOOP_STAGE_FREE,   /* what was freed inside its own callback is freed now */
+    LOOP_STAGE_STORE,  /* Stores send their batched requests. */
+    LOOP_STAGE_STREAM, /* Connections produce and write their output. */
+    LOOP_STAGE_FREE,   /* Objects that were closed inside their own callbacks are freed. */
     LOOP_STAGES
 };
 
-/* Caller's memory; zero it before first use. One that is queued already stays where it is. */
+/*
+ * A deferred function call. The caller allocates it and must zero it before first use. Queuing a task that is
+ * already queued has no effect.
+ */
 struct loop_task {
     struct loop_task *next;
     bool queued;
     void (*run)(struct loop *loop, struct loop_task *task);
 };
 
-/* Runs the task in this turn's stage, or in the next turn's if that stage is over. A task that queues itself
- * again while it runs has its next run in the next turn; the loop does not sleep before it. */
+/*
+ * Runs the task in the given stage of this iteration, or of the next iteration if that stage has passed. A
+ * task that queues itself while running runs again in the next iteration, and the loop does not sleep in
+ * between.
+ */
 void loop_at_end(struct loop *loop, enum loop_stage stage, struct loop_task *task);
 
-/* Runs the task early in the next turn, where input arrives and before timers fire: for what must not happen
- * inside the function that asks for it. */
+/*
+ * Runs the task the next time the loop has polled for input, before timers fire. Use it for work that must
+ * not run inside the calling function.
+ */
 void loop_at_start(struct loop *loop, struct loop_task *task);
 
 /* --- messages from other threads --- */
 
-/* Owned by the sender until delivered, by the receiver after. Delivered in the order in which one thread
- * posted them. */
+/*
+ * A message from another thread. Posting it transfers ownership to the receiver. Messages from one thread are
+ * delivered in the order in which they were posted.
+ */
 struct loop_message {
     struct loop_message *next;
     void (*deliver)(struct loop *loop, struct loop_message *message);
 };
 
-/* Any thread, never blocks, never fails. One wake-up per batch. Messages posted to a stopped loop are not
- * delivered. */
+/*
+ * Posts a message from any thread. Never blocks or fails. A batch of messages wakes the loop only once.
+ * Messages posted to a stopped loop are not delivered.
+ */
 void loop_post(struct loop *loop, struct loop_message *message);
 
-/* --- borrowed memory --- */
+/* --- shared buffers --- */
 
-/* The loop's one read buffer: valid until the callback returns. */
+/*
+ * All sockets of a loop read into one buffer of this size. Its contents are valid only until the current
+ * callback returns.
+ */
 #define LOOP_READ_BYTES ((size_t)64 * 1024)
 uint8_t *loop_read_buffer(struct loop *loop);
 
-/* Chunks for output in flight; a few idle ones are kept, the rest goes back to the heap. */
+/*
+ * The size of the pooled buffers that hold pending output. The loop keeps a few idle ones and frees the rest.
+ */
 #define LOOP_CHUNK_BYTES ((size_t)16 * 1024)
 void *loop_chunk_borrow(struct loop *loop) __attribute__((returns_nonnull, warn_unused_result));
 void loop_chunk_return(struct loop *loop, void *chunk);
 
-/* --- lateness --- */
+/* --- detecting pauses --- */
 
-/* Called when a turn began much later than it should have (a paused process, a moved virtual machine, a turn
- * that took too long): by more than LOOP_LATE_MS. Called before anything else of that turn, so before what
- * arrived meanwhile is read. Under loop_run() a loop that is watched wakes at least every LOOP_LATE_MS / 2,
- * so that an idle one notices too; under loop_step() only a timer that fires late tells. Caller's memory;
- * stays registered as long as the loop. */
+/*
+ * A struct loop_late watcher is called when an iteration starts more than LOOP_LATE_MS late, for example
+ * after the process was suspended or its virtual machine was migrated. The call comes before any input of
+ * that iteration is read.
+ *
+ * Under loop_run(), a loop with watchers wakes at least every LOOP_LATE_MS / 2, so an idle loop detects
+ * pauses too. Under loop_step(), only a late timer reveals a pause. The caller allocates the watcher, which
+ * stays registered until the loop is freed.
+ */
 #define LOOP_LATE_MS 1000
 struct loop_late {
     struct loop_late *next;

@@ -1,4 +1,7 @@
-/* What the loop lends to the other files of net/ and to nobody else. Loop thread. */
+/*
+ * Parts of the loop that only the files in net/ use. The loop owns all returned memory. Call these functions
+ * on the loop's thread.
+ */
 #pragma once
 
 #include "base/slab.h"
@@ -10,31 +13,40 @@ struct tasks;
 
 struct chunk_pool *loop_chunks(struct loop *loop);
 
-/* A chunk's worth of memory that takes what is thrown away. */
+/* Returns a buffer of LOOP_CHUNK_BYTES for output that will be discarded. */
 uint8_t *loop_scratch(struct loop *loop);
 
-/* The slab of the loop's plain streams; the first caller's size is the size. */
+/* Returns the slab from which socket streams are allocated. The first call sets its object size. */
 struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes);
 
 struct read_fairness *loop_read_fairness(struct loop *loop);
 
-/* When a spell of work ends that comes in crowds and that nobody waits for, such as connections to be taken or closed: the rest is
- * the next turn's, lest whoever asks something waits for all of it. A turn does one piece in any case. */
+/*
+ * Returns the deadline for one batch of background work, such as accepting or closing connections: 50 µs from
+ * now, or a quarter of the iteration so far if that is longer. Work that does not fit waits for the next
+ * iteration, so that a burst does not delay requests. Callers always process at least one item.
+ */
 struct mono loop_time_budget(const struct loop *loop);
 bool loop_time_budget_is_spent(const struct loop *loop, struct mono end);
 
-/* Steps of TLS handshakes, which sign and verify: they, too, have a spell in each turn. `steps` begins anew with each turn. */
+/*
+ * Limits the CPU time that TLS handshakes take in one iteration. `steps` counts the handshake steps of the
+ * current iteration.
+ */
 struct loop_handshake_budget {
     unsigned steps;
-    struct mono end;  /* of the spell, once one is done */
-    unsigned waiting; /* for a later turn */
+    struct mono end;  /* The end of the time budget. Set by the first step. */
+    unsigned waiting; /* The number of connections whose step is postponed to a later iteration. */
 };
 struct loop_handshake_budget *loop_handshake_budget(struct loop *loop);
 
-/* Runs the task after the turn's stages, if the spell that they all have is not over: else in a later turn. */
+/*
+ * Queues a low-priority task. Such tasks run after the stages and share one time budget per iteration. Those
+ * that do not fit wait for a later iteration.
+ */
 void loop_defer(struct loop *loop, struct loop_task *task);
 
-/* Some of them wait. */
+/* Returns true if tasks queued by loop_defer() are waiting. */
 bool loop_has_deferred_tasks(struct loop *loop);
 
 struct tasks *loop_tasks(struct loop *loop);

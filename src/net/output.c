@@ -11,7 +11,7 @@ struct chunk *chunk_pool_get(struct chunk_pool *pool)
     struct chunk *chunk = pool->idle;
 
     if (chunk == NULL) {
-        /* Not zeroed: only the pages that carry bytes are ever touched. */
+        /* The chunk is not zeroed, so the kernel commits only the pages that are used. */
         chunk = mem_alloc(sizeof *chunk);
     } else {
         pool->idle = chunk->next;
@@ -61,7 +61,7 @@ bool chunk_pool_trim(struct chunk_pool *pool)
 
 void chunk_pool_fini(struct chunk_pool *pool)
 {
-    assert(pool->lent == 0); /* else a stream has kept one */
+    assert(pool->lent == 0); /* Fails if a stream leaked a chunk. */
     while (pool->idle != NULL) {
         free_idle_chunk(pool);
     }

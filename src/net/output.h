@@ -1,6 +1,6 @@
 /*
- * Output in flight: a queue of bytes in chunks borrowed from the loop, and the loop's pool of such chunks.
- * Internal to net/. Loop thread.
+ * A queue of bytes waiting to be written, and the pool of fixed-size chunks that holds them. The loop owns
+ * the pool, and each stream owns its queues. Internal to net/; use only on the loop's thread.
  */
 #pragma once
 
@@ -12,46 +12,52 @@
 
 struct chunk {
     struct chunk *next;
-    uint32_t begin; /* bytes[begin..end) are waiting */
+    uint32_t begin; /* The queued data is bytes[begin..end). */
     uint32_t end;
     uint8_t bytes[LOOP_CHUNK_BYTES];
 };
 
-/* Idle chunks, last returned first: its pages are the ones most likely in the cache. */
+/*
+ * A stack of idle chunks. The most recently returned chunk is reused first, because it is most likely still
+ * in the CPU cache.
+ */
 struct chunk_pool {
     struct chunk *idle;
-    size_t n;      /* idle ones */
-    size_t lent;   /* the others */
-    size_t unused; /* the smallest n since the last trim: so many were not needed */
+    size_t n;      /* The number of idle chunks. */
+    size_t lent;   /* The number of chunks in use. */
+    size_t unused; /* The lowest `n` since the last trim. That many chunks were not needed. */
 };
 
-/* So many stay for ever, and at most so many stay at all. */
+/* Trimming leaves CHUNK_POOL_KEEP idle chunks. The pool never holds more than CHUNK_POOL_MAX. */
 #define CHUNK_POOL_KEEP ((size_t)8)
 #define CHUNK_POOL_MAX  ((size_t)256)
 
 struct chunk *chunk_pool_get(struct chunk_pool *pool) __attribute__((returns_nonnull));
 void chunk_pool_put(struct chunk_pool *pool, struct chunk *chunk);
 
-/* Gives back to the heap what was not needed since the last trim. True if another trim may find more. */
+/* Frees the chunks that were not needed since the last trim. Returns true if a later trim may free more. */
 bool chunk_pool_trim(struct chunk_pool *pool);
 void chunk_pool_fini(struct chunk_pool *pool);
 
-/* Zeroed: empty. */
+/* A zeroed struct is an empty queue. */
 struct output {
     struct chunk *head;
     struct chunk *tail;
     size_t bytes;
 };
 
-/* See stream_reserve(). */
+/* Returns space at the end of the queue, like stream_reserve(). */
 uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_t *capacity)
     __attribute__((returns_nonnull));
 void output_commit(struct output *out, size_t n);
 void output_write(struct output *out, struct loop *loop, const void *bytes, size_t n);
 
-/* The waiting bytes from the front, in at most `max` pieces; returns how many pieces. *n is their sum. */
+/*
+ * Describes the front of the queue in at most `max` iovecs, without consuming it. Returns the number of
+ * iovecs, and sets *n to their total size.
+ */
 unsigned output_peek(const struct output *out, struct iovec *pieces, unsigned max, size_t *n);
 
-/* Drops n bytes from the front, and every chunk that holds none. */
+/* Removes n bytes from the front, and returns emptied chunks to the pool. */
 void output_consume(struct output *out, struct loop *loop, size_t n);
 void output_clear(struct output *out, struct loop *loop);

@@ -1,11 +1,14 @@
 #include "net/read_fairness.h"
 
-/* A turn in which one of the crowd is read should take so long at most: after a longer one the share is halved, else it grows. */
+/*
+ * The target duration of an iteration that reads a busy connection. A longer iteration halves the read size,
+ * and a shorter one increases it by STEP_BYTES.
+ */
 #define ITERATION_TARGET_US 100
 #define SHARE_MIN_BYTES     ((size_t)512)
 #define STEP_BYTES          ((size_t)128)
 
-/* Somebody who was read so long ago is no reason for short turns: long ones cost less. */
+/* If no ordinary client was read for this long, use the full read size, which is more efficient. */
 #define ALONE_US 100000
 
 void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now)

@@ -1,7 +1,11 @@
 /*
- * Clients that send faster than they are read take turns: one of them is read in each turn of the loop, so that everybody else
- * waits for one at most, however many there are. While there is somebody else, what is read of it at a time is as much as
- * keeps turns short.
+ * Keeps busy connections from delaying all others. A connection is busy if its client sends faster than the
+ * agent reads.
+ *
+ * Each loop iteration reads only one busy connection, in round-robin order, so ordinary clients wait for at
+ * most one of them. While ordinary clients are active, the size of that read adapts to keep iterations short.
+ *
+ * Each loop embeds one struct read_fairness, used only on its thread.
  */
 #pragma once
 
@@ -10,23 +14,32 @@
 
 #include "base/clock.h"
 
-/* What is read at a time of a client among many: some dozens of requests. `share` begins with it. */
+/*
+ * The read size for client connections, enough for a few dozen requests. Also the initial and maximum
+ * `share`.
+ */
 #define READ_FAIRNESS_SHARE_BYTES ((size_t)4 * 1024)
 
 struct read_fairness {
-    unsigned seen;                /* of them, in this turn */
-    unsigned seen_before;         /* in the one before */
-    unsigned next;                /* whose turn it is: so many come before it */
-    bool served;                  /* one was read in this turn */
-    size_t share;                 /* what the next one is read */
-    struct mono began;            /* this turn */
-    struct mono last_normal_read; /* when somebody else was read last */
+    unsigned seen;        /* The number of readable busy connections so far in this iteration. */
+    unsigned seen_before; /* The same count for the previous iteration. */
+    unsigned next;     /* The position, in polling order, of the busy connection to read in this iteration. */
+    bool served;       /* A busy connection was read in this iteration. */
+    size_t share;      /* The number of bytes to read from a busy connection. */
+    struct mono began; /* When this iteration started. */
+    struct mono last_normal_read; /* When a connection that is not busy was last read. */
 };
 
 void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now);
 
-/* One of them was served, and all is done. */
+/*
+ * Adjusts `share` to the duration of the iteration. Call it at the end of an iteration that read a busy
+ * connection.
+ */
 void read_fairness_end_iteration(struct read_fairness *fairness, struct mono now);
 
-/* One of the crowd has something to read: true if it is its turn. If not, it is asked about again in the next. */
+/*
+ * Call this for each busy connection that is readable. Returns true for the one that may be read in this
+ * iteration.
+ */
 bool read_fairness_may_read(struct read_fairness *fairness);

@@ -1,10 +1,10 @@
 /*
- * Sockets are watched with uv_poll and read and written here, not by libuv's own streams: so a request costs
- * one recv() and one send(), a write to a dead peer raises no SIGPIPE, and an idle connection holds neither
- * buffers nor requests.
+ * This file polls sockets with uv_poll and does its own I/O instead of using libuv's streams. That way a
+ * request costs one recv() and one send(), a write to a dead peer raises no SIGPIPE, and an idle connection
+ * holds no buffers.
  *
- * States: see net/stream_ops.h. DEAD is left by on_closed alone, out of libuv's closing callback or, when the
- * stage's task is still queued then, out of that.
+ * The states are described in net/stream_ops.h. A DEAD stream calls on_closed and frees itself from libuv's
+ * close callback, or from its task if that is still queued.
  */
 #include "net/socket.h"
 
@@ -24,37 +24,42 @@
 #include "net/read_fairness.h"
 #include "net/stream_ops.h"
 
-/* One turn's writes of one connection: at most so many calls of so many chunks, then others have their turn.
+/*
+ * Limits the system calls and bytes that one connection writes per iteration, so that it cannot starve the
+ * others.
  */
 #define WRITES_PER_ITERATION 4
 #define CHUNKS_PER_WRITE     16U
 
-/* Who has sent more than was read of it is one of the crowd, until so many reads got all there was. */
+/*
+ * A read that fills its buffer marks the connection as busy (read_fairness.h). It stays busy until this many
+ * consecutive reads have not filled the buffer.
+ */
 #define BUSY_READS 8
 
-/* Reads of what arrived before a connection broke. */
+/* The maximum number of reads that collect the remaining input after a socket error. */
 #define LAST_READS 16
 
 struct socket_stream {
     struct stream stream;
     uv_poll_t poll;
     struct output out;
-    struct loop_task task;   /* in LOOP_STAGE_STREAM */
-    struct loop_timer timer; /* FLUSHING, LINGERING */
+    struct loop_task task;   /* Writes output in LOOP_STAGE_STREAM, and closes the socket. */
+    struct loop_timer timer; /* Limits the time spent in FLUSHING and LINGERING. */
     struct sm sm;
     int fd;
-    uint8_t reason; /* enum err of on_closed */
-    uint8_t events; /* what libuv watches */
+    uint8_t reason; /* The enum err to pass to on_closed. */
+    uint8_t events; /* The events that libuv currently polls for. */
     bool paused;
-    bool peer_ended;     /* the peer has sent its FIN */
-    bool blocked;        /* the socket took less than it was given */
-    bool above_high;     /* on_drain is owed */
-    bool flush_wanted;   /* on_flush is owed */
-    bool close_deferred; /* the task is shut_down_or_close()'s */
-    bool send_reset;     /* instead of an end the peer gets a reset */
-    bool poll_closed;    /* libuv's closing callback was there */
-    bool is_fair;        /* see socket_stream_enable_fairness() */
-    uint8_t busy_reads;  /* one of the crowd for so many reads more */
+    bool peer_ended;   /* The peer has sent its FIN. */
+    bool blocked;      /* The socket's send buffer is full. */
+    bool above_high;   /* The backlog exceeded STREAM_HIGH_BYTES, so on_drain must be called when it falls. */
+    bool flush_wanted; /* on_flush must be called in this iteration. */
+    bool close_deferred; /* `task` was queued by defer_close(). */
+    bool send_reset;     /* Close with RST instead of FIN. */
+    bool poll_closed;    /* libuv's close callback has run. */
+    bool is_fair;        /* Reads are limited by read_fairness.h. */
+    uint8_t busy_reads;  /* Nonzero while the connection is busy; see BUSY_READS. */
 };
 
 static struct socket_stream *socket_of(const struct stream *stream)
@@ -67,7 +72,7 @@ static unsigned state(const struct socket_stream *sock)
     return sm_now(&sock->sm);
 }
 
-/* An errno of a connection as what it means for a stream. */
+/* Maps a socket's errno to the reason that on_closed reports. */
 static enum err close_reason_of(int errnum)
 {
     switch (errnum) {
@@ -83,7 +88,7 @@ static enum err close_reason_of(int errnum)
     }
 }
 
-/* --- the end --- */
+/* --- teardown --- */
 
 static void notify_and_free(struct socket_stream *sock)
 {
@@ -106,10 +111,13 @@ static void on_poll_closed(uv_handle_t *handle)
     }
 }
 
-/* To shut and to close a socket costs as much as to answer a request: a crowd that leaves does not hold up who stays. */
+/*
+ * Closes the socket in a low-priority task. Closing costs as much as serving a request, so a mass disconnect
+ * would otherwise delay the remaining clients.
+ */
 static void defer_close(struct socket_stream *sock)
 {
-    if (!sock->task.queued) { /* else run_task() sees to it */
+    if (!sock->task.queued) { /* If the task is already queued, run_task() calls this function again. */
         sock->close_deferred = true;
         loop_defer(sock->stream.loop, &sock->task);
     }
@@ -135,16 +143,19 @@ static void close_socket(struct socket_stream *sock)
         (void)setsockopt(sock->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
     }
     uv_close((uv_handle_t *)&sock->poll, on_poll_closed);
-    /* Allowed once uv_close() was called; the number may be given out again at once. */
+    /* The descriptor can be closed as soon as uv_close() has been called. */
     (void)close(sock->fd);
     sock->fd = -1;
 }
 
-/* --- what libuv watches --- */
+/* --- polling --- */
 
 static void on_poll(uv_poll_t *handle, int status, int events);
 
-/* Tells libuv what to watch, where that has changed: each change costs two system calls. */
+/*
+ * Updates the events that libuv polls for. Skips the update if nothing changed, because each one costs two
+ * system calls.
+ */
 static void update_poll(struct socket_stream *sock)
 {
     bool reads = state(sock) == STREAM_OPEN
@@ -175,7 +186,7 @@ static void begin_close(struct socket_stream *sock, enum err reason)
     loop_at_end(loop, LOOP_STAGE_STREAM, &sock->task);
 }
 
-/* Nothing is left to be written, or to be waited for. */
+/* Returns true if a closing stream has no output left and its socket is still open. */
 static bool is_ready_to_close(const struct socket_stream *sock)
 {
     return state(sock) == STREAM_FLUSHING ? sock->out.bytes == 0
@@ -191,11 +202,12 @@ static void shut_down_or_close(struct socket_stream *sock)
         loop_timer_start(sock->stream.loop, &sock->timer,
                          mono_add_ms(loop_now(sock->stream.loop), STREAM_LINGER_MS));
     } else {
-        enter_dead(sock, (enum err)sock->reason, false); /* and comes back */
+        /* This queues the task again, which then closes the socket. */
+        enter_dead(sock, (enum err)sock->reason, false);
     }
 }
 
-/* One system call. True if there may be use in another. */
+/* Makes one write call. Returns true if another call could make progress. */
 static bool write_some(struct socket_stream *sock)
 {
     struct iovec pieces[CHUNKS_PER_WRITE];
@@ -253,7 +265,7 @@ static void run_task(struct loop *loop, struct loop_task *task)
         write_out(sock);
     }
     if (sock->out.bytes == 0) {
-        output_clear(&sock->out, loop); /* what was reserved and not used */
+        output_clear(&sock->out, loop); /* Release a chunk that was reserved but never filled. */
     }
     if (state(sock) == STREAM_OPEN && sock->above_high && sock->out.bytes <= STREAM_LOW_BYTES) {
         sock->above_high = false;
@@ -333,7 +345,7 @@ static void handle_eof(struct socket_stream *sock)
     }
 }
 
-/* What is read of it at a time. */
+/* Returns the maximum number of bytes for the next read. */
 static size_t read_limit(const struct socket_stream *sock)
 {
     struct read_fairness *fairness = loop_read_fairness(sock->stream.loop);
@@ -341,18 +353,22 @@ static size_t read_limit(const struct socket_stream *sock)
     if (!sock->is_fair) {
         return LOOP_READ_BYTES;
     }
-    /* Also after a stall: reading all busy connections in full would take long enough to count as the next stall. */
+    /*
+     * Busy connections stay limited after a stall. Reading all of them in full would take long enough to
+     * count as another stall.
+     */
     if (sock->busy_reads > 0) {
         return fairness->share;
     }
     if (loop_was_stalled(sock->stream.loop)) {
-        return LOOP_READ_BYTES; /* a request and its cancellation should be seen together */
+        /* Read everything, so that a queued request and its cancellation are seen together. */
+        return LOOP_READ_BYTES;
     }
     fairness->last_normal_read = loop_now(sock->stream.loop);
     return READ_FAIRNESS_SHARE_BYTES;
 }
 
-/* One recv(). False when there is nothing more to get now. */
+/* Calls recv() once. Returns false if no data was read. */
 static bool read_some(struct socket_stream *sock)
 {
     uint8_t *buffer = loop_read_buffer(sock->stream.loop);
@@ -373,14 +389,16 @@ static bool read_some(struct socket_stream *sock)
     if (n == 0) {
         handle_eof(sock);
     } else if (errno != EAGAIN && errno != EINTR) {
-        /* Once all is written and our side has ended, how the peer ends does not matter any more. */
+        /*
+         * In LINGERING, all output has been written, so an error from the peer no longer counts as a failure.
+         */
         enter_dead(sock, state(sock) == STREAM_LINGERING ? (enum err)sock->reason : close_reason_of(errno),
                    false);
     }
     return false;
 }
 
-/* The socket has an error; what came before it is still there to be read. */
+/* Handles a socket error. Input that arrived before the error is delivered first. */
 static void on_broken(struct socket_stream *sock)
 {
     int errnum = 0;
@@ -401,7 +419,10 @@ static void on_broken(struct socket_stream *sock)
     }
 }
 
-/* If not, libuv tells again in the next turn. */
+/*
+ * Applies read fairness. If this returns false, libuv reports the socket as readable again in the next
+ * iteration.
+ */
 static bool may_read_now(const struct socket_stream *sock)
 {
     return !sock->is_fair || sock->busy_reads == 0 ||
@@ -418,7 +439,7 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         return;
     }
     if (status < 0) {
-        sock->events = 0; /* libuv has stopped watching */
+        sock->events = 0; /* libuv stops polling after an error. */
         on_broken(sock);
         return;
     }
@@ -428,7 +449,11 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     }
     if (events & UV_READABLE) {
         if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
-            update_poll(sock); /* only now that something came: most pauses, and most streams, end before */
+            /*
+             * Stop polling only now that input has arrived. Most pauses end before that, which saves two
+             * system calls.
+             */
+            update_poll(sock);
         } else if (may_read_now(sock)) {
             (void)read_some(sock);
         }
@@ -500,10 +525,10 @@ void socket_stream_discard(struct stream *stream)
     struct socket_stream *sock = socket_of(stream);
 
     sm_move(&sock->sm, STREAM_DEAD);
-    close_socket(sock); /* at once: who comes over a limit must not add to it */
+    close_socket(sock); /* Not deferred: connections over the limit must not accumulate. */
 }
 
-/* --- facts --- */
+/* --- queries and options --- */
 
 static bool socket_has_ended(const struct stream *stream)
 {
@@ -534,7 +559,8 @@ static void socket_set_ack_timeout(struct stream *stream, int64_t ms)
 {
     struct socket_stream *sock = socket_of(stream);
     unsigned timeout = (unsigned)ms;
-    if (sock->fd >= 0) { /* not for unix sockets, whose peers do not vanish */
+    /* The call fails harmlessly on Unix sockets, whose peers cannot disappear unnoticed. */
+    if (sock->fd >= 0) {
         (void)setsockopt(sock->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
     }
 }

@@ -1,14 +1,19 @@
-/* Streams over the kernel's sockets (TCP, unix). Internal to net/. */
+/*
+ * Implements struct stream on TCP and Unix sockets. A stream is allocated from its loop's slab and frees
+ * itself after on_closed. Internal to net/; use only on the loop's thread.
+ */
 #pragma once
 
 #include "net/stream.h"
 
-/* Takes over a connected, non-blocking stream socket, and closes it at the end. EA_IO (and the socket is
- * closed) if the kernel does not watch it. */
+/*
+ * Creates a stream that owns `fd`, a connected non-blocking socket. If the socket cannot be polled, closes it
+ * and returns EA_IO.
+ */
 enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error) EA_MUST_CHECK;
 
-/* It is one of many clients: little of it is read at a time, and one that sends more waits for its turn. */
+/* Marks the stream as a client connection, whose reads are limited as described in read_fairness.h. */
 void socket_stream_enable_fairness(struct stream *stream);
 
-/* Closes one that was not started, without a word: its peer sees an end. */
+/* Immediately closes a stream that was never started. The peer sees end of file. */
 void socket_stream_discard(struct stream *stream);

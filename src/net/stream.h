@@ -1,10 +1,12 @@
 /*
- * A stream: bytes in order, both ways, plain or TLS or in memory behind one table of operations.
+ * A bidirectional byte stream. Sockets, TLS and the tests' in-memory streams all implement this interface.
  *
- * Loop thread only. Input is pushed: the handler must take all of it, or pause the stream first. Output is
- * collected in chunks borrowed from the loop and written once, at the turn's end; an idle stream holds no
- * buffer. Closing is asynchronous: on_closed is the last call, and the stream's memory is gone when it
- * returns.
+ * Input is pushed to the handler, which must consume all of it. Pause the stream to stop further input.
+ * Output is collected in buffers borrowed from the loop and written at the end of the iteration, so an idle
+ * stream holds no buffer.
+ *
+ * Closing is asynchronous. on_closed is the last callback, and the stream frees itself when it returns. Use a
+ * stream only on its loop's thread.
  */
 #pragma once
 
@@ -18,82 +20,105 @@
 struct stream;
 
 struct stream_handler {
-    /* Input. The bytes are the loop's, valid during the call only. Never called while paused or after
-     * stream_close(). */
+    /*
+     * Delivers input. The bytes are valid only during the call. Never called while the stream is paused, or
+     * after stream_close().
+     */
     void (*on_data)(struct stream *stream, const uint8_t *bytes, size_t n);
-    /* The peer will send no more; output still goes out. May be NULL: then the stream is closed after its
-     * output. */
+    /*
+     * Optional. The peer has closed its sending side, but output can still be written. If NULL, the stream
+     * closes after writing its pending output.
+     */
     void (*on_end)(struct stream *stream);
-    /* The turn ends: produce output now. Called when stream_flush_later() was asked for. May be NULL. */
+    /*
+     * Optional. Called at the end of the iteration after stream_flush_later(), so that the handler can
+     * produce output.
+     */
     void (*on_flush)(struct stream *stream);
-    /* The backlog has fallen to STREAM_LOW_BYTES or less after it had been over STREAM_HIGH_BYTES. May be
-     * NULL. */
+    /* Optional. The backlog has fallen to STREAM_LOW_BYTES or less after exceeding STREAM_HIGH_BYTES. */
     void (*on_drain)(struct stream *stream);
-    /* The last call. EA_OK: closed by us; EA_CLOSED: by the peer; else what went wrong. Not called inside
-     * another of the stream's own functions. */
+    /*
+     * The last callback. `reason` is EA_OK if we closed the stream, EA_CLOSED if the peer did, or another
+     * error. Never called from within a stream_*() function.
+     */
     void (*on_closed)(struct stream *stream, enum err reason);
 };
 
-/* The producer should stop above HIGH and go on after on_drain. Not enforced here. */
+/*
+ * A producer should stop when the backlog exceeds STREAM_HIGH_BYTES, and continue after on_drain. The stream
+ * does not enforce this.
+ */
 #define STREAM_HIGH_BYTES ((size_t)64 * 1024)
 #define STREAM_LOW_BYTES  ((size_t)16 * 1024)
 
-struct stream_ops; /* net/stream_ops.h: the table an implementation fills */
+struct stream_ops; /* Defined in net/stream_ops.h. */
 
 struct stream {
     const struct stream_ops *ops;
     const struct stream_handler *handler;
-    void *user; /* the handler's */
+    void *user; /* For use by the handler. */
     struct loop *loop;
 };
 
-/* Sets handler and user and begins to read. Once, right after accept or connect. */
+/* Sets the handler and starts reading. Call it once, immediately after accepting or connecting. */
 void stream_start(struct stream *stream, const struct stream_handler *handler, void *user);
 
-/* Room for at least `min` (<= 16 KiB) contiguous bytes of output; *room says how many there are. The bytes
- * count when committed, before any other call on the stream. After stream_close() the bytes are taken and
- * thrown away. */
+/*
+ * Returns a contiguous output buffer of at least `min` bytes (at most 16 KiB), and sets *capacity to its
+ * size. Fill it and call stream_commit() before any other call on the stream. After stream_close(), the
+ * output is discarded.
+ */
 uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *capacity) __attribute__((returns_nonnull));
 void stream_commit(struct stream *stream, size_t n);
 
-/* The same by copy, any length. */
+/* Copies any number of bytes to the output. */
 void stream_write(struct stream *stream, const void *bytes, size_t n);
 
-/* Bytes committed and not yet taken by the kernel (or peer). */
+/* Returns the number of committed bytes that the kernel has not accepted yet. */
 size_t stream_backlog(const struct stream *stream);
 
-/* Calls on_flush at the end of this turn, before output is written. Committed output needs no such call. */
+/*
+ * Requests an on_flush call at the end of this iteration, before output is written. Committed output is
+ * written without this.
+ */
 void stream_flush_later(struct stream *stream);
 
-/* Stops and resumes on_data. Bytes that were decrypted already may be kept (bounded) and come first on
- * resume. */
+/*
+ * Stop and restart on_data calls. A paused TLS stream may buffer a bounded amount of input, which it delivers
+ * first on resume.
+ */
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 
-/* Writes what is committed, then ends our side (FIN, close_notify) and closes once the peer has ended too or
- * `linger` is over. */
+/*
+ * stream_close() writes the committed output and then closes the sending side (FIN or close_notify). The
+ * stream closes fully when the peer does the same, or after STREAM_LINGER_MS.
+ */
 #define STREAM_LINGER_MS 2000
 void stream_close(struct stream *stream);
 
-/* Throws committed output away and closes at once (RST; over a unix socket the peer sees an end). */
+/* Discards pending output and closes with a TCP reset. On a Unix socket, the peer sees end of file. */
 void stream_abort(struct stream *stream);
 
-/* Whether the peer's end (or a reset) is behind what was read so far, although on_end was not called yet. Costs a
- * system call. False also where it cannot be seen: behind more bytes. */
+/*
+ * Returns true if the next read would report end of file or a reset, even though on_end has not been called
+ * yet. Returns false if unread data comes first. Costs one system call.
+ */
 bool stream_has_ended(const struct stream *stream);
 
-/* Whether the last read filled its buffer, so that more input is probably waiting. */
+/* Returns true if the last read filled its buffer, which means that more input is probably waiting. */
 bool stream_has_more(const struct stream *stream);
 
-/* A peer that does not confirm what it was sent for so long is gone, without a word: the stream is closed. */
+/* Closes the stream if the peer does not acknowledge sent data within `ms` (TCP_USER_TIMEOUT). */
 void stream_set_ack_timeout(struct stream *stream, int64_t ms);
 
-/* The peer as text, "[2001:db8::1]:1234", "unix"; out is terminated. Returns the length. */
+/* Writes the peer's address, such as "[2001:db8::1]:1234" or "unix", NUL-terminated. Returns the length. */
 size_t stream_peer(const struct stream *stream, char *out, size_t cap);
 
-/* The protocol chosen by ALPN ("h2", "http/1.1"); empty without TLS or when none was chosen. Known at the
- * first on_data. */
+/*
+ * Returns the protocol negotiated by ALPN ("h2" or "http/1.1"), or an empty string if there is none. Valid
+ * from the first on_data call.
+ */
 struct str stream_alpn(const struct stream *stream);
 
-/* Whether bytes are encrypted on their way. */
 bool stream_is_tls(const struct stream *stream);

@@ -1,4 +1,7 @@
-/* What an implementation of struct stream provides. See net/stream.h for the meaning of each call. */
+/*
+ * The operations that an implementation of struct stream provides, as a static table. Each is documented with
+ * its stream_*() function in net/stream.h, and runs on the loop's thread.
+ */
 #pragma once
 
 #include "base/sm.h"
@@ -14,28 +17,30 @@ struct stream_ops {
     void (*resume)(struct stream *stream);
     void (*close)(struct stream *stream);
     void (*abort)(struct stream *stream);
-    bool (*has_ended)(const struct stream *stream);             /* NULL: cannot be seen */
-    bool (*has_more)(const struct stream *stream);              /* NULL: never */
-    void (*set_ack_timeout)(struct stream *stream, int64_t ms); /* NULL: nothing can be lost on the way */
+    bool (*has_ended)(const struct stream *stream);             /* Optional. Defaults to false. */
+    bool (*has_more)(const struct stream *stream);              /* Optional. Defaults to false. */
+    void (*set_ack_timeout)(struct stream *stream, int64_t ms); /* Optional. */
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);
-    /* on_drain once the backlog is at STREAM_LOW_BYTES or less, also if it was not above HIGH; for a stream
-     * that stands on this one. */
+    /*
+     * Requests on_drain once the backlog is at most STREAM_LOW_BYTES, even if it never exceeded
+     * STREAM_HIGH_BYTES. TLS calls this on its underlying stream.
+     */
     void (*expect_drain)(struct stream *stream);
     bool tls;
 };
 
 /*
- * The life of a stream that moves the bytes itself (sockets, memory):
+ * The states of socket streams and in-memory streams. TLS streams have their own.
  *
- *     NEW ──start──► OPEN ──close──► FLUSHING ──all written──► LINGERING ──peer ended, or time is up──► DEAD
- *      │               │                │                                                               ▲
- *      └───close───────┼───────────────►│                                                               │
- *      └───────────────┴──error, abort──┴───────────────────────────────────────────────────────────────┘
+ *   NEW ──start──► OPEN ──close──► FLUSHING ──all written──► LINGERING ──peer's FIN, or timeout──► DEAD
+ *    │               │                │                                                             ▲
+ *    └───close───────┼───────────────►│                                                             │
+ *    └───────────────┴──error, abort──┴─────────────────────────────────────────────────────────────┘
  */
 enum { STREAM_NEW, STREAM_OPEN, STREAM_FLUSHING, STREAM_LINGERING, STREAM_DEAD, STREAM_STATES };
 
 extern const struct sm_state stream_states[STREAM_STATES];
 
-/* After stream_close(): a peer that takes nothing for so long is cut off. */
+/* After stream_close(), the stream is aborted if the peer accepts no output for this long. */
 #define STREAM_FLUSH_STALL_MS 10000

@@ -34,7 +34,7 @@ static void run_next(struct tasks *tasks, struct loop *loop, struct task_list *l
     task->queued = false;
     tasks->current = task;
     tasks->ran++;
-    task->run(loop, task); /* may free the task */
+    task->run(loop, task); /* The callback may free the task. */
     tasks->current = NULL;
 }
 

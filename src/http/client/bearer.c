@@ -11,7 +11,7 @@
 
 #define TOKEN_BYTES_MAX 4096
 
-/* The token becomes part of a header line. */
+/* The token is sent in a header line, so whitespace or control characters could inject other headers. */
 enum err http_check_token(struct str token, struct error *error)
 {
     bool is_allowed = token.n <= TOKEN_BYTES_MAX;

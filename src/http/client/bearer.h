@@ -1,4 +1,7 @@
-/* The bearer token of an HTTP client: a fixed value, or a file that may be rotated. Loop thread. */
+/*
+ * The bearer token of an HTTP client: a fixed value, or a file that may be rotated. The client embeds this
+ * struct and uses it only on its loop's thread.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -6,14 +9,20 @@
 
 struct http_bearer {
     char *token;
-    char *file; /* NULL: the token is fixed */
+    char *file; /* The token file, or NULL if the token is fixed. */
     struct stamp stamp;
 };
 
-/* Reads `file`, or copies `token` if `file` is NULL. EA_CONFIG. Call http_bearer_fini() after an error too. */
+/*
+ * Reads `file`, or copies `token` if `file` is NULL. Returns EA_CONFIG if the token is invalid or unreadable.
+ * Call http_bearer_fini() even after an error.
+ */
 enum err http_bearer_init(struct http_bearer *bearer, struct str token, const char *file,
                           struct error *error) EA_MUST_CHECK;
 void http_bearer_fini(struct http_bearer *bearer);
 
-/* The current token, empty if there is none; valid until the next call. An unusable file leaves the previous token. */
+/*
+ * Returns the current token, or an empty string if there is none. The result is valid until the next call. If
+ * the file has changed but cannot be loaded, the previous token stays in use.
+ */
 const char *http_bearer_get(struct http_bearer *bearer);

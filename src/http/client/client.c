@@ -1,8 +1,10 @@
 /*
- *     CONNECTING ──► ASKING ──head──► (events) ──► over: done() ──► freed, when the stream is closed
- *       │   ▲ │                                     ▲
- *       │   └─┘ next server                         │
- *       └──────── none left, deadline, cancel ──────┘
+ * Each request is carried by a struct http_transfer, which goes through these steps:
+ *
+ *   connect ──► send ──► read the response or events ──► done() ──► idle, or closed and freed
+ *    │  ▲ │                                                ▲
+ *    │  └─┘ next server                                    │
+ *    └────────── no server left, or deadline ──────────────┘
  */
 #include "http/client/client.h"
 
@@ -18,26 +20,33 @@
 #include "net/connect.h"
 #include "net/tls/identity.h"
 
-/* Servers and proxies close a connection that is idle for a minute, some sooner. */
+/*
+ * How long an idle connection is kept for reuse. Servers and proxies typically close theirs after a minute,
+ * some sooner.
+ */
 #define IDLE_TIMEOUT_US INT64_C(15000000)
 #define IDLE_MAX        2
 
 struct http_client {
     struct http_client_options options;
-    struct identity *tls;              /* NULL: no server wants it */
-    char server_name[HTTP_HOST_BYTES]; /* empty: the host */
+    struct identity *tls;              /* NULL if no server uses TLS. */
+    char server_name[HTTP_HOST_BYTES]; /* The name to verify in certificates. If empty, the host is used. */
     struct http_bearer bearer;
     struct http_endpoint servers[HTTP_CLIENT_SERVERS_MAX];
     unsigned n;
-    unsigned current; /* asked first */
-    struct list idle; /* connections without a request: transfers that are over */
+    unsigned current; /* The index of the server that new requests try first. */
+    struct list idle; /* Finished transfers whose connections are kept for reuse. */
     unsigned n_idle;
 };
 
 struct http_transfer {
     struct loop *loop;
     struct http_client *client;
-    struct http_request *request; /* NULL: over, and the client may be gone */
+    /*
+     * NULL once the request has finished. The client may then be freed, unless this transfer is in its idle
+     * list.
+     */
+    struct http_request *request;
     struct connect *connect;
     struct stream *stream;
     struct loop_timer timer;
@@ -46,14 +55,18 @@ struct http_transfer {
     struct buf body;
     struct http_response_parser response;
     struct sse_reader events;
-    struct list idle_link; /* in client->spares */
+    struct list idle_link; /* The link in client->idle. */
     unsigned server;
     unsigned tried;
-    bool is_event_stream; /* the answer is a stream of events */
-    bool reused;          /* the connection had another request before; it may be closed by now */
+    bool is_event_stream; /* The response is an event stream. */
+    /*
+     * The request was sent on an idle connection and nothing has arrived yet. The server may have closed the
+     * connection already.
+     */
+    bool reused;
 };
 
-/* --- the end --- */
+/* --- finishing a request --- */
 
 static void transfer_free(struct http_transfer *t)
 {
@@ -64,7 +77,10 @@ static void transfer_free(struct http_transfer *t)
     mem_free(t);
 }
 
-/* Nothing of it reaches the caller any more. Its memory stays as long as there is a stream. */
+/*
+ * Separates the transfer from its request and aborts the connection. If there is a stream, on_closed() frees
+ * the transfer. Otherwise the caller must.
+ */
 static void detach_request(struct http_transfer *t)
 {
     loop_timer_stop(t->loop, &t->timer);
@@ -81,12 +97,15 @@ static void detach_request(struct http_transfer *t)
 
 static void skip_server(struct http_client *client, unsigned from)
 {
-    if (client->current == from) { /* else another request has done so */
+    if (client->current == from) { /* Another failed request may already have moved the client on. */
         client->current = (from + 1) % client->n;
     }
 }
 
-/* The connection stays for the next request, which may begin while this one is told of its answer. */
+/*
+ * Completes the request and keeps the connection for reuse. The transfer joins the idle list before `done` is
+ * called, so that the callback's next request can use it.
+ */
 static void finish_and_keep_alive(struct http_transfer *t)
 {
     struct http_request *request = t->request;
@@ -105,7 +124,6 @@ static void finish_and_keep_alive(struct http_transfer *t)
     buf_fini(&body);
 }
 
-/* It is none of the client's any more. */
 static void remove_from_idle(struct http_transfer *t)
 {
     if (!list_is_empty(&t->idle_link)) {
@@ -118,7 +136,7 @@ static void remove_from_idle(struct http_transfer *t)
 static void close_idle(struct http_transfer *t)
 {
     remove_from_idle(t);
-    stream_abort(t->stream); /* which releases it */
+    stream_abort(t->stream); /* on_closed() frees the transfer. */
 }
 
 static void finish(struct http_transfer *t, enum err err)
@@ -156,7 +174,7 @@ static void fail(struct http_transfer *t, enum err err, const char *message)
     finish(t, err);
 }
 
-/* --- the answer --- */
+/* --- receiving the response --- */
 
 static void on_piece(void *user, struct str piece)
 {
@@ -173,7 +191,10 @@ static bool on_event(void *user, const struct sse_event *event)
     return t->request != NULL;
 }
 
-/* What has arrived of a stream of events. False: the transfer is over. */
+/*
+ * Parses the buffered input and delivers complete events. Returns false if the request has failed or was
+ * canceled.
+ */
 static bool deliver_events(struct http_transfer *t)
 {
     enum err err = sse_reader_read(&t->events, buf_str(&t->body), on_event, t);
@@ -189,7 +210,7 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
     struct http_transfer *t = stream->user;
     struct str data = str_from(bytes, n);
     if (!list_is_empty(&t->idle_link)) {
-        close_idle(t); /* nobody has asked */
+        close_idle(t); /* Data on an idle connection is a protocol error. */
         return;
     }
     if (t->request == NULL || t->response.complete) {
@@ -233,7 +254,8 @@ static void on_end(struct stream *stream)
         return;
     }
     if (t->reused) {
-        stream_abort(stream); /* see on_closed() */
+        /* The server had closed the idle connection. on_closed() resends the request. */
+        stream_abort(stream);
     } else if (t->is_event_stream) {
         fail(t, EA_CLOSED, "event stream ended");
     } else if (http_response_parser_finish(&t->response) != EA_OK) {
@@ -256,7 +278,8 @@ static void on_closed(struct stream *stream, enum err reason)
         transfer_free(t);
         return;
     }
-    if (t->reused) { /* it was closed before the request came: on to a new one */
+    /* The server closed the idle connection before our request arrived. Resend it on a new one. */
+    if (t->reused) {
         t->reused = false;
         t->request->sent = false;
         try_server(t);
@@ -264,14 +287,15 @@ static void on_closed(struct stream *stream, enum err reason)
     }
     if (tls[0] != '\0') {
         (void)snprintf(message, sizeof message, "TLS: %s", tls);
-        t->request->sent = t->request->sent && reason != EA_UNAUTHENTICATED; /* it was told nothing */
+        /* If we rejected the server's certificate, the request was never transmitted. */
+        t->request->sent = t->request->sent && reason != EA_UNAUTHENTICATED;
     }
-    fail(t, tls[0] != '\0' ? reason : EA_CLOSED, message); /* releases it */
+    fail(t, tls[0] != '\0' ? reason : EA_CLOSED, message); /* This also frees the transfer. */
 }
 
 static const struct stream_handler handler = {.on_data = on_data, .on_end = on_end, .on_closed = on_closed};
 
-/* --- the question --- */
+/* --- sending the request --- */
 
 static void write_request(struct http_transfer *t)
 {
@@ -324,7 +348,7 @@ static void on_connected(void *user, struct stream *stream, enum err err, const 
     }
 }
 
-/* Each server that is left has its share of the time to take the connection. */
+/* Connects to t->server. The remaining time is divided evenly among the servers not tried yet. */
 static void try_server(struct http_transfer *t)
 {
     const struct http_endpoint *server = &t->client->servers[t->server];
@@ -361,7 +385,7 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
                             : "request timed out");
 }
 
-/* A connection to the present server; NULL: there is none left over. */
+/* Removes and returns an idle connection to the current server, or NULL if there is none. */
 static struct http_transfer *take_idle(struct http_client *client)
 {
     for (struct list *at = client->idle.next; at != &client->idle; at = at->next) {
@@ -417,7 +441,7 @@ void http_cancel(struct http_request *request)
     }
 }
 
-/* --- servers --- */
+/* --- configuration --- */
 
 static enum err init_tls(struct http_client *client, const struct http_client_options *options,
                          struct error *error)
@@ -446,7 +470,7 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
     enum err err = http_endpoints_parse(client->servers, &client->n, options->servers, options->port, error);
     err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
     err = err == EA_OK ? init_tls(client, options, error) : err;
-    /* Not kept. */
+    /* Drop the pointers into the caller's memory. */
     client->options.servers = client->options.server_name = client->options.token = STR("");
     client->options.tls = NULL;
     client->options.token_file = NULL;

@@ -1,13 +1,15 @@
 /*
- * A client of HTTP/1.1: requests with JSON, and streams of server-sent events, to one of several servers that are as good as
- * each other. Loop thread.
+ * An HTTP/1.1 client for JSON requests and server-sent events, with failover between equivalent servers.
  *
- * A server is kept until it fails: it cannot be reached, breaks, or is too late. Then the next one is asked. A request that no
- * server took (connections failed) goes on to the others by itself, as long as its deadline lasts; one that was sent is never
- * sent again by the client, since it may have been carried out: the caller knows what a second one would do.
+ * The client uses one server until a request to it fails or times out, and then moves to the next. If a
+ * connection cannot be established, the request tries the other servers until its deadline. A request that
+ * was sent is not retried, because the server may have executed it.
  *
- * A request that may be carried out twice uses the connection of the one before, if that was one, too: where the server
- * closes it at that moment, it is sent anew. Others, and streams, have a connection of their own.
+ * Idempotent requests share keep-alive connections. They are the one exception to that rule: if a reused
+ * connection turns out to be closed, they are resent on a new one. All other requests, including event
+ * streams, get their own connection.
+ *
+ * The caller owns the client and its requests. Use them only on the loop's thread.
  */
 #pragma once
 
@@ -25,68 +27,96 @@ struct tls_options;
 
 struct http_client_options {
     struct loop *loop;
-    /* Separated by commas: host:port, http://host:port, https://host:port, unix:/path. An IPv6 address stands in brackets. */
+    /*
+     * A comma-separated list of host:port, http://host:port, https://host:port or unix:/path. IPv6 addresses
+     * need brackets.
+     */
     struct str servers;
-    uint16_t port;                 /* of a host without scheme and port; 0: it must say one */
-    const char *name;              /* User-Agent; outlives the client */
-    const struct tls_options *tls; /* whom https:// trusts, and who we are; NULL: the system's authorities */
-    bool always_tls;               /* also for servers without https://, such as a Unix socket */
-    struct str server_name;        /* in certificates; empty: the host */
-    struct str token;              /* is shown as bearer token, and never told in words; empty: none */
-    const char *token_file; /* instead of `token`; reloaded when it changes, like the TLS files. NULL: none */
+    uint16_t port;    /* The default port for a host without a scheme. If 0, a port is required. */
+    const char *name; /* The User-Agent. Must outlive the client. */
+    /* The CA and client certificate for TLS. If NULL, the system's CAs are trusted. */
+    const struct tls_options *tls;
+    bool always_tls;        /* Use TLS even for servers without https://, such as a Unix socket. */
+    struct str server_name; /* The name that server certificates must contain. Defaults to the host. */
+    struct str token;       /* Optional bearer token. Never included in errors or logs. */
+    /* Optional file to read the bearer token from, instead of `token`. Reloaded when it changes. */
+    const char *token_file;
 };
 
-/* EA_CONFIG: a bearer token is printable ASCII without spaces. The words do not show it. */
+/*
+ * Returns EA_CONFIG unless the bearer token is printable ASCII without spaces. The error does not contain the
+ * token.
+ */
 enum err http_check_token(struct str token, struct error *error) EA_MUST_CHECK;
 
-/* EA_CONFIG: which server is none, and why. But for the loop and the name everything is copied. */
+/*
+ * Copies all options except `loop` and `name`. Returns EA_CONFIG if a server address, the bearer token or a
+ * TLS file is invalid.
+ */
 enum err http_client_open(struct http_client **out, const struct http_client_options *options,
                           struct error *error) EA_MUST_CHECK;
 
-/* Its requests are over or cancelled. */
+/* All requests must be complete or canceled before closing the client. */
 void http_client_close(struct http_client *client);
 
-unsigned http_client_servers(const struct http_client *client); /* how many there are */
+unsigned http_client_servers(const struct http_client *client); /* Returns the number of servers. */
 
-/* Adds one's address: "host:port", "[::1]:port" or "unix:/path". */
+/* Appends a server's address: "host:port", "[::1]:port" or "unix:/path". */
 void http_client_endpoint(const struct http_client *client, unsigned server, struct buf *out);
 
-/* The caller's memory from http_send() until `done` or http_cancel(). Both may be followed by http_send() again. */
+/*
+ * One request and its response. The caller allocates it and must keep it valid from http_send() until `done`
+ * or http_cancel(). It can then be sent again.
+ */
 struct http_request {
-    /* --- the question --- */
+    /* --- set by the caller --- */
     const char *method;
-    struct str path; /* and query, escaped; this and the body are copied */
-    struct str json; /* the body; empty: none */
-    /* Of the whole answer. Of a stream: of its head. */
+    struct str path; /* The percent-encoded path and query. Copied. */
+    struct str json; /* The body, or empty. Copied. */
+    /*
+     * The deadline for the complete response. For an event stream, it applies only to the response headers.
+     */
     struct mono deadline;
-    /* Not NULL: a stream of events is wanted, and each is told. Valid during the call. */
+    /*
+     * If set, the request opens an event stream, and this callback receives each event. The event is valid
+     * only during the call.
+     */
     void (*event)(struct http_request *request, const struct sse_event *event);
-    int64_t
-        silence_ms;   /* a stream that says nothing for so long is broken; its server should send comments */
-    bool status_only; /* over as soon as the status is known */
-    bool again;       /* carried out twice it does no more than once */
-    /* The answer, or why there is none; `body` is valid during the call. Not called inside http_send(). */
+    /*
+     * An event stream fails if it receives nothing for this long. The server should send keepalive comments.
+     */
+    int64_t silence_ms;
+    bool status_only; /* Finish as soon as the status code is known. */
+    bool again;       /* Executing the request twice is harmless, so it may use a keep-alive connection. */
+    /*
+     * Called when the request has completed or failed. `body` is valid only during the call. Never called
+     * from within http_send().
+     */
     void (*done)(struct http_request *request);
     void *user;
 
-    /* --- the answer --- */
-    enum err err; /* EA_OK: there is one, whatever its status. A stream that ends has an error, too. */
+    /* --- the result --- */
+    /* EA_OK if a response arrived, whatever its status. The end of an event stream is an error. */
+    enum err err;
     struct error error;
     int status;
-    struct str body; /* of a stream: empty, unless it was refused */
-    bool sent;       /* it may have been carried out, whatever `err` says */
-    unsigned server; /* that was asked last, counted from 0 */
+    struct str body; /* For an event stream, this is empty unless the server returned an error status. */
+    bool sent;       /* The server may have received the request, even if `err` is set. */
+    unsigned server; /* The index of the last server tried. */
 
-    struct http_transfer *transfer; /* the client's; not NULL: under way */
+    struct http_transfer *transfer; /* Private. Not NULL while the request is in progress. */
 };
 
 void http_send(struct http_client *client, struct http_request *request);
 
-/* Harmless if it is not under way. */
+/* Cancels the request without calling `done`. Does nothing if it is not in progress. */
 void http_cancel(struct http_request *request);
 
-/* The server that gave this answer cannot help, as the answer says: the next request asks another. Inside `done`. */
+/*
+ * Makes later requests use the next server. Call it from `done` if the response shows that this server is
+ * unusable.
+ */
 void http_client_avoid(struct http_client *client, const struct http_request *request);
 
-/* Adds a text as a part of a path. */
+/* Appends `text`, percent-encoded for use in a path segment or query value. */
 void http_escape(struct buf *out, struct str text);

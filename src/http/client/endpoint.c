@@ -5,9 +5,9 @@
 #include "base/mem.h"
 #include "base/secret.h"
 
-#define UNIX_BYTES 107 /* of a path: what the kernel takes */
+#define UNIX_BYTES 107 /* The kernel's limit for the path of a Unix socket. */
 
-/* Takes the scheme off, which tells the port. */
+/* Removes "http://" or "https://" and a trailing slash from *text, and sets the scheme's default port. */
 static void strip_scheme(struct http_endpoint *endpoint, struct str *text, int32_t *port)
 {
     static const struct {
@@ -25,7 +25,7 @@ static void strip_scheme(struct http_endpoint *endpoint, struct str *text, int32
     }
 }
 
-/* NULL, or what is wrong. */
+/* Returns NULL on success, or a description of the problem. */
 static const char *parse_endpoint(struct http_endpoint *endpoint, struct str text, int32_t port)
 {
     struct str host = text;

@@ -1,4 +1,4 @@
-/* Where servers are, as people write it. Deciding code. */
+/* Parses and formats server addresses, in memory that the caller owns. Performs no I/O; any thread. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,15 +11,18 @@
 #define HTTP_HOST_BYTES    256
 
 struct http_endpoint {
-    char host[HTTP_HOST_BYTES]; /* or "unix:/path", with port 0 */
+    char host[HTTP_HOST_BYTES]; /* A host name or IP address, or "unix:/path" if `port` is 0. */
     uint16_t port;
     bool tls;
 };
 
-/* host:port, http://host:port, https://host:port or unix:/path, separated by commas. `port` is that of a host without scheme
- * and port; 0: it must say one. EA_CONFIG: which is none, and why, without what may be a secret. */
+/*
+ * Parses a comma-separated list of host:port, http://host:port, https://host:port or unix:/path. `port` is
+ * the default for a host without a scheme; if it is 0, a port is required. Returns EA_CONFIG for an invalid
+ * entry, which the error quotes without any password.
+ */
 enum err http_endpoints_parse(struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX], unsigned *n,
                               struct str list, uint16_t port, struct error *error) EA_MUST_CHECK;
 
-/* Adds "host:port", "[::1]:port" or "unix:/path". */
+/* Appends "host:port", "[::1]:port" or "unix:/path". */
 void http_endpoint_format(const struct http_endpoint *endpoint, struct buf *out);

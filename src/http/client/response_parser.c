@@ -11,7 +11,10 @@ static llhttp_t *llhttp_of(struct http_response_parser *parser)
     return (llhttp_t *)(void *)parser->llhttp;
 }
 
-/* What does not fit is cut: a longer word is none that is looked for. */
+/*
+ * Appends as much as fits. Truncation is harmless, because the names and types that we compare against are
+ * shorter.
+ */
 static void append_truncated(char to[HTTP_RESPONSE_TEXT_BYTES], size_t *n, const char *at, size_t more)
 {
     size_t capacity = HTTP_RESPONSE_TEXT_BYTES - 1 - *n;
@@ -92,9 +95,9 @@ void http_response_parser_init(struct http_response_parser *parser,
 enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes)
 {
     llhttp_t *llhttp = llhttp_of(parser);
-    llhttp->data = parser; /* which may have moved */
+    llhttp->data = parser; /* Set on every call, because the caller may have moved the struct. */
     enum llhttp_errno result = llhttp_execute(llhttp, bytes.p, bytes.n);
-    /* What stands behind an answer that nobody has asked for another is wrong. */
+    /* Extra bytes after the response make the connection unsafe to reuse. */
     parser->keep_alive = parser->keep_alive && llhttp_get_error_pos(llhttp) == bytes.p + bytes.n;
     if (result == HPE_OK || parser->complete) {
         return EA_OK;

@@ -1,6 +1,6 @@
 /*
- * A server's answer over HTTP/1.1, as it arrives: llhttp reads it, strictly. Interim answers (1xx) are skipped. Deciding
- * code; no allocation.
+ * Parses an HTTP/1.1 response incrementally, with llhttp in strict mode. Interim (1xx) responses are skipped.
+ * The caller owns the parser and uses it on one thread. It performs no I/O and allocates nothing.
  */
 #pragma once
 
@@ -11,40 +11,47 @@
 
 #define H1_REPLY_PARSER_BYTES    96
 #define HTTP_RESPONSE_TEXT_BYTES 64
-#define HTTP_STATUS_PREFIX_BYTES 12 /* "HTTP/1.1 200" */
+#define HTTP_STATUS_PREFIX_BYTES 12 /* The length of "HTTP/1.1 200". */
 
 struct http_response_parser {
-    /* --- the answer --- */
-    int status;                          /* 0 until the head is complete */
-    char type[HTTP_RESPONSE_TEXT_BYTES]; /* content-type, what fits of it */
-    bool complete;                       /* all of it has arrived */
-    bool keep_alive;                     /* and the connection may have another request */
+    /* --- results --- */
+    int status;                          /* 0 until all headers have arrived. */
+    char type[HTTP_RESPONSE_TEXT_BYTES]; /* The Content-Type, truncated if necessary. */
+    bool complete;                       /* The whole response has arrived. */
+    bool keep_alive;                     /* The response is complete, and the connection can be reused. */
 
-    /* --- its own --- */
+    /* --- private --- */
     alignas(8) unsigned char llhttp[H1_REPLY_PARSER_BYTES];
-    char name[HTTP_RESPONSE_TEXT_BYTES]; /* of the field that arrives, what fits of it */
+    char name[HTTP_RESPONSE_TEXT_BYTES]; /* The current header name, truncated if necessary. */
     size_t name_bytes;
     size_t type_bytes;
     bool in_value;
-    char line[HTTP_STATUS_PREFIX_BYTES]; /* of http_response_parser_read_status() */
+    /* The start of the status line, for http_response_parser_read_status(). */
+    char line[HTTP_STATUS_PREFIX_BYTES];
     size_t line_bytes;
     void (*piece)(void *user, struct str piece);
     void *user;
 };
 
-/* Pieces of the body go to `piece`, which must not free the reply. */
+/* `piece` receives the body as it arrives. It must not free the parser. */
 void http_response_parser_init(struct http_response_parser *parser,
                                void (*piece)(void *user, struct str piece), void *user);
 
-/* The next bytes; none after an error or when it is over. EA_PROTOCOL: this is no answer. */
+/*
+ * Parses more input. Returns EA_PROTOCOL if it is not valid HTTP. Must not be called after an error or once
+ * the response is complete.
+ */
 enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes) EA_MUST_CHECK;
 
 /*
- * Instead of http_response_parser_read(), where the status is all that matters: it is set, and the answer is over, as soon as its first
- * line says so, however odd the rest may be.
+ * An alternative to http_response_parser_read() for callers that need only the status code. The response
+ * counts as complete as soon as that has arrived, even if the rest is malformed.
  */
 enum err http_response_parser_read_status(struct http_response_parser *parser,
                                           struct str bytes) EA_MUST_CHECK;
 
-/* The server has ended its side, which ends a body without length. EA_CLOSED: something is missing. */
+/*
+ * Call this when the server has closed the connection, which ends a body that has no declared length. Returns
+ * EA_CLOSED if the response is incomplete.
+ */
 enum err http_response_parser_finish(struct http_response_parser *parser) EA_MUST_CHECK;

@@ -10,13 +10,16 @@ void sse_reader_fini(struct sse_reader *reader)
     buf_fini(&reader->id);
 }
 
-/* An empty line ends an event. One without data is none. */
+/*
+ * Delivers the event that an empty line has just ended. Events without data are dropped, as the standard
+ * requires.
+ */
 static bool dispatch(struct sse_reader *reader, bool (*event)(void *user, const struct sse_event *event),
                      void *user)
 {
     bool wants_more = true;
     if (reader->data.n > 0) {
-        struct str data = str_from(reader->data.p, reader->data.n - 1); /* without the last line's end */
+        struct str data = str_from(reader->data.p, reader->data.n - 1); /* Omit the final newline. */
         wants_more = event(
             user,
             &(struct sse_event){.id = buf_str(&reader->id), .name = buf_str(&reader->name), .data = data});

@@ -1,6 +1,6 @@
 /*
- * Server-sent events (HTML standard, 9.2) from the bytes of a stream, in whatever pieces they arrive: the other side of
- * sse_encode(). Deciding code.
+ * Parses server-sent events (HTML standard, 9.2) incrementally. This is the inverse of sse_encode(). The
+ * caller owns the reader and uses it on one thread. It performs no I/O.
  */
 #pragma once
 
@@ -10,21 +10,24 @@
 #include "base/error.h"
 #include "http/sse.h"
 
-/* An event, or a line, may have so many bytes. */
+/* The maximum size of an event or a line. */
 #define SSE_READER_BYTES_MAX ((size_t)64 * 1024)
 
-/* Zeroed: at the beginning of a stream. */
+/* Zero this struct at the start of a stream. */
 struct sse_reader {
     struct buf line;
     struct buf name;
     struct buf data;
-    struct buf id;        /* of the last event that had one */
-    bool after_cr;        /* an LF belongs to the line that is over */
-    bool past_first_line; /* its first line is over */
+    struct buf id;        /* The most recent event ID. It carries over to events that have none. */
+    bool after_cr;        /* The last line ended with CR, so a following LF is part of that line ending. */
+    bool past_first_line; /* A byte order mark is allowed only on the first line. */
 };
 
 void sse_reader_fini(struct sse_reader *reader);
 
-/* Each event goes to `event`, valid during the call; false: no more of them. EA_TOO_LARGE. */
+/*
+ * Parses more input and calls `event` for each complete event, which is valid only during the call. Stops if
+ * the callback returns false. Returns EA_TOO_LARGE if an event exceeds SSE_READER_BYTES_MAX.
+ */
 enum err sse_reader_read(struct sse_reader *reader, struct str bytes,
                          bool (*event)(void *user, const struct sse_event *event), void *user) EA_MUST_CHECK;

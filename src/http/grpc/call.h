@@ -1,28 +1,31 @@
-/* What grpc.c and response.c share: a call with what is not its service's business. Internal to
- * http/grpc*.c. */
+/*
+ * The private state of a gRPC call, shared by grpc.c and response.c. It lives in the exchange's arena and is
+ * used only on the loop's thread.
+ */
 #pragma once
 
 #include "http/grpc/grpc.h"
 #include "http/grpc/message.h"
 
-/* In the exchange's arena; exchange.user points to it. */
+/* exchange.user points to this struct. */
 struct grpc_state {
-    struct grpc_call call; /* first */
+    struct grpc_call call; /* The part that the service sees. Must be the first member. */
     struct grpc_reader reader;
-    struct str message;       /* unary: the one message, when `has_message` */
-    uint32_t unconsumed;      /* unary: bytes to give back to the windows after the call */
-    uint32_t inflated_excess; /* streaming: bytes the service will give back that never were on the wire */
-    char *inflated;           /* the message being looked at, uncompressed; heap */
+    struct str message;  /* Unary input: the request message, once `has_message` is set. */
+    uint32_t unconsumed; /* Unary input: bytes to return to the flow-control windows after on_call. */
+    /* Streaming input: unacknowledged bytes that decompression added; see adjust_flow_control(). */
+    uint32_t inflated_excess;
+    char *inflated; /* The current message after decompression, on the heap, or NULL. */
     bool has_message;
     bool compressed;
-    bool gzip;                /* grpc-encoding: gzip */
-    bool advertise_encodings; /* grpc-accept-encoding is part of the answer's head */
-    bool in_callback;         /* the service looks at a message: its bytes must stay */
+    bool gzip;                /* The request has grpc-encoding: gzip. */
+    bool advertise_encodings; /* Include grpc-accept-encoding in the response headers. */
+    bool in_callback;         /* The service is processing a message, so its buffer must not be freed yet. */
 };
 
-/* (Re)starts the call's timer. */
+/* Starts or reschedules the call's timer. MONO_NEVER stops it. */
 void grpc_call_set_timer(struct grpc_state *state, struct mono at);
-/* The call is over: no callback comes any more, what it holds is let go. */
+/* Marks the call as ended, stops its timer and frees its input buffers. */
 void grpc_call_end(struct grpc_state *state);
-/* Tells the service, once. */
+/* Calls the service's on_cancel, at most once per call. */
 void grpc_call_notify_cancel(struct grpc_state *state);

@@ -1,4 +1,7 @@
-/* gRPC calls on exchanges: the table of methods, a call's head, its input. Answers are in response.c. */
+/*
+ * The request side of gRPC: method lookup, request headers and incoming messages. response.c has the response
+ * side.
+ */
 #include "http/grpc/grpc.h"
 
 #include <assert.h>
@@ -10,16 +13,16 @@
 #include "http/grpc/call.h"
 #include "http/grpc/gzip.h"
 
-/* --- the table --- */
+/* --- the method table --- */
 
-/* Open addressing, at most half full, written once. */
+/* A hash table with open addressing. It is at most half full and never changes after creation. */
 struct grpc_server {
     void *user;
     size_t mask;
     const struct grpc_method *slots[];
 };
 
-/* The table's keys are ours, not a client's, so the seed need not be secret. */
+/* Clients cannot insert keys, so the hash seed need not be secret. */
 #define TABLE_SEED 0
 
 struct grpc_server *grpc_server_new(const struct grpc_method *const *methods, size_t n, void *user)
@@ -68,7 +71,7 @@ static void begin_callback(struct grpc_state *state)
     state->in_callback = true;
 }
 
-/* The message the callback worked on may go now. */
+/* Frees the message buffers, which had to stay valid during the service's callback. */
 static void end_callback(struct grpc_state *state)
 {
     state->in_callback = false;
@@ -79,7 +82,7 @@ static void end_callback(struct grpc_state *state)
     }
 }
 
-/* Uncompressed, or the call is ended and false is returned. */
+/* Decompresses *message if necessary. On failure, ends the call with an error and returns false. */
 static bool decompress(struct grpc_state *state, struct str *message, bool compressed)
 {
     if (!compressed) {
@@ -105,7 +108,7 @@ static bool decompress(struct grpc_state *state, struct str *message, bool compr
     }
 }
 
-/* What reading came to, if it is no message. True if the call goes on. */
+/* Ends the call and returns false if `read` is a framing error. */
 static bool check_read_result(struct grpc_call *call, enum grpc_read read)
 {
     switch (read) {
@@ -130,12 +133,13 @@ static void unary_call(struct grpc_state *state)
         return;
     }
     call->client_closed = true;
-    /* From here on it is the deadline's timer alone. */
+    /* The message has arrived, so only the call's own deadline applies from now on. */
     grpc_call_set_timer(state, call->deadline);
     begin_callback(state);
     call->method->on_call(call, message);
     end_callback(state);
-    grpc_reader_fini(&state->reader); /* no other message comes; the call may live long */
+    /* Free the buffer now, because no more messages follow and the call may last a long time. */
+    grpc_reader_fini(&state->reader);
     exchange_consumed(call->ex, state->unconsumed);
     state->unconsumed = 0;
 }
@@ -151,10 +155,11 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
         }
         state->has_message = read == GRPC_READ_MESSAGE;
         if (state->has_message && !last && state->message.n > 0 && state->reader.n == 0) {
-            state->message = arena_str(&call->ex->arena, state->message); /* it is in the read buffer */
+            /* The message points into the loop's read buffer, which is reused before the request ends. */
+            state->message = arena_str(&call->ex->arena, state->message);
         }
     }
-    /* Status codes for what follows: grpc/doc/statuscodes.md. */
+    /* These status codes follow doc/statuscodes.md in the gRPC repository. */
     if (state->has_message && piece.n > 0) {
         grpc_finish(call, GRPC_UNIMPLEMENTED, STR("expected one request message, got several"));
     } else if (last && state->has_message) {
@@ -167,8 +172,9 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
 }
 
 /*
- * The service gives back what it got, message by message; the windows want what was on the wire. What the
- * wire has more is given back here, and what it has less is kept as a debt of the service's.
+ * The service acknowledges each message by its decompressed size, but flow control counts the bytes on the
+ * wire. If the wire size is larger, acknowledge the difference now. If it is smaller, record the difference
+ * for grpc_consumed() to subtract.
  */
 static void adjust_flow_control(struct grpc_state *state, size_t wire, size_t message)
 {
@@ -268,7 +274,7 @@ static void on_gone(struct exchange *ex)
     }
 }
 
-/* --- the head --- */
+/* --- request headers --- */
 
 bool grpc_is(const struct exchange *ex)
 {
@@ -277,11 +283,13 @@ bool grpc_is(const struct exchange *ex)
     if (type.n < grpc.n || !str_eq_nocase(str_from(type.p, grpc.n), grpc)) {
         return false;
     }
-    /* "application/grpc-web" is another protocol. */
+    /* Check the next character, so that "application/grpc-web", a different protocol, does not match. */
     return type.n == grpc.n || type.p[grpc.n] == '+' || type.p[grpc.n] == ';';
 }
 
-/* TE: trailers shows that no proxy on the way would lose the status. */
+/*
+ * gRPC requires "TE: trailers" as proof that no proxy in the path drops the trailers, which carry the status.
+ */
 static bool accepts_trailers(struct str te)
 {
     struct str part = {NULL, 0};
@@ -293,7 +301,7 @@ static bool accepts_trailers(struct str te)
     return false;
 }
 
-/* What HTTP itself says no to. */
+/* Responds with an HTTP error and returns true unless the request is a POST over HTTP/2. */
 static bool reject_bad_transport(struct exchange *ex)
 {
     const struct http_field fields[] = {
@@ -311,7 +319,10 @@ static bool reject_bad_transport(struct exchange *ex)
     return false;
 }
 
-/* Reads the head into the call; false if it was answered. */
+/*
+ * Reads the method, deadline and encoding from the headers. On failure, ends the call with an error and
+ * returns false.
+ */
 static bool read_head(struct grpc_state *state, const struct grpc_server *server)
 {
     struct grpc_call *call = &state->call;
@@ -346,7 +357,10 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
     return true;
 }
 
-/* The call goes on without its request, which may be much larger than itself. */
+/*
+ * Frees the request's memory, which a long-running stream no longer needs. This resets the arena, so the
+ * call's state moves. Returns its new address.
+ */
 static struct grpc_state *discard_request(struct grpc_state *state)
 {
     struct exchange *ex = state->call.ex;
@@ -374,7 +388,7 @@ enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex)
     if (!read_head(state, server)) {
         return HTTP_DONE;
     }
-    /* Clients that say what they understand are told what we do. */
+    /* Advertise our encodings only to clients that advertised theirs. */
     state->advertise_encodings = ex->header[HTTP_GRPC_ACCEPT_ENCODING].p != NULL;
     if (call->method->server_streams) {
         state = discard_request(state);
@@ -389,7 +403,7 @@ enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex)
         call->method->on_call(call, (struct str){NULL, 0});
         return call->ended ? HTTP_DONE : HTTP_STREAM;
     }
-    /* Until the message is there, it must come in the time a body has. */
+    /* The request message must arrive within the time limit for a request body. */
     int64_t body_us = http_server_limits(ex->server)->body_us;
     struct mono message_deadline = body_us > 0 ? mono_add_us(loop_now(ex->loop), body_us) : MONO_NEVER;
     grpc_call_set_timer(state, mono_min(call->deadline, message_deadline));

@@ -1,13 +1,17 @@
 /*
- * gRPC over HTTP/2, server side (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md): framing,
- * status, deadlines, compression. Knows nothing of protobuf: messages are bytes. Loop thread.
+ * The server side of gRPC over HTTP/2: message framing, statuses, deadlines and compression. Messages are
+ * opaque bytes here; src/api decodes them. The protocol is specified in
+ * https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md.
+ *
+ * A call lives in its exchange's arena and is used only on that loop's thread. A struct grpc_server is
+ * immutable, so loops can share it.
  */
 #pragma once
 
 #include "base/error.h"
 #include "http/exchange.h"
 
-/* google.golang.org/grpc/codes */
+/* The standard gRPC status codes. */
 enum grpc_status {
     GRPC_OK = 0,
     GRPC_CANCELLED = 1,
@@ -30,78 +34,98 @@ enum grpc_status {
 
 struct grpc_call;
 
-/* One method. Tables of them are built once and shared by loops. */
+/* Describes one RPC method. The descriptions are immutable and shared by all loops. */
 struct grpc_method {
-    struct str path; /* "/grpc.election_agent.v1.Election/Campaign" */
+    struct str path; /* For example, "/grpc.election_agent.v1.Election/Campaign". */
     bool client_streams;
     bool server_streams;
     /*
-     * Unary input (client_streams false): the one message, whole; more or fewer than one was refused before.
-     * The bytes are valid during the call only: copy (decode) what must live longer into the exchange's
-     * arena. Streaming input: NULL bytes p at the start of the call.
+     * Starts a call. If client_streams is false, `message` is the single request message. It is valid only
+     * during the callback, so decode it into the exchange's arena to keep it. If client_streams is true,
+     * message.p is NULL and messages arrive through on_message.
      */
     void (*on_call)(struct grpc_call *call, struct str message);
-    int id; /* the table owner's */
+    int id; /* For use by the code that defines the method. */
 };
 
-/* In the exchange's arena. */
+/* One call in progress. Allocated in the exchange's arena. */
 struct grpc_call {
     struct exchange *ex;
     const struct grpc_method *method;
-    void *server_user;    /* given to grpc_server_new() */
-    void *user;           /* the service's */
-    struct mono deadline; /* from grpc-timeout; MONO_NEVER if none */
-    bool client_closed;   /* half-closed: no more messages */
-    bool ended;           /* a status was sent, or the client is gone */
+    void *server_user;    /* The `user` argument of grpc_server_new(). */
+    void *user;           /* For use by the service. */
+    struct mono deadline; /* From the grpc-timeout header, or MONO_NEVER. */
+    bool client_closed;   /* The client has half-closed the call and sends no more messages. */
+    bool ended;           /* A status was sent, or the client is gone. */
 
-    /* Streaming input; set in on_call. Each message whole; valid during the call. */
+    /*
+     * Callbacks that the service can set in on_call. on_message receives each complete message of a client
+     * stream, which is valid only during the callback.
+     */
     void (*on_message)(struct grpc_call *call, struct str message);
     void (*on_client_end)(struct grpc_call *call);
     void (*on_writable)(struct grpc_call *call);
-    /* The connection drains; see ../exchange.h. NULL: a streaming call ends with UNAVAILABLE, which asks its client to
-     * open it anew, and then on_cancel is called; unless it lasts (exchange.lasts). */
+    /*
+     * The connection is closing gracefully, like exchange.on_drain. If this is NULL, a streaming call that is
+     * not marked long-lived ends with UNAVAILABLE so that the client reopens it, and on_cancel is called.
+     */
     void (*on_drain)(struct grpc_call *call);
-    /* Cancelled, disconnected, or deadline passed (DEADLINE_EXCEEDED has been answered then). Called once,
-     * only before grpc_finish(). */
+    /*
+     * The client canceled the call or disconnected, or the deadline passed and DEADLINE_EXCEEDED was sent.
+     * Called at most once, and never after the service has called grpc_finish().
+     */
     void (*on_cancel)(struct grpc_call *call);
 
-    struct loop_timer timer; /* grpc's own: the deadline */
+    struct loop_timer timer; /* Private. Enforces the deadline. */
 };
 
 struct grpc_server;
 
 #define GRPC_MESSAGE_BYTES_MAX ((size_t)64 * 1024)
 
-/* `methods` must outlive it; shared by loops, immutable. user: handed to services through call->server_user.
+/*
+ * Builds an immutable method table. The methods must outlive it. Services receive `user` as
+ * call->server_user.
  */
 struct grpc_server *grpc_server_new(const struct grpc_method *const *methods, size_t n, void *user);
 void grpc_server_free(struct grpc_server *server);
 
-/* Whether there is such a method. */
+/* Returns true if `path` names a registered method. */
 bool grpc_server_has(const struct grpc_server *server, struct str path);
 
-/* Whether the exchange is gRPC (content-type application/grpc, with or without suffix). */
+/* Returns true if the request's content type is application/grpc, with or without a suffix such as +proto. */
 bool grpc_is(const struct exchange *ex);
 
-/* From http_handler.on_head, for an exchange that is gRPC: finds the method (UNIMPLEMENTED otherwise), reads
- * timeout and encodings (malformed: answered). Returns what on_head returns: HTTP_STREAM, since gRPC collects
- * its messages itself (its limit is a message's, not a body's), or HTTP_DONE. Never HTTP_BUFFER, so
- * on_request is never called for gRPC. Takes over ex->user and the exchange's callbacks. */
+/*
+ * Starts a gRPC call. Call it from http_handler.on_head and return its result. It takes over ex->user and the
+ * exchange's callbacks.
+ *
+ * Returns HTTP_DONE if it has already responded, for example to an unknown method or a malformed header.
+ * Otherwise returns HTTP_STREAM, because gRPC limits the size of each message instead of the whole body.
+ * on_request is therefore never called for gRPC.
+ */
 enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex);
 
-/* Unary answer: headers, message and trailers in one go. */
+/* Completes a unary call: sends the headers, the message and an OK status. */
 void grpc_answer(struct grpc_call *call, struct str message);
 
-/* Streaming answer: sends the headers with the first message. Returns the bytes waiting, see
- * exchange_write(). */
+/*
+ * Sends one message of a streaming response, preceded by the headers if it is the first. Returns the output
+ * backlog, like exchange_write().
+ */
 size_t grpc_send(struct grpc_call *call, struct str message);
 
-/* Ends the call. `message` may be any bytes: it is percent-encoded. Without a message sent before it, it is a
- * trailers-only answer. */
+/*
+ * Ends the call with a status. `message` may contain any bytes, because it is percent-encoded. If no response
+ * message was sent, this is a trailers-only response.
+ */
 void grpc_finish(struct grpc_call *call, enum grpc_status status, struct str message);
 
-/* Counts as handled: more input may come (streaming input is acknowledged message by message). */
+/* Acknowledges one message received through on_message, so that flow control lets the client send more. */
 void grpc_consumed(struct grpc_call *call, size_t message_bytes);
 
-/* Parses a grpc-timeout value ("100m", "5S", at most 8 digits). EA_INVALID otherwise. */
+/*
+ * Parses a grpc-timeout value of at most 8 digits and a unit, such as "100m" or "5S". Returns EA_INVALID if
+ * it is malformed.
+ */
 enum err grpc_timeout_us(struct str value, int64_t *us) EA_MUST_CHECK;

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 
-/* The largest window, and the gzip format only (zlib.h, inflateInit2). */
+/* For inflateInit2(): 15 selects the largest window, and adding 16 accepts only the gzip format. */
 #define GZIP_WINDOW_BITS (15 + 16)
 #define OUT_BYTES_FIRST  ((size_t)1024)
 
@@ -29,7 +29,7 @@ static enum err inflate_all(z_stream *z, size_t limit, char **out, size_t *n)
                 return EA_TOO_LARGE;
             }
             cap = cap > 0 ? cap * 2 : OUT_BYTES_FIRST;
-            cap = cap > limit ? limit + 1 : cap; /* one more than allowed shows that it is too much */
+            cap = cap > limit ? limit + 1 : cap; /* One extra byte reveals output that exceeds the limit. */
             *out = mem_realloc(*out, cap);
         }
         z->next_out = (Bytef *)*out + *n;
@@ -42,7 +42,10 @@ static enum err inflate_all(z_stream *z, size_t limit, char **out, size_t *n)
             }
             return z->avail_in == 0 ? EA_OK : EA_CORRUPT;
         }
-        /* Z_BUF_ERROR with room left: the input ended too early. */
+        /*
+         * Z_BUF_ERROR is harmless if the output buffer is full. Otherwise it means that the input is
+         * truncated.
+         */
         if (rv != Z_OK && !(rv == Z_BUF_ERROR && z->avail_out == 0)) {
             return EA_CORRUPT;
         }

@@ -1,4 +1,7 @@
-/* gzip of gRPC messages, in only: answers are small and go as they are. Bounded: a bomb ends at the limit. */
+/*
+ * Decompresses gRPC request messages, with a size limit against decompression bombs. Responses are small and
+ * never compressed. Stateless; any thread.
+ */
 #pragma once
 
 #include <stddef.h>
@@ -7,7 +10,8 @@
 #include "base/str.h"
 
 /*
- * One gzip member, whole and without anything behind it. EA_OK: *out is on the heap (mem_free()), *n its
- * length; EA_CORRUPT: not that; EA_TOO_LARGE: more than `limit` bytes.
+ * Decompresses a message that consists of exactly one gzip member. On success, *out holds *n bytes, and the
+ * caller frees it with mem_free(). Returns EA_CORRUPT for invalid data, or EA_TOO_LARGE if the result exceeds
+ * `limit` bytes.
  */
 enum err grpc_gunzip(struct str message, size_t limit, char **out, size_t *n) EA_MUST_CHECK;

@@ -51,7 +51,7 @@ static void collect(struct grpc_reader *reader, struct str part)
     reader->n += (uint32_t)part.n;
 }
 
-/* The prefix, if it is whole now. */
+/* Consumes prefix bytes. Returns GRPC_READ_MESSAGE once the prefix is complete and valid. */
 static enum grpc_read read_prefix(struct grpc_reader *reader, struct str *input)
 {
     struct str part = take(input, GRPC_PREFIX_BYTES - reader->n_prefix);
@@ -90,7 +90,7 @@ enum grpc_read grpc_reader_next(struct grpc_reader *reader, struct str *input, s
         *message = str_from(reader->bytes, reader->n);
     }
     if (message->p == NULL) {
-        message->p = ""; /* an empty message is a message */
+        message->p = ""; /* An empty message still needs a non-NULL pointer, because NULL means no message. */
     }
     *compressed = reader->prefix[0] == FLAG_COMPRESSED;
     reader->n_prefix = 0;
@@ -144,7 +144,7 @@ struct str grpc_truncate(struct str text, size_t max)
     if (n > 0 && ((uint8_t)text.p[n] & UTF8_CONTINUATION_OF) != UTF8_CONTINUATION) {
         return str_from(text.p, n);
     }
-    return str_from(text.p, max); /* not UTF-8: anywhere will do */
+    return str_from(text.p, max); /* The text is not valid UTF-8, so any position will do. */
 }
 
 enum err grpc_timeout_us(struct str value, int64_t *us)

@@ -1,10 +1,13 @@
-/* gRPC's answers, and a call's end: status, trailers, deadline. */
+/* The response side of gRPC: outgoing messages, the final status and the deadline. */
 #include <assert.h>
 
 #include "base/mem.h"
 #include "http/grpc/call.h"
 
-/* A client's limit for header fields may be as low as 8 KiB; three bytes for one at worst. */
+/*
+ * Limits the status message. Percent-encoding can triple its size, and some clients accept only 8 KiB of
+ * headers.
+ */
 #define STATUS_TEXT_BYTES_MAX 1024
 #define TRAILERS_MAX          4
 
@@ -13,7 +16,7 @@ static inline struct grpc_state *state_of(struct grpc_call *call)
     return CONTAINER_OF(call, struct grpc_state, call);
 }
 
-/* --- the end --- */
+/* --- ending a call --- */
 
 void grpc_call_end(struct grpc_state *state)
 {
@@ -56,7 +59,7 @@ void grpc_call_set_timer(struct grpc_state *state, struct mono at)
     }
 }
 
-/* --- answers --- */
+/* --- responses --- */
 
 static const struct http_field type_field = {STR_INIT("content-type"), STR_INIT("application/grpc")};
 static const struct http_field encodings_field = {STR_INIT("grpc-accept-encoding"),

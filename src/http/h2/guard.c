@@ -24,7 +24,10 @@ static uint32_t add_capped(uint32_t allowance, int64_t by, uint32_t max)
     return by >= max - allowance ? max : allowance + (uint32_t)by;
 }
 
-/* Whole grains of time only, so that many calls a millisecond lose nothing to rounding. */
+/*
+ * Refills the allowances for the elapsed time. last_refill advances only in whole 10 ms steps, so frequent
+ * calls lose nothing to rounding.
+ */
 static void refill(struct h2_guard *guard, struct mono now)
 {
     const int64_t grain_us = SECOND_US / H2_GUARD_OVERHEAD_PER_SECOND;
@@ -52,7 +55,7 @@ enum h2_violation h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t f
         }
         break;
     case NGHTTP2_SETTINGS:
-        /* Its acknowledgement answers one of ours. */
+        /* An acknowledgment of our own SETTINGS causes no extra work. */
         cost = (flags & NGHTTP2_FLAG_ACK) != 0 ? 1 : H2_GUARD_SETTINGS_COST;
         break;
     default:
@@ -70,7 +73,7 @@ enum h2_violation h2_guard_frame(struct h2_guard *guard, uint8_t type, uint8_t f
 
 enum h2_violation h2_guard_ping(struct h2_guard *guard, struct mono now)
 {
-    /* A tenth is forgiven: the network does not delay every ping by the same time. */
+    /* Allow 10% of slack for network jitter. */
     bool early = mono_sub(now, guard->last_ping) < guard->ping_min_us - guard->ping_min_us / 10;
     guard->last_ping = now;
     if (early && ++guard->strikes > H2_GUARD_PING_STRIKES) {

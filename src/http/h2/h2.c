@@ -5,15 +5,17 @@
 
 #include "base/mem.h"
 
-/* Frames written by hand: RFC 9113, 4.1 and 6.8. */
+/* Sizes for the GOAWAY frame that h2_conn_fail() encodes itself (RFC 9113, 4.1 and 6.8). */
 #define FRAME_HEADER_BYTES 9
 #define GOAWAY_FIXED_BYTES 8
 #define GOAWAY_TEXT_MAX    64
-/* Flood limits of nghttp2's own, beside guard.c's: it answers them with a fatal error. */
+/*
+ * Flood limits that nghttp2 enforces, in addition to those of guard.c. Exceeding one closes the connection.
+ */
 #define SETTINGS_ENTRIES_MAX 32
 #define OUTBOUND_ACKS_MAX    200
 #define EXCHANGES_KEEP       256
-/* The rest of what is in the socket is read within this time. */
+/* After a stall, how long queued requests wait for the rest of the socket's input to be read. */
 #define H2_MORE_US 10000
 
 static inline struct h2_conn *h2_of(struct http_conn *http)
@@ -21,7 +23,7 @@ static inline struct h2_conn *h2_of(struct http_conn *http)
     return CONTAINER_OF(http, struct h2_conn, http);
 }
 
-/* --- what connections share --- */
+/* --- state shared by all connections --- */
 
 struct http2_shared *http2_shared_new(struct loop *loop)
 {
@@ -40,7 +42,7 @@ struct http2_shared *http2_shared_new(struct loop *loop)
     nghttp2_option_set_max_settings(shared->option, SETTINGS_ENTRIES_MAX);
     nghttp2_option_set_max_outbound_ack(shared->option, OUTBOUND_ACKS_MAX);
     nghttp2_option_set_max_deflate_dynamic_table_size(shared->option, H2_ENCODER_TABLE_BYTES);
-    /* The guard judges resets. */
+    /* Disable nghttp2's limit on resets, because guard.c has its own. */
     nghttp2_option_set_stream_reset_rate_limit(shared->option, UINT32_MAX, UINT32_MAX);
     return shared;
 }
@@ -58,7 +60,7 @@ void http2_shared_free(struct http2_shared *shared)
     mem_free(shared);
 }
 
-/* --- the end --- */
+/* --- closing --- */
 
 void h2_conn_set_violation(struct h2_conn *conn, enum h2_violation violation)
 {
@@ -85,7 +87,7 @@ void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text)
     conn->closing = true;
     size_t n = strlen(text);
     assert(n <= GOAWAY_TEXT_MAX);
-    /* Output is whole frames always, so one more fits behind it. */
+    /* The stream's output always ends at a frame boundary, so it is safe to append a frame. */
     uint8_t frame[FRAME_HEADER_BYTES + GOAWAY_FIXED_BYTES + GOAWAY_TEXT_MAX] = {0};
     frame[2] = (uint8_t)(GOAWAY_FIXED_BYTES + n);
     frame[3] = NGHTTP2_GOAWAY;
@@ -115,8 +117,9 @@ static uint32_t code_of(int rv)
     }
 }
 
-/* Closes when there is nothing more to say or hear: after a GOAWAY, or when the last stream of a drain is
- * done. */
+/*
+ * Closes the connection once all output is written, if the session has ended or a drain has no streams left.
+ */
 static void close_if_done(struct h2_conn *conn)
 {
     if (conn->closing) {
@@ -139,7 +142,10 @@ void h2_conn_flush_later(struct h2_conn *conn)
     }
 }
 
-/* All that nghttp2 has to send, as long as the stream takes it well. False if the session is broken. */
+/*
+ * Writes nghttp2's pending frames until the stream's backlog is full. Returns false if the session has
+ * failed.
+ */
 static bool send_frames(struct h2_conn *conn)
 {
     struct stream *stream = conn->http.stream;
@@ -168,7 +174,7 @@ static void h2_flush(struct http_conn *http)
     }
     bool ok = send_frames(conn);
     if (ok && conn->writable != NULL) {
-        h2_notify_writable(conn); /* what they write goes out in the next turn */
+        h2_notify_writable(conn); /* Output written by these callbacks is sent in the next iteration. */
     }
     if (ok) {
         h2_request_run_waiting(conn);
@@ -198,8 +204,8 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     }
     conn->last_input = h2_conn_now(conn);
     if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
-        conn->hold_until =
-            mono_add_us(conn->last_input, H2_MORE_US); /* more is behind, perhaps the end of these requests */
+        /* More input is waiting, and it may contain resets that cancel these requests. */
+        conn->hold_until = mono_add_us(conn->last_input, H2_MORE_US);
     }
     conn->in_session = true;
     ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
@@ -213,7 +219,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         h2_conn_fail(conn, code_of((int)rv), "");
         return;
     }
-    /* mem_recv takes all, unless the session is over. */
+    /* No input is left over: nghttp2 consumes all of it unless the session has ended. */
     bool can_dispatch = conn->waiting != NULL && !h2_conn_congested(conn);
     if (can_dispatch || nghttp2_session_want_write(conn->nghttp2) != 0 ||
         nghttp2_session_want_read(conn->nghttp2) == 0) {
@@ -227,8 +233,11 @@ static void h2_end(struct http_conn *http)
     if (conn->closing) {
         return;
     }
-    /* What was asked for whole is still answered; the rest will never be whole, and who reads a stream keeps its side
-     * open. */
+    /*
+     * The client has half-closed the connection. Complete requests still get their responses. Reset
+     * incomplete ones, and also long-lived ones, whose client would keep the connection open if it were still
+     * reading.
+     */
     conn->drain = H2_LEAVING;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
@@ -283,7 +292,7 @@ static void h2_closed(struct http_conn *http, enum err reason)
     mem_free(conn);
 }
 
-/* --- the beginning --- */
+/* --- setup --- */
 
 static const struct http_conn_ops h2_conn_ops = {
     .data = h2_data,

@@ -1,21 +1,20 @@
 /*
- * HTTP/2 on nghttp2: what its files share. Internal to http/h2*.c. Loop thread.
+ * The HTTP/2 server, built on nghttp2. Internal to http/h2; use only on the loop's thread.
  *
- *   h2.c          a connection: session, input, the flush at the turn's end, the end
- *   request.c  nghttp2's callbacks for what comes: frames to exchanges
- *   head.c     header fields
- *   response.c   the operations of an exchange: answers to frames
- *   timeouts.c     timeouts, keepalive, drain
- *   guard.c    rules against floods (deciding code)
- *   mem.c      memory of nghttp2's sessions
+ *   h2.c        the connection: setup, input, flushing and closing
+ *   request.c   nghttp2's callbacks, which turn frames into exchanges
+ *   head.c      request headers
+ *   response.c  the exchange operations, which turn responses into frames
+ *   timeouts.c  timeouts, keepalive and draining
+ *   guard.c     flood protection
+ *   mem.c       the allocator for nghttp2
  *
- * What one connection can make us keep is bounded: input by the connection's window (a body's bytes are given
- * back to it when the request was handled), header fields by the limits and H2_HEADS_BYTES_MAX, streams by the
- * limit, frames of nghttp2's own by guard.c. Answers that the client does not take make its next requests
- * wait, unread by any handler, until it has taken enough of them.
+ * The memory of a connection is bounded. Request bodies are limited by the flow-control window, which reopens
+ * only after a request has been handled. Headers are limited by struct http_limits and H2_HEADS_BYTES_MAX,
+ * and control frames by guard.c. If the client does not read its responses, its new requests wait in a queue.
  *
- * Ownership: an exchange (struct h2_stream) lives in the shared slab. The connection holds it until nghttp2
- * closes the stream; after that it lives as long as others hold it, with `conn` NULL.
+ * Each exchange (struct h2_stream) is allocated from a shared slab. The connection holds it until nghttp2
+ * closes the stream. Other holds can keep it alive after that, with `conn` set to NULL.
  */
 #pragma once
 
@@ -27,41 +26,56 @@
 #include "http/h2/guard.h"
 #include "http/h2/mem.h"
 
-/* A stream's window holds the largest gRPC message with its prefix, so that it can wait whole. */
+/*
+ * The flow-control windows. A stream's window fits the largest gRPC message, so a queued request can be
+ * received completely.
+ */
 #define H2_STREAM_WINDOW_BYTES ((int32_t)128 * 1024)
 #define H2_CONN_WINDOW_BYTES   ((int32_t)1024 * 1024)
-/* The header table for answers is small, since they have few different fields. That of requests stays at the 4096
- * bytes of RFC 9113, 6.5.2: a smaller one would have to be confirmed (RFC 7541, 4.2), which nginx, HAProxy and
- * others do not do, so that their next request could not be read. */
+/*
+ * The HPACK table for responses is small, because they use few distinct headers. The table for requests keeps
+ * its default of 4096 bytes (RFC 9113, 6.5.2). Clients would have to confirm a smaller one (RFC 7541, 4.2),
+ * and nginx and HAProxy do not, which breaks their next request.
+ */
 #define H2_ENCODER_TABLE_BYTES 512
-/* Answers that wait for the client's window: above so many bytes, the connection's own window is not opened
- * any more, so that no bodies come, and requests wait. They wait, too, when so many streams were answered and
- * are still open: each has memory of its request. */
+/*
+ * A connection is congested if more than H2_PENDING_BYTES_HIGH of output waits for the client, or if more
+ * than H2_FINISHING_MAX streams have a complete but unsent response. New requests are queued while it is
+ * congested. Above the byte limit, the connection's receive window also stays closed.
+ */
 #define H2_PENDING_BYTES_HIGH ((size_t)1024 * 1024)
 #define H2_FINISHING_MAX      128
-/* What is kept of the header fields of all open streams. HPACK makes a field out of a byte, so the peer's
- * bytes don't bound it. */
+/*
+ * Limits the stored headers of all open streams of a connection. HPACK can expand one byte into a whole
+ * header, so the input size is no bound.
+ */
 #define H2_HEADS_BYTES_MAX ((size_t)1024 * 1024)
-/* Header bytes over this many times the limit: not a mistake any more. */
+/*
+ * A header block that exceeds the size limit by this factor is treated as an attack and closes the
+ * connection.
+ */
 #define H2_HEADER_EXCESS 4
-/* Of a request's arena: enough for an election's request and answer. */
+/* The size of a request's first arena block, enough for a typical election request and its response. */
 #define H2_ARENA_BYTES ((size_t)1712)
 
 struct http2_shared {
     struct loop *loop;
     struct slab exchanges;
-    struct slab requests; /* struct h2_request_memory */
+    struct slab requests; /* Holds struct h2_request_memory. */
     struct h2_mem mem;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
 };
 
-/* Drain, in two steps (RFC 9113, 6.8): a GOAWAY that only announces, and when a PING came back after it the
- * one that counts; requests that crossed the first are still answered. */
+/*
+ * Draining takes two steps (RFC 9113, 6.8). The first GOAWAY is only a notice. After a PING round trip, the
+ * final GOAWAY names the last stream to be served. Requests that were in transit during the notice are still
+ * handled.
+ */
 enum h2_drain {
     H2_OPEN,
-    H2_ANNOUNCED, /* GOAWAY with the greatest stream number, PING sent */
-    H2_LEAVING    /* the last stream is named; closed when none is left */
+    H2_ANNOUNCED, /* The notice was sent: a GOAWAY with the maximum stream ID, followed by a PING. */
+    H2_LEAVING    /* No new streams are accepted. The connection closes after its last stream. */
 };
 
 struct h2_stream;
@@ -71,155 +85,171 @@ struct h2_conn {
     struct http2_shared *shared;
     nghttp2_session *nghttp2;
     struct h2_session_mem mem;
-    struct list streams;           /* the open ones */
-    struct h2_stream *writable;    /* list of those whose on_writable is due */
-    struct h2_stream *chunk_owner; /* whose body's last piece is still in the read buffer: */
+    struct list streams;        /* All open streams. */
+    struct h2_stream *writable; /* The list of streams whose on_writable must be called. */
+    /* The stream that `chunk` belongs to, or NULL. `chunk` is body data that is still in the read buffer. */
+    struct h2_stream *chunk_owner;
     struct str chunk;
-    struct h2_stream *waiting; /* list of those that no handler has seen yet, in order */
+    struct h2_stream *waiting; /* The queue of requests that have not been passed to the handler yet. */
     struct h2_stream *last_waiting;
     size_t n_streams;
-    size_t n_finishing;   /* of them; their answers are not all sent */
-    size_t head_bytes;    /* of header fields, kept in all streams */
-    size_t withheld;      /* bytes not given back to the connection's window while too much is pending */
-    size_t pending_bytes; /* of answers, in all streams */
+    size_t n_finishing; /* The number of streams whose response is complete but not fully sent. */
+    size_t head_bytes;  /* The size of the stored request headers of all streams. */
+    /* Consumed bytes not yet returned to the receive window, because too much output is pending. */
+    size_t withheld;
+    size_t pending_bytes; /* The size of the unsent response data of all streams. */
     struct h2_guard guard;
 
-    struct mono armed;      /* what the timer is set to; MONO_NEVER if not */
-    struct mono last_input; /* last input */
+    struct mono armed;      /* When the timer fires, or MONO_NEVER if it is not running. */
+    struct mono last_input; /* When input was last received. */
     struct mono opened;
-    struct mono idle_since; /* since when there is no stream */
-    struct mono head_since; /* a header block is coming; MONO_NEVER if not */
-    struct mono
-        last_progress;     /* when answers that wait last got smaller; none wait: when anything was said */
-    struct mono ping_sent; /* our PING is out; MONO_NEVER if not */
-    struct mono final_goaway_at; /* when the drain's second step is due */
-    struct mono hold_until;      /* requests that wait are not looked at before */
-    int32_t last_stream;         /* the greatest number the client used */
-    uint8_t drain;               /* enum h2_drain */
-    bool has_settings;           /* the client's SETTINGS have come */
-    bool maybe_abandoned;        /* what waits may be of a client that has given up */
-    bool in_session;             /* inside nghttp2: its functions that send or free must not be called */
-    bool closing;                /* stream_close() was called: nothing goes out or in any more */
-    uint8_t violation;           /* enum h2_violation: why the guard ends it */
+    struct mono idle_since; /* When the last stream closed. */
+    struct mono head_since; /* When the current header block started, or MONO_NEVER outside a header block. */
+    /* When response data was last sent or began to wait, or a PING was sent while none was waiting. */
+    struct mono last_progress;
+    struct mono ping_sent;       /* When our unacknowledged keepalive PING was sent, or MONO_NEVER. */
+    struct mono final_goaway_at; /* When a draining connection sends its final GOAWAY. */
+    struct mono hold_until;      /* Queued requests are not dispatched before this time. */
+    int32_t last_stream;         /* The highest stream ID that the client has used. */
+    uint8_t drain;               /* An enum h2_drain. */
+    bool has_settings;           /* The client's first SETTINGS frame has arrived. */
+    bool maybe_abandoned; /* A write request was queued after a stall, so its client may have given up. */
+    bool in_session;      /* An nghttp2 call is in progress. The session must not be sent from or freed. */
+    bool closing;         /* The stream is closing, and no more frames are sent or received. */
+    uint8_t violation;    /* The enum h2_violation for which the connection must be closed, if any. */
 };
 
 enum h2_input {
-    H2_IN_HEAD,     /* header fields */
-    H2_IN_WAIT,     /* a body, while the request waits for its turn, or for what is behind it */
-    H2_IN_WAIT_END, /* the client has said all, and the request waits for its turn */
-    H2_IN_BUFFER,   /* a body that is collected */
-    H2_IN_STREAM,   /* a body that goes to on_data */
-    H2_IN_DISCARD,  /* a body that nobody wants */
-    H2_IN_END       /* the client has said all */
+    H2_IN_HEAD,     /* Receiving the headers. */
+    H2_IN_WAIT,     /* Queued in conn->waiting, and still receiving the body. */
+    H2_IN_WAIT_END, /* Queued in conn->waiting, and completely received. */
+    H2_IN_BUFFER,   /* Collecting the body for on_request. */
+    H2_IN_STREAM,   /* Passing the body to on_data. */
+    H2_IN_DISCARD,  /* Discarding the body. */
+    H2_IN_END       /* The request is complete. */
 };
 
-/* What a request needs, and an answer that lasts for hours does not. */
+/* The memory of a request. It is separate from the stream so that a long-lived response can free it early. */
 struct h2_request_memory {
     struct str header[HTTP_HEADERS];
     struct {
-        char *bytes; /* on the heap; until the handler has seen it */
+        char *bytes; /* On the heap. Freed after the handler has been called. */
         size_t n;
         size_t cap;
-    } body; /* collected */
+    } body; /* The part of the body received so far. */
     _Alignas(16) char block[H2_ARENA_BYTES];
 };
 
 struct h2_stream {
-    struct exchange ex;               /* first */
-    struct h2_request_memory *memory; /* NULL: the request is forgotten */
-    struct h2_conn *conn;             /* NULL: the stream is closed */
+    struct exchange ex;               /* Must be the first member. */
+    struct h2_request_memory *memory; /* NULL after exchange_discard_request(). */
+    struct h2_conn *conn;             /* NULL after the stream has closed. */
     struct list conn_link;
-    struct h2_stream *next; /* in conn->waiting; later, with queued_writable, in conn->writable */
+    struct h2_stream *next; /* The link in conn->waiting or, if queued_writable is set, in conn->writable. */
     struct mono opened;
     int32_t id;
-    uint8_t input;  /* enum h2_input */
-    bool submitted; /* the response was handed to nghttp2 */
+    uint8_t input;  /* An enum h2_input. */
+    bool submitted; /* The response headers were submitted to nghttp2. */
     bool reset_by_us;
-    bool deferred;  /* nghttp2 waits for nghttp2_session_resume_data() */
-    bool finishing; /* no more bytes will be added */
-    bool was_full;  /* on_writable is owed */
+    bool deferred;  /* nghttp2 ran out of output and is waiting for nghttp2_session_resume_data(). */
+    bool finishing; /* The response is complete, but may not be fully sent. */
+    /* The backlog exceeded EXCHANGE_HIGH_BYTES, so on_writable must be called when it falls. */
+    bool was_full;
     bool queued_writable;
     bool head_only;
-    bool awaits_continue; /* the client sends the body when it is told to */
-    uint8_t fault;        /* enum http_fault: what was wrong with the head */
+    bool awaits_continue; /* The client waits for "100 Continue" before it sends the body. */
+    uint8_t fault;        /* The enum http_fault found in the headers, if any. */
     bool out_on_heap;
-    bool out_arena_used; /* the arena gives a piece once: a stream may live for days */
+    /* Only the first output buffer may come from the arena, which frees nothing until the stream ends. */
+    bool out_arena_used;
     uint8_t n_trailers;
 
-    /* Input. */
+    /* The size of the request so far. */
     uint32_t header_count;
     uint32_t header_bytes;
-    uint32_t head_bytes; /* of its fields, kept */
-    size_t body_bytes;   /* received */
-    size_t unconsumed;   /* of them, not yet given back to the connection's window */
+    uint32_t head_bytes; /* The size of the headers that were stored. */
+    size_t body_bytes;   /* The number of body bytes received. */
+    size_t unconsumed;   /* Body bytes not yet returned to the connection's receive window. */
 
-    /* Output that nghttp2 has not taken: out[out_at..out_n). */
+    /* The output that nghttp2 has not read yet is out[out_at..out_n). */
     uint32_t out_at;
     uint32_t out_n;
     uint32_t out_cap;
     char *out;
-    nghttp2_nv *trailers; /* in the arena */
+    nghttp2_nv *trailers; /* Allocated in the arena. */
 
-    /* What the arena gives first when the request is forgotten: enough for a gRPC call. */
+    /* The arena's first block after exchange_discard_request(), large enough for the state of a gRPC call. */
     _Alignas(16) char small_arena[];
 };
 
 #define H2_SMALL_ARENA_BYTES ((size_t)368)
 
-/* The timer fires at `at` or before. */
+/* Makes the connection's timer fire no later than `at`. */
 void h2_timer_arm(struct h2_conn *conn, struct mono at);
 
-/* --- h2.c */
+/* --- h2.c --- */
 
-/* The guard's verdict ends the connection, at the latest when nghttp2 returns. */
+/* Records a flood violation. The connection is closed after the current nghttp2 call returns. */
 void h2_conn_set_violation(struct h2_conn *conn, enum h2_violation violation);
-/* GOAWAY with our own frame (whatever state the session is in), then close. */
+/*
+ * Sends a GOAWAY with an error code and closes the connection. Writes the frame directly, so it works even if
+ * the nghttp2 session has failed.
+ */
 void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text);
-/* Output is due at the turn's end. */
+/* Schedules sending of pending frames at the end of the loop iteration. */
 void h2_conn_flush_later(struct h2_conn *conn);
-/* Hands the piece in the read buffer to whom it belongs, before the buffer is used again. */
+/* Delivers or copies conn->chunk. Must be called before the read buffer is reused. */
 void h2_conn_deliver_chunk(struct h2_conn *conn);
 static inline struct mono h2_conn_now(const struct h2_conn *conn)
 {
     return loop_now(conn->shared->loop);
 }
 
-/* --- request.c */
+/* --- request.c --- */
 
 void h2_request_callbacks(nghttp2_session_callbacks *callbacks);
-/* Requests whose turn has come are given to their handlers. Outside of nghttp2 only. */
+/*
+ * Passes queued requests to the handler until the connection is congested. Must not be called from an nghttp2
+ * callback.
+ */
 void h2_request_run_waiting(struct h2_conn *conn);
-/* The client takes its answers too slowly for more of them. */
+/* Returns true if the client reads its responses too slowly, so that new requests must be queued. */
 static inline bool h2_conn_congested(const struct h2_conn *conn)
 {
     return conn->pending_bytes > H2_PENDING_BYTES_HIGH || conn->n_finishing > H2_FINISHING_MAX;
 }
-/* Gives n bytes back to the connection's window, now or when its answers have been taken. */
+/* Returns n bytes to the connection's receive window. This is delayed while too much output is pending. */
 void h2_conn_consume(struct h2_conn *conn, size_t n);
-/* The stream is closed, or the connection: tells the exchange and lets it go. */
+/*
+ * Removes a closed stream from its connection. Calls on_gone if the response was unfinished, and releases the
+ * connection's hold.
+ */
 void h2_stream_detach(struct h2_stream *stream);
-/* Answers a request that broke a rule, and drops the rest of its body. */
+/* Sends the error response for `fault`, and discards the rest of the request body. */
 void h2_stream_reject(struct h2_stream *stream, enum http_fault fault);
 
-/* --- head.c */
+/* --- head.c --- */
 
-/* nghttp2's on_header callback: keeps what the exchange shows, within the limits. */
+/* nghttp2's on_header callback. Enforces the header limits and stores the headers that handlers can read. */
 int h2_head_field(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_rcbuf *name,
                   nghttp2_rcbuf *value, uint8_t flags, void *user);
 
-/* --- response.c */
+/* --- response.c --- */
 
 extern const struct exchange_ops h2_exchange_ops;
-/* on_writable for those whose output fits again. Outside of nghttp2 only. */
+/* Calls on_writable for the streams whose backlog has fallen. Must not be called from an nghttp2 callback. */
 void h2_notify_writable(struct h2_conn *conn);
 
-/* --- timeouts.c */
+/* --- timeouts.c --- */
 
 void h2_timer_fired(struct h2_conn *conn);
 void h2_drain_start(struct h2_conn *conn);
-/* The connection came over a limit, and has had its request: a GOAWAY that says so. Outside of nghttp2 only. */
+/*
+ * Sends the final GOAWAY immediately, naming the exceeded connection limit. Must not be called from an
+ * nghttp2 callback.
+ */
 void h2_drain_now(struct h2_conn *conn);
-/* A GOAWAY was sent. */
+/* Call this after a GOAWAY without an error code was sent. */
 void h2_on_goaway_sent(struct h2_conn *conn);
-/* A PING of ours was acknowledged. */
+/* Call this when the client acknowledges a PING. */
 void h2_on_ping_ack(struct h2_conn *conn, const uint8_t opaque[8]);

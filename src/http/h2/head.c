@@ -1,12 +1,12 @@
-/* Header fields to an exchange. See h2.h. */
+/* Stores HTTP/2 request headers in the exchange, and enforces the header limits. */
 #include "http/h2/h2.h"
 
 #include <string.h>
 
-/* What RFC 9113, 10.5.1 counts for a field beside its name and value. */
+/* The overhead that each header adds to the size of a header list (RFC 9113, 6.5.2). */
 #define FIELD_OVERHEAD_BYTES 32
 
-/* This and the next two return how much memory that took. */
+/* Stores a header value. Like set_path() and set_field(), it returns the number of arena bytes used. */
 static size_t add_field(struct exchange *ex, enum http_header id, struct str value)
 {
     struct str *slot = &ex->header[id];
@@ -14,7 +14,7 @@ static size_t add_field(struct exchange *ex, enum http_header id, struct str val
         *slot = arena_str(&ex->arena, value);
         return value.n;
     }
-    /* Several of a name are one list (RFC 9110, 5.3). */
+    /* Repeated headers are joined into a comma-separated list (RFC 9110, 5.3). */
     const struct str comma = STR(", ");
     size_t n = slot->n + comma.n + value.n;
     char *joined = arena_alloc(&ex->arena, n);

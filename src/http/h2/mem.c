@@ -8,15 +8,22 @@
 
 #include "base/mem.h"
 
-/* The least size of a frame buffer: a frame's header and the least SETTINGS_MAX_FRAME_SIZE. */
+/*
+ * The range of sizes by which h2_realloc() recognizes the frame buffer. The minimum is a frame header plus
+ * the default maximum payload.
+ */
 #define FRAME_BYTES_MIN ((size_t)9 + 16384)
 #define FRAME_BYTES_MAX ((size_t)32 * 1024)
-/* Small blocks of each size that stay when nobody uses them: what a hundred requests take at once. */
+/* The number of free blocks to keep in each size class, enough for about a hundred concurrent requests. */
 #define SMALL_KEEP 256
 
-/* Ahead of each block that nghttp2 gets, but for the frame buffer: it frees without naming a size. */
+/*
+ * The header before each block except the frame buffer. It stores the size, which nghttp2 does not pass when
+ * freeing.
+ */
 struct block {
-    alignas(max_align_t) size_t capacity; /* what follows; up to SMALL_BYTES_MAX it is of a slab */
+    /* The usable size. Blocks up to SMALL_BYTES_MAX come from a slab. */
+    alignas(max_align_t) size_t capacity;
 };
 
 #define SMALL_BYTES_MAX (H2_MEM_STEPS * H2_MEM_STEP_BYTES)
@@ -70,7 +77,7 @@ static void block_free(struct h2_mem *mem, void *p)
     }
 }
 
-/* --- nghttp2's view --- */
+/* --- the callbacks of nghttp2_mem --- */
 
 static void *h2_malloc(size_t n, void *user)
 {
@@ -97,7 +104,10 @@ static void h2_free(void *p, void *user)
     block_free(session_mem->mem, p);
 }
 
-/* nghttp2 does not grow the frame buffer; if a version did, it gets a block. */
+/*
+ * Returns the usable size of an allocation. nghttp2 never grows the frame buffer today, but h2_realloc()
+ * would handle that by copying it.
+ */
 static size_t capacity_of(const struct h2_session_mem *session_mem, const void *p)
 {
     if (p == session_mem->mem->frame) {

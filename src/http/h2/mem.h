@@ -1,10 +1,12 @@
 /*
- * Memory of nghttp2's sessions. Loop thread.
+ * The allocator for nghttp2 sessions. Each server owns one struct h2_mem and uses it only on its loop's
+ * thread.
  *
- * A session allocates a dozen small blocks per request. They come from slabs that all sessions of a loop share.
+ * A session allocates about a dozen small blocks per request. They come from slabs that all sessions share.
+ * Larger blocks come from the heap.
  *
- * The sessions also share one frame buffer (16 KiB). It holds a frame from when nghttp2 packs it until
- * nghttp2_session_mem_send() returns it, and the caller copies the bytes immediately. All other memory comes from the heap.
+ * The sessions also share one 16 KiB frame buffer. This is safe because the buffer holds a frame only until
+ * nghttp2_session_mem_send() returns it, and the caller copies the frame immediately.
  */
 #pragma once
 
@@ -16,28 +18,31 @@
 
 #include "base/slab.h"
 
-/* Of small blocks: sizes in steps of so many bytes. */
+/* Small blocks have H2_MEM_STEPS size classes, in multiples of H2_MEM_STEP_BYTES. */
 #define H2_MEM_STEP_BYTES ((size_t)32)
 #define H2_MEM_STEPS      8
 
-/* A loop's. */
+/* The memory shared by all sessions of a server. */
 struct h2_mem {
     struct slab small[H2_MEM_STEPS];
-    void *frame; /* the shared frame buffer; NULL until the first session wants it */
+    void *frame; /* The shared frame buffer, or NULL before the first session is created. */
     size_t frame_bytes;
 };
 
-/* A session's; must stay where it is as long as the session. */
+/* The allocator state of one session. It must not move while the session exists. */
 struct h2_session_mem {
     struct h2_mem *mem;
-    bool building; /* the session is being made */
+    bool building; /* The session is being created, which is when nghttp2 allocates its frame buffer. */
 };
 
 void h2_mem_init(struct h2_mem *mem);
-/* All sessions must be gone. */
+/* All sessions must have been deleted. */
 void h2_mem_fini(struct h2_mem *mem);
 
-/* nghttp2_session_server_new3() with our memory. Never fails for want of memory (see base/mem.h). */
+/*
+ * Creates a server session that uses this allocator. Never returns NULL, because running out of memory is
+ * fatal (base/mem.h).
+ */
 nghttp2_session *h2_mem_session(struct h2_session_mem *session_mem, struct h2_mem *mem,
                                 const nghttp2_session_callbacks *callbacks, void *user,
                                 const nghttp2_option *option);

@@ -1,4 +1,7 @@
-/* What comes: nghttp2's callbacks, from frames to exchanges. See h2.h. */
+/*
+ * The request side of HTTP/2: nghttp2's callbacks, which turn incoming frames into exchanges. h2.h has an
+ * overview.
+ */
 #include "http/h2/h2.h"
 
 #include <assert.h>
@@ -9,7 +12,7 @@
 
 #define BODY_BYTES_FIRST 1024
 
-/* --- a stream's life --- */
+/* --- stream life cycle --- */
 
 static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
 {
@@ -34,11 +37,11 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     stream->opened = h2_conn_now(conn);
     list_insert(&conn->streams, &stream->conn_link);
     conn->n_streams++;
-    exchange_hold(ex); /* the connection's */
+    exchange_hold(ex); /* The connection's hold, which h2_stream_detach() releases. */
     return stream;
 }
 
-/* --- requests that wait for their turn --- */
+/* --- the queue of waiting requests --- */
 
 static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
 {
@@ -51,7 +54,10 @@ static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
     conn->last_waiting = stream;
 }
 
-/* Of those that are reset, which the guard counts, or when the connection ends; else it is the first. */
+/*
+ * The linear search is cheap: the stream is normally first in the queue. The exceptions are resets, which
+ * guard.c limits, and a closing connection.
+ */
 static void waiting_remove(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct h2_stream *before = NULL;
@@ -132,7 +138,8 @@ void h2_stream_reject(struct h2_stream *stream, enum http_fault fault)
         const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
         h2_exchange_ops.answer(ex, http_fault_status(fault), &type, 1,
                                http_fault_body(fault, http_server_limits(server), &ex->arena));
-        http_exchange_gone(ex); /* for its handler, this is the end */
+        /* The handler did not send this response, so notify it as if the client had disconnected. */
+        http_exchange_gone(ex);
     }
     http_server_count_rejection(server);
 }
@@ -150,9 +157,9 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     return nghttp2_session_set_stream_user_data(session, frame->hd.stream_id, stream);
 }
 
-/* --- from head to end --- */
+/* --- receiving a request --- */
 
-/* Asks the handler. */
+/* Calls the handler's on_head, which decides how the body is received. */
 static void dispatch_head(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct exchange *ex = &stream->ex;
@@ -177,7 +184,7 @@ static void dispatch_head(struct h2_conn *conn, struct h2_stream *stream)
     }
 }
 
-/* RFC 9110, 10.1.1. Whoever sends a body without waiting for this needs it no more. */
+/* Sends "100 Continue" if the client requested it and has not started sending the body (RFC 9110, 10.1.1). */
 static void send_continue(struct h2_stream *stream)
 {
     bool wants = stream->awaits_continue && stream->body_bytes == 0 &&
@@ -205,7 +212,10 @@ static void on_head_complete(struct h2_conn *conn, struct h2_stream *stream)
         h2_stream_reject(stream, FAULT_BAD_TARGET);
         return;
     }
-    /* Behind a request that was not read for long may be the RST_STREAM of a client whose time was up. */
+    /*
+     * After a stall, the client may have timed out, and its RST_STREAM may follow this request in the input.
+     * Queue write requests until that input has been read.
+     */
     bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
     conn->maybe_abandoned = conn->maybe_abandoned || stale;
     if (stale || conn->waiting != NULL || h2_conn_congested(conn)) {
@@ -248,11 +258,14 @@ void h2_conn_deliver_chunk(struct h2_conn *conn)
     conn->chunk_owner = NULL;
     struct str piece = conn->chunk;
     if (stream->input == H2_IN_WAIT) {
-        append_body(stream->memory, piece); /* and no window: what may come now is bounded */
+        /* The window stays closed, which limits how much a queued request can buffer. */
+        append_body(stream->memory, piece);
     } else if (stream->input == H2_IN_BUFFER) {
         append_body(stream->memory, piece);
-        /* The stream's window must let the rest in; the connection's, which bounds what all its bodies hold,
-         * is given back when the request was handled. */
+        /*
+         * Reopen the stream's window so that the rest of the body can arrive. The connection's window limits
+         * the total of all buffered bodies, and reopens only after the request has been handled.
+         */
         int rv = nghttp2_session_consume_stream(conn->nghttp2, stream->id, piece.n);
         assert(rv == 0);
     } else if (stream->input == H2_IN_STREAM) {
@@ -268,7 +281,8 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
     struct exchange *ex = &stream->ex;
     ex->arrived = h2_conn_now(conn);
     bool chunk = conn->chunk_owner == stream;
-    struct h2_request_memory *memory = stream->memory; /* it is forgotten only where the body is a stream */
+    /* Not NULL here: only exchanges with streamed input discard their request early. */
+    struct h2_request_memory *memory = stream->memory;
     if (chunk && memory->body.n == 0) {
         ex->body = conn->chunk;
     } else {
@@ -277,13 +291,14 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
         }
         ex->body = str_from(memory->body.bytes, memory->body.n);
     }
-    ex->stable = ex->body.n == 0; /* the fields are in the arena */
+    /* The headers are already in the arena, so only a body would need copying. */
+    ex->stable = ex->body.n == 0;
     if (chunk) {
         conn->chunk_owner = NULL;
     }
     void *handler_user = NULL;
     const struct http_handler *handler = http_server_handler(conn->http.server, &handler_user);
-    /* The exchange may be answered and stays all the same until nghttp2 closes the stream. */
+    /* Even if the handler responds, `stream` stays valid until nghttp2 closes it. */
     handler->on_request(ex, handler_user);
     mem_free(memory->body.bytes);
     memory->body.bytes = NULL;
@@ -291,7 +306,7 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
     stream->unconsumed = 0;
 }
 
-/* The client has said all. */
+/* Handles the END_STREAM flag: the request is complete. */
 static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
 {
     uint8_t was = stream->input;
@@ -331,7 +346,7 @@ static bool reject_if_too_large(struct h2_conn *conn, struct h2_stream *stream)
     return true;
 }
 
-/* As if all that came while it waited came now, in one piece. */
+/* Passes a queued request to the handler, replaying its buffered body as one piece. */
 static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
 {
     bool complete = stream->input == H2_IN_WAIT_END;
@@ -355,7 +370,10 @@ static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
     mem_free(bytes);
 }
 
-/* Whether the client has left, or has only ended its side: in 200 ms this is known, since it was sent a PING. */
+/*
+ * Returns true if queued requests must wait longer. If the client half-closed during a stall, this sends a
+ * PING and waits HTTP_PROBE_US. A client that is really gone responds with a TCP reset.
+ */
 static bool must_hold_requests(struct h2_conn *conn)
 {
     struct mono now = h2_conn_now(conn);
@@ -393,7 +411,10 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
     struct h2_conn *conn = user;
     struct h2_stream *stream = nghttp2_session_get_stream_user_data(session, id);
     if (stream == NULL || stream->input == H2_IN_DISCARD || stream->ex.finished) {
-        /* Only the connection's window: the stream's runs out, and with it what such a client can send. */
+        /*
+         * Discard the data. Only the connection's window is reopened, so the stream's window soon stops the
+         * client.
+         */
         h2_conn_consume(conn, n);
         return 0;
     }
@@ -403,7 +424,10 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
     if (reject_if_too_large(conn, stream)) {
         return 0;
     }
-    /* It stays where it is: mostly this is the whole body, and the frame says so in a moment. */
+    /*
+     * Do not copy the data yet. It is usually the whole body, which on_frame() can pass to the handler
+     * directly.
+     */
     conn->chunk = str_from(bytes, n);
     conn->chunk_owner = stream;
     return 0;
@@ -428,7 +452,7 @@ static int on_begin_frame(nghttp2_session *session, const nghttp2_frame_hd *hd, 
         conn->head_since = MONO_NEVER;
     }
     if (hd->type == NGHTTP2_RST_STREAM) {
-        return 0; /* judged when it is whole */
+        return 0; /* on_frame() counts resets once the frame is complete. */
     }
     return check_violation(conn,
                            h2_guard_frame(&conn->guard, hd->type, hd->flags, hd->length, h2_conn_now(conn)));
@@ -474,7 +498,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     }
 }
 
-/* nghttp2 answers it itself, by RST_STREAM or GOAWAY. */
+/* nghttp2 responds with RST_STREAM or GOAWAY by itself. Only the header timeout needs to be canceled. */
 static int on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int reason, void *user)
 {
     (void)session;
@@ -497,7 +521,10 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
         }
         struct h2_stream *stream = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
         if (stream != NULL && stream->input != H2_IN_END) {
-            /* Answered before all was said (RFC 9113, 8.1): the client need not go on. */
+            /*
+             * The response ended before the request did. Reset the stream so that the client stops sending
+             * (RFC 9113, 8.1).
+             */
             return nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, frame->hd.stream_id,
                                              NGHTTP2_NO_ERROR);
         }

@@ -1,4 +1,4 @@
-/* Answers: the operations of an exchange on HTTP/2. See h2.h. */
+/* The response side of HTTP/2: the implementation of struct exchange_ops. h2.h has an overview. */
 #include "http/h2/h2.h"
 
 #include <assert.h>
@@ -7,10 +7,10 @@
 #include "base/mem.h"
 
 #define FIELDS_MAX 24
-/* The least buffer, and the largest that lives in the arena. */
+/* The initial size of an output buffer, and the largest size that is allocated from the arena. */
 #define OUT_BYTES_FIRST ((size_t)256)
 #define OUT_BYTES_ARENA ((size_t)1024)
-/* A heap buffer that has run empty is kept up to this size. */
+/* An emptied heap buffer is kept for reuse if it is no larger than this. */
 #define OUT_BYTES_KEEP ((size_t)4096)
 
 static inline struct h2_stream *h2_stream_of(struct exchange *ex)
@@ -18,7 +18,7 @@ static inline struct h2_stream *h2_stream_of(struct exchange *ex)
     return CONTAINER_OF(ex, struct h2_stream, ex);
 }
 
-/* --- output that waits --- */
+/* --- the output buffer --- */
 
 static size_t pending_output(const struct h2_stream *stream)
 {
@@ -82,7 +82,10 @@ static void out_emptied(struct h2_stream *stream)
     }
 }
 
-/* nghttp2 takes output: the data source of every answer. */
+/*
+ * nghttp2's data source callback. Copies pending output into a DATA frame, and submits the trailers at the
+ * end.
+ */
 static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *to, size_t n, uint32_t *flags,
                            nghttp2_data_source *source, void *user)
 {
@@ -138,8 +141,10 @@ void h2_notify_writable(struct h2_conn *conn)
 
 /* --- header fields --- */
 
-/* nghttp2 copies neither: names are literals, values lie in the arena, which lives until the stream is
- * closed. */
+/*
+ * Builds a header that nghttp2 does not copy. Names are string literals, and values are in the arena, which
+ * lives until the stream closes.
+ */
 static nghttp2_nv make_nv(struct str name, struct str value)
 {
     bool varies = str_eq(name, STR("grpc-message"));
@@ -148,13 +153,13 @@ static nghttp2_nv make_nv(struct str name, struct str value)
         .namelen = name.n,
         .value = (uint8_t *)value.p,
         .valuelen = value.n,
-        /* A text that differs from answer to answer would only push useful fields out of the table. */
+        /* grpc-message differs between responses, so indexing it would only evict useful HPACK entries. */
         .flags = (uint8_t)(NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE |
                            (varies ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)),
     };
 }
 
-/* Appends the fields with their values copied into the arena by one allocation. */
+/* Appends the headers to `nva`, and copies their values into one arena allocation. Returns the new count. */
 static size_t add_fields(struct exchange *ex, nghttp2_nv *nva, size_t at, const struct http_field *fields,
                          size_t n)
 {
@@ -188,7 +193,7 @@ static struct str status_text(struct exchange *ex, int status)
     return str_from(text, 3);
 }
 
-/* RFC 9110, 8.6: these have no body, and no length that is true. */
+/* These responses have neither a body nor a Content-Length (RFC 9110, 8.6). */
 static bool never_has_body(int status)
 {
     return status == 204 || status == 304;
@@ -200,7 +205,10 @@ static size_t add_head(struct exchange *ex, nghttp2_nv *nva, int status, const s
     size_t at = 0;
     nva[at++] = make_nv(STR(":status"), status_text(ex, status));
     if (!ex->no_date) {
-        /* The text is the server's: when it has changed before the frame is packed, it is only newer. */
+        /*
+         * The date is not copied. If the server updates its buffer before the frame is encoded, the date is
+         * merely more recent.
+         */
         nva[at++] = make_nv(STR("date"), http_server_date(ex->server));
     }
     return add_fields(ex, nva, at, fields, n);
@@ -215,9 +223,9 @@ static void submit(struct h2_stream *stream, const nghttp2_nv *nva, size_t n, bo
     h2_conn_flush_later(stream->conn);
 }
 
-/* --- the operations --- */
+/* --- exchange operations --- */
 
-/* Nothing can be sent any more; only the exchange doesn't know it yet. */
+/* Returns true if the stream or its connection has closed. The exchange may not be marked as gone yet. */
 static bool is_closed(const struct h2_stream *stream)
 {
     return stream->conn == NULL || stream->conn->closing;
@@ -263,12 +271,12 @@ static void h2_respond(struct exchange *ex, int status, const struct http_field 
     submit(stream, nva, at, with_data);
 }
 
-/* nghttp2 asks for output again. */
+/* Notifies nghttp2 that the stream has more output, and schedules a flush. */
 static void resume_output(struct h2_stream *stream)
 {
     if (stream->deferred) {
         stream->deferred = false;
-        /* Fails only for a stream that is being reset; then nothing is to be sent. */
+        /* This fails only for a stream that is being reset, which has nothing to send. */
         (void)nghttp2_session_resume_data(stream->conn->nghttp2, stream->id);
     }
     h2_conn_flush_later(stream->conn);
@@ -313,12 +321,13 @@ static void h2_consumed(struct exchange *ex, size_t n)
     if (is_closed(stream)) {
         return;
     }
-    /* Of an exchange that was reset or refused, all has been given back already. */
+    /* If the stream was reset or rejected, its bytes have already been returned to the window. */
     n = n < stream->unconsumed ? n : stream->unconsumed;
     stream->unconsumed -= n;
     nghttp2_session *session = stream->conn->nghttp2;
     h2_conn_consume(stream->conn, n);
-    if (stream->input != H2_IN_END) { /* after the last piece, the stream's window interests nobody */
+    /* The stream's own window no longer matters once the request is complete. */
+    if (stream->input != H2_IN_END) {
         int rv = nghttp2_session_consume_stream(session, stream->id, n);
         assert(rv == 0);
     }

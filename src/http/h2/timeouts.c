@@ -1,13 +1,15 @@
 /*
- * HTTP/2's times: one timer per connection. See h2.h.
+ * Timeouts, keepalive and draining for HTTP/2.
  *
- * The way of a request does not touch the timer: it stays set to the earliest time at which something could
- * be due, and when it fires, everything is looked at and the next time is found. Only what brings a nearer
- * time arms it.
+ * Each connection has one timer, set to the earliest time at which anything could be due. When it fires, all
+ * timeouts are checked and the timer is set again. Other code only ever moves it earlier, so a typical
+ * request does not touch it.
  *
- *                    drain, idle       a moment after PING is back, or late   no stream left
- *       H2_OPEN ──────────────────► H2_ANNOUNCED ──────────► H2_LEAVING ──────────────► closed
- *               GOAWAY 2^31-1, PING              GOAWAY last
+ * Draining goes through these states:
+ *
+ *   H2_OPEN       On shutdown, maximum age or idle timeout, send the GOAWAY notice and a PING.
+ *   H2_ANNOUNCED  Shortly after the PING's acknowledgment, or on timeout, send the final GOAWAY.
+ *   H2_LEAVING    Close when no stream is left.
  */
 #include "http/h2/h2.h"
 
@@ -17,10 +19,15 @@
 
 #include "base/mem.h"
 
-/* How long the PING of a drain may take when the server goes, or limits name no time. gRPC's core, and so Python and
- * C++, looks at a connection without calls every five seconds. */
+/*
+ * How long a drain waits for its PING to be acknowledged, during shutdown or if ping_timeout_us is 0. Clients
+ * built on gRPC's C core, such as Python and C++, service idle connections only every 5 s.
+ */
 #define ANNOUNCED_US 6000000
-/* Libraries acknowledge a PING before their programs hear of the GOAWAY: requests may come for so long after it. */
+/*
+ * The delay between the PING's acknowledgment and the final GOAWAY. Client libraries acknowledge before they
+ * process the notice, so requests can still follow briefly.
+ */
 #define CROSSING_US 100000
 
 #define PING_GRANULARITY_US 64000
@@ -28,7 +35,7 @@
 static const uint8_t keepalive_bytes[8] = {'e', 'a', '-', 'a', 'l', 'i', 'v', 'e'};
 static const uint8_t leaving_bytes[8] = {'e', 'a', '-', 'l', 'e', 'a', 'v', 'e'};
 
-/* 0 means never. */
+/* Returns t + us, or MONO_NEVER if the timeout `us` is disabled (0). */
 static struct mono after(struct mono t, int64_t us)
 {
     return us > 0 ? mono_add_us(t, us) : MONO_NEVER;
@@ -42,7 +49,7 @@ void h2_timer_arm(struct h2_conn *conn, struct mono at)
     }
 }
 
-/* --- drain --- */
+/* --- draining --- */
 
 static void send_final_goaway(struct h2_conn *conn)
 {
@@ -58,17 +65,18 @@ static void send_final_goaway(struct h2_conn *conn)
     h2_conn_flush_later(conn);
 }
 
-/* At the latest. */
+/* Schedules the final GOAWAY for at most `us` from now. */
 static void schedule_final_goaway(struct h2_conn *conn, int64_t us)
 {
     conn->final_goaway_at = mono_min(conn->final_goaway_at, mono_add_us(h2_conn_now(conn), us));
     h2_timer_arm(conn, conn->final_goaway_at);
 }
 
-/* Those that have no end of their own. */
+/* Calls on_drain for each stream, so that open-ended responses can finish. */
 static void drain_streams(struct h2_conn *conn)
 {
-    assert(!conn->in_session); /* so none is closed meanwhile */
+    /* Only nghttp2 calls close streams, so the list cannot change during the loop. */
+    assert(!conn->in_session);
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
         http_exchange_drain(&stream->ex);
@@ -89,7 +97,7 @@ void h2_drain_start(struct h2_conn *conn)
     int64_t us = http_server_limits(conn->http.server)->ping_timeout_us;
     schedule_final_goaway(conn, us == 0 || http_server_draining(conn->http.server) ? ANNOUNCED_US : us);
     if (conn->drain != H2_OPEN) {
-        return; /* the server goes while an old connection drains */
+        return; /* Already draining: the shutdown began after the connection reached its maximum age. */
     }
     conn->drain = H2_ANNOUNCED;
     int rv = nghttp2_submit_shutdown_notice(conn->nghttp2);
@@ -100,7 +108,10 @@ void h2_drain_start(struct h2_conn *conn)
 
 void h2_on_goaway_sent(struct h2_conn *conn)
 {
-    /* Not before: nghttp2 sends PING ahead of what waits, and this one must come behind. */
+    /*
+     * The PING must follow the GOAWAY notice. Submit it only now, because nghttp2 sends PINGs ahead of queued
+     * frames.
+     */
     if (conn->drain == H2_ANNOUNCED) {
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, leaving_bytes);
         assert(rv == 0);
@@ -115,16 +126,16 @@ void h2_on_ping_ack(struct h2_conn *conn, const uint8_t opaque[8])
     }
 }
 
-/* --- what may be due --- */
+/* --- timeout checks --- */
 
 struct h2_timeout_check {
     struct h2_conn *conn;
     const struct http_limits *limits;
     struct mono now;
-    struct mono next; /* when to look again */
+    struct mono next; /* The earliest future deadline found so far. */
 };
 
-/* Whether `at` has come; if not, the look that comes after this one is not later than it. */
+/* Returns true if `at` has passed. Otherwise makes sure that the next check runs no later than `at`. */
 static bool is_due(struct h2_timeout_check *check, struct mono at)
 {
     if (!mono_before(check->now, at)) {
@@ -134,7 +145,7 @@ static bool is_due(struct h2_timeout_check *check, struct mono at)
     return false;
 }
 
-/* Gone without a word: nobody is there to hear one. */
+/* Aborts the connection without a GOAWAY, which an unresponsive client would not read. */
 static void abort_conn(struct h2_conn *conn, bool broke_rule)
 {
     conn->closing = true;
@@ -144,7 +155,7 @@ static void abort_conn(struct h2_conn *conn, bool broke_rule)
     stream_abort(conn->http.stream);
 }
 
-/* The client must go on with what it began: its SETTINGS, a header block, a body. */
+/* Enforces the time limits for the client's first SETTINGS, for a header block and for request bodies. */
 static void check_input(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
@@ -165,7 +176,10 @@ static void check_input(struct h2_timeout_check *check)
     }
 }
 
-/* Answers wait for a window that does not open. (A backlog that does not fall is ../server.c's.) */
+/*
+ * Aborts the connection if responses are blocked by a flow-control window that stays closed. ../server.c
+ * detects clients that stop reading the socket.
+ */
 static void check_output(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
@@ -175,14 +189,20 @@ static void check_output(struct h2_timeout_check *check)
     }
 }
 
-/* On one of both ways. A proxy cuts off an answer that goes on for long without a word, whatever its client may say meanwhile. */
+/*
+ * Returns the start of the silence that a keepalive PING should end. While streams are open, silence in
+ * either direction counts, because proxies cut off a silent response even if the client keeps sending.
+ */
 static struct mono silent_since(const struct h2_conn *conn)
 {
     bool is_responding = conn->n_streams > 0 && conn->pending_bytes == 0;
     return is_responding ? mono_min(conn->last_input, conn->last_progress) : conn->last_input;
 }
 
-/* Mostly something is said before, and the timer fires for nothing: those of many connections do so together. */
+/*
+ * Returns when the next keepalive PING is due. Traffic usually postpones it, so the time is rounded down to
+ * let the timers of many connections share one wakeup.
+ */
 static struct mono ping_time(const struct h2_timeout_check *check)
 {
     struct mono at = after(silent_since(check->conn), check->limits->ping_idle_us);
@@ -196,7 +216,7 @@ static void check_keepalive(struct h2_timeout_check *check)
         return;
     }
     if (conn->ping_sent.us != MONO_NEVER.us && mono_before(conn->ping_sent, conn->last_input)) {
-        conn->ping_sent = MONO_NEVER; /* whatever came, it is alive */
+        conn->ping_sent = MONO_NEVER; /* Any input after the PING shows that the client is alive. */
     }
     if (conn->ping_sent.us != MONO_NEVER.us) {
         if (is_due(check, after(conn->ping_sent, check->limits->ping_timeout_us))) {
@@ -208,7 +228,10 @@ static void check_keepalive(struct h2_timeout_check *check)
         conn->ping_sent = check->now;
         conn->last_progress = conn->pending_bytes == 0 ? check->now : conn->last_progress;
         (void)is_due(check, after(check->now, check->limits->ping_timeout_us));
-        /* The acknowledgment does not move the timer, and the next PING can be due before that timeout. */
+        /*
+         * Also wake up for the next PING. It can be due before the timeout, and an acknowledgment does not
+         * reschedule the timer.
+         */
         (void)is_due(check, after(check->now, check->limits->ping_idle_us));
         h2_conn_flush_later(conn);
     }

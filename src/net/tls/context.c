@@ -1,3 +1,4 @@
+/* Creates TLS contexts: loads certificates, keys and CAs, and configures verification and ALPN. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -10,10 +11,13 @@
 #include "net/tls/internal.h"
 #include "net/tls/tls.h"
 
-/* TLS 1.2 with forward secrecy and authenticated encryption only, as HTTP/2 wants it (RFC 9113, 9.2.2). */
+/*
+ * For TLS 1.2, allow only ciphers with forward secrecy and authenticated encryption, as HTTP/2 requires (RFC
+ * 9113, 9.2.2).
+ */
 static const char ciphers_tls12[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-/* Sessions resumed by ticket belong to this service; needed as soon as clients are verified. */
+/* OpenSSL needs a session ID context to resume sessions when client certificates are verified. */
 static const unsigned char session_context[] = "election-agent";
 
 static const char *error_text_of(unsigned long code, const char *fallback)
@@ -76,7 +80,7 @@ static enum err load_failed(struct error *error, enum tls_file type, const char 
     return error_set(error, EA_CONFIG, "cannot load %s \"%s\": %s", names[type], file, cause);
 }
 
-/* A key that is encrypted must not make the daemon ask for a password on the terminal. */
+/* Keeps OpenSSL from prompting for a passphrase on the terminal when a key is encrypted. */
 static int no_password(char *out, int cap, int writing, void *user)
 {
     return 0;
@@ -90,7 +94,10 @@ static int choose_alpn(SSL *ssl, const unsigned char **chosen, unsigned char *ch
 
     if (SSL_select_next_proto(&found, chosen_n, context->alpn, context->alpn_n, offered, offered_n) !=
         OPENSSL_NPN_NEGOTIATED) {
-        /* Who comes for another protocol (or is made to come, ALPACA) is told so: RFC 7301, 3.2. */
+        /*
+         * Reject clients that offer only other protocols (RFC 7301, 3.2). This prevents cross-protocol
+         * attacks such as ALPACA.
+         */
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     }
     *chosen = found;
@@ -143,7 +150,7 @@ static int64_t expiry_of(const X509 *certificate)
     return ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &tm) == 1 ? timegm(&tm) : 0;
 }
 
-/* The first to end, of the certificate and of those that it stands on. */
+/* Returns the earliest expiry time in our certificate chain, or 0 if there is no certificate. */
 static int64_t earliest_expiry(SSL_CTX *ctx)
 {
     const X509 *leaf = SSL_CTX_get0_certificate(ctx);
@@ -214,7 +221,7 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
         if (names == NULL) {
             return load_failed(error, TLS_FILE_CA, options->ca_file);
         }
-        SSL_CTX_set_client_CA_list(ctx, names); /* owns the names */
+        SSL_CTX_set_client_CA_list(ctx, names); /* Takes ownership of `names`. */
         (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx),
                                           X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
         (void)SSL_CTX_set_session_ticket_cb(ctx, NULL, check_ticket, NULL);
@@ -229,10 +236,10 @@ static bool set_protocol_options(SSL_CTX *ctx)
     SSL_CTX_set_default_passwd_cb(ctx, no_password);
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                  SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
-    /* An idle connection gives its record buffers back. */
+    /* SSL_MODE_RELEASE_BUFFERS frees the record buffers of idle connections. */
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE |
                               SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-    /* Resumption by ticket costs us no memory. */
+    /* Sessions resume through tickets, so the server needs no session cache. */
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     return SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION) == 1 &&
            SSL_CTX_set_cipher_list(ctx, ciphers_tls12) == 1 && SSL_CTX_set_num_tickets(ctx, 1) == 1 &&

@@ -61,7 +61,7 @@ const char *tls_diagnose_file(enum tls_file type, const char *path)
         return strerrordesc_np(cause);
     }
     if (n == HEAD_BYTES) {
-        return NULL; /* the PEM block may come later */
+        return NULL; /* Only the start of the file was read, and the PEM block may come later. */
     }
     struct str text = str_from(head, (size_t)n);
     if (str_starts(text, STR("\xFF\xFE")) || str_starts(text, STR("\xFE\xFF"))) {

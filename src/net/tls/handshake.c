@@ -1,5 +1,7 @@
-/* How a connection of TLS begins: whose name is expected, who is told that this is no place for plain text, and whose turn it
- * is to shake hands. */
+/*
+ * Policies for the start of a TLS connection: verifying the server name, rejecting plaintext clients, and
+ * limiting the handshakes per loop iteration.
+ */
 #include <arpa/inet.h>
 #include <string.h>
 
@@ -10,10 +12,13 @@
 #include "net/loop_private.h"
 #include "net/tls/internal.h"
 
-/* Steps of servers' handshakes, see struct loop_handshake_budget. One with a key of RSA 2048 takes 1 ms. */
+/*
+ * The maximum number of server handshake steps per loop iteration. A step with an RSA 2048 key takes about 1
+ * ms.
+ */
 #define STEPS_PER_ITERATION 4
 
-#define RECORD_HANDSHAKE 22 /* RFC 8446, 5.1: what a client of TLS begins with */
+#define RECORD_HANDSHAKE 22 /* The first byte that a TLS client sends (RFC 8446, 5.1). */
 #define PLAIN_BYTES      512
 
 bool tls_reject_plaintext(struct tls *t)

@@ -11,10 +11,10 @@
 enum { CA, CERT, KEY, FILES };
 
 struct identity {
-    struct tls_options options; /* but for the files */
+    struct tls_options options; /* The file names in here are unused; `files` has copies. */
     char *files[FILES];
     char *owner;
-    uv_mutex_t lock; /* guards what follows */
+    uv_mutex_t lock; /* Protects `stamps` and `context`. */
     struct stamp stamps[FILES];
     struct tls_context *context;
 };
@@ -54,14 +54,17 @@ static enum err check_expiry(const struct identity *identity, const struct tls_c
                : EA_OK;
 }
 
-/* With the lock. */
+/* Replaces the context with one built from the current files. The caller must hold the lock. */
 static void reload_locked(struct identity *identity, const struct stamp stamps[FILES])
 {
     struct tls_context *fresh;
     struct error error = ERROR_NONE;
     memcpy(identity->stamps, stamps, sizeof identity->stamps);
     enum err err = read_files(identity, &fresh, &error);
-    /* If both have expired, the new files may still carry a CA or CRL change. */
+    /*
+     * Reject an expired certificate unless the current one has expired too. In that case, the new files may
+     * still bring a CA or CRL update.
+     */
     if (err == EA_OK && !tls_context_is_expired(identity->context)) {
         err = check_expiry(identity, fresh, &error);
         if (err != EA_OK) {
@@ -111,7 +114,7 @@ void identity_free(struct identity *identity)
     if (identity == NULL) {
         return;
     }
-    if (identity->context != NULL) { /* else it was never whole */
+    if (identity->context != NULL) { /* The context is NULL if identity_new() failed. */
         tls_context_release(identity->context);
         uv_mutex_destroy(&identity->lock);
     }

@@ -1,6 +1,9 @@
 /*
- * Who we are and whom we trust in TLS, read from files that are renewed while we run: each new connection uses them as they
- * are then. Files may be written over, replaced by a rename, or stand behind links that are changed. Any thread.
+ * A TLS certificate, key and CA file that are reloaded when they change, so that each new connection uses the
+ * current files. A file may be overwritten, replaced by a rename, or reached through a symbolic link that
+ * changes.
+ *
+ * The caller owns an identity from identity_new() until identity_free(). It can be used from any thread.
  */
 #pragma once
 
@@ -9,18 +12,23 @@
 
 struct identity;
 
-/* The names of files are copied, and so is `owner`, the setting or the store that the log speaks of. EA_CONFIG: a file can't
- * be used, and which. */
+/*
+ * Loads the files. `owner` names the setting or store in error messages. It is copied, as are the file names.
+ * Returns EA_CONFIG if a file cannot be loaded.
+ */
 enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
                       struct error *error) EA_MUST_CHECK;
-void identity_free(struct identity *identity); /* NULL is allowed */
+void identity_free(struct identity *identity); /* Accepts NULL. */
 
-/* For a new connection; the caller releases it. Files that were changed and can't be used are told of once, and those of before
- * go on: they may be half written. */
+/*
+ * Returns a context for a new connection, which the caller must release. Reloads the files first if they have
+ * changed. If that fails, for example because a file is half written, logs one warning and returns the
+ * previous context.
+ */
 struct tls_context *identity_now(struct identity *identity);
 
-/* Reads them again even if they look the same, and says how that went. */
+/* Reloads the files even if they appear unchanged, and logs the result. */
 void identity_reload(struct identity *identity);
 
-/* EA_CONFIG if the certificate in use has expired. */
+/* Returns EA_CONFIG if the certificate in use has expired. */
 enum err identity_check_expiry(struct identity *identity, struct error *error) EA_MUST_CHECK;

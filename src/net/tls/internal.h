@@ -1,4 +1,7 @@
-/* What the files of TLS share. */
+/*
+ * Declarations shared by the files in net/tls. A struct tls_context is reference counted and shared between
+ * threads. A struct tls belongs to one loop and frees itself after on_closed.
+ */
 #pragma once
 
 #include <stdatomic.h>
@@ -12,59 +15,70 @@
 
 struct tls_context {
     SSL_CTX *ctx;
-    BIO_METHOD *bio; /* of tls.c, made with the context so that there is no global one */
+    BIO_METHOD *bio; /* The BIO implemented in tls.c. Kept per context to avoid global state. */
     atomic_uint references;
-    int64_t expiry;            /* see tls_context_expiry() */
-    struct log_limit failures; /* of handshakes */
+    int64_t expiry;            /* See tls_context_expiry(). */
+    struct log_limit failures; /* Limits the rate of log messages about failed handshakes. */
     bool server;
-    size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap); /* see tls_options */
-    unsigned char alpn[64]; /* as on the wire: a length byte before each name */
+    /* Copied from struct tls_options. */
+    size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap);
+    unsigned char alpn[64]; /* The protocol list in wire format: each name is preceded by a length byte. */
     unsigned alpn_n;
 };
 
-enum { TLS_NEW, TLS_HANDSHAKE, TLS_OPEN, TLS_CLOSING, TLS_ENDING, TLS_STATES }; /* see tls.c */
+/* The states of a TLS stream. tls.c has the diagram. */
+enum { TLS_NEW, TLS_HANDSHAKE, TLS_OPEN, TLS_CLOSING, TLS_ENDING, TLS_STATES };
 
 struct tls {
     struct stream stream;
-    struct stream *inner; /* NULL once it is gone */
+    struct stream *inner; /* The underlying stream, or NULL after it has closed. */
     struct tls_context *context;
     SSL *ssl;
-    struct output held;         /* ciphertext from earlier, before `in` */
-    const uint8_t *in;          /* the rest of what the inner stream just pushed */
-    size_t in_n;                /* bytes at `in` */
-    uint8_t *postponed;         /* `in` is a copy: this step of the handshake waits for its turn */
-    char *names;                /* see tls_stream_names(); NULL: not asked for yet */
-    struct output out;          /* plaintext */
-    struct loop_task write;     /* in LOOP_STAGE_STREAM */
-    struct loop_task read;      /* at a turn's start, after a pause */
-    struct loop_task free_task; /* in LOOP_STAGE_FREE */
-    struct loop_timer timer;    /* a server's handshake; CLOSING */
+    struct output held;         /* Buffered ciphertext from earlier reads. It is decrypted before `in`. */
+    const uint8_t *in;          /* Ciphertext from the current read that OpenSSL has not consumed yet. */
+    size_t in_n;                /* The number of bytes at `in`. */
+    uint8_t *postponed;         /* A heap copy of the input while a handshake step is postponed, or NULL. */
+    char *names;                /* The cached result of tls_stream_names(), or NULL before the first call. */
+    struct output out;          /* Plaintext waiting to be encrypted. */
+    struct loop_task write;     /* Encrypts `out`, in LOOP_STAGE_STREAM. */
+    struct loop_task read;      /* Resumes decryption after a pause or a postponed handshake step. */
+    struct loop_task free_task; /* Calls on_closed and frees the stream, in LOOP_STAGE_FREE. */
+    struct loop_timer timer;    /* Limits the duration of a server's handshake, and of TLS_CLOSING. */
     struct sm sm;
-    char *failure; /* words, or NULL */
+    char *failure; /* The text for tls_stream_failure(), or NULL. */
     enum err reason;
     bool paused;
     bool inner_paused;
-    bool peer_ended; /* the peer's close_notify was seen */
+    bool peer_ended; /* The peer's close_notify has arrived. */
     bool above_high;
     bool flush_wanted;
-    bool rejected;   /* see tls_stream_was_rejected() */
-    bool input_seen; /* by the peer */
+    bool rejected;   /* See tls_stream_was_rejected(). */
+    bool input_seen; /* The peer has sent at least one byte. */
 };
 
-/* tls.c's methods, put into a new table. NULL: out of memory. */
+/* Allocates the method table of the BIO in tls.c. Returns NULL if out of memory. */
 BIO_METHOD *tls_bio_method(void);
 
-/* Takes this thread's OpenSSL errors off the queue; the words of the first, or `fallback`. Static text. */
+/*
+ * Empties this thread's OpenSSL error queue. Returns a static description of the first error, or `fallback`
+ * if there is none.
+ */
 const char *tls_take_error_text(const char *fallback);
 
-/* See tls_stream_names(); NULL: out of memory, or none. The caller's. */
+/*
+ * Returns the names in a certificate, in the format of tls_stream_names(). The caller frees the string with
+ * mem_free().
+ */
 char *tls_certificate_names(X509 *certificate);
 
 /* --- diagnose.c --- */
 
 enum tls_file { TLS_FILE_CERTIFICATE, TLS_FILE_KEY, TLS_FILE_CA };
 
-/* Why OpenSSL could not load this file, and the fix; NULL if its format looks right. Static text. Allocates nothing. */
+/*
+ * Explains why OpenSSL could not load a file, and how to fix it. Returns a static string, or NULL if the
+ * file's format looks valid. Does not allocate memory.
+ */
 const char *tls_diagnose_file(enum tls_file type, const char *path);
 
 /* --- handshake.c --- */
@@ -72,14 +86,23 @@ const char *tls_diagnose_file(enum tls_file type, const char *path);
 /* Marks a server's handshake as failed, and logs the peer and t->failure. */
 void tls_report_rejection(struct tls *t);
 
-/* Whether the client's first bytes, at t->in, are no TLS; it was answered in its own protocol then. */
+/*
+ * Returns true if the client's first bytes, at t->in, are not TLS. In that case it also sends the context's
+ * plaintext error response, if there is one.
+ */
 bool tls_reject_plaintext(struct tls *t);
 
-/* Whether this step of the handshake has to wait for a later turn; what is at t->in is kept. */
+/*
+ * Returns true if this iteration's handshake budget is spent, so that the next handshake step must wait. The
+ * input at t->in is then copied for later.
+ */
 bool tls_postpone_handshake(struct tls *t);
 
-/* Such a step is taken, or will not be. */
+/* Frees the input saved by tls_postpone_handshake(), once the step has run or the stream is closing. */
 void tls_free_postponed_input(struct tls *t);
 
-/* Which name the server's certificate must have. False: out of memory, or a name that is none. Then no certificate fits it. */
+/*
+ * Sets the host name or IP address that the server's certificate must contain. Returns false if the name is
+ * invalid or memory ran out, in which case the caller must not let the handshake succeed.
+ */
 bool tls_expect_name(SSL *ssl, struct str server_name);

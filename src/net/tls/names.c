@@ -1,4 +1,4 @@
-/* Who a certificate says that somebody is. */
+/* Extracts the subject's names from a peer certificate, for authentication. */
 #include <arpa/inet.h>
 #include <ctype.h>
 
@@ -7,10 +7,13 @@
 #include "base/buf.h"
 #include "net/tls/internal.h"
 
-/* So many bytes of names are looked at; a caller has one, or a few. */
+/* Names beyond this total size are ignored. A client normally has only a few. */
 #define NAMES_BYTES_MAX 4096
 
-/* Names are told apart by newlines, and are shown in logs: one with control characters, or not ASCII, is none. */
+/*
+ * Appends a name and a newline. Skips names that are not printable ASCII, because newlines separate the names
+ * and the names appear in logs.
+ */
 static void add_text(struct buf *out, const unsigned char *text, int n)
 {
     if (n <= 0 || out->n + (size_t)n + 1 > NAMES_BYTES_MAX) {
@@ -75,5 +78,5 @@ char *tls_certificate_names(X509 *certificate)
         add_common_name(&out, certificate);
     }
     buf_add(&out, "", 1);
-    return out.p; /* the heap's, as mem_free() wants it */
+    return out.p; /* The caller takes over the buffer and frees it with mem_free(). */
 }

@@ -1,20 +1,20 @@
 /*
- * TLS over a stream, by OpenSSL with a BIO of our own: OpenSSL reads ciphertext out of the inner stream's
- * input as it comes (no copy in between) and writes records straight into the inner stream's output.
+ * Implements struct stream as TLS on top of another stream, the inner stream. A custom OpenSSL BIO reads
+ * ciphertext directly from the inner stream's input and writes records directly to its output.
  *
- *     NEW ──start──► HANDSHAKE ──done──► OPEN ──close──► CLOSING ──all written──► ENDING ──► freed
- *      │                 │ │               │                │                        ▲
- *      │                 │ └────close──────┼───────────────►│                        │
- *      └─────────────────┴─────────────────┴────────────────┴── failure, abort, inner stream gone
+ *   NEW ──start──► HANDSHAKE ──done──► OPEN ──close──► CLOSING ──all written──► ENDING ──► freed
+ *    │                 │ │               │                │                        ▲
+ *    │                 │ └────close──────┼───────────────►│                        │
+ *    └─────────────────┴─────────────────┴────────────────┴── failure, abort, inner stream closed
  *
- * ENDING waits for the inner stream's on_closed; out of it, by way of the turn's end, comes ours.
+ * ENDING waits for the inner stream's on_closed. Our own on_closed follows at the end of that iteration.
  *
- * Memory is bounded: plaintext is encrypted only while the inner backlog is at most STREAM_HIGH_BYTES;
- * ciphertext that can't be decrypted now (paused; or too much that must be written first) is held, one read
- * buffer's worth, with the inner stream paused.
+ * Memory use is bounded. Plaintext is encrypted only while the inner backlog is at most STREAM_HIGH_BYTES. If
+ * ciphertext cannot be decrypted yet, because the stream is paused or its backlog is too large, at most one
+ * read buffer of it is kept and the inner stream is paused.
  *
- * A server takes a few steps of handshakes a turn. The others' bytes are kept, and they have their step in the order in which
- * they came.
+ * A server performs only a few handshake steps per loop iteration. Other connections keep their input and
+ * continue in arrival order.
  */
 #include "net/tls/tls.h"
 
@@ -38,10 +38,13 @@ static const struct sm_state states[TLS_STATES] = {
     [TLS_ENDING] = {"ending", 0, true},
 };
 
-/* What TLS itself answers (key updates, alerts) without the peer reading it: then no more is read. */
+/*
+ * Stop decrypting input when the inner backlog exceeds this. Input can make TLS write key updates and alerts,
+ * so a peer that never reads could otherwise grow the backlog without limit.
+ */
 #define BACKLOG_MAX_BYTES (2 * STREAM_HIGH_BYTES)
 
-/* Longest time a client has for the handshake. */
+/* The time limit for a client to complete the handshake. */
 #define HANDSHAKE_MS 10000
 
 static struct tls *tls_of(const struct stream *stream)
@@ -54,7 +57,7 @@ static unsigned state(const struct tls *t)
     return sm_now(&t->sm);
 }
 
-/* --- the BIO: OpenSSL's side of the inner stream --- */
+/* --- the BIO that connects OpenSSL to the inner stream --- */
 
 static size_t take_held(struct tls *t, char *out, size_t cap)
 {
@@ -108,7 +111,10 @@ static long bio_ctrl(BIO *bio, int command, long number, void *pointer)
 
 BIO_METHOD *tls_bio_method(void)
 {
-    /* No BIO_get_new_index(): a process has only 127 indexes, and nothing looks this BIO up by type. */
+    /*
+     * BIO_get_new_index() is not used, because a process has only 127 indexes and nothing looks up this BIO
+     * by type.
+     */
     BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream");
 
     if (method != NULL) {
@@ -119,7 +125,7 @@ BIO_METHOD *tls_bio_method(void)
     return method;
 }
 
-/* --- the end --- */
+/* --- teardown --- */
 
 static void run_free(struct loop *loop, struct loop_task *task)
 {
@@ -139,7 +145,7 @@ static void run_free(struct loop *loop, struct loop_task *task)
     mem_free(t);
 }
 
-/* Nothing goes in or out any more; the inner stream's end is under way. */
+/* Discards all buffered data. The inner stream must be closed already, or the caller must close it next. */
 static void enter_ending(struct tls *t, enum err reason)
 {
     struct loop *loop = t->stream.loop;
@@ -159,7 +165,10 @@ static void record_failure(struct tls *t, const char *text)
     t->failure = mem_dup(text, strlen(text) + 1);
 }
 
-/* What OpenSSL wrote last, an alert most likely, still goes out. */
+/*
+ * Records the failure and closes the inner stream gracefully, so that the peer still receives OpenSSL's
+ * alert.
+ */
 static void fail(struct tls *t, enum err reason, const char *text)
 {
     record_failure(t, text);
@@ -170,7 +179,7 @@ static void fail(struct tls *t, enum err reason, const char *text)
     stream_close(t->inner);
 }
 
-/* OpenSSL has refused something; its errors say what. */
+/* Fails the stream with the cause that OpenSSL reported. */
 static void fail_by_openssl(struct tls *t)
 {
     long verified = SSL_get_verify_result(t->ssl);
@@ -223,7 +232,7 @@ static void handle_close_notify(struct tls *t)
     }
 }
 
-/* True once the handshake is over and well. */
+/* Advances the handshake. Returns true once it has completed successfully. */
 static bool continue_handshake(struct tls *t)
 {
     int rc;
@@ -247,7 +256,10 @@ static bool continue_handshake(struct tls *t)
     return false;
 }
 
-/* Decrypts one record's worth into `chunk` and pushes it. False if there is nothing more to get. */
+/*
+ * Decrypts up to one record into `chunk` and passes it to on_data. Returns false if no plaintext was
+ * available.
+ */
 static bool read_record(struct tls *t, uint8_t *chunk)
 {
     size_t n;
@@ -286,7 +298,7 @@ static void decrypt_input(struct tls *t)
     loop_chunk_return(loop, chunk);
 }
 
-/* Works on what is at `in`. */
+/* Processes the ciphertext at t->in, and buffers the part that cannot be decrypted yet. */
 static void handle_input(struct tls *t)
 {
     if (tls_reject_plaintext(t)) {
@@ -307,7 +319,7 @@ static void handle_input(struct tls *t)
     }
     tls_free_postponed_input(t);
     t->in = NULL;
-    t->in_n = 0; /* what else is there came after close_notify or after our close */
+    t->in_n = 0; /* Any remaining input arrived after close_notify or after we closed, and is dropped. */
 }
 
 static void inner_on_data(struct stream *inner, const uint8_t *bytes, size_t n)
@@ -331,7 +343,7 @@ static void run_read(struct loop *loop, struct loop_task *task)
     if (t->inner_paused && t->postponed == NULL && t->inner != NULL &&
         (may_read(t) || t->peer_ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
         t->inner_paused = false;
-        output_clear(&t->held, loop); /* empty, unless nobody wants it any more */
+        output_clear(&t->held, loop); /* Anything still buffered here arrived after the stream ended. */
         stream_resume(t->inner);
     }
 }
@@ -343,7 +355,7 @@ static void inner_on_end(struct stream *inner)
     if (state(t) == TLS_HANDSHAKE) {
         fail(t, EA_CLOSED, "the peer closed the connection during the handshake");
     } else if (state(t) == TLS_OPEN && !t->peer_ended) {
-        /* Bytes may have been cut off by somebody in between. */
+        /* Without close_notify, an attacker could have truncated the data. */
         fail(t, EA_CLOSED, "the peer closed the connection without close_notify");
     }
 }
@@ -389,7 +401,7 @@ static void tls_start(struct stream *stream)
         if (t->context->server) {
             loop_timer_start(stream->loop, &t->timer, mono_add_ms(loop_now(stream->loop), HANDSHAKE_MS));
         } else {
-            decrypt_input(t); /* a client speaks first */
+            decrypt_input(t); /* Sends the ClientHello. */
         }
     }
 }
@@ -460,7 +472,7 @@ static void send_close_notify(struct tls *t)
 {
     if (SSL_is_init_finished(t->ssl)) {
         ERR_clear_error();
-        (void)SSL_shutdown(t->ssl); /* only writes close_notify; the peer's answer is not waited for */
+        (void)SSL_shutdown(t->ssl); /* Sends close_notify without waiting for the peer's. */
         ERR_clear_error();
     }
     enter_ending(t, t->reason);
@@ -479,7 +491,7 @@ static void run_write(struct loop *loop, struct loop_task *task)
         encrypt(t);
     }
     if (t->out.bytes == 0) {
-        output_clear(&t->out, loop); /* what was reserved and not used */
+        output_clear(&t->out, loop); /* Release a chunk that was reserved but never filled. */
     }
     notify_if_drained(t);
     if (state(t) == TLS_CLOSING && t->out.bytes == 0) {
@@ -534,7 +546,10 @@ static void tls_expect_drain(struct stream *stream)
 
 /* --- closing --- */
 
-/* Before the start: so that the inner stream has somebody to tell its end to. */
+/*
+ * When closing a stream that was never started, the inner stream still needs a handler to receive its
+ * on_closed.
+ */
 static void start_inner_if_new(struct tls *t)
 {
     if (state(t) == TLS_NEW) {
@@ -571,7 +586,7 @@ static void tls_abort(struct stream *stream)
     }
 }
 
-/* --- facts --- */
+/* --- queries and options --- */
 
 static bool tls_has_ended(const struct stream *stream)
 {
@@ -661,7 +676,7 @@ struct str tls_stream_names(struct stream *stream)
     return str_of(t->names);
 }
 
-/* --- life --- */
+/* --- creation --- */
 
 struct stream *tls_stream(struct stream *inner, struct tls_context *context, struct str server_name)
 {
@@ -678,7 +693,7 @@ struct stream *tls_stream(struct stream *inner, struct tls_context *context, str
     t->timer.fire = on_timeout;
     sm_init(&t->sm, states, TLS_STATES, TLS_NEW);
     t->ssl = SSL_new(context->ctx);
-    assert(t->ssl != NULL && bio != NULL); /* out of memory ends the daemon, see base/mem.h */
+    assert(t->ssl != NULL && bio != NULL); /* Running out of memory is fatal; see base/mem.h. */
     BIO_set_data(bio, t);
     BIO_set_init(bio, 1);
     SSL_set_bio(t->ssl, bio, bio);
@@ -687,7 +702,7 @@ struct stream *tls_stream(struct stream *inner, struct tls_context *context, str
     } else {
         SSL_set_connect_state(t->ssl);
         if (!tls_expect_name(t->ssl, server_name)) {
-            /* A name that cannot be verified must not pass: ask for one that no certificate has. */
+            /* The name is invalid. Require a name that no certificate has, so that the handshake fails. */
             (void)SSL_set1_host(t->ssl, "name.invalid");
         }
     }

@@ -1,5 +1,9 @@
-/* TLS contexts (OpenSSL 3): certificates, verification, ALPN. A context may be shared by loops; a reload
- * makes a new one. */
+/*
+ * TLS contexts and streams, built on OpenSSL 3.
+ *
+ * A context holds certificates and settings. It is reference counted and can be shared between threads.
+ * Reloading creates a new context. A TLS stream follows the rules of net/stream.h.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -9,47 +13,68 @@ struct tls_context;
 
 struct tls_options {
     bool server;
-    const char *cert_file; /* PEM chain; required for a server */
+    const char *cert_file; /* A PEM certificate chain. Required for a server. */
     const char *key_file;
-    const char *ca_file; /* server: clients must show a certificate signed by it. Client: trust it instead of
-                            the system's. */
-    bool ca_optional;    /* server: clients may come without a certificate */
-    bool skip_verify;    /* client: accept any certificate; only for requests that carry no secret */
-    const char *alpn[3]; /* in order of preference, NULL-terminated */
-    /* Server: what a client is sent whose first bytes are no TLS, in its own protocol; returns the length, 0 for nothing.
-     * NULL: nothing. */
+    /*
+     * On a server, clients must present a certificate signed by this CA. On a client, this CA replaces the
+     * system's trusted CAs.
+     */
+    const char *ca_file;
+    bool ca_optional; /* Server only: also accept clients that present no certificate. */
+    bool skip_verify; /* Client only: accept any certificate. Use only for requests that carry no secret. */
+    const char *alpn[3]; /* Protocol names in order of preference, terminated by NULL. */
+    /*
+     * Server only, optional. Writes an error response for a client whose first bytes are not TLS. Returns the
+     * length, or 0 to send nothing.
+     */
     size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap);
 };
 
-/* EA_CONFIG with an error that names the file. TLS 1.2 and up. */
+/*
+ * Creates a context for TLS 1.2 and later. Returns EA_CONFIG, with the file name in the error, if a file
+ * cannot be loaded.
+ */
 enum err tls_context_new(struct tls_context **out, const struct tls_options *options,
                          struct error *error) EA_MUST_CHECK;
 
-/* When the first of our certificates ends, in seconds since 1970; 0 if there is none. */
+/*
+ * Returns the earliest expiry time in our certificate chain, in Unix seconds, or 0 if there is no
+ * certificate.
+ */
 int64_t tls_context_expiry(const struct tls_context *context);
 
-/* Whether our own (leaf) certificate has expired. */
+/* Returns true if our leaf certificate has expired. */
 bool tls_context_is_expired(const struct tls_context *context);
 
-/* Counted: streams hold their context. Any thread. */
+/* Take and release a reference, from any thread. Each stream holds a reference to its context. */
 void tls_context_hold(struct tls_context *context);
 void tls_context_release(struct tls_context *context);
 
-/* A stream that speaks TLS over `inner`, which it owns from now on (inner must not have been started).
- * `server_name` for clients: sent and verified; empty for servers. */
+/*
+ * Wraps `inner` in TLS and takes ownership of it. `inner` must not have been started. A client sends
+ * `server_name` as SNI and verifies it. A server passes an empty string.
+ */
 struct stream *tls_stream(struct stream *inner, struct tls_context *context, struct str server_name);
 
 /* An OpenSSL client that verifies `server_name`, for a caller that does its own I/O. NULL on failure. Free it with SSL_free(). */
 struct ssl_st *tls_client_new(struct tls_context *context, struct str server_name);
 
-/* Why the TLS of this stream failed ("self-signed certificate"), for the log; empty if it did not. Also valid
- * in on_closed, where the code is EA_UNAUTHENTICATED if the peer's certificate was refused, EA_PROTOCOL for
- * other failures, EA_CLOSED if the connection ended without saying so. */
+/*
+ * Returns the cause of a TLS failure, such as "self-signed certificate", or an empty string if there was
+ * none. Still valid in on_closed, whose reason is EA_UNAUTHENTICATED if the peer's certificate was rejected,
+ * EA_CLOSED if the connection ended without close_notify, and EA_PROTOCOL otherwise.
+ */
 const char *tls_stream_failure(const struct stream *stream);
 
-/* Whether this is a server-side TLS stream whose handshake failed, other than by a disconnect. Valid in on_closed. */
+/*
+ * Returns true for a server-side TLS stream whose handshake failed for a reason other than a disconnect.
+ * Valid in on_closed.
+ */
 bool tls_stream_was_rejected(const struct stream *stream);
 
-/* The names in the certificate that the peer showed and that was verified, each ended by a newline: the subject's alternative
- * names (DNS, URI, email, IP), or its common name if it has none. Empty: no certificate, no TLS, or no handshake yet. The stream's. */
+/*
+ * Returns the names in the peer's verified certificate, each followed by a newline. These are the subject
+ * alternative names (DNS, URI, email and IP), or the common name if there are none. The result is empty
+ * without TLS, without a certificate, or before the handshake. The stream owns the memory.
+ */
 struct str tls_stream_names(struct stream *stream);
