@@ -85,3 +85,27 @@ void buf_add_json(struct buf *b, struct str s)
     }
     buf_add(b, "\"", 1);
 }
+
+void buf_add_percent(struct buf *b, struct str s, bool (*is_literal)(unsigned char byte))
+{
+    static const char hex[] = "0123456789ABCDEF";
+    for (size_t i = 0; i < s.n; i++) {
+        unsigned char byte = (unsigned char)s.p[i];
+        if (is_literal(byte)) {
+            buf_add(b, &byte, 1);
+        } else {
+            buf_add(b, (char[]){'%', hex[byte >> 4], hex[byte & 15]}, 3);
+        }
+    }
+}
+
+static bool is_unreserved(unsigned char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
+           c == '_' || c == '.' || c == '~';
+}
+
+void buf_add_url_component(struct buf *b, struct str s)
+{
+    buf_add_percent(b, s, is_unreserved);
+}

@@ -6,6 +6,7 @@ base_lib = static_library(
     'clock.c',
     'error.c',
     'fd.c',
+    'file.c',
     'flight.c',
     'hlc.c',
     'log.c',

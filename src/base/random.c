@@ -83,3 +83,10 @@ int64_t rng_range(struct rng *rng, int64_t low, int64_t high)
     uint64_t offset = span == UINT64_MAX ? rng_next(rng) : rng_below(rng, span + 1);
     return (int64_t)((uint64_t)low + offset);
 }
+
+int64_t rng_backoff(struct rng *rng, int64_t first, int64_t max, uint64_t doublings)
+{
+    assert(first > 0 && max >= 0);
+    int64_t delay = doublings < 63 && first <= max >> doublings ? first << doublings : max;
+    return rng_range(rng, delay / 2, delay);
+}

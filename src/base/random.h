@@ -23,3 +23,10 @@ uint64_t rng_below(struct rng *rng, uint64_t bound);
 
 /* Evenly in [low, high], both included. */
 int64_t rng_range(struct rng *rng, int64_t low, int64_t high);
+
+/*
+ * Returns a retry delay with exponential backoff and jitter. The nominal delay is `first`, doubled
+ * `doublings` times and capped at `max`. The result is uniform between half of that delay and all of it,
+ * in the unit of the arguments. `first` must be positive.
+ */
+int64_t rng_backoff(struct rng *rng, int64_t first, int64_t max, uint64_t doublings);

@@ -108,9 +108,19 @@ static void any_bytes_become_valid_json_and_text_is_read_back_as_it_was(void **s
     buf_fini(&back);
 }
 
+static void url_components_are_percent_encoded(void **state)
+{
+    (void)state;
+    struct buf b = BUF_EMPTY;
+    buf_add_url_component(&b, STR("aZ9-._~ /%+\0\xC3"));
+    assert_true(str_eq(buf_str(&b), STR("aZ9-._~%20%2F%25%2B%00%C3")));
+    buf_fini(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(url_components_are_percent_encoded),
         cmocka_unit_test(bytes_are_added_and_the_buffer_grows),
         cmocka_unit_test(reserved_room_is_as_large_as_asked),
         cmocka_unit_test(numbers_and_formats_are_added_at_every_fill),

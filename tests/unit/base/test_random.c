@@ -85,9 +85,32 @@ static void ranges_include_both_ends(void **state)
     assert_in_range(negative, 400, 600);
 }
 
+static void backoff_doubles_up_to_the_maximum_with_jitter(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t doublings;
+        int64_t delay;
+    } cases[] = {{0, 10}, {1, 20}, {2, 40}, {3, 50}, {62, 50}, {UINT64_MAX, 50}};
+    struct rng rng;
+    rng_seed(&rng, 1);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        int64_t low = INT64_MAX;
+        int64_t high = 0;
+        for (int k = 0; k < 1000; k++) {
+            int64_t delay = rng_backoff(&rng, 10, 50, cases[i].doublings);
+            low = delay < low ? delay : low;
+            high = delay > high ? delay : high;
+        }
+        assert_int_equal(low, cases[i].delay / 2);
+        assert_int_equal(high, cases[i].delay);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(backoff_doubles_up_to_the_maximum_with_jitter),
         cmocka_unit_test(the_same_seed_gives_the_known_numbers),
         cmocka_unit_test(seeds_of_the_system_differ),
         cmocka_unit_test(numbers_below_a_bound_are_spread_evenly),
