@@ -214,10 +214,13 @@ static void report_status(struct wait *wait, const struct job_status *status, st
     wait->blocked = status->blocked;
 }
 
-/* A hold-off stops the clock of --wait. Afterward, the invocation again has CONNECT_MS for its first campaign. */
+/*
+ * A hold-off stops the clock of --wait. Afterward, the invocation again has CONNECT_MS for its first campaign.
+ * That time starts at the first check after the hold-off, because the previous check may be long ago.
+ */
 static void discount_hold_off(struct wait *wait, const struct job_status *status, struct mono now)
 {
-    bool holds_off = status->blocked == BLOCK_HOLD_OFF && !status->failing;
+    bool holds_off = wait->blocked == BLOCK_HOLD_OFF || status->blocked == BLOCK_HOLD_OFF;
     if (holds_off && mono_before(now, wait->leadership->run->period_end)) {
         wait->wait_end = mono_add_us(wait->wait_end, mono_sub(now, wait->checked_at));
         wait->began = now;
@@ -234,8 +237,8 @@ int wait_check(struct wait *wait, struct mono now)
     struct election_context *context = leadership_context(wait->leadership);
     struct job_status status;
     job_status(wait->leadership->election, &status);
-    report_status(wait, &status, now);
     discount_hold_off(wait, &status, now);
+    report_status(wait, &status, now); /* updates wait->blocked */
     struct mono soon = mono_add_ms(now, FAST_POLL_MS);
     wait->check_at = is_connecting(wait, now) || !mono_before(now, deadline(wait))
                          ? soon
