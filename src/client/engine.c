@@ -1,7 +1,7 @@
 /* Carries out what failover/failover.c decides: the loop, the store, and the program's calls on the loop's thread. */
 #include "client/engine_uv.h"
 #include "client/internal.h"
-#include "client/words.h"
+#include "client/setting_names.h"
 
 #include <errno.h>
 #include <setjmp.h>

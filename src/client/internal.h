@@ -2,17 +2,17 @@
  * Inside libelection: what its files share.
  *
  *   failover/failover.c   decides (see failover/failover.h)
- *   config.c     checks a configuration and copies it
+ *   settings.c     checks a configuration and copies it
  *   drivers.c    selects and opens the store
  *   peers.c      handover messages between the processes on a store
  *   job.c        private extensions for electctl run
  *   engine.c     carries out what is decided: the loop's side
- *   at_agent.c   what it asks, where an election agent is between it and the store
- *   term.c       how long this node leads, for readers without a lock (see term.h)
- *   words.c      the agent's settings by the names that the library's have
+ *   agent_store.c   what it asks, where an election agent is between it and the store
+ *   shared_lease.c       how long this node leads, for readers without a lock (see shared_lease.h)
+ *   setting_names.c      the agent's settings by the names that the library's have
  *   callbacks.c  the thread of on_start and on_stop, and their context
  *   library.c    the public functions: life and leadership
- *   show.c       the public functions that show something; logging
+ *   status.c       the public functions that show something; logging
  *
  * Threads. The engine runs on the loop's thread: the library's own, or whoever calls election_dispatch(). What others
  * look at (`failover`, the entries, the phases) is guarded by `lock`, which is never held while a callback of the
@@ -36,11 +36,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/pool.h"
-#include "client/at_agent.h"
+#include "client/agent_store.h"
 #include "client/failover/failover.h"
 #include "client/job.h"
 #include "client/settings.h"
-#include "client/term.h"
+#include "client/shared_lease.h"
 #include "core/names.h"
 #include "election.h"
 #include "net/loop.h"
@@ -186,7 +186,7 @@ void callbacks_stop(struct election *e, uint64_t token);
 void callbacks_quit(struct election *e);
 void election_release(struct election *e); /* a reference; the last one frees */
 
-/* --- show.c --- */
+/* --- status.c --- */
 
 void show_log(struct log_tap *tap, enum log_level level, const char *part, const char *message,
               const struct log_field *fields, size_t n);

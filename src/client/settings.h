@@ -1,7 +1,7 @@
-/* A validated copy of struct election_config (config.c), and the store that it selects (drivers.c). */
+/* A validated copy of struct election_config (settings.c), and the store that it selects (drivers.c). */
 #pragma once
 
-#include "client/at_agent.h"
+#include "client/agent_store.h"
 #include "client/failover/failover.h"
 #include "core/names.h"
 #include "election.h"

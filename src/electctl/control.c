@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "electctl/elect.h"
 #include "electctl/output.h"
+#include "electctl/session.h"
 
 static void print_status(const struct response *answer)
 {

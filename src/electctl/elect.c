@@ -2,7 +2,7 @@
  * electctl elect: a question about an election, and its answer as words, or with -o json as the agent gave it (docs/reference/api.md). What
  * is known of an election as a whole is shown by elect_info.c.
  */
-#include "electctl/elect.h"
+#include "electctl/session.h"
 
 #include <inttypes.h>
 #include <stdio.h>

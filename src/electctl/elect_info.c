@@ -4,9 +4,9 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "electctl/elect.h"
 #include "electctl/jobs.h"
 #include "electctl/output.h"
+#include "electctl/session.h"
 
 /* --- info --- */
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "core/names.h"
-#include "electctl/elect.h"
+#include "electctl/session.h"
 
 #define FORGET_NAME    "electctl/forget"
 #define FORGET_TERM_MS 10000

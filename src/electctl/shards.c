@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "core/shards/plan.h"
-#include "electctl/elect.h"
+#include "electctl/session.h"
 
 #define PAGE_SIZE 600 /* the largest group fits on one page */
 

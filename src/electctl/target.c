@@ -1,6 +1,6 @@
 #include "electctl/target.h"
 
-#include "client/words.h"
+#include "client/setting_names.h"
 
 struct target_options {
     char *store;

@@ -8,8 +8,8 @@
 
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
-#include "electctl/elect.h"
 #include "electctl/output.h"
+#include "electctl/session.h"
 
 struct watch {
     const struct call *call;

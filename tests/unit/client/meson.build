@@ -1,9 +1,9 @@
 foreach path : [
   'failover/test_failover',
-  'test_config',
-  'test_show',
-  'test_term',
-  'test_words',
+  'test_settings',
+  'test_status',
+  'test_shared_lease',
+  'test_setting_names',
 ]
   name = path.replace('test_', '').replace('/', '_')
   test(

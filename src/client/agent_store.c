@@ -1,4 +1,4 @@
-#include "client/at_agent.h"
+#include "client/agent_store.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "client/term.h"
+#include "client/shared_lease.h"
 
 void term_begin(struct election_term *term, struct mono until, uint64_t token)
 {

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "client/term.h"
+#include "client/shared_lease.h"
 
 static struct mono at(int64_t us)
 {

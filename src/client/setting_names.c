@@ -1,4 +1,4 @@
-#include "client/words.h"
+#include "client/setting_names.h"
 
 #include <stdbool.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "client/words.h"
+#include "client/setting_names.h"
 
 static void expect(const char *from, const char *to)
 {

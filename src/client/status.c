@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "client/internal.h"
+#include "client/setting_names.h"
 #include "client/version.h"
-#include "client/words.h"
 
 #define VALUE_BYTES  1100
 #define FIELDS_MAX   8
