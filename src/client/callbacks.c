@@ -33,7 +33,7 @@ static void set_timer(int fd, struct mono at)
     (void)timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, NULL); /* 0 disarms */
 }
 
-static bool watch(int epoll_fd, int fd)
+static bool add_to_epoll(int epoll_fd, int fd)
 {
     struct epoll_event event = {.events = EPOLLIN};
     return fd >= 0 && epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) == 0;
@@ -44,8 +44,8 @@ static enum err open_context(struct election_context *context, struct error *err
     context->epoll_fd = fd_above_standard(epoll_create1(EPOLL_CLOEXEC));
     context->over_fd = fd_above_standard(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     context->timer_fd = fd_above_standard(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
-    if (context->epoll_fd < 0 || !watch(context->epoll_fd, context->over_fd) ||
-        !watch(context->epoll_fd, context->timer_fd)) {
+    if (context->epoll_fd < 0 || !add_to_epoll(context->epoll_fd, context->over_fd) ||
+        !add_to_epoll(context->epoll_fd, context->timer_fd)) {
         return error_set_errno(error, errno == ENOMEM ? EA_NOMEM : EA_IO, errno,
                                "cannot create on_start's context");
     }
@@ -55,11 +55,11 @@ static enum err open_context(struct election_context *context, struct error *err
 /* Also without a lock: what it looks at is atomic, and the deadline is the last word. */
 static int64_t left_us(const struct election_context *context)
 {
-    if (atomic_load_explicit(&context->over, memory_order_acquire)) {
+    if (atomic_load_explicit(&context->is_over, memory_order_acquire)) {
         return 0;
     }
     struct mono now = clock_mono(&clock_system);
-    int64_t until = term_until_us(context->term, now);
+    int64_t until = shared_lease_deadline_us(context->lease, now);
     return until != 0 ? until - now.us : 0;
 }
 
@@ -102,141 +102,141 @@ enum election_error election_context_wait(struct election_context *context, int6
     return ELECTION_OK;
 }
 
-bool callbacks_lead(struct election *e, struct mono until, uint64_t token)
+bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t token)
 {
-    struct election_term *term = e->term;
+    struct shared_lease *lease = e->lease;
     if (token == 0) {
-        term_end(term);
+        shared_lease_end(lease);
         return true;
     }
     set_timer(e->context.timer_fd, until);
-    if (atomic_load_explicit(&term->token, memory_order_relaxed) != token) {
-        term_begin(term, until, token);
+    if (atomic_load_explicit(&lease->token, memory_order_relaxed) != token) {
+        shared_lease_begin(lease, until, token);
         return true;
     }
     /* The clock is read after the timer was set: if it says that the old deadline is not over, the timer has not told
      * anybody so. */
-    return term_prolong(term, until, clock_mono(&clock_system));
+    return shared_lease_renew(lease, until, clock_mono(&clock_system));
 }
 
 /* --- the thread --- */
 
-static void post_done(struct election *e, enum job did, int result)
+static void post_done(struct election *e, enum callback_task completed, int result)
 {
-    e->worker.busy = false;
-    e->worker.did = did;
-    e->worker.result = result;
-    if (!e->deaf) {
-        loop_post(e->loop, &e->worker.done);
+    e->callbacks.is_busy = false;
+    e->callbacks.completed_task = completed;
+    e->callbacks.result = result;
+    if (!e->is_loop_stopped) {
+        loop_post(e->loop, &e->callbacks.done);
     }
 }
 
 static void run_start(struct election *e)
 {
     const struct election_config *program = &e->settings.program;
-    e->worker.inside_start = true;
+    e->callbacks.is_in_on_start = true;
     (void)pthread_mutex_unlock(&e->lock);
     int result = program->on_start(program->user, &e->context);
     (void)pthread_mutex_lock(&e->lock);
-    e->worker.inside_start = false;
-    post_done(e, JOB_START, result);
-    if (e->deaf && e->worker.job == JOB_NONE) {
-        e->worker.job =
-            JOB_STOP; /* nobody is there to say so: the instance is out of memory, or abandoned us */
+    e->callbacks.is_in_on_start = false;
+    post_done(e, TASK_START, result);
+    if (e->is_loop_stopped && e->callbacks.task == TASK_NONE) {
+        e->callbacks.task =
+            TASK_STOP; /* nobody is there to say so: the instance is out of memory, or abandoned us */
     }
 }
 
 static void run_stop(struct election *e)
 {
     const struct election_config *program = &e->settings.program;
-    uint64_t token = e->worker.token;
+    uint64_t token = e->callbacks.token;
     (void)pthread_mutex_unlock(&e->lock);
     if (program->on_stop != NULL) {
         program->on_stop(program->user, token);
     }
     (void)pthread_mutex_lock(&e->lock);
-    post_done(e, JOB_STOP, 0);
-    if (e->deaf && e->worker.job == JOB_NONE) {
-        e->worker.job = JOB_QUIT;
+    post_done(e, TASK_STOP, 0);
+    if (e->is_loop_stopped && e->callbacks.task == TASK_NONE) {
+        e->callbacks.task = TASK_QUIT;
     }
 }
 
-static void *work(void *arg)
+static void *run_callback_thread(void *arg)
 {
     struct election *e = arg;
-    atomic_store_explicit(&e->worker.id, gettid(), memory_order_relaxed);
+    atomic_store_explicit(&e->callbacks.id, gettid(), memory_order_relaxed);
     (void)pthread_mutex_lock(&e->lock);
-    for (enum job job = JOB_NONE; job != JOB_QUIT;) {
-        while (e->worker.job == JOB_NONE) {
-            (void)pthread_cond_wait(&e->worker.wake, &e->lock);
+    for (enum callback_task task = TASK_NONE; task != TASK_QUIT;) {
+        while (e->callbacks.task == TASK_NONE) {
+            (void)pthread_cond_wait(&e->callbacks.wake, &e->lock);
         }
-        job = e->worker.job;
-        e->worker.job = JOB_NONE;
-        if (job == JOB_START) {
+        task = e->callbacks.task;
+        e->callbacks.task = TASK_NONE;
+        if (task == TASK_START) {
             run_start(e);
-        } else if (job == JOB_STOP) {
+        } else if (task == TASK_STOP) {
             run_stop(e);
         }
         (void)pthread_cond_broadcast(&e->changed);
     }
     (void)pthread_mutex_unlock(&e->lock);
-    atomic_store_explicit(&e->worker.id, 0, memory_order_relaxed);
-    election_release(e);
+    atomic_store_explicit(&e->callbacks.id, 0, memory_order_relaxed);
+    instance_release(e);
     return NULL;
 }
 
-static void give(struct election *e, enum job job)
+static void assign_task(struct election *e, enum callback_task task)
 {
-    e->worker.job = job;
-    e->worker.busy = e->worker.busy || job != JOB_QUIT;
-    (void)pthread_cond_signal(&e->worker.wake);
+    e->callbacks.task = task;
+    e->callbacks.is_busy = e->callbacks.is_busy || task != TASK_QUIT;
+    (void)pthread_cond_signal(&e->callbacks.wake);
 }
 
 void callbacks_start(struct election *e, uint64_t token)
 {
     uint64_t ignored;
     (void)!read(e->context.over_fd, &ignored, sizeof ignored);
-    e->worker.token = token;
+    e->callbacks.token = token;
     atomic_store_explicit(&e->context.token, token, memory_order_relaxed);
-    atomic_store_explicit(&e->context.over, false, memory_order_release);
-    give(e, JOB_START);
+    atomic_store_explicit(&e->context.is_over, false, memory_order_release);
+    assign_task(e, TASK_START);
 }
 
-void callbacks_end(struct election *e)
+void callbacks_end_context(struct election *e)
 {
     const uint64_t one = 1;
-    atomic_store_explicit(&e->context.over, true, memory_order_release);
+    atomic_store_explicit(&e->context.is_over, true, memory_order_release);
     (void)!write(e->context.over_fd, &one, sizeof one);
 }
 
 void callbacks_stop(struct election *e, uint64_t token)
 {
-    e->worker.token = token;
-    give(e, JOB_STOP);
+    e->callbacks.token = token;
+    assign_task(e, TASK_STOP);
 }
 
 void callbacks_quit(struct election *e)
 {
-    give(e, JOB_QUIT);
+    assign_task(e, TASK_QUIT);
 }
 
 /* --- life --- */
 
 enum err callbacks_open(struct election *e, struct error *error)
 {
-    struct worker *worker = &e->worker;
+    struct callback_thread *callbacks = &e->callbacks;
     enum err err = open_context(&e->context, error);
     if (err != EA_OK) {
         return err;
     }
-    worker->done.deliver = engine_worker_done;
-    int failed = pthread_create(&worker->thread, NULL, work, e);
+    callbacks->done.deliver = engine_on_callback_done;
+    int failed = pthread_create(&callbacks->thread, NULL, run_callback_thread, e);
     if (failed != 0) {
         /* EAGAIN is also what glibc says when there is no memory for the stack. */
         return error_set_errno(error, failed == EAGAIN || failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
                                "cannot create a thread");
     }
-    worker->started = true;
+    callbacks->started = true;
     e->references++;
     return EA_OK;
 }

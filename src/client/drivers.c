@@ -140,8 +140,8 @@ static enum err configure_agent(struct election_settings *out, const struct elec
     if (http_check_token(str_of(config->agent_token), error) != EA_OK) {
         return error_wrap(error, "agent_token");
     }
-    out->by_agent = true;
-    out->agent = (struct at_agent_options){
+    out->uses_agent = true;
+    out->agent = (struct agent_store_options){
         .servers = config->agent,
         .token = config->agent_token,
         .tls = {.ca_file = config->agent_tls_ca,
@@ -151,7 +151,7 @@ static enum err configure_agent(struct election_settings *out, const struct elec
         .kind = str_of(out->kind),
         .election = str_of(out->project),
     };
-    out->driver = &at_agent_ops;
+    out->driver = &agent_store_ops;
     out->driver_options = &out->agent;
     return EA_OK;
 }
@@ -229,10 +229,10 @@ enum err drivers_open(struct store **out, const struct election_settings *settin
     if (err == EA_OK) {
         return EA_OK;
     }
-    if (settings->by_agent) {
+    if (settings->uses_agent) {
         return error_wrap(error, "agent");
     }
-    words_translate(message, sizeof message, error->text);
+    setting_names_translate(message, sizeof message, error->text);
     if (str_starts(str_of(message), STR("redis_urls:"))) {
         return error_set(error, err, "%s%s", url_field(&settings->program), strchr(message, ':'));
     }

@@ -17,18 +17,18 @@
 #define POOL_SERVER_BYTES  ((size_t)512 * 1024)
 #define POOL_CLUSTER_BYTES ((size_t)16 * 1024 * 1024)
 
-struct guest engine_enter(struct election *e)
+struct engine_scope engine_enter(struct election *e)
 {
-    return (struct guest){mem_use(&e->source), log_use(&e->tap)};
+    return (struct engine_scope){mem_use(&e->source), log_use(&e->tap)};
 }
 
-void engine_leave(struct guest before)
+void engine_leave(struct engine_scope before)
 {
     (void)mem_use(before.source);
     (void)log_use(before.tap);
 }
 
-static _Noreturn void exhausted(struct mem_source *source)
+static _Noreturn void on_out_of_memory(struct mem_source *source)
 {
     longjmp(CONTAINER_OF(source, struct election, source)->out_of_memory, 1);
 }
@@ -45,10 +45,10 @@ static void unlock(struct election *e)
 
 /* --- hooks of the decisions: with the lock --- */
 
-static void hook_lead(void *arg, struct mono until, uint64_t token)
+static void hook_set_deadline(void *arg, struct mono until, uint64_t token)
 {
     struct election *e = arg;
-    e->lapsed = !callbacks_lead(e, until, token);
+    e->has_late_renewal = !callbacks_set_deadline(e, until, token);
     (void)pthread_cond_broadcast(&e->changed);
 }
 
@@ -59,7 +59,7 @@ static void hook_start(void *arg, uint64_t token)
 
 static void hook_end(void *arg, uint64_t token)
 {
-    callbacks_end(arg);
+    callbacks_end_context(arg);
 }
 
 static void hook_stop(void *arg, uint64_t token)
@@ -73,13 +73,14 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
     if (e->n_changes == CHANGES_MAX) {
         return; /* can't be: a call decides on less, and they are told after each */
     }
-    struct change *change = &e->changes[e->n_changes++];
+    struct pending_change *change = &e->changes[e->n_changes++];
     (void)snprintf(change->leader, sizeof change->leader, "%s", leader);
     (void)snprintf(change->previous, sizeof change->previous, "%s", previous);
     change->token = token;
 }
 
-static void hook_note(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason)
+static void hook_record(void *arg, enum election_act act, const char *node, uint64_t token,
+                        const char *reason)
 {
     struct election *e = arg;
     size_t at = e->n_entries % ELECTION_ENTRIES_MAX;
@@ -87,7 +88,7 @@ static void hook_note(void *arg, enum election_act act, const char *node, uint64
     *entry =
         (struct election_entry){.time_ms = clock_wall(&clock_system).us / 1000, .token = token, .act = act};
     (void)snprintf(entry->node_id, sizeof entry->node_id, "%s", node);
-    (void)snprintf(e->whys[at], sizeof e->whys[at], "%s", reason);
+    (void)snprintf(e->entry_reasons[at], sizeof e->entry_reasons[at], "%s", reason);
     e->n_entries++;
 }
 
@@ -106,7 +107,7 @@ static enum log_level level_of(const struct election_entry *entry, bool self)
     }
 }
 
-static void tell_entry(const struct election *e, const struct election_entry *entry, const char *reason)
+static void log_entry(const struct election *e, const struct election_entry *entry, const char *reason)
 {
     bool self = strcmp(entry->node_id, e->settings.node_id) == 0;
     enum log_level level = level_of(entry, self);
@@ -118,37 +119,37 @@ static void tell_entry(const struct election *e, const struct election_entry *en
     log_write(level, "election", election_act_text(entry->act), fields, reason[0] != '\0' ? 3 : 2);
 }
 
-static void tell_entries(struct election *e)
+static void log_new_entries(struct election *e)
 {
     lock(e);
-    if (e->n_entries - e->n_told > ELECTION_ENTRIES_MAX) {
-        e->n_told = e->n_entries - ELECTION_ENTRIES_MAX;
+    if (e->n_entries - e->n_logged > ELECTION_ENTRIES_MAX) {
+        e->n_logged = e->n_entries - ELECTION_ENTRIES_MAX;
     }
-    while (e->n_told < e->n_entries) {
-        size_t at = e->n_told++ % ELECTION_ENTRIES_MAX;
+    while (e->n_logged < e->n_entries) {
+        size_t at = e->n_logged++ % ELECTION_ENTRIES_MAX;
         struct election_entry entry = e->entries[at];
-        char reason[sizeof e->whys[at]];
-        memcpy(reason, e->whys[at], sizeof reason);
+        char reason[sizeof e->entry_reasons[at]];
+        memcpy(reason, e->entry_reasons[at], sizeof reason);
         unlock(e);
-        tell_entry(e, &entry, reason);
+        log_entry(e, &entry, reason);
         lock(e);
     }
     unlock(e);
 }
 
-static void tell_changes(struct election *e)
+static void notify_changes(struct election *e)
 {
     const struct election_config *program = &e->settings.program;
     lock(e);
     for (unsigned i = 0; i < e->n_changes; i++) {
-        struct change change = e->changes[i];
+        struct pending_change change = e->changes[i];
         unlock(e);
         if (program->on_change != NULL) {
-            struct election_change told = {.leader = change.leader,
-                                           .previous = change.previous,
-                                           .token = change.token,
-                                           .self = strcmp(change.leader, e->settings.node_id) == 0};
-            program->on_change(program->user, &told);
+            struct election_change reported = {.leader = change.leader,
+                                               .previous = change.previous,
+                                               .token = change.token,
+                                               .self = strcmp(change.leader, e->settings.node_id) == 0};
+            program->on_change(program->user, &reported);
         }
         lock(e);
     }
@@ -181,125 +182,125 @@ static void remember_metadata(struct election *e, uint64_t token, struct str met
 }
 
 /* With the lock. */
-static void remember(struct election *e, const struct election_request *request)
+static void remember_result(struct election *e, const struct election_request *request)
 {
     char reason[STORE_REASON_BYTES] = "";
     e->failure = outcome_of(request) == FAILOVER_UNKNOWN ? request->err : EA_OK;
     if (e->failure != EA_OK && request->reason.n > 0) {
         (void)snprintf(reason, sizeof reason, "%.*s", STR_ARG(request->reason));
     }
-    words_translate(e->failure_reason, sizeof e->failure_reason, reason);
+    setting_names_translate(e->failure_reason, sizeof e->failure_reason, reason);
     if (request->err == EA_OK) {
         remember_metadata(e, request->lease.token, request->lease.metadata);
     }
     /* A read that finds no leader says nothing about the next campaign. An agent reports a block only when asked (job.c). */
     bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
-    if (has_leader || (!e->settings.by_agent && request->err != EA_NOT_FOUND)) {
+    if (has_leader || (!e->settings.uses_agent && request->err != EA_NOT_FOUND)) {
         e->blocked = request->blocked;
         e->blocked_until = request->blocked_until;
     }
 }
 
-static void answered(struct election_request *request)
+static void on_response(struct election_request *request)
 {
     struct election *e = request->user;
     char leader[ELECTION_NAME_BYTES] = "";
-    bool names = (request->err == EA_OK && request->op != OP_RESIGN) || request->err == EA_HELD;
-    if (names && request->lease.leader.n < sizeof leader && request->lease.leader.n > 0) {
+    bool has_leader = (request->err == EA_OK && request->op != OP_RESIGN) || request->err == EA_HELD;
+    if (has_leader && request->lease.leader.n < sizeof leader && request->lease.leader.n > 0) {
         memcpy(leader, request->lease.leader.p, request->lease.leader.n);
     }
-    struct failover_answer answer = {.outcome = outcome_of(request),
-                                     .leader = leader,
-                                     .held = request->err == EA_HELD,
-                                     .token = names ? request->lease.token : 0,
-                                     .adopted = request->op == OP_CAMPAIGN && request->renewed,
-                                     .options = request->lease.options};
-    if (e->settings.by_agent && request->err == EA_OK) {
-        answer.until = request->lease.expires;
-        answer.successor = at_agent_successor(e->store);
+    struct failover_response response = {.outcome = outcome_of(request),
+                                         .leader = leader,
+                                         .held = request->err == EA_HELD,
+                                         .token = has_leader ? request->lease.token : 0,
+                                         .adopted = request->op == OP_CAMPAIGN && request->renewed,
+                                         .options = request->lease.options};
+    if (e->settings.uses_agent && request->err == EA_OK) {
+        response.until = request->lease.expires;
+        response.successor = agent_store_successor(e->store);
     }
     struct mono now = loop_refresh(e->loop);
     lock(e);
-    enum failover_ask asked = e->failover.busy;
-    remember(e, request);
-    failover_answer(&e->failover, &answer, now, loop_wall(e->loop));
+    enum failover_op op = e->failover.pending_op;
+    remember_result(e, request);
+    failover_on_response(&e->failover, &response, now, loop_wall(e->loop));
     unlock(e);
-    peers_report(e, asked, &answer);
-    engine_touch(e);
+    peers_report(e, op, &response);
+    engine_schedule(e);
 }
 
-static void ask(struct election *e, const struct failover_question *question)
+static void send_request(struct election *e, const struct failover_request *next)
 {
     static const enum election_op ops[] = {
-        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_EXTEND] = OP_RENEW,
+        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_RENEW] = OP_RENEW,
         [FAILOVER_RESIGN] = OP_RESIGN, [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_RENEW,
         [FAILOVER_CLAIM] = OP_HANDOVER};
     const struct failover_settings *settings = &e->settings.failover;
     struct election_request *request = &e->request;
     struct str self = str_of(e->settings.node_id);
-    bool hands_over = question->ask == FAILOVER_HAND_OVER;
+    bool hands_over = next->op == FAILOVER_HAND_OVER;
     arena_reset(&e->arena);
     if (hands_over) {
-        memcpy(e->heir, question->heir, sizeof e->heir);
-        e->given = 0;
+        memcpy(e->handover_to, next->successor, sizeof e->handover_to);
+        e->handed_over_token = 0;
     }
     *request = (struct election_request){
-        .op = ops[question->ask],
+        .op = ops[next->op],
         .kind = str_of(e->settings.kind),
         .election = str_of(e->settings.project),
-        .candidate = hands_over ? str_of(e->heir) : self,
+        .candidate = hands_over ? str_of(e->handover_to) : self,
         .from = hands_over ? self : (struct str){NULL, 0},
-        .token = question->ask == FAILOVER_CAMPAIGN ? 0 : question->token,
-        .past = question->past,
+        .token = next->op == FAILOVER_CAMPAIGN ? 0 : next->token,
+        .past = next->past,
         .term_ms = (int32_t)settings->ttl_ms,
-        .priority = question->priority,
-        .version = question->version,
+        .priority = next->priority,
+        .version = next->version,
         .metadata = hands_over ? STR("") : str_of(e->settings.metadata),
-        .start = question->start,
-        .deadline = question->deadline,
+        .start = next->start,
+        .deadline = next->deadline,
         .arena = &e->arena,
-        .done = answered,
+        .done = on_response,
         .user = e,
     };
-    if (e->settings.by_agent) {
-        at_agent_set_fields(
-            e->store, (struct agent_request_fields){.wait_ms = question->wait_ms,
-                                                    .waited_ms = question->waited_ms,
-                                                    .exclusive = question->exclusive,
+    if (e->settings.uses_agent) {
+        agent_store_set_fields(
+            e->store, (struct agent_request_fields){.wait_ms = next->wait_ms,
+                                                    .waited_ms = next->waited_ms,
+                                                    .exclusive = next->exclusive,
                                                     .preemptible = settings->strategy == ELECTION_PRIORITY});
     }
     store_submit(e->store, 0, request);
 }
 
-static void seen(void *user, struct str candidate, int32_t priority, int64_t age_us)
+static void on_heartbeat(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
     struct election *e = user;
     char name[ELECTION_NAME_BYTES] = "";
     memcpy(name, candidate.p, candidate.n);
     lock(e);
-    failover_see(&e->failover, name, priority, age_us, loop_now(e->loop), loop_wall(e->loop));
+    failover_on_heartbeat(&e->failover, name, priority, age_us, loop_now(e->loop), loop_wall(e->loop));
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
-static void heartbeat(struct election *e, bool stands, int32_t priority)
+static void send_heartbeat(struct election *e, bool is_candidate, int32_t priority)
 {
-    struct election_heartbeat sign = {
+    struct election_heartbeat heartbeat = {
         .kind = str_of(e->settings.kind),
         .election = str_of(e->settings.project),
         .candidate = str_of(e->settings.node_id),
         .priority = priority,
-        .stands = stands,
-        .live_us = failover_live_us(&e->failover),
-        .seen = seen,
+        .stands = is_candidate,
+        .live_us = failover_heartbeat_timeout_us(&e->failover),
+        .seen = on_heartbeat,
         .user = e,
     };
-    store_heartbeat(e->store, 0, &sign);
+    store_heartbeat(e->store, 0, &heartbeat);
 }
 
 /* --- the turn --- */
 
-static void look_at_store(struct election *e)
+static void update_store_status(struct election *e)
 {
     struct store_status status = {.permanent = false};
     store_status(e->store, &status);
@@ -308,56 +309,56 @@ static void look_at_store(struct election *e)
     e->store_permanent = status.permanent;
     memcpy(e->store_id, status.id, sizeof e->store_id);
     e->store_readmitting = status.readmitting;
-    words_translate(e->store_why, sizeof e->store_why, status.reason);
+    setting_names_translate(e->store_reason, sizeof e->store_reason, status.reason);
     unlock(e);
 }
 
-static void turn(struct loop *loop, struct loop_task *task)
+static void step(struct loop *loop, struct loop_task *task)
 {
-    struct election *e = CONTAINER_OF(task, struct election, turn);
+    struct election *e = CONTAINER_OF(task, struct election, step_task);
     struct mono now = loop_refresh(loop);
     lock(e);
-    if (e->lapsed) {
-        failover_lapsed(&e->failover, now);
+    if (e->has_late_renewal) {
+        failover_on_late_renewal(&e->failover, now);
     }
     failover_tick(&e->failover, now);
-    struct failover_question question = failover_next(&e->failover, now);
-    bool heartbeats = failover_heartbeat(&e->failover);
-    bool stands = failover_stands(&e->failover, now);
-    bool over = failover_state(&e->failover) == ELECTION_OVER;
-    bool cancels = e->settings.by_agent && e->failover.closing && e->failover.queued &&
-                   e->failover.busy == FAILOVER_CAMPAIGN;
+    struct failover_request next = failover_next_request(&e->failover, now);
+    bool is_heartbeat_due = failover_take_heartbeat(&e->failover);
+    bool is_candidate = failover_is_candidate(&e->failover, now);
+    bool is_over = failover_state(&e->failover) == ELECTION_OVER;
+    bool cancels_campaign = e->settings.uses_agent && e->failover.is_closing &&
+                            e->failover.has_lost_campaign && e->failover.pending_op == FAILOVER_CAMPAIGN;
     int32_t priority = failover_priority(&e->failover, now);
-    struct mono wake = over ? mono_add_ms(now, RETIRED_POLL_MS) : failover_wake(&e->failover);
+    struct mono wake = is_over ? mono_add_ms(now, RETIRED_POLL_MS) : failover_next_wakeup(&e->failover);
     unlock(e);
     loop_timer_start(loop, &e->timer, wake);
-    if (question.ask != FAILOVER_NOTHING) {
-        ask(e, &question);
-    } else if (cancels) {
-        at_agent_cancel_campaign(e->store);
+    if (next.op != FAILOVER_NONE) {
+        send_request(e, &next);
+    } else if (cancels_campaign) {
+        agent_store_cancel_campaign(e->store);
     }
-    if (!stands) {
-        peers_leave(e);
+    if (!is_candidate) {
+        peers_withdraw(e);
     }
-    if (heartbeats) {
-        heartbeat(e, stands, priority);
+    if (is_heartbeat_due) {
+        send_heartbeat(e, is_candidate, priority);
     }
-    look_at_store(e);
-    tell_entries(e);
-    tell_changes(e);
-    if (over && e->close_received && e->settings.own_loop) {
+    update_store_status(e);
+    log_new_entries(e);
+    notify_changes(e);
+    if (is_over && e->close_received && e->settings.has_loop_thread) {
         loop_stop(loop);
     }
 }
 
-void engine_touch(struct election *e)
+void engine_schedule(struct election *e)
 {
-    loop_at_end(e->loop, LOOP_STAGE_STORE, &e->turn);
+    loop_at_end(e->loop, LOOP_STAGE_STORE, &e->step_task);
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    engine_touch(CONTAINER_OF(timer, struct election, timer));
+    engine_schedule(CONTAINER_OF(timer, struct election, timer));
 }
 
 static void on_step_down(struct loop *loop, struct loop_message *message)
@@ -365,14 +366,14 @@ static void on_step_down(struct loop *loop, struct loop_message *message)
     struct election *e = CONTAINER_OF(message, struct election, step_down);
     lock(e);
     e->step_down_posted = false;
-    if (e->next[0] != '\0') {
-        failover_hand_over(&e->failover, e->next, loop_now(loop));
-        e->next[0] = '\0';
+    if (e->step_down_to[0] != '\0') {
+        failover_hand_over(&e->failover, e->step_down_to, loop_now(loop));
+        e->step_down_to[0] = '\0';
     } else {
         failover_step_down(&e->failover, loop_now(loop));
     }
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 static void on_close(struct loop *loop, struct loop_message *message)
@@ -382,20 +383,20 @@ static void on_close(struct loop *loop, struct loop_message *message)
     lock(e);
     failover_close(&e->failover, loop_now(loop));
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
-void engine_worker_done(struct loop *loop, struct loop_message *message)
+void engine_on_callback_done(struct loop *loop, struct loop_message *message)
 {
-    struct election *e = CONTAINER_OF(message, struct election, worker.done);
+    struct election *e = CONTAINER_OF(message, struct election, callbacks.done);
     lock(e);
-    if (e->worker.did == JOB_START) {
-        failover_started(&e->failover, e->worker.result, loop_now(loop));
+    if (e->callbacks.completed_task == TASK_START) {
+        failover_on_start_returned(&e->failover, e->callbacks.result, loop_now(loop));
     } else {
-        failover_stopped(&e->failover, loop_now(loop));
+        failover_on_stop_returned(&e->failover, loop_now(loop));
     }
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 static void on_event(void *user, unsigned worker, const struct election_event *event)
@@ -406,17 +407,17 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
         return;
     }
     lock(e);
-    if (e->settings.by_agent && (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER)) {
+    if (e->settings.uses_agent && (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER)) {
         char leader[ELECTION_NAME_BYTES];
         (void)snprintf(leader, sizeof leader, "%.*s", STR_ARG(event->leader));
         remember_metadata(e, event->token, event->metadata);
-        failover_observe(&e->failover, leader, event->token, loop_now(e->loop));
+        failover_on_leader_event(&e->failover, leader, event->token, loop_now(e->loop));
     }
     if (event->action != ACTION_ELECTED) {
-        failover_hint(&e->failover, loop_now(e->loop));
+        failover_poll_soon(&e->failover, loop_now(e->loop));
     }
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 static void on_status(void *user)
@@ -425,35 +426,35 @@ static void on_status(void *user)
     if (e->store == NULL) {
         return; /* still opening */
     }
-    look_at_store(e);
+    update_store_status(e);
     lock(e);
     if (e->store_up) {
-        failover_hint(&e->failover, loop_now(e->loop));
+        failover_poll_soon(&e->failover, loop_now(e->loop));
     }
     unlock(e);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 bool engine_is_over(struct election *e)
 {
     lock(e);
-    bool over = e->failed || failover_state(&e->failover) == ELECTION_OVER;
+    bool is_over = e->is_out_of_memory || failover_state(&e->failover) == ELECTION_OVER;
     unlock(e);
-    return over;
+    return is_over;
 }
 
 /* --- out of memory: the instance ends, the program does not --- */
 
-static void fail(struct election *e)
+static void abort_instance(struct election *e)
 {
     lock(e);
-    if (!e->failed) {
-        e->failed = true;
-        e->deaf = true;
-        (void)callbacks_lead(e, (struct mono){0}, 0);
-        callbacks_end(e);
-        if (e->failover.callback != 0 && !e->worker.busy) {
-            callbacks_stop(e, e->failover.callback);
+    if (!e->is_out_of_memory) {
+        e->is_out_of_memory = true;
+        e->is_loop_stopped = true;
+        (void)callbacks_set_deadline(e, (struct mono){0}, 0);
+        callbacks_end_context(e);
+        if (e->failover.callback_token != 0 && !e->callbacks.is_busy) {
+            callbacks_stop(e, e->failover.callback_token);
         }
         (void)pthread_cond_broadcast(&e->changed);
     }
@@ -463,23 +464,23 @@ static void fail(struct election *e)
 
 void engine_run(struct election *e)
 {
-    struct guest before = engine_enter(e);
+    struct engine_scope before = engine_enter(e);
     if (setjmp(e->out_of_memory) == 0) {
         loop_run(e->loop);
     } else {
-        fail(e);
+        abort_instance(e);
     }
     engine_leave(before);
 }
 
-void engine_step(struct election *e)
+void engine_dispatch(struct election *e)
 {
-    struct guest before = engine_enter(e);
+    struct engine_scope before = engine_enter(e);
     if (setjmp(e->out_of_memory) == 0) {
-        for (unsigned i = 0; !e->failed && loop_step(e->loop) && i < STEPS_MAX; i++) {
+        for (unsigned i = 0; !e->is_out_of_memory && loop_step(e->loop) && i < STEPS_MAX; i++) {
         }
     } else {
-        fail(e);
+        abort_instance(e);
     }
     engine_leave(before);
 }
@@ -515,37 +516,37 @@ static enum err open_store(struct election *e, struct error *error)
     return err;
 }
 
-static void decide(struct election *e)
+static void init_failover(struct election *e)
 {
     struct failover_settings settings = e->settings.failover;
     settings.node_id = e->settings.node_id;
     settings.seed = rng_next(loop_rng(e->loop));
-    settings.hooks = (struct failover_hooks){.lead = hook_lead,
+    settings.hooks = (struct failover_hooks){.set_deadline = hook_set_deadline,
                                              .start = hook_start,
                                              .end = hook_end,
                                              .stop = hook_stop,
                                              .change = hook_change,
-                                             .note = hook_note,
+                                             .record = hook_record,
                                              .arg = e};
     failover_init(&e->failover, &settings, loop_now(e->loop));
-    e->turn.run = turn;
+    e->step_task.run = step;
     e->timer.fire = on_timer;
     e->step_down.deliver = on_step_down;
     e->close.deliver = on_close;
     arena_init(&e->arena, e->arena_block, sizeof e->arena_block);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 enum err engine_open(struct election *e, struct error *error)
 {
-    e->source = (struct mem_source){.pool = &e->pool, .exhausted = exhausted};
-    e->tap = (struct log_tap){.take = show_log, .level = (enum log_level)e->settings.program.log_level};
+    e->source = (struct mem_source){.pool = &e->pool, .exhausted = on_out_of_memory};
+    e->tap = (struct log_tap){.take = status_log, .level = (enum log_level)e->settings.program.log_level};
     if (!pool_init(&e->pool, pool_bytes(&e->settings.program))) {
         return error_set(error, EA_NOMEM, "out of memory");
     }
-    struct guest before = engine_enter(e);
+    struct engine_scope before = engine_enter(e);
     volatile enum err err = EA_NOMEM;
-    engine_own_libuv();
+    use_pool_in_libraries();
     if (setjmp(e->out_of_memory) == 0) {
         struct election_config program = e->settings.program;
         err = settings_load(&e->settings, &program, error);
@@ -559,7 +560,7 @@ enum err engine_open(struct election *e, struct error *error)
             err = open_store(e, error);
         }
         if (err == EA_OK) {
-            decide(e);
+            init_failover(e);
         }
     } else {
         (void)error_set(error, EA_NOMEM, "out of memory");
@@ -570,9 +571,9 @@ enum err engine_open(struct election *e, struct error *error)
 
 void engine_free(struct election *e)
 {
-    struct guest before = engine_enter(e);
+    struct engine_scope before = engine_enter(e);
     /* After a failure the loop is in the middle of something: only its pool can be thrown away. */
-    if (!e->failed && setjmp(e->out_of_memory) == 0) {
+    if (!e->is_out_of_memory && setjmp(e->out_of_memory) == 0) {
         if (e->store != NULL) {
             store_close(e->store);
         }

@@ -15,7 +15,7 @@ static void replace(void)
     json_set_alloc_funcs(mem_try_alloc, mem_free);
 }
 
-void engine_own_libuv(void)
+void use_pool_in_libraries(void)
 {
     (void)pthread_once(&once, replace);
 }

@@ -2,4 +2,4 @@
  * the process when an allocation fails. */
 #pragma once
 
-void engine_own_libuv(void); /* before its first use; any thread, any number of times */
+void use_pool_in_libraries(void); /* before its first use; any thread, any number of times */

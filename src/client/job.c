@@ -27,16 +27,16 @@ static void on_inspect(struct loop *loop, struct loop_message *message)
     e->inspect_posted = false;
     (void)pthread_mutex_unlock(&e->lock);
     if (wants_id) {
-        at_agent_request_id(e->store);
+        agent_store_request_id(e->store);
     } else {
-        at_agent_request_block(e->store, on_block);
+        agent_store_request_block(e->store, on_block);
     }
 }
 
 /* With the lock. A direct store reports the same information without being asked. */
 static void inspect_agent(struct election *e)
 {
-    if (e->settings.by_agent && !e->deaf && !e->inspect_posted) {
+    if (e->settings.uses_agent && !e->is_loop_stopped && !e->inspect_posted) {
         e->inspect_posted = true;
         e->inspect.deliver = on_inspect;
         loop_post(e->loop, &e->inspect);
@@ -68,13 +68,13 @@ void job_status(struct election *e, struct job_status *out)
         .failing = !held_off && (!e->store_up || e->failure != EA_OK),
         .blocked = e->blocked,
         .blocked_until = e->blocked_until,
-        .permanent = !f->campaigned && (e->store_permanent || e->failure == EA_INVALID),
-        .held = f->namesake || (f->leader[0] != '\0' && f->token == 0),
-        .handing_over = f->handing_over,
-        .readmitting = e->store_readmitting && !e->failed,
+        .permanent = !f->has_campaigned && (e->store_permanent || e->failure == EA_INVALID),
+        .held = f->is_held_by_same_name || (f->leader[0] != '\0' && f->token == 0),
+        .handing_over = f->is_handing_over,
+        .readmitting = e->store_readmitting && !e->is_out_of_memory,
     };
     memcpy(out->leader, f->leader, sizeof out->leader);
-    (void)snprintf(out->reason, sizeof out->reason, "%s", e->store_up ? e->failure_reason : e->store_why);
+    (void)snprintf(out->reason, sizeof out->reason, "%s", e->store_up ? e->failure_reason : e->store_reason);
     if (f->leader[0] == '\0' || e->blocked != BLOCK_NONE || out->failing) {
         inspect_agent(e);
     }
@@ -140,10 +140,10 @@ static enum err call_store(struct election *e, struct election_request request, 
                                    .out = out};
     (void)snprintf(out, ELECTION_TEXT_BYTES, "%s", err_text(EA_NOMEM));
     (void)pthread_mutex_lock(&e->lock);
-    if (!e->deaf) {
+    if (!e->is_loop_stopped) {
         loop_post(e->loop, &call.submit);
     }
-    while (!call.done && !e->deaf) {
+    while (!call.done && !e->is_loop_stopped) {
         (void)pthread_cond_wait(&e->changed, &e->lock);
     }
     (void)pthread_mutex_unlock(&e->lock);
@@ -173,7 +173,7 @@ void job_demote(struct election *e, int64_t ms)
 void job_declare_unique_name(struct election *e)
 {
     (void)pthread_mutex_lock(&e->lock);
-    e->failover.unique_name = true;
+    e->failover.has_unique_name = true;
     (void)pthread_mutex_unlock(&e->lock);
 }
 
@@ -183,13 +183,13 @@ static void on_retire(struct loop *loop, struct loop_message *message)
     (void)pthread_mutex_lock(&e->lock);
     failover_close(&e->failover, loop_now(loop));
     (void)pthread_mutex_unlock(&e->lock);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 void job_retire(struct election *e)
 {
     (void)pthread_mutex_lock(&e->lock);
-    if (!e->deaf) {
+    if (!e->is_loop_stopped) {
         e->retire.deliver = on_retire;
         loop_post(e->loop, &e->retire);
     }

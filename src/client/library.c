@@ -18,25 +18,25 @@
 
 /* --- where we are called --- */
 
-static bool on_worker(const struct election *e)
+static bool is_callback_thread(const struct election *e)
 {
-    return atomic_load_explicit(&e->worker.id, memory_order_relaxed) == gettid();
+    return atomic_load_explicit(&e->callbacks.id, memory_order_relaxed) == gettid();
 }
 
 /* On the thread that runs the engine, which is only here while a callback of the program runs. */
-static bool on_engine(const struct election *e)
+static bool is_engine_thread(const struct election *e)
 {
-    return atomic_load_explicit(&e->inside, memory_order_relaxed) == gettid();
+    return atomic_load_explicit(&e->engine_tid, memory_order_relaxed) == gettid();
 }
 
-static void go_inside(struct election *e)
+static void mark_engine_thread(struct election *e)
 {
-    atomic_store_explicit(&e->inside, gettid(), memory_order_relaxed);
+    atomic_store_explicit(&e->engine_tid, gettid(), memory_order_relaxed);
 }
 
-static void go_outside(struct election *e)
+static void unmark_engine_thread(struct election *e)
 {
-    atomic_store_explicit(&e->inside, 0, memory_order_relaxed);
+    atomic_store_explicit(&e->engine_tid, 0, memory_order_relaxed);
 }
 
 /* --- making --- */
@@ -56,7 +56,7 @@ static enum election_error error_of(enum err err)
     }
 }
 
-static enum err open_term(struct election *e, struct error *error)
+static enum err map_shared_lease(struct election *e, struct error *error)
 {
     void *page = mmap(NULL, PAGE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (page == MAP_FAILED) {
@@ -68,9 +68,9 @@ static enum err open_term(struct election *e, struct error *error)
         return error_set_errno(error, errnum == ENOMEM ? EA_NOMEM : EA_IO, errnum,
                                "cannot guard against fork()");
     }
-    e->term = page;
-    e->context.term = page;
-    atomic_store_explicit(&e->term->alive, 1, memory_order_relaxed);
+    e->lease = page;
+    e->context.lease = page;
+    atomic_store_explicit(&e->lease->is_creator, 1, memory_order_relaxed);
     return EA_OK;
 }
 
@@ -92,15 +92,15 @@ static enum err open_program_fd(struct election *e, struct error *error)
 static void *run_loop(void *arg)
 {
     struct election *e = arg;
-    go_inside(e);
+    mark_engine_thread(e);
     engine_run(e);
-    go_outside(e);
+    unmark_engine_thread(e);
     return NULL;
 }
 
 static enum err start_loop(struct election *e, struct error *error)
 {
-    if (!e->settings.own_loop) {
+    if (!e->settings.has_loop_thread) {
         return open_program_fd(e, error);
     }
     int failed = pthread_create(&e->loop_thread, NULL, run_loop, e);
@@ -143,14 +143,14 @@ static struct election *new_election(const struct election_config *config)
     (void)pthread_condattr_init(&attributes);
     (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     (void)pthread_mutex_init(&e->lock, NULL);
-    (void)pthread_mutex_init(&e->turn_lock, NULL);
+    (void)pthread_mutex_init(&e->dispatch_lock, NULL);
     (void)pthread_cond_init(&e->changed, &attributes);
-    (void)pthread_cond_init(&e->worker.wake, NULL);
+    (void)pthread_cond_init(&e->callbacks.wake, NULL);
     (void)pthread_condattr_destroy(&attributes);
     return e;
 }
 
-void election_release(struct election *e)
+void instance_release(struct election *e)
 {
     (void)pthread_mutex_lock(&e->lock);
     bool last = --e->references == 0;
@@ -159,31 +159,31 @@ void election_release(struct election *e)
         return;
     }
     callbacks_close(e);
-    if (e->term != NULL) {
-        (void)munmap(e->term, PAGE_BYTES);
+    if (e->lease != NULL) {
+        (void)munmap(e->lease, PAGE_BYTES);
     }
     (void)pthread_mutex_destroy(&e->lock);
-    (void)pthread_mutex_destroy(&e->turn_lock);
+    (void)pthread_mutex_destroy(&e->dispatch_lock);
     (void)pthread_cond_destroy(&e->changed);
-    (void)pthread_cond_destroy(&e->worker.wake);
+    (void)pthread_cond_destroy(&e->callbacks.wake);
     free(e);
 }
 
 /* The worker has nothing to do: it ends now. */
-static void end_worker(struct election *e)
+static void join_callback_thread(struct election *e)
 {
-    if (e->worker.started) {
+    if (e->callbacks.started) {
         (void)pthread_mutex_lock(&e->lock);
         callbacks_quit(e);
         (void)pthread_mutex_unlock(&e->lock);
-        (void)pthread_join(e->worker.thread, NULL);
-        e->worker.started = false;
+        (void)pthread_join(e->callbacks.thread, NULL);
+        e->callbacks.started = false;
     }
 }
 
 static enum err open_all(struct election *e, struct error *error)
 {
-    enum err err = open_term(e, error);
+    enum err err = map_shared_lease(e, error);
     if (err == EA_OK) {
         err = engine_open(e, error);
     }
@@ -196,8 +196,8 @@ static enum err open_all(struct election *e, struct error *error)
     return err;
 }
 
-enum election_error election_run(struct election **out, const struct election_config *config, char *words,
-                                 size_t words_bytes)
+enum election_error election_run(struct election **out, const struct election_config *config, char *message,
+                                 size_t message_bytes)
 {
     struct error error = ERROR_NONE;
     enum err err = EA_NOMEM;
@@ -219,23 +219,23 @@ enum election_error election_run(struct election **out, const struct election_co
         return ELECTION_OK;
     }
     *out = NULL;
-    if (words != NULL && words_bytes > 0) {
-        (void)snprintf(words, words_bytes, "%s", error.text[0] != '\0' ? error.text : err_text(err));
+    if (message != NULL && message_bytes > 0) {
+        (void)snprintf(message, message_bytes, "%s", error.text[0] != '\0' ? error.text : err_text(err));
     }
     if (e != NULL) {
-        end_worker(e);
+        join_callback_thread(e);
         engine_free(e);
         close_fds(e);
-        election_release(e);
+        instance_release(e);
     }
     return error_of(err);
 }
 
 /* --- who leads --- */
 
-bool show_is_forked(const struct election *e)
+bool instance_is_forked(const struct election *e)
 {
-    return term_is_forked(e->term);
+    return shared_lease_is_forked(e->lease);
 }
 
 bool election_is_leader(const struct election *e)
@@ -243,12 +243,12 @@ bool election_is_leader(const struct election *e)
     if (e == NULL) {
         return false;
     }
-    return term_until_us(e->term, clock_mono(&clock_system)) != 0;
+    return shared_lease_deadline_us(e->lease, clock_mono(&clock_system)) != 0;
 }
 
 uint64_t election_revision(const struct election *e)
 {
-    return e != NULL ? term_token(e->term, clock_mono(&clock_system)) : 0;
+    return e != NULL ? shared_lease_token(e->lease, clock_mono(&clock_system)) : 0;
 }
 
 /* --- the program's loop --- */
@@ -260,82 +260,82 @@ int election_fd(const struct election *e)
 
 static void arm_program_timer(struct election *e)
 {
-    struct mono next = loop_next(e->loop);
+    struct mono successor = loop_next(e->loop);
     struct itimerspec spec = {{0, 0}, {0, 0}};
-    if (next.us != MONO_NEVER.us) {
+    if (successor.us != MONO_NEVER.us) {
         spec.it_value =
-            (struct timespec){.tv_sec = next.us / 1000000, .tv_nsec = next.us % 1000000 * 1000 + 1};
+            (struct timespec){.tv_sec = successor.us / 1000000, .tv_nsec = successor.us % 1000000 * 1000 + 1};
     }
     (void)timerfd_settime(e->program_timer, TFD_TIMER_ABSTIME, &spec, NULL);
 }
 
 enum election_error election_dispatch(struct election *e)
 {
-    if (e == NULL || e->settings.own_loop) {
+    if (e == NULL || e->settings.has_loop_thread) {
         return ELECTION_INVALID;
     }
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
-    if (on_engine(e)) {
+    if (is_engine_thread(e)) {
         return ELECTION_CALLBACK;
     }
-    (void)pthread_mutex_lock(&e->turn_lock);
+    (void)pthread_mutex_lock(&e->dispatch_lock);
     enum election_error result = ELECTION_CLOSED;
     if (e->loop != NULL) {
-        go_inside(e);
-        engine_step(e);
-        go_outside(e);
-        result = e->failed ? ELECTION_NOMEM : ELECTION_OK;
-        if (!e->failed) {
+        mark_engine_thread(e);
+        engine_dispatch(e);
+        unmark_engine_thread(e);
+        result = e->is_out_of_memory ? ELECTION_NOMEM : ELECTION_OK;
+        if (!e->is_out_of_memory) {
             arm_program_timer(e);
         }
     }
-    (void)pthread_mutex_unlock(&e->turn_lock);
+    (void)pthread_mutex_unlock(&e->dispatch_lock);
     return result;
 }
 
 /* --- closing --- */
 
 /* Without a thread of its own the closing one does the loop's work. */
-static void drive_to_end(struct election *e)
+static void dispatch_until_closed(struct election *e)
 {
-    go_inside(e);
+    mark_engine_thread(e);
     while (!engine_is_over(e)) {
-        engine_step(e);
-        if (!e->failed && !engine_is_over(e)) {
+        engine_dispatch(e);
+        if (!e->is_out_of_memory && !engine_is_over(e)) {
             arm_program_timer(e);
             struct pollfd fd = {.fd = e->program_fd, .events = POLLIN};
             (void)poll(&fd, 1, 100);
         }
     }
-    go_outside(e);
+    unmark_engine_thread(e);
 }
 
 /* After a failure nobody counts the time of on_start and on_stop. With the lock. */
-static void wait_for_worker(struct election *e)
+static void wait_for_callbacks(struct election *e)
 {
     struct timespec until;
     int64_t ms = e->settings.failover.close_timeout_ms + FAILOVER_STOP_MS;
     (void)clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += ms / 1000;
-    while (e->failed && e->worker.busy &&
+    while (e->is_out_of_memory && e->callbacks.is_busy &&
            pthread_cond_clockwait(&e->changed, &e->lock, CLOCK_MONOTONIC, &until) == 0) {
     }
 }
 
-static enum election_error finish(struct election *e)
+static enum election_error finish_close(struct election *e)
 {
     (void)pthread_mutex_lock(&e->lock);
-    wait_for_worker(e);
-    bool busy = e->worker.busy;
-    bool failed = e->failed;
-    e->deaf = true; /* the worker posts nothing any more */
+    wait_for_callbacks(e);
+    bool busy = e->callbacks.is_busy;
+    bool failed = e->is_out_of_memory;
+    e->is_loop_stopped = true; /* the worker posts nothing any more */
     (void)pthread_mutex_unlock(&e->lock);
     if (busy) {
-        (void)pthread_detach(e->worker.thread); /* ends by itself, see callbacks.c */
+        (void)pthread_detach(e->callbacks.thread); /* ends by itself, see callbacks.c */
     } else {
-        end_worker(e);
+        join_callback_thread(e);
     }
     engine_free(e);
     return busy ? ELECTION_ABANDONED : failed ? ELECTION_NOMEM : ELECTION_OK;
@@ -344,22 +344,22 @@ static enum election_error finish(struct election *e)
 static enum election_error close_now(struct election *e)
 {
     (void)pthread_mutex_lock(&e->lock);
-    if (!e->deaf) {
+    if (!e->is_loop_stopped) {
         loop_post(e->loop, &e->close);
     }
     (void)pthread_mutex_unlock(&e->lock);
-    if (e->settings.own_loop) {
+    if (e->settings.has_loop_thread) {
         (void)pthread_join(e->loop_thread, NULL);
-        go_inside(e);
+        mark_engine_thread(e);
     } else {
-        (void)pthread_mutex_lock(&e->turn_lock);
-        drive_to_end(e);
-        go_inside(e);
+        (void)pthread_mutex_lock(&e->dispatch_lock);
+        dispatch_until_closed(e);
+        mark_engine_thread(e);
     }
-    enum election_error result = finish(e);
-    go_outside(e);
-    if (!e->settings.own_loop) {
-        (void)pthread_mutex_unlock(&e->turn_lock);
+    enum election_error result = finish_close(e);
+    unmark_engine_thread(e);
+    if (!e->settings.has_loop_thread) {
+        (void)pthread_mutex_unlock(&e->dispatch_lock);
     }
     return result;
 }
@@ -369,10 +369,10 @@ enum election_error election_close(struct election *e)
     if (e == NULL) {
         return ELECTION_OK;
     }
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
-    if (on_worker(e) || on_engine(e)) {
+    if (is_callback_thread(e) || is_engine_thread(e)) {
         return ELECTION_CALLBACK;
     }
     (void)pthread_mutex_lock(&e->lock);
@@ -401,26 +401,26 @@ enum election_error election_free(struct election *e)
         return result;
     }
     close_fds(e);
-    election_release(e);
+    instance_release(e);
     return result;
 }
 
 /* --- step down, wait --- */
 
-/* `next`: who leads afterwards; empty: nobody. */
-static enum election_error leave(struct election *e, const char *next)
+/* `successor`: who leads afterwards; empty: nobody. */
+static enum election_error request_step_down(struct election *e, const char *successor)
 {
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
     (void)pthread_mutex_lock(&e->lock);
     enum election_error result = ELECTION_OK;
-    if (e->phase != PHASE_OPEN || e->deaf) {
+    if (e->phase != PHASE_OPEN || e->is_loop_stopped) {
         result = ELECTION_CLOSED;
     } else if (!election_is_leader(e)) {
         result = ELECTION_NOT_LEADING;
     } else {
-        (void)snprintf(e->next, sizeof e->next, "%s", next);
+        (void)snprintf(e->step_down_to, sizeof e->step_down_to, "%s", successor);
         if (!e->step_down_posted) {
             e->step_down_posted = true;
             loop_post(e->loop, &e->step_down);
@@ -432,7 +432,7 @@ static enum election_error leave(struct election *e, const char *next)
 
 enum election_error election_step_down(struct election *e)
 {
-    return e != NULL ? leave(e, "") : ELECTION_INVALID;
+    return e != NULL ? request_step_down(e, "") : ELECTION_INVALID;
 }
 
 enum election_error election_hand_over(struct election *e, const char *node_id)
@@ -441,10 +441,10 @@ enum election_error election_hand_over(struct election *e, const char *node_id)
     if (e == NULL || node.n >= ELECTION_NAME_BYTES || name_check("node_id", node, NULL) != EA_OK) {
         return ELECTION_INVALID;
     }
-    return leave(e, node_id);
+    return request_step_down(e, node_id);
 }
 
-static bool has_come(const struct election *e, enum election_until until)
+static bool is_condition_met(const struct election *e, enum election_until until)
 {
     switch (until) {
     case ELECTION_UNTIL_LEADING:
@@ -457,9 +457,9 @@ static bool has_come(const struct election *e, enum election_until until)
 }
 
 /* The end of a leadership comes by itself, without a signal. */
-static struct mono next_look(const struct election *e, struct mono end)
+static struct mono next_check(const struct election *e, struct mono end)
 {
-    int64_t until = atomic_load_explicit(&e->term->until_us, memory_order_acquire);
+    int64_t until = atomic_load_explicit(&e->lease->deadline_us, memory_order_acquire);
     return until == 0 ? end : mono_min(end, (struct mono){until});
 }
 
@@ -485,17 +485,17 @@ enum election_error election_wait(struct election *e, enum election_until until,
     if (e == NULL || (unsigned)until > ELECTION_UNTIL_CLOSED) {
         return ELECTION_INVALID;
     }
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
-    if (on_engine(e) || (on_worker(e) && until != ELECTION_UNTIL_NOT_LEADING)) {
+    if (is_engine_thread(e) || (is_callback_thread(e) && until != ELECTION_UNTIL_NOT_LEADING)) {
         return ELECTION_CALLBACK;
     }
     struct mono end = timeout_ms < 0 ? MONO_NEVER : mono_add_ms(clock_mono(&clock_system), timeout_ms);
     enum election_error result = ELECTION_OK;
     (void)pthread_mutex_lock(&e->lock);
-    while (!has_come(e, until)) {
-        if (e->phase == PHASE_CLOSED || (e->failed && until != ELECTION_UNTIL_CLOSED)) {
+    while (!is_condition_met(e, until)) {
+        if (e->phase == PHASE_CLOSED || (e->is_out_of_memory && until != ELECTION_UNTIL_CLOSED)) {
             result = ELECTION_CLOSED;
             break;
         }
@@ -503,7 +503,7 @@ enum election_error election_wait(struct election *e, enum election_until until,
             result = ELECTION_TIMEOUT;
             break;
         }
-        sleep_until(e, next_look(e, end));
+        sleep_until(e, next_check(e, end));
     }
     (void)pthread_mutex_unlock(&e->lock);
     return result;

@@ -16,10 +16,11 @@ static void publish(struct election *e, struct peer_message message)
     buf_fini(&text);
 }
 
-static void offer(struct election *e, struct str heir)
+static void offer_lease(struct election *e, struct str successor)
 {
-    publish(e, (struct peer_message){
-                   .what = PEER_TAKE_OVER, .token = e->given, .candidate = heir, .named = true});
+    publish(
+        e, (struct peer_message){
+               .what = PEER_TAKE_OVER, .token = e->handed_over_token, .candidate = successor, .named = true});
 }
 
 void peers_receive(void *election, struct str text)
@@ -35,14 +36,14 @@ void peers_receive(void *election, struct str text)
         e->announce_at = loop_now(e->loop);
         return;
     }
-    if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->given &&
-        str_eq(message.candidate, str_of(e->heir))) {
-        offer(e, message.candidate); /* the heir missed the first offer */
+    if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->handed_over_token &&
+        str_eq(message.candidate, str_of(e->handover_to))) {
+        offer_lease(e, message.candidate); /* the heir missed the first offer */
     }
     (void)pthread_mutex_lock(&e->lock);
-    failover_hear(&e->failover, &message, loop_now(e->loop));
+    failover_on_message(&e->failover, &message, loop_now(e->loop));
     (void)pthread_mutex_unlock(&e->lock);
-    engine_touch(e);
+    engine_schedule(e);
 }
 
 /* A leader that sends heartbeats learns of this node from them. */
@@ -57,46 +58,46 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
 }
 
 /* Asks the leader to yield to a better priority or, for a lease with this node's name, asks whether it is on offer. */
-static void announce(struct election *e, const struct failover_answer *answer)
+static void announce(struct election *e, const struct failover_response *response)
 {
     const struct failover *f = &e->failover;
     struct mono now = loop_now(e->loop);
     (void)pthread_mutex_lock(&e->lock);
-    bool needed =
-        failover_state(f) == ELECTION_FOLLOWING && failover_stands(f, now) &&
-        (f->namesake || (f->settings.strategy == ELECTION_PRIORITY && !sends_heartbeats(f, answer->leader)));
+    bool needed = failover_state(f) == ELECTION_FOLLOWING && failover_is_candidate(f, now) &&
+                  (f->is_held_by_same_name ||
+                   (f->settings.strategy == ELECTION_PRIORITY && !sends_heartbeats(f, response->leader)));
     struct peer_message message = {.what = PEER_STEP_DOWN,
-                                   .token = answer->token,
+                                   .token = response->token,
                                    .candidate = str_of(e->settings.node_id),
                                    .priority = failover_priority(f, now),
                                    .alive_ms = failover_waited_ms(f, now)};
     (void)pthread_mutex_unlock(&e->lock);
-    if (needed && (answer->token != e->announced || !mono_before(now, e->announce_at))) {
-        e->announced = answer->token;
+    if (needed && (response->token != e->announced_token || !mono_before(now, e->announce_at))) {
+        e->announced_token = response->token;
         e->announce_at = mono_add_ms(now, ANNOUNCE_MS);
         publish(e, message);
     }
 }
 
-void peers_report(struct election *e, enum failover_ask ask, const struct failover_answer *answer)
+void peers_report(struct election *e, enum failover_op op, const struct failover_response *response)
 {
-    if (e->settings.by_agent) {
+    if (e->settings.uses_agent) {
         return;
     }
-    if (ask == FAILOVER_HAND_OVER && answer->outcome == FAILOVER_OK) {
-        e->given = answer->token;
-        offer(e, str_of(e->heir));
-    } else if ((ask == FAILOVER_CAMPAIGN || ask == FAILOVER_READ) && answer->token != 0) {
-        announce(e, answer);
+    if (op == FAILOVER_HAND_OVER && response->outcome == FAILOVER_OK) {
+        e->handed_over_token = response->token;
+        offer_lease(e, str_of(e->handover_to));
+    } else if ((op == FAILOVER_CAMPAIGN || op == FAILOVER_READ) && response->token != 0) {
+        announce(e, response);
     }
 }
 
-void peers_leave(struct election *e)
+void peers_withdraw(struct election *e)
 {
-    if (e->announced != 0) {
+    if (e->announced_token != 0) {
         publish(e, (struct peer_message){.what = PEER_WITHDRAWN,
-                                         .token = e->announced,
+                                         .token = e->announced_token,
                                          .candidate = str_of(e->settings.node_id)});
-        e->announced = 0;
+        e->announced_token = 0;
     }
 }

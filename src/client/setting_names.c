@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-static const struct words_pair library_names[] = {
+static const struct name_replacement library_names[] = {
     {"redis.urls", "redis_urls"},
     {"redis.mode", "redis_mode"},
     {"redis.key_layout", "redis_layout"},
@@ -22,7 +22,7 @@ static const struct words_pair library_names[] = {
     {NULL, NULL},
 };
 
-static bool of_a_name(char c)
+static bool is_name_char(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
 }
@@ -30,10 +30,10 @@ static bool of_a_name(char c)
 /* A dot that ends a sentence is no part of a name. */
 static bool ends_name(const char *at)
 {
-    return !of_a_name(at[0]) && !(at[0] == '.' && of_a_name(at[1]));
+    return !is_name_char(at[0]) && !(at[0] == '.' && is_name_char(at[1]));
 }
 
-static const struct words_pair *find(const char *at, const struct words_pair *pairs)
+static const struct name_replacement *find_replacement(const char *at, const struct name_replacement *pairs)
 {
     for (size_t i = 0; pairs[i].from != NULL; i++) {
         size_t n = strlen(pairs[i].from);
@@ -44,17 +44,18 @@ static const struct words_pair *find(const char *at, const struct words_pair *pa
     return NULL;
 }
 
-void words_translate(char *out, size_t bytes, const char *from)
+void setting_names_translate(char *out, size_t bytes, const char *from)
 {
-    words_replace(out, bytes, from, library_names);
+    setting_names_replace(out, bytes, from, library_names);
 }
 
-void words_replace(char *out, size_t bytes, const char *from, const struct words_pair *pairs)
+void setting_names_replace(char *out, size_t bytes, const char *from, const struct name_replacement *pairs)
 {
     size_t n = 0;
     char before = ' ';
     while (*from != '\0' && n + 1 < bytes) {
-        const struct words_pair *pair = of_a_name(before) || before == '.' ? NULL : find(from, pairs);
+        const struct name_replacement *pair =
+            is_name_char(before) || before == '.' ? NULL : find_replacement(from, pairs);
         before = *from;
         if (pair == NULL) {
             out[n++] = *from++;

@@ -4,13 +4,13 @@
 #include <stddef.h>
 
 /* Writes `from` with every name of a setting replaced, cut to `bytes` with the terminator. */
-void words_translate(char *out, size_t bytes, const char *from);
+void setting_names_translate(char *out, size_t bytes, const char *from);
 
 /* A table of replacements ends with a NULL `from`. */
-struct words_pair {
+struct name_replacement {
     const char *from;
     const char *to;
 };
 
 /* The same with another table. */
-void words_replace(char *out, size_t bytes, const char *from, const struct words_pair *pairs);
+void setting_names_replace(char *out, size_t bytes, const char *from, const struct name_replacement *pairs);

@@ -19,7 +19,7 @@
 /* The first version of the struct; a smaller one is no configuration. */
 #define SIZE_MIN (offsetof(struct election_config, user) + sizeof(void *))
 
-static enum err take_name(char to[ELECTION_NAME_BYTES], const char *field, const char *from, size_t max,
+static enum err load_name(char to[ELECTION_NAME_BYTES], const char *field, const char *from, size_t max,
                           struct error *error)
 {
     struct str name = str_of(from);
@@ -33,8 +33,8 @@ static enum err take_name(char to[ELECTION_NAME_BYTES], const char *field, const
     return err;
 }
 
-static enum err take_node(struct election_settings *out, const struct election_config *config,
-                          struct error *error)
+static enum err load_node_id(struct election_settings *out, const struct election_config *config,
+                             struct error *error)
 {
     char host[ELECTION_NAME_BYTES] = "";
     const char *node = config->node_id;
@@ -44,32 +44,32 @@ static enum err take_node(struct election_settings *out, const struct election_c
         }
         node = host;
     }
-    return take_name(out->node_id, "node_id", node, ELECTION_NAME_BYTES - 1, error);
+    return load_name(out->node_id, "node_id", node, ELECTION_NAME_BYTES - 1, error);
 }
 
-static enum err take_names(struct election_settings *out, const struct election_config *config,
+static enum err load_names(struct election_settings *out, const struct election_config *config,
                            struct error *error)
 {
     if (config->project == NULL) {
         return error_set(error, EA_CONFIG, "project: required; set it to the name of the election");
     }
-    enum err err = take_name(out->project, "project", config->project, PROJECT_BYTES_MAX, error);
+    enum err err = load_name(out->project, "project", config->project, PROJECT_BYTES_MAX, error);
     if (err == EA_OK && config->agent == NULL) {
         const char *prefix = config->redis_prefix != NULL ? config->redis_prefix : config->project;
-        err = take_name(out->prefix, "redis_prefix", prefix, REDIS_PREFIX_BYTES_MAX, error);
+        err = load_name(out->prefix, "redis_prefix", prefix, REDIS_PREFIX_BYTES_MAX, error);
     }
     if (err == EA_OK) {
         struct str kind = config->kind != NULL ? str_of(config->kind) : STR(KIND_DEFAULT);
         err = name_check_kind(kind, error);
         memcpy(out->kind, kind.p, err == EA_OK ? kind.n : 0);
     }
-    return err == EA_OK ? take_node(out, config, error) : err;
+    return err == EA_OK ? load_node_id(out, config, error) : err;
 }
 
-static enum err take_ms(int64_t *out, const char *field, int64_t value, int64_t otherwise, int64_t min,
-                        int64_t max, struct error *error)
+static enum err load_duration(int64_t *out, const char *field, int64_t value, int64_t fallback, int64_t min,
+                              int64_t max, struct error *error)
 {
-    *out = value == 0 ? otherwise : value;
+    *out = value == 0 ? fallback : value;
     if (*out >= min && *out <= max) {
         return EA_OK;
     }
@@ -77,46 +77,47 @@ static enum err take_ms(int64_t *out, const char *field, int64_t value, int64_t 
                      (long long)min, (long long)max, (long long)*out);
 }
 
-static enum err take_times(struct failover_settings *out, const struct election_config *config,
-                           struct error *error)
+static enum err load_durations(struct failover_settings *out, const struct election_config *config,
+                               struct error *error)
 {
-    enum err err = take_ms(&out->ttl_ms, "lease_ttl_ms", config->lease_ttl_ms, TTL_DEFAULT_MS, TTL_MIN_MS,
-                           TTL_MAX_MS, error);
+    enum err err = load_duration(&out->ttl_ms, "lease_ttl_ms", config->lease_ttl_ms, TTL_DEFAULT_MS,
+                                 TTL_MIN_MS, TTL_MAX_MS, error);
     if (err == EA_OK) {
-        err = take_ms(&out->max_drift_ms, "max_drift_ms", config->max_drift_ms, out->ttl_ms / 2,
-                      2 * TICK_MIN_MS, out->ttl_ms * 9 / 10, error);
+        err = load_duration(&out->max_drift_ms, "max_drift_ms", config->max_drift_ms, out->ttl_ms / 2,
+                            2 * TICK_MIN_MS, out->ttl_ms * 9 / 10, error);
     }
     if (err == EA_OK) {
         int64_t third = out->max_drift_ms / 3;
-        int64_t otherwise = third < TICK_MIN_MS       ? TICK_MIN_MS
-                            : third < TICK_DEFAULT_MS ? third
-                                                      : TICK_DEFAULT_MS;
-        err = take_ms(&out->tick_ms, "tick_interval_ms", config->tick_interval_ms, otherwise, TICK_MIN_MS,
-                      out->max_drift_ms / 2, error);
+        int64_t fallback = third < TICK_MIN_MS       ? TICK_MIN_MS
+                           : third < TICK_DEFAULT_MS ? third
+                                                     : TICK_DEFAULT_MS;
+        err = load_duration(&out->tick_ms, "tick_interval_ms", config->tick_interval_ms, fallback,
+                            TICK_MIN_MS, out->max_drift_ms / 2, error);
     }
     if (err == EA_OK) {
-        err = take_ms(&out->fail_back_delay_ms, "fail_back_delay_ms", config->fail_back_delay_ms, 0, 0,
-                      DELAY_MAX_MS, error);
+        err = load_duration(&out->fail_back_delay_ms, "fail_back_delay_ms", config->fail_back_delay_ms, 0, 0,
+                            DELAY_MAX_MS, error);
     }
     if (err == EA_OK) {
-        err = take_ms(&out->min_tenure_ms, "min_tenure_ms", config->min_tenure_ms, 0, 0, DELAY_MAX_MS, error);
+        err = load_duration(&out->min_tenure_ms, "min_tenure_ms", config->min_tenure_ms, 0, 0, DELAY_MAX_MS,
+                            error);
     }
     if (err == EA_OK) {
-        err = take_ms(&out->close_timeout_ms, "close_timeout_ms", config->close_timeout_ms, CLOSE_DEFAULT_MS,
-                      1, DELAY_MAX_MS, error);
+        err = load_duration(&out->close_timeout_ms, "close_timeout_ms", config->close_timeout_ms,
+                            CLOSE_DEFAULT_MS, 1, DELAY_MAX_MS, error);
     }
     return err;
 }
 
-static enum err one_of(const char *field, int value, int n, const char *which, struct error *error)
+static enum err check_enum(const char *field, int value, int n, const char *expected, struct error *error)
 {
     if (value >= 0 && value < n) {
         return EA_OK;
     }
-    return error_set(error, EA_CONFIG, "%s: must be %s, got %d", field, which, value);
+    return error_set(error, EA_CONFIG, "%s: must be %s, got %d", field, expected, value);
 }
 
-static enum err go_together(const char *fields, const char *cert, const char *key, struct error *error)
+static enum err check_key_pair(const char *fields, const char *cert, const char *key, struct error *error)
 {
     if ((cert == NULL) == (key == NULL)) {
         return EA_OK;
@@ -127,20 +128,22 @@ static enum err go_together(const char *fields, const char *cert, const char *ke
 
 static enum err check_choices(const struct election_config *config, struct error *error)
 {
-    enum err err = one_of("strategy", (int)config->strategy, 2, "ELECTION_RACE or ELECTION_PRIORITY", error);
+    enum err err =
+        check_enum("strategy", (int)config->strategy, 2, "ELECTION_RACE or ELECTION_PRIORITY", error);
     if (err == EA_OK) {
-        err = one_of("redis_mode", (int)config->redis_mode, 3,
-                     "ELECTION_REDIS_SINGLE, ELECTION_REDIS_SHARDING or ELECTION_REDIS_CLUSTER", error);
+        err = check_enum("redis_mode", (int)config->redis_mode, 3,
+                         "ELECTION_REDIS_SINGLE, ELECTION_REDIS_SHARDING or ELECTION_REDIS_CLUSTER", error);
     }
     if (err == EA_OK) {
-        err = one_of("redis_layout", (int)config->redis_layout, 3,
-                     "ELECTION_REDIS_FLAT, ELECTION_REDIS_KIND or ELECTION_REDIS_AUTO", error);
+        err = check_enum("redis_layout", (int)config->redis_layout, 3,
+                         "ELECTION_REDIS_FLAT, ELECTION_REDIS_KIND or ELECTION_REDIS_AUTO", error);
     }
     if (err == EA_OK) {
-        err = one_of("loop", (int)config->loop, 2, "ELECTION_LOOP_THREAD or ELECTION_LOOP_PROGRAM", error);
+        err =
+            check_enum("loop", (int)config->loop, 2, "ELECTION_LOOP_THREAD or ELECTION_LOOP_PROGRAM", error);
     }
     if (err == EA_OK) {
-        err = one_of("log_level", (int)config->log_level, 4, "ELECTION_DEBUG to ELECTION_ERROR", error);
+        err = check_enum("log_level", (int)config->log_level, 4, "ELECTION_DEBUG to ELECTION_ERROR", error);
     }
     if (err != EA_OK) {
         return err;
@@ -149,12 +152,12 @@ static enum err check_choices(const struct election_config *config, struct error
         return error_set(error, EA_CONFIG, "node_priority: must be 1 to %d, got %d", PRIORITY_MAX,
                          config->node_priority);
     }
-    err = go_together("redis_tls", config->redis_tls_cert, config->redis_tls_key, error);
-    return err == EA_OK ? go_together("agent_tls", config->agent_tls_cert, config->agent_tls_key, error)
+    err = check_key_pair("redis_tls", config->redis_tls_cert, config->redis_tls_key, error);
+    return err == EA_OK ? check_key_pair("agent_tls", config->agent_tls_cert, config->agent_tls_key, error)
                         : err;
 }
 
-static enum err take_metadata(struct election_settings *out, struct str metadata, struct error *error)
+static enum err load_metadata(struct election_settings *out, struct str metadata, struct error *error)
 {
     if (metadata.n > METADATA_BYTES_MAX || !str_is_utf8(metadata)) {
         return error_set(error, EA_CONFIG, "metadata: must be valid UTF-8 of at most %d bytes, got %zu bytes",
@@ -184,17 +187,18 @@ enum err settings_load(struct election_settings *out, const struct election_conf
     }
     enum err err = check_choices(config, error);
     if (err == EA_OK) {
-        err = take_names(out, config, error);
+        err = load_names(out, config, error);
     }
     if (err == EA_OK) {
-        err = take_times(&out->failover, config, error);
+        err = load_durations(&out->failover, config, error);
     }
     if (err == EA_OK) {
         int64_t holdoff_ms;
-        err = take_ms(&holdoff_ms, "store_holdoff_ms", config->store_holdoff_ms, 0, 0, DELAY_MAX_MS, error);
+        err = load_duration(&holdoff_ms, "store_holdoff_ms", config->store_holdoff_ms, 0, 0, DELAY_MAX_MS,
+                            error);
     }
     if (err == EA_OK) {
-        err = take_metadata(out, str_of(config->metadata), error);
+        err = load_metadata(out, str_of(config->metadata), error);
     }
     if (err == EA_OK) {
         err = drivers_select(out, config, error);
@@ -205,8 +209,8 @@ enum err settings_load(struct election_settings *out, const struct election_conf
     out->failover.node_id = out->node_id;
     out->failover.priority = config->node_priority > 0 ? config->node_priority : PRIORITY_DEFAULT;
     out->failover.strategy = config->strategy;
-    out->own_loop = config->loop == ELECTION_LOOP_THREAD;
+    out->has_loop_thread = config->loop == ELECTION_LOOP_THREAD;
     out->program = *config;
-    out->failover.long_poll = out->by_agent;
+    out->failover.long_poll = out->uses_agent;
     return EA_OK;
 }

@@ -17,14 +17,14 @@ struct election_settings {
     char metadata[METADATA_BYTES_MAX + 1];
     const struct store_ops *driver;
     const void *driver_options; /* one of the members below */
-    bool by_agent;
-    struct at_agent_options agent; /* the program's texts, during election_run() */
-    struct redis_options redis;    /* without agent */
+    bool uses_agent;
+    struct agent_store_options agent; /* the program's texts, during election_run() */
+    struct redis_options redis;       /* without agent */
     struct postgres_options postgres;
     const char *urls[15];
     char *url_text;    /* owned */
     char *server_name; /* owned */
-    bool own_loop;
+    bool has_loop_thread;
     struct election_config program; /* its callbacks; texts are not looked at after the run */
 };
 

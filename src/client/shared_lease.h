@@ -14,29 +14,29 @@
 
 #include "base/clock.h"
 
-/* All zeros: no leadership, in a child of the process that set `alive`. */
-struct election_term {
-    _Atomic uint64_t alive; /* 1 in the process that made it */
-    _Atomic int64_t until_us;
+/* All zeros: no leadership, in a child of the process that set `is_creator`. */
+struct shared_lease {
+    _Atomic uint64_t is_creator; /* 1 in the process that made it */
+    _Atomic int64_t deadline_us;
     _Atomic uint64_t token;
 };
 
 /* --- the loop's thread --- */
 
 /* A deadline is never used twice, so that a reader that finds it unchanged has read its token. */
-void term_begin(struct election_term *term, struct mono until, uint64_t token);
+void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token);
 
 /* False: the deadline before was over at `now`, or seen to be over; there is no leadership any more. */
-bool term_prolong(struct election_term *term, struct mono until, struct mono now);
+bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mono now);
 
-void term_end(struct election_term *term);
+void shared_lease_end(struct shared_lease *lease);
 
 /* --- any thread --- */
 
 /* The deadline, or 0 if there is none after `now`; then it stays 0 until the next leadership. */
-int64_t term_until_us(struct election_term *term, struct mono now);
+int64_t shared_lease_deadline_us(struct shared_lease *lease, struct mono now);
 
-/* The token of the leadership, 0 where term_until_us() is. */
-uint64_t term_token(struct election_term *term, struct mono now);
+/* The token of the leadership, 0 where shared_lease_deadline_us() is. */
+uint64_t shared_lease_token(struct shared_lease *lease, struct mono now);
 
-bool term_is_forked(const struct election_term *term);
+bool shared_lease_is_forked(const struct shared_lease *lease);

@@ -18,11 +18,11 @@
 
 /* --- words --- */
 
-#define WORDS(array, i) ((size_t)(i) < ARRAY_LENGTH(array) ? (array)[i] : "unknown")
+#define NAME_OF(array, i) ((size_t)(i) < ARRAY_LENGTH(array) ? (array)[i] : "unknown")
 
 const char *election_error_text(enum election_error error)
 {
-    static const char *const words[] = {
+    static const char *const names[] = {
         [ELECTION_OK] = "ok",
         [ELECTION_CONFIG] = "invalid configuration",
         [ELECTION_NOMEM] = "out of memory",
@@ -35,7 +35,7 @@ const char *election_error_text(enum election_error error)
         [ELECTION_ABANDONED] = "closed while a callback is still running",
         [ELECTION_INVALID] = "invalid argument",
     };
-    return WORDS(words, error);
+    return NAME_OF(names, error);
 }
 
 const char *election_state_text(enum election_state state)
@@ -45,7 +45,7 @@ const char *election_state_text(enum election_state state)
 
 const char *election_act_text(enum election_act act)
 {
-    static const char *const words[] = {
+    static const char *const names[] = {
         [ELECTION_ACT_ELECTED] = "elected",
         [ELECTION_ACT_HANDED_OVER] = "handed_over",
         [ELECTION_ACT_RESIGNED] = "resigned",
@@ -56,7 +56,7 @@ const char *election_act_text(enum election_act act)
         [ELECTION_ACT_JOINED] = "joined",
         [ELECTION_ACT_LEFT] = "left",
     };
-    return WORDS(words, act);
+    return NAME_OF(names, act);
 }
 
 const char *election_version(void)
@@ -75,7 +75,7 @@ static void text_value(const struct log_field *field, char out[VALUE_BYTES])
         return;
     }
     (void)str_escape(field->s, text, sizeof text);
-    words_translate(out, VALUE_BYTES, text);
+    setting_names_translate(out, VALUE_BYTES, text);
 }
 
 static void field_value(const struct log_field *field, char out[VALUE_BYTES])
@@ -93,8 +93,8 @@ static void field_value(const struct log_field *field, char out[VALUE_BYTES])
     }
 }
 
-void show_log(struct log_tap *tap, enum log_level level, const char *part, const char *message,
-              const struct log_field *fields, size_t n)
+void status_log(struct log_tap *tap, enum log_level level, const char *part, const char *message,
+                const struct log_field *fields, size_t n)
 {
     const struct election_config *program = &CONTAINER_OF(tap, struct election, tap)->settings.program;
     struct election_field out[FIELDS_MAX];
@@ -180,7 +180,7 @@ static void fill_entries(const struct election *e, struct election_stats *out)
 }
 
 /* A follower at an agent nearly always has a campaign waiting there. */
-static enum election_state shown_state(const struct failover *f)
+static enum election_state public_state(const struct failover *f)
 {
     bool waiting = failover_state(f) == ELECTION_STANDING && f->leader[0] != '\0';
     return waiting ? ELECTION_FOLLOWING : failover_state(f);
@@ -201,7 +201,7 @@ enum election_error election_node_info(struct election *e, struct election_node 
     if (e == NULL || out == NULL) {
         return ELECTION_INVALID;
     }
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
     (void)pthread_mutex_lock(&e->lock);
@@ -217,7 +217,7 @@ enum election_error election_stats(struct election *e, struct election_stats *ou
     if (e == NULL || (size != sizeof *out && size != offsetof(struct election_stats, store_reason))) {
         return ELECTION_INVALID;
     }
-    if (show_is_forked(e)) {
+    if (instance_is_forked(e)) {
         return ELECTION_FORKED;
     }
     memset(out, 0, size);
@@ -228,15 +228,15 @@ enum election_error election_stats(struct election *e, struct election_stats *ou
     out->leader_token = e->failover.leader_token;
     out->is_leader = election_is_leader(e);
     out->revision = election_revision(e);
-    out->state = shown_state(&e->failover);
+    out->state = public_state(&e->failover);
     out->renewed_ms = e->failover.renewed_wall.us / 1000;
     out->store_up = e->store_up && e->phase != PHASE_CLOSED;
-    abbreviate(out->store_why, sizeof out->store_why, e->store_why);
+    abbreviate(out->store_why, sizeof out->store_why, e->store_reason);
     if (size == sizeof *out) {
         const char *metadata = out->is_leader                           ? e->settings.metadata
                                : out->leader_token == e->metadata_token ? e->leader_metadata
                                                                         : "";
-        (void)snprintf(out->store_reason, sizeof out->store_reason, "%s", e->store_why);
+        (void)snprintf(out->store_reason, sizeof out->store_reason, "%s", e->store_reason);
         (void)snprintf(out->leader_metadata, sizeof out->leader_metadata, "%s", metadata);
     }
     fill_nodes(e, out);
@@ -247,7 +247,7 @@ enum election_error election_stats(struct election *e, struct election_stats *ou
 
 /* --- for people --- */
 
-struct page {
+struct html_page {
     char *out;
     size_t bytes;
     size_t n;
@@ -255,18 +255,18 @@ struct page {
 };
 
 /* A whole line or nothing; after the first that did not fit nothing more is written. */
-static void add_line(struct page *page, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void add_line(struct page *page, const char *format, ...)
+static void add_line(struct html_page *page, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void add_line(struct html_page *page, const char *format, ...)
 {
     va_list args;
     if (page->full) {
         return;
     }
-    size_t room = page->bytes - page->n;
+    size_t available = page->bytes - page->n;
     va_start(args, format);
-    int n = vsnprintf(page->out + page->n, room, format, args);
+    int n = vsnprintf(page->out + page->n, available, format, args);
     va_end(args);
-    page->full = n < 0 || (size_t)n >= room;
+    page->full = n < 0 || (size_t)n >= available;
     if (page->full) {
         page->out[page->n] = '\0';
     } else {
@@ -276,7 +276,7 @@ static void add_line(struct page *page, const char *format, ...)
 
 /* Every character that means something in HTML becomes an entity; a long name is cut, never inside a character. */
 #define HTML_BYTES (SHOWN_NAME * 6 + 8)
-static const char *html(const char *text, char out[HTML_BYTES])
+static const char *escape_html(const char *text, char out[HTML_BYTES])
 {
     struct str rest = str_of(text);
     size_t at = 0;
@@ -313,35 +313,35 @@ static const char *clock_time(int64_t ms, char out[WALL_TEXT_BYTES])
 }
 
 /* With the lock: reads what election_stats() copies, without 45 KiB of stack. */
-static void write_page(const struct election *e, struct page *page)
+static void write_page(const struct election *e, struct html_page *page)
 {
     const struct failover *f = &e->failover;
     char name[HTML_BYTES];
     char time[WALL_TEXT_BYTES];
-    add_line(page, "<b>%s</b>\n", html(e->settings.project, name));
+    add_line(page, "<b>%s</b>\n", escape_html(e->settings.project, name));
     if (f->leader[0] != '\0') {
-        add_line(page, "Leader: <b>%s</b>, token <code>%llu</code>\n", html(f->leader, name),
+        add_line(page, "Leader: <b>%s</b>, token <code>%llu</code>\n", escape_html(f->leader, name),
                  (unsigned long long)f->leader_token);
     } else {
         add_line(page, "Leader: <i>none</i>\n");
     }
-    add_line(page, "This node: %s, %s\n", html(e->settings.node_id, name),
-             election_state_text(shown_state(f)));
+    add_line(page, "This node: %s, %s\n", escape_html(e->settings.node_id, name),
+             election_state_text(public_state(f)));
     if (!e->store_up) {
         add_line(page, "Store: <i>%s</i>\n",
-                 html(e->store_why[0] != '\0' ? e->store_why : "not connected", name));
+                 escape_html(e->store_reason[0] != '\0' ? e->store_reason : "not connected", name));
     }
     add_line(page, "Alive: %zu\n", f->n_nodes);
     for (size_t i = 0; i < f->n_nodes && i < SHOWN_NODES; i++) {
         const struct failover_node *node = &f->nodes[i];
-        add_line(page, "• %s, priority %d, seen %s\n", html(node->name, name), node->priority,
+        add_line(page, "• %s, priority %d, seen %s\n", escape_html(node->name, name), node->priority,
                  clock_time(node->seen_wall.us / 1000, time));
     }
     uint64_t shown = e->n_entries < SHOWN_EVENTS ? e->n_entries : SHOWN_EVENTS;
     for (uint64_t i = e->n_entries - shown; i < e->n_entries; i++) {
         const struct election_entry *entry = &e->entries[i % ELECTION_ENTRIES_MAX];
         add_line(page, "<code>%s</code> %s %s\n", clock_time(entry->time_ms, time),
-                 html(entry->node_id, name), election_act_text(entry->act));
+                 escape_html(entry->node_id, name), election_act_text(entry->act));
     }
 }
 
@@ -350,9 +350,9 @@ size_t election_format_stats(struct election *e, char *out, size_t bytes)
     if (out == NULL || bytes == 0) {
         return 0;
     }
-    struct page page = {.out = out, .bytes = bytes};
+    struct html_page page = {.out = out, .bytes = bytes};
     out[0] = '\0';
-    if (e != NULL && !show_is_forked(e)) {
+    if (e != NULL && !instance_is_forked(e)) {
         (void)pthread_mutex_lock(&e->lock);
         write_page(e, &page);
         (void)pthread_mutex_unlock(&e->lock);

@@ -6,21 +6,22 @@
 #include "electctl/command.h"
 
 /* Typed so far. */
-struct typed {
-    const struct command *command; /* NULL: not known yet */
-    const char *first;             /* of a command of two words, of which one is there */
-    int n_words;                   /* behind the command's name */
-    const struct option *wants;    /* the value of this option is being typed */
-    bool behind_dashes;
-    bool helps; /* `help` was typed: the name of a command follows */
-    const char *last;
+struct completion_state {
+    const struct command *command;       /* NULL: not known yet */
+    const char *group;                   /* of a command of two words, of which one is there */
+    int n_args;                          /* behind the command's name */
+    const struct option *pending_option; /* the value of this option is being typed */
+    bool options_ended;
+    bool is_help; /* `help` was typed: the name of a command follows */
+    const char *prefix;
 };
 
-static void offer(struct buf *out, const struct typed *typed, const char *word, size_t n, const char *what)
+static void add_match(struct buf *out, const struct completion_state *state, const char *word, size_t n,
+                      const char *description)
 {
-    if (strncmp(word, typed->last, strlen(typed->last)) == 0 && strlen(typed->last) <= n) {
+    if (strncmp(word, state->prefix, strlen(state->prefix)) == 0 && strlen(state->prefix) <= n) {
         buf_add(out, word, n);
-        buf_format(out, "\t%s\n", what);
+        buf_format(out, "\t%s\n", description);
     }
 }
 
@@ -36,11 +37,11 @@ static const struct option *find_option(const struct option *table, const char *
     return NULL;
 }
 
-static const struct option *option_of(const struct typed *typed, const char *word)
+static const struct option *option_of(const struct completion_state *state, const char *word)
 {
-    const struct option *own = typed->command != NULL ? find_option(typed->command->options, word) : NULL;
-    own = own != NULL ? own : find_option(options_store, word);
-    return own != NULL ? own : find_option(options_shared, word);
+    const struct option *options = state->command != NULL ? find_option(state->command->options, word) : NULL;
+    options = options != NULL ? options : find_option(options_store, word);
+    return options != NULL ? options : find_option(options_shared, word);
 }
 
 static bool is_group(const char *word)
@@ -54,69 +55,69 @@ static bool is_group(const char *word)
     return false;
 }
 
-static void read_word(struct typed *typed, char *word)
+static void read_word(struct completion_state *state, char *word)
 {
     int used = 0;
-    if (typed->wants != NULL) {
-        typed->wants = NULL;
-    } else if (word[0] == '-' && word[1] != '\0' && !typed->behind_dashes) {
-        const struct option *option = option_of(typed, word);
-        typed->behind_dashes = strcmp(word, "--") == 0;
-        typed->wants = option != NULL && option->value.type != CONFIG_TYPE_BOOL ? option : NULL;
-    } else if (typed->command != NULL) {
-        typed->n_words++;
-    } else if (typed->first != NULL) {
-        typed->command = command_find((char *const[]){(char *)typed->first, word, NULL}, &used);
+    if (state->pending_option != NULL) {
+        state->pending_option = NULL;
+    } else if (word[0] == '-' && word[1] != '\0' && !state->options_ended) {
+        const struct option *option = option_of(state, word);
+        state->options_ended = strcmp(word, "--") == 0;
+        state->pending_option = option != NULL && option->value.type != CONFIG_TYPE_BOOL ? option : NULL;
+    } else if (state->command != NULL) {
+        state->n_args++;
+    } else if (state->group != NULL) {
+        state->command = command_find((char *const[]){(char *)state->group, word, NULL}, &used);
     } else if (is_group(word)) {
-        typed->first = word;
+        state->group = word;
     } else {
-        typed->command = command_find((char *const[]){word, NULL}, &used);
-        if (typed->command != NULL && typed->command->run == command_help) {
-            typed->command = NULL;
-            typed->helps = true;
+        state->command = command_find((char *const[]){word, NULL}, &used);
+        if (state->command != NULL && state->command->run == command_help) {
+            state->command = NULL;
+            state->is_help = true;
         }
     }
 }
 
 /* --- offering --- */
 
-static void offer_commands(struct buf *out, const struct typed *typed)
+static void complete_command(struct buf *out, const struct completion_state *state)
 {
-    size_t skip = typed->first != NULL ? strlen(typed->first) + 1 : 0;
+    size_t skip = state->group != NULL ? strlen(state->group) + 1 : 0;
     const char *group = "";
     for (const struct command *c = commands; c->name != NULL; c++) {
         const char *space = strchr(c->name, ' ');
         size_t n = space != NULL ? (size_t)(space - c->name) : strlen(c->name);
         if (skip > 0) {
-            if (space != NULL && skip == n + 1 && strncmp(c->name, typed->first, n) == 0) {
-                offer(out, typed, space + 1, strlen(space + 1), c->summary);
+            if (space != NULL && skip == n + 1 && strncmp(c->name, state->group, n) == 0) {
+                add_match(out, state, space + 1, strlen(space + 1), c->summary);
             }
         } else if (space == NULL) {
-            offer(out, typed, c->name, n, c->summary);
+            add_match(out, state, c->name, n, c->summary);
         } else if (strncmp(group, c->name, n + 1) != 0) { /* once for all of its commands */
-            offer(out, typed, c->name, n, "...");
+            add_match(out, state, c->name, n, "...");
             group = c->name;
         }
     }
 }
 
-static void offer_options(struct buf *out, const struct typed *typed, const struct option *table)
+static void complete_option(struct buf *out, const struct completion_state *state, const struct option *table)
 {
     for (const struct option *o = table; o->value.key != NULL; o++) {
         struct buf name = BUF_EMPTY;
         buf_format(&name, "--%s", o->value.key);
         buf_add(&name, "", 1);
-        offer(out, typed, name.p, name.n - 1, o->value.help);
+        add_match(out, state, name.p, name.n - 1, o->value.help);
         buf_fini(&name);
     }
 }
 
 /* Words that the table of commands has between bars: "active|standby [normal]" */
-static void offer_argument(struct buf *out, const struct typed *typed)
+static void complete_argument(struct buf *out, const struct completion_state *state)
 {
-    struct str rest = str_of(typed->command->arguments);
+    struct str rest = str_of(state->command->arguments);
     struct str argument = {NULL, 0};
-    for (int i = 0; i <= typed->n_words; i++) {
+    for (int i = 0; i <= state->n_args; i++) {
         if (!str_split(&rest, ' ', &argument)) {
             return;
         }
@@ -127,37 +128,38 @@ static void offer_argument(struct buf *out, const struct typed *typed)
     }
     bool is_word = argument.n > 0 && argument.p[0] >= 'a' && argument.p[0] <= 'z';
     for (struct str word; is_word && str_split(&argument, '|', &word);) {
-        offer(out, typed, word.p, word.n, "");
+        add_match(out, state, word.p, word.n, "");
     }
 }
 
-void completion_add(char *const *words, struct buf *out)
+void completion_add(char *const *args, struct buf *out)
 {
-    struct typed typed = {.last = ""};
-    for (; words[0] != NULL && words[1] != NULL; words++) {
-        read_word(&typed, words[0]);
+    struct completion_state state = {.prefix = ""};
+    for (; args[0] != NULL && args[1] != NULL; args++) {
+        read_word(&state, args[0]);
     }
-    typed.last = words[0] != NULL ? words[0] : "";
-    if (typed.wants != NULL) {
-        for (const struct config_word *w = typed.wants->value.words; w != NULL && w->word != NULL; w++) {
+    state.prefix = args[0] != NULL ? args[0] : "";
+    if (state.pending_option != NULL) {
+        for (const struct config_word *w = state.pending_option->value.words; w != NULL && w->word != NULL;
+             w++) {
             if (!w->alias) {
-                offer(out, &typed, w->word, strlen(w->word), "");
+                add_match(out, &state, w->word, strlen(w->word), "");
             }
         }
-    } else if (typed.behind_dashes) {
+    } else if (state.options_ended) {
         return;
-    } else if (typed.last[0] == '-') {
-        if (typed.command != NULL) {
-            offer_options(out, &typed, typed.command->options);
+    } else if (state.prefix[0] == '-') {
+        if (state.command != NULL) {
+            complete_option(out, &state, state.command->options);
         }
-        if (typed.command != NULL && typed.command->store) {
-            offer_options(out, &typed, options_store);
+        if (state.command != NULL && state.command->store) {
+            complete_option(out, &state, options_store);
         }
-        offer_options(out, &typed, options_shared);
-    } else if (typed.command == NULL) {
-        offer_commands(out, &typed);
-    } else if (!typed.helps) {
-        offer_argument(out, &typed);
+        complete_option(out, &state, options_shared);
+    } else if (state.command == NULL) {
+        complete_command(out, &state);
+    } else if (!state.is_help) {
+        complete_argument(out, &state);
     }
 }
 
@@ -201,25 +203,25 @@ static const char fish[] =
     "end\n"
     "complete -c electctl -n 'not contains -- -- (commandline -opc)' -f -a '(__electctl)'\n";
 
-int command_completion(const struct call *call)
+int command_completion(const struct invocation *invocation)
 {
     static const struct {
         const char *name;
         const char *script;
     } shells[] = {{"bash", bash}, {"zsh", zsh}, {"fish", fish}};
     struct buf text = BUF_EMPTY;
-    if (strcmp(call->words[0], "words") == 0) {
-        completion_add(call->words + 1, &text);
-        return command_print(&text, OUTCOME_YES);
+    if (strcmp(invocation->args[0], "words") == 0) {
+        completion_add(invocation->args + 1, &text);
+        return command_print(&text, OUTCOME_SUCCESS);
     }
     for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
-        if (strcmp(call->words[0], shells[i].name) == 0) {
+        if (strcmp(invocation->args[0], shells[i].name) == 0) {
             buf_add_str(&text, str_of(shells[i].script));
-            return command_print(&text, OUTCOME_YES);
+            return command_print(&text, OUTCOME_SUCCESS);
         }
     }
     struct error error;
     (void)error_set_str(&error, EA_CONFIG, "unsupported shell (expected bash, zsh or fish)",
-                        str_of(call->words[0]));
+                        str_of(invocation->args[0]));
     return command_fail(&error);
 }

@@ -3,6 +3,6 @@
 
 #include "base/buf.h"
 
-/* `words` are typed behind "electctl"; the last one is being typed, and may be empty. Adds lines "word\twhat it is". Nothing fits:
+/* `args` are typed behind "electctl"; the last one is being typed, and may be empty. Adds lines "word\twhat it is". Nothing fits:
  * the shell offers files. */
-void completion_add(char *const *words, struct buf *out);
+void completion_add(char *const *args, struct buf *out);

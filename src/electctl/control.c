@@ -5,66 +5,66 @@
 #include "electctl/output.h"
 #include "electctl/session.h"
 
-static void print_status(const struct response *answer)
+static void print_status(const struct ctl_response *response)
 {
     struct output_table table = {.columns = 2};
-    const char *state = response_text(answer, "state");
-    const char *zone = response_text(answer, "active_zone");
-    const char *store_id = response_text(answer, "store_id");
-    output_table_add(&table, SHADE_FAINT, "state");
-    output_table_add(&table, strcmp(state, "active") == 0 ? SHADE_GOOD : SHADE_BAD, state);
-    output_table_add(&table, SHADE_FAINT, "mode");
-    output_table_add(&table, SHADE_PLAIN, response_text(answer, "mode"));
+    const char *state = response_text(response, "state");
+    const char *zone = response_text(response, "active_zone");
+    const char *store_id = response_text(response, "store_id");
+    output_table_add(&table, STYLE_FAINT, "state");
+    output_table_add(&table, strcmp(state, "active") == 0 ? STYLE_GOOD : STYLE_BAD, state);
+    output_table_add(&table, STYLE_FAINT, "mode");
+    output_table_add(&table, STYLE_PLAIN, response_text(response, "mode"));
     if (zone[0] != '\0') {
-        output_table_add(&table, SHADE_FAINT, "active zone");
-        output_table_add(&table, SHADE_PLAIN, zone);
+        output_table_add(&table, STYLE_FAINT, "active zone");
+        output_table_add(&table, STYLE_PLAIN, zone);
     }
     if (store_id[0] != '\0') {
-        output_table_add(&table, SHADE_FAINT, "store ID");
-        output_table_add(&table, SHADE_PLAIN, store_id);
+        output_table_add(&table, STYLE_FAINT, "store ID");
+        output_table_add(&table, STYLE_PLAIN, store_id);
     }
     output_table_print(&table, stdout);
 }
 
-static int finish(struct inquiry *inquiry, enum outcome outcome)
+static int finish_status(struct ctl_session *session, enum outcome outcome)
 {
-    if (outcome == OUTCOME_YES && inquiry->call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry->answer.json);
-    } else if (outcome == OUTCOME_YES) {
-        print_status(&inquiry->answer);
+    if (outcome == OUTCOME_SUCCESS && session->invocation->global->output == OUTPUT_JSON) {
+        output_json(session->response.json);
+    } else if (outcome == OUTCOME_SUCCESS) {
+        print_status(&session->response);
     }
-    return inquiry_end(inquiry, outcome);
+    return session_close(session, outcome);
 }
 
-int command_status(const struct call *call)
+int command_status(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
-    inquiry_begin(&inquiry, call, 0);
-    return finish(&inquiry, inquiry_ask(&inquiry, "GET", "/status", NULL));
+    struct ctl_session session;
+    session_open(&session, invocation, 0);
+    return finish_status(&session, session_send(&session, "GET", "/status", NULL));
 }
 
-int command_set_status(const struct call *call)
+int command_set_status(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
-    inquiry_begin(&inquiry, call, 0);
-    json_t *body =
-        json_pack("{s:s,s:s}", "state", call->words[0], "mode", call->n_words > 1 ? call->words[1] : "");
+    struct ctl_session session;
+    session_open(&session, invocation, 0);
+    json_t *body = json_pack("{s:s,s:s}", "state", invocation->args[0], "mode",
+                             invocation->n_args > 1 ? invocation->args[1] : "");
     char *text = json_dumps(body, JSON_COMPACT);
-    enum outcome outcome = inquiry_ask(&inquiry, "PUT", "/status", text);
+    enum outcome outcome = session_send(&session, "PUT", "/status", text);
     free(text);
     json_decref(body);
-    if (outcome == OUTCOME_YES) {
-        outcome = inquiry_ask(&inquiry, "GET", "/status", NULL);
+    if (outcome == OUTCOME_SUCCESS) {
+        outcome = session_send(&session, "GET", "/status", NULL);
     }
-    return finish(&inquiry, outcome);
+    return finish_status(&session, outcome);
 }
 
 /* --- active-zone --- */
 
 /* The coordinator says it as text, or as the first of a list. Empty: it says none. */
-static struct str zone_of(const struct response *answer, json_t **list)
+static struct str zone_of(const struct ctl_response *response, json_t **list)
 {
-    struct str text = str_trim(buf_str(&answer->text));
+    struct str text = str_trim(buf_str(&response->text));
     *list = json_loadb(text.n > 0 ? text.p : "", text.n, JSON_DECODE_ANY, NULL);
     const char *first =
         json_is_array(*list) ? json_string_value(json_array_get(*list, 0)) : json_string_value(*list);
@@ -86,36 +86,36 @@ static void split_url(const char *url, struct buf *server, struct buf *path)
     buf_add(path, "", 1);
 }
 
-int command_active_zone(const struct call *call)
+int command_active_zone(const struct invocation *invocation)
 {
     struct buf host = BUF_EMPTY;
     struct buf path = BUF_EMPTY;
     struct error error;
-    if (str_has_control(str_of(call->words[0])) || strpbrk(call->words[0], " #") != NULL) {
+    if (str_has_control(str_of(invocation->args[0])) || strpbrk(invocation->args[0], " #") != NULL) {
         (void)error_set_str(&error, EA_CONFIG, "expected http://HOST:PORT/PATH of a zone coordinator",
-                            str_of(call->words[0]));
+                            str_of(invocation->args[0]));
         return command_fail(&error);
     }
-    split_url(call->words[0], &host, &path);
-    struct shared shared = *call->shared;
-    struct call mine = *call;
-    shared.host = host.p;
-    mine.shared = &shared;
-    struct inquiry inquiry;
-    inquiry_begin(&inquiry, &mine, 0);
-    if (inquiry.answer.err == EA_OK) {
-        request_send(&inquiry.agent, "GET", str_of(path.p), STR(""), &inquiry.answer);
+    split_url(invocation->args[0], &host, &path);
+    struct global_options global = *invocation->global;
+    struct invocation coordinator = *invocation;
+    global.host = host.p;
+    coordinator.global = &global;
+    struct ctl_session session;
+    session_open(&session, &coordinator, 0);
+    if (session.response.err == EA_OK) {
+        request_send(&session.agent, "GET", str_of(path.p), STR(""), &session.response);
     }
     json_t *list = NULL;
-    struct str zone = zone_of(&inquiry.answer, &list);
-    enum outcome outcome = OUTCOME_YES;
-    if (inquiry.answer.err != EA_OK) {
-        outcome = output_failure(&inquiry.answer, call->shared->output);
-    } else if (inquiry.answer.status != 200 || zone.n == 0) {
+    struct str zone = zone_of(&session.response, &list);
+    enum outcome outcome = OUTCOME_SUCCESS;
+    if (session.response.err != EA_OK) {
+        outcome = output_failure(&session.response, invocation->global->output);
+    } else if (session.response.status != 200 || zone.n == 0) {
         (void)error_set(&error, EA_TIMEOUT, "the coordinator's response contains no zone (HTTP %d)",
-                        inquiry.answer.status);
+                        session.response.status);
         outcome = (enum outcome)command_fail(&error);
-    } else if (call->shared->output == OUTPUT_JSON) {
+    } else if (invocation->global->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:s%}", "active_zone", zone.p, zone.n);
         output_json(value);
         json_decref(value);
@@ -127,5 +127,5 @@ int command_active_zone(const struct call *call)
     json_decref(list);
     buf_fini(&host);
     buf_fini(&path);
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }

@@ -22,13 +22,13 @@
 #define TERM_MAX_MS     3600000
 
 struct direct {
-    const struct call *call;
+    const struct invocation *invocation;
     struct election_settings settings;
     struct loop *loop;
     struct store *store;
     struct store_status status;
     struct election_request request; /* after it completes, only its numbers remain valid */
-    struct response *answer;
+    struct ctl_response *response;
     bool done;
 };
 
@@ -128,17 +128,17 @@ static json_t *new_jobs(const struct election_request *request, struct wall now)
 static void fail(struct direct *direct, enum err err, const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
-    target_translate(direct->call, text, sizeof text, reason);
-    response_fini(direct->answer);
-    direct->answer->result = err;
-    direct->answer->json =
+    target_translate(direct->invocation, text, sizeof text, reason);
+    response_fini(direct->response);
+    direct->response->result = err;
+    direct->response->json =
         json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(str_of(text)));
 }
 
 static void on_done(struct election_request *request)
 {
     struct direct *direct = request->user;
-    const struct election_lease *tenure = &request->lease;
+    const struct election_lease *lease = &request->lease;
     direct->done = true;
     loop_stop(direct->loop);
     bool is_explained = request->op == OP_INFO && request->blocked != BLOCK_NONE;
@@ -151,12 +151,12 @@ static void on_done(struct election_request *request)
                 : err_text(request->err));
         return;
     }
-    response_fini(direct->answer);
+    response_fini(direct->response);
     if (request->op == OP_LIST_CHECKPOINTS) {
-        direct->answer->json = new_jobs(request, loop_wall(direct->loop));
+        direct->response->json = new_jobs(request, loop_wall(direct->loop));
         return;
     }
-    json_t *out = new_leader(tenure->leader, tenure->token);
+    json_t *out = new_leader(lease->leader, lease->token);
     if (request->blocked != BLOCK_NONE) {
         set_text(out, "blocked", str_of(election_block_name(request->blocked)));
         (void)json_object_set_new(
@@ -166,16 +166,16 @@ static void on_done(struct election_request *request)
         (void)json_object_set_new(out, "elected", json_boolean(request->elected));
     }
     (void)json_object_set_new(out, "expires_in",
-                              json_integer(lease_left_ms(tenure->expires, loop_now(direct->loop))));
-    if (tenure->metadata.n > 0) {
-        set_text(out, "metadata", tenure->metadata);
+                              json_integer(lease_left_ms(lease->expires, loop_now(direct->loop))));
+    if (lease->metadata.n > 0) {
+        set_text(out, "metadata", lease->metadata);
     }
     if (request->op == OP_INFO) {
         add_info(out, request);
     } else if (request->op == OP_GET_CHECKPOINT) {
         set_text(out, "value", request->info.checkpoint);
     }
-    direct->answer->json = out;
+    direct->response->json = out;
 }
 
 /* --- requests --- */
@@ -218,10 +218,10 @@ static enum err submit(struct direct *direct, const struct election_request *req
 }
 
 static void publish(struct direct *direct, const struct election_request *handover,
-                    enum peer_message_type what, uint64_t token, int64_t drain_ms)
+                    enum peer_message_type type, uint64_t token, int64_t drain_ms)
 {
     struct buf text = BUF_EMPTY;
-    peer_message_format(&(struct peer_message){.what = what,
+    peer_message_format(&(struct peer_message){.what = type,
                                                .kind = handover->kind,
                                                .election = handover->election,
                                                .token = token,
@@ -236,13 +236,13 @@ static void publish(struct direct *direct, const struct election_request *handov
 
 static bool is_leader(const struct direct *direct, struct str name)
 {
-    return str_eq(str_of(response_text(direct->answer, "leader")), name);
+    return str_eq(str_of(response_text(direct->response, "leader")), name);
 }
 
 /* Asks the leader to stop until it has passed the lease on or released it. It is never overridden, so nothing overlaps. */
 static void drain(struct direct *direct, const struct election_request *handover, int64_t drain_ms)
 {
-    const struct election_lease *tenure = &direct->request.lease;
+    const struct election_lease *lease = &direct->request.lease;
     const struct election_request campaign = {.kind = handover->kind,
                                               .election = handover->election,
                                               .candidate = handover->candidate,
@@ -258,15 +258,15 @@ static void drain(struct direct *direct, const struct election_request *handover
         return;
     }
     if ((handover->from.n > 0 && !is_leader(direct, handover->from)) ||
-        (handover->token != 0 && handover->token != tenure->token)) {
+        (handover->token != 0 && handover->token != lease->token)) {
         fail(direct, EA_HELD, "handover rejected: --from or --token does not match the current leader");
         return;
     }
-    uint64_t first = tenure->token;
+    uint64_t first = lease->token;
     struct mono deadline =
-        mono_add_ms(mono_max(loop_now(direct->loop), tenure->expires), drain_ms + DRAIN_SLACK_MS);
+        mono_add_ms(mono_max(loop_now(direct->loop), lease->expires), drain_ms + DRAIN_SLACK_MS);
     while (!is_leader(direct, handover->candidate)) {
-        if (conditional && tenure->token != 0 && tenure->token != first) {
+        if (conditional && lease->token != 0 && lease->token != first) {
             fail(direct, EA_HELD, "handover failed: another candidate was elected first");
             break;
         }
@@ -276,15 +276,15 @@ static void drain(struct direct *direct, const struct election_request *handover
             }
             break;
         }
-        if (tenure->token != 0) {
-            publish(direct, handover, PEER_STEP_DOWN, tenure->token, drain_ms);
+        if (lease->token != 0) {
+            publish(direct, handover, PEER_STEP_DOWN, lease->token, drain_ms);
         } else {
             run_for(direct->loop, DRAIN_POLL_MS);
         }
         err = submit(direct, &campaign, OP_GET);
         if (err == EA_NOT_FOUND && submit(direct, &campaign, OP_CAMPAIGN) == EA_OK &&
             direct->request.elected && !direct->request.renewed) {
-            publish(direct, handover, PEER_TAKE_OVER, tenure->token, 0);
+            publish(direct, handover, PEER_TAKE_OVER, lease->token, 0);
         }
     }
     publish(direct, handover, PEER_HANDOVER_DONE, 1, 0); /* receivers ignore its token */
@@ -305,10 +305,10 @@ static enum err check_handover(const struct election_request *request, struct er
 }
 
 void direct_election(struct direct *direct, const struct election_request *request,
-                     const struct agent_request_fields *fields, struct response *answer)
+                     const struct agent_request_fields *fields, struct ctl_response *response)
 {
     struct error error;
-    direct->answer = answer;
+    direct->response = response;
     if (request->op == OP_HANDOVER && check_handover(request, &error) != EA_OK) {
         fail(direct, EA_INVALID, error.text);
     } else if (direct->status.state != STORE_UP) {
@@ -324,11 +324,11 @@ void direct_election(struct direct *direct, const struct election_request *reque
 
 /* --- lifecycle --- */
 
-enum err direct_open(struct direct **out, const struct call *call, const struct election_config *config,
-                     enum direct_access access, struct error *error)
+enum err direct_open(struct direct **out, const struct invocation *invocation,
+                     const struct election_config *config, enum direct_access access, struct error *error)
 {
     struct direct *direct = mem_zalloc(sizeof *direct);
-    direct->call = call;
+    direct->invocation = invocation;
     log_set_level(LOG_ERROR); /* failures are reported with the request */
     enum err err = settings_load(&direct->settings, config, error);
     if (err == EA_OK) {
@@ -358,7 +358,7 @@ enum err direct_open(struct direct **out, const struct call *call, const struct 
              mono_before(loop_now(direct->loop), deadline));
     if (direct->status.state == STORE_UP && direct->status.reason[0] != '\0') {
         char text[ELECTION_TEXT_BYTES];
-        target_translate(call, text, sizeof text, direct->status.reason);
+        target_translate(invocation, text, sizeof text, direct->status.reason);
         (void)fprintf(stderr, "electctl: %s\n", text);
     }
     *out = direct;

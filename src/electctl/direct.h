@@ -15,8 +15,9 @@ enum direct_access {
 };
 
 /* Waits up to 5 seconds for the store. If it is still unavailable then, each request reports the cause. */
-enum err direct_open(struct direct **out, const struct call *call, const struct election_config *config,
-                     enum direct_access access, struct error *error) EA_MUST_CHECK;
+enum err direct_open(struct direct **out, const struct invocation *invocation,
+                     const struct election_config *config, enum direct_access access,
+                     struct error *error) EA_MUST_CHECK;
 void direct_close(struct direct *direct);
 
 /* Waits briefly for the store's ID. Returns false if the store is unavailable. The ID is empty if the store has none yet. */
@@ -24,4 +25,4 @@ bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
 /* Like request_election(). Of the fields, only drain_ms applies. OP_LIST_CHECKPOINTS returns jobs, with a cursor as page token. */
 void direct_election(struct direct *direct, const struct election_request *request,
-                     const struct agent_request_fields *fields, struct response *answer);
+                     const struct agent_request_fields *fields, struct ctl_response *response);

@@ -15,97 +15,98 @@
 #include "electctl/output.h"
 #include "electctl/target.h"
 
-#define PATIENCE_MS \
+#define REQUEST_TIMEOUT_MS \
     INT64_C(10000) /* the agent answers within redis.operation_timeout, 3 s if nobody changed it */
 #define PAGE_SIZE         100
 #define JOBS_PAGE_SIZE    250
 #define STEP_DOWN_NAME    "electctl/step-down"
 #define STEP_DOWN_TERM_MS 10000
-#define SILENT_MS \
+#define LEASE_EXPIRY_MAX_MS \
     (CONFIG_HOUR_US / 1000) /* a leader that does not answer may believe in itself for its term */
 
 /* --- asking --- */
 
-static void begin(struct inquiry *inquiry, const struct call *call, int64_t more_ms,
-                  enum direct_access access)
+static void open_session(struct ctl_session *session, const struct invocation *invocation,
+                         int64_t extra_timeout_ms, enum direct_access access)
 {
     struct error error = ERROR_NONE;
-    *inquiry = (struct inquiry){.call = call, .kind = call->shared->kind};
+    *session = (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind};
     struct election_config config = {.store = NULL};
-    enum err err = call->command->store ? target_select(&config, call, NULL, &error) : EA_OK;
+    enum err err = invocation->command->store ? target_select(&config, invocation, NULL, &error) : EA_OK;
     if (err == EA_OK) {
-        err = config.store != NULL ? direct_open(&inquiry->direct, call, &config, access, &error)
-                                   : request_open(&inquiry->agent, call->shared, str_of(call->shared->host),
-                                                  PATIENCE_MS + more_ms, &error);
+        err = config.store != NULL
+                  ? direct_open(&session->direct, invocation, &config, access, &error)
+                  : request_open(&session->agent, invocation->global, str_of(invocation->global->host),
+                                 REQUEST_TIMEOUT_MS + extra_timeout_ms, &error);
     }
     if (err != EA_OK) {
-        inquiry->answer = (struct response){.err = err == EA_INVALID ? EA_CONFIG : err, .result = err};
-        target_translate(call, inquiry->answer.error.text, sizeof error.text, error.text);
+        session->response = (struct ctl_response){.err = err == EA_INVALID ? EA_CONFIG : err, .result = err};
+        target_translate(invocation, session->response.error.text, sizeof error.text, error.text);
     }
 }
 
-void inquiry_begin(struct inquiry *inquiry, const struct call *call, int64_t more_ms)
+void session_open(struct ctl_session *session, const struct invocation *invocation, int64_t extra_timeout_ms)
 {
-    begin(inquiry, call, more_ms, DIRECT_WRITE);
+    open_session(session, invocation, extra_timeout_ms, DIRECT_WRITE);
 }
 
-void inquiry_begin_reading(struct inquiry *inquiry, const struct call *call)
+void session_open_read_only(struct ctl_session *session, const struct invocation *invocation)
 {
-    begin(inquiry, call, 0, DIRECT_READ);
+    open_session(session, invocation, 0, DIRECT_READ);
 }
 
-static void read_jobs(struct inquiry *inquiry, struct str page_token)
+static void read_jobs(struct ctl_session *session, struct str page_token)
 {
     struct buf path = BUF_EMPTY;
-    if (inquiry->direct != NULL) {
+    if (session->direct != NULL) {
         const struct election_request request = {
             .op = OP_LIST_CHECKPOINTS, .after = page_token, .page_size = JOBS_PAGE_SIZE};
-        direct_election(inquiry->direct, &request, &inquiry->fields, &inquiry->answer);
-    } else if (inquiry->agent.loop != NULL) {
+        direct_election(session->direct, &request, &session->fields, &session->response);
+    } else if (session->agent.loop != NULL) {
         buf_format(&path, "/jobs?page_size=%d&page_token=", JOBS_PAGE_SIZE);
         http_escape(&path, page_token);
-        request_send(&inquiry->agent, "GET", buf_str(&path), STR(""), &inquiry->answer);
+        request_send(&session->agent, "GET", buf_str(&path), STR(""), &session->response);
     }
     buf_fini(&path);
 }
 
-enum err inquiry_begin_jobs(struct inquiry *inquiry, const struct call *call)
+enum err session_open_jobs(struct ctl_session *session, const struct invocation *invocation)
 {
     json_t *jobs = json_array();
     char *token = mem_text(STR(""));
-    begin(inquiry, call, 0, DIRECT_READ_ALL);
+    open_session(session, invocation, 0, DIRECT_READ_ALL);
     do {
-        read_jobs(inquiry, str_of(token));
-        const char *next = response_text(&inquiry->answer, "next_page_token");
+        read_jobs(session, str_of(token));
+        const char *next = response_text(&session->response, "next_page_token");
         bool repeated = token[0] != '\0' && strcmp(token, next) == 0; /* by a cache that ignores the query */
         if (!repeated) {
-            (void)json_array_extend(jobs, json_object_get(inquiry->answer.json, "jobs"));
+            (void)json_array_extend(jobs, json_object_get(session->response.json, "jobs"));
         }
         mem_free(token);
         token = mem_text(str_of(repeated ? "" : next));
-    } while (inquiry->answer.result == EA_OK && token[0] != '\0');
-    if (inquiry->answer.result == EA_OK) {
-        json_decref(inquiry->answer.json);
-        inquiry->answer.json = json_pack("{s:O}", "jobs", jobs);
-    } else if (inquiry->answer.status == 404 && inquiry->answer.json != NULL) {
-        inquiry->answer.result = EA_NOT_ENABLED;
-        (void)json_object_set_new(inquiry->answer.json, "message",
+    } while (session->response.result == EA_OK && token[0] != '\0');
+    if (session->response.result == EA_OK) {
+        json_decref(session->response.json);
+        session->response.json = json_pack("{s:O}", "jobs", jobs);
+    } else if (session->response.status == 404 && session->response.json != NULL) {
+        session->response.result = EA_NOT_ENABLED;
+        (void)json_object_set_new(session->response.json, "message",
                                   json_string("the agent cannot list jobs; upgrade it, or use --store"));
     }
     json_decref(jobs);
     mem_free(token);
-    return inquiry->answer.result;
+    return session->response.result;
 }
 
-const char *inquiry_block_text(const struct response *answer, char out[BLOCK_TEXT_BYTES])
+const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES])
 {
     static const char *const texts[BLOCK_COUNT][2] = {
         [BLOCK_HOLD_OFF] = {"hold-off", "the store may have lost leases, and waits until they have expired"},
         [BLOCK_LOCK_DELAY] = {"lock delay", "the last lease expired, so its holder may still be working"},
         [BLOCK_STANDBY] = {"agent in standby", "activate it with electctl control set-status active"},
     };
-    enum election_block block = election_block_parse(str_of(response_text(answer, "blocked")));
-    int64_t left_ms = response_number(answer, "blocked_for");
+    enum election_block block = election_block_parse(str_of(response_text(response, "blocked")));
+    int64_t left_ms = response_number(response, "blocked_for");
     char span[OUTPUT_DURATION_BYTES];
     char until[WALL_TEXT_BYTES];
     out[0] = '\0';
@@ -119,46 +120,46 @@ const char *inquiry_block_text(const struct response *answer, char out[BLOCK_TEX
     return out;
 }
 
-int inquiry_end(struct inquiry *inquiry, enum outcome outcome)
+int session_close(struct ctl_session *session, enum outcome outcome)
 {
-    response_fini(&inquiry->answer);
-    request_close(&inquiry->agent);
-    if (inquiry->direct != NULL) {
-        direct_close(inquiry->direct);
+    response_fini(&session->response);
+    request_close(&session->agent);
+    if (session->direct != NULL) {
+        direct_close(session->direct);
     }
     return (int)outcome;
 }
 
-enum outcome inquiry_ask(struct inquiry *inquiry, const char *method, const char *path, const char *body)
+enum outcome session_send(struct ctl_session *session, const char *method, const char *path, const char *body)
 {
-    if (inquiry->agent.loop != NULL) {
-        request_send(&inquiry->agent, method, str_of(path), str_of(body), &inquiry->answer);
+    if (session->agent.loop != NULL) {
+        request_send(&session->agent, method, str_of(path), str_of(body), &session->response);
     }
-    return output_failure(&inquiry->answer, inquiry->call->shared->output);
+    return output_failure(&session->response, session->invocation->global->output);
 }
 
-enum err inquiry_submit(struct inquiry *inquiry, struct election_request request)
+enum err session_submit(struct ctl_session *session, struct election_request request)
 {
-    request.kind = str_of(inquiry->kind);
-    request.election = str_of(inquiry->call->words[0]);
-    if (inquiry->direct != NULL) {
-        direct_election(inquiry->direct, &request, &inquiry->fields, &inquiry->answer);
-    } else if (inquiry->agent.loop != NULL) {
-        request_election(&inquiry->agent, &request, &inquiry->fields, &inquiry->answer);
+    request.kind = str_of(session->kind);
+    request.election = str_of(session->invocation->args[0]);
+    if (session->direct != NULL) {
+        direct_election(session->direct, &request, &session->fields, &session->response);
+    } else if (session->agent.loop != NULL) {
+        request_election(&session->agent, &request, &session->fields, &session->response);
     }
-    return inquiry->answer.result;
+    return session->response.result;
 }
 
-static enum outcome ask_election(struct inquiry *inquiry, struct election_request request)
+static enum outcome submit_or_report(struct ctl_session *session, struct election_request request)
 {
-    (void)inquiry_submit(inquiry, request);
-    return output_failure(&inquiry->answer, inquiry->call->shared->output);
+    (void)session_submit(session, request);
+    return output_failure(&session->response, session->invocation->global->output);
 }
 
 /* --- arguments: a parser that returns false has printed the error --- */
 
 /* The lowest possible lease.min_term. A smaller number was meant as seconds. */
-#define TERM_LEAST_MS 100
+#define TERM_MIN_MS 100
 
 static bool reject(const char *name, const char *text, const char *expected)
 {
@@ -182,7 +183,7 @@ static bool parse_ms(const char *name, const char *text, int64_t *ms)
 static bool parse_term(const char *text, int32_t *term_ms)
 {
     int64_t ms = 0;
-    if (str_to_i64(str_of(text), &ms) && ms > 0 && ms < TERM_LEAST_MS) {
+    if (str_to_i64(str_of(text), &ms) && ms > 0 && ms < TERM_MIN_MS) {
         (void)fprintf(
             stderr,
             "electctl: term \"%s\": a number without a unit means milliseconds; for seconds, write %" PRId64
@@ -207,14 +208,14 @@ static bool parse_token(const char *name, const char *text, uint64_t *token)
 /* --- output --- */
 
 /* "NAME SAYS, token 17..., for 9.9 s" */
-static void say_tenure(const struct inquiry *inquiry, const char *name, const char *says)
+static void print_lease_line(const struct ctl_session *session, const char *name, const char *verb)
 {
     struct buf line = BUF_EMPTY;
     char span[OUTPUT_DURATION_BYTES];
     output_escape(&line, name);
-    buf_format(&line, " %s, token ", says);
-    output_escape(&line, response_text(&inquiry->answer, "token"));
-    int64_t left_ms = response_number(&inquiry->answer, "expires_in");
+    buf_format(&line, " %s, token ", verb);
+    output_escape(&line, response_text(&session->response, "token"));
+    int64_t left_ms = response_number(&session->response, "expires_in");
     if (left_ms > 0) {
         buf_format(&line, ", for %s", output_duration_ms(left_ms, span));
     }
@@ -223,18 +224,18 @@ static void say_tenure(const struct inquiry *inquiry, const char *name, const ch
     buf_fini(&line);
 }
 
-static void say_answer(const struct inquiry *inquiry, const char *name, const char *says)
+static void print_lease(const struct ctl_session *session, const char *name, const char *verb)
 {
-    if (inquiry->call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry->answer.json);
+    if (session->invocation->global->output == OUTPUT_JSON) {
+        output_json(session->response.json);
     } else {
-        say_tenure(inquiry, name, says);
+        print_lease_line(session, name, verb);
     }
 }
 
 /* --- campaign --- */
 
-struct campaign {
+struct campaign_options {
     int64_t wait_us;
     uint32_t priority;
     char *metadata;
@@ -242,90 +243,92 @@ struct campaign {
 };
 
 const struct option options_campaign[] = {
-    OPTION(DURATION, struct campaign, wait_us, 'w', "wait", "TIME", "0", "Maximum time to wait for the lease",
-           .high = INT64_C(3600) * 1000000),
-    OPTION(COUNT, struct campaign, priority, 'p', "priority", "NUMBER", "1",
+    OPTION(DURATION, struct campaign_options, wait_us, 'w', "wait", "TIME", "0",
+           "Maximum time to wait for the lease", .high = INT64_C(3600) * 1000000),
+    OPTION(COUNT, struct campaign_options, priority, 'p', "priority", "NUMBER", "1",
            "Priority among waiting candidates; the lowest number wins", .high = PRIORITY_MAX),
-    OPTION(TEXT, struct campaign, metadata, 0, "metadata", "TEXT", NULL,
+    OPTION(TEXT, struct campaign_options, metadata, 0, "metadata", "TEXT", NULL,
            "Text to store with the lease, such as the leader's address", .high = 1024),
-    OPTION(TEXT, struct campaign, past, 0, "past", "TOKEN", NULL,
+    OPTION(TEXT, struct campaign_options, past, 0, "past", "TOKEN", NULL,
            "Highest fencing token that this candidate has released; such a lease is never resumed"),
-    OPTION_END(struct campaign)};
+    OPTION_END(struct campaign_options)};
 
-int command_campaign(const struct call *call)
+int command_campaign(const struct invocation *invocation)
 {
-    const struct campaign *own = call->own;
-    struct inquiry inquiry;
+    const struct campaign_options *options = invocation->command_options;
+    struct ctl_session session;
     struct election_request request = {.op = OP_CAMPAIGN,
-                                       .candidate = str_of(call->words[1]),
-                                       .priority = (int32_t)own->priority,
-                                       .metadata = str_of(own->metadata)};
-    if (!parse_term(call->words[2], &request.term_ms) || !parse_token("--past", own->past, &request.past)) {
-        return OUTCOME_WRONG_USE;
+                                       .candidate = str_of(invocation->args[1]),
+                                       .priority = (int32_t)options->priority,
+                                       .metadata = str_of(options->metadata)};
+    if (!parse_term(invocation->args[2], &request.term_ms) ||
+        !parse_token("--past", options->past, &request.past)) {
+        return OUTCOME_USAGE_ERROR;
     }
-    inquiry_begin(&inquiry, call, own->wait_us / 1000);
-    inquiry.fields.wait_ms = own->wait_us / 1000;
-    enum outcome outcome = ask_election(&inquiry, request);
-    if (outcome == OUTCOME_YES) {
-        bool elected = response_is(&inquiry.answer, "elected");
-        const char *leader = response_text(&inquiry.answer, "leader");
-        outcome = elected ? OUTCOME_YES : OUTCOME_NO;
-        if (!elected && leader[0] == '\0' && call->shared->output != OUTPUT_JSON) {
+    session_open(&session, invocation, options->wait_us / 1000);
+    session.fields.wait_ms = options->wait_us / 1000;
+    enum outcome outcome = submit_or_report(&session, request);
+    if (outcome == OUTCOME_SUCCESS) {
+        bool elected = response_flag(&session.response, "elected");
+        const char *leader = response_text(&session.response, "leader");
+        outcome = elected ? OUTCOME_SUCCESS : OUTCOME_NEGATIVE;
+        if (!elected && leader[0] == '\0' && invocation->global->output != OUTPUT_JSON) {
             char blocked[BLOCK_TEXT_BYTES];
-            (void)printf("not elected; %s\n", inquiry_block_text(&inquiry.answer, blocked)[0] != '\0'
+            (void)printf("not elected; %s\n", describe_block(&session.response, blocked)[0] != '\0'
                                                   ? blocked
                                                   : "no leader is known");
         } else {
-            say_answer(&inquiry, leader, elected ? "is elected" : "leads");
+            print_lease(&session, leader, elected ? "is elected" : "leads");
         }
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
 /* --- extend, resign, handover --- */
 
-struct tenure {
+struct lease_options {
     char *token;
     char *from;
     int64_t drain_us;
 };
 
-const struct option options_tenure[] = {OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL,
-                                               "Fail unless the lease has this fencing token"),
-                                        OPTION_END(struct tenure)};
+const struct option options_lease[] = {OPTION(TEXT, struct lease_options, token, 't', "token", "TOKEN", NULL,
+                                              "Fail unless the lease has this fencing token"),
+                                       OPTION_END(struct lease_options)};
 
 const struct option options_handover[] = {
-    OPTION(TEXT, struct tenure, token, 't', "token", "TOKEN", NULL,
+    OPTION(TEXT, struct lease_options, token, 't', "token", "TOKEN", NULL,
            "Fail unless the lease has this fencing token"),
-    OPTION(TEXT, struct tenure, from, 'f', "from", "LEADER", NULL,
+    OPTION(TEXT, struct lease_options, from, 'f', "from", "LEADER", NULL,
            "Fail unless this candidate is the leader"),
-    OPTION(DURATION, struct tenure, drain_us, 0, "drain", "TIME", "0",
+    OPTION(DURATION, struct lease_options, drain_us, 0, "drain", "TIME", "0",
            "Time for the leader to stop its work. With 0, the two leaders can overlap",
            .high = CONFIG_HOUR_US),
-    OPTION_END(struct tenure)};
+    OPTION_END(struct lease_options)};
 
-int command_extend(const struct call *call)
+int command_extend(const struct invocation *invocation)
 {
-    const struct tenure *own = call->own;
-    struct inquiry inquiry;
-    struct election_request request = {.op = OP_RENEW, .candidate = str_of(call->words[1])};
+    const struct lease_options *options = invocation->command_options;
+    struct ctl_session session;
+    struct election_request request = {.op = OP_RENEW, .candidate = str_of(invocation->args[1])};
     struct agent_request_fields fields = {.retries = 0};
-    if (call->n_words > 3 && !str_to_i64(str_of(call->words[3]), &fields.retries)) {
-        (void)reject("retries", call->words[3], "an integer");
-        return OUTCOME_WRONG_USE;
+    if (invocation->n_args > 3 && !str_to_i64(str_of(invocation->args[3]), &fields.retries)) {
+        (void)reject("retries", invocation->args[3], "an integer");
+        return OUTCOME_USAGE_ERROR;
     }
-    if (!parse_term(call->words[2], &request.term_ms) ||
-        !parse_token("--token", own->token, &request.token) ||
-        (call->n_words > 4 && !parse_ms("retry_interval", call->words[4], &fields.retry_interval_ms))) {
-        return OUTCOME_WRONG_USE;
+    if (!parse_term(invocation->args[2], &request.term_ms) ||
+        !parse_token("--token", options->token, &request.token) ||
+        (invocation->n_args > 4 &&
+         !parse_ms("retry_interval", invocation->args[4], &fields.retry_interval_ms))) {
+        return OUTCOME_USAGE_ERROR;
     }
-    inquiry_begin(&inquiry, call, INT64_C(40000)); /* ten retries of 3 s, and a second between them */
-    inquiry.fields = fields;
-    enum outcome outcome = ask_election(&inquiry, request);
-    if (outcome == OUTCOME_YES) {
-        say_answer(&inquiry, call->words[1], "has renewed");
+    session_open(&session, invocation, INT64_C(40000)); /* ten retries of 3 s, and a second between them */
+    session.fields = fields;
+    enum outcome outcome = submit_or_report(&session, request);
+    if (outcome == OUTCOME_SUCCESS) {
+        print_lease(&session, invocation->args[1], "has renewed");
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
 /* Only for an operator. Scripts use these commands for their own leases, and cron would mail the warning. */
@@ -338,195 +341,196 @@ static void warn_of_overlap(const char *advice)
     }
 }
 
-int command_resign(const struct call *call)
+int command_resign(const struct invocation *invocation)
 {
-    const struct tenure *own = call->own;
-    struct inquiry inquiry;
-    struct election_request request = {.op = OP_RESIGN, .candidate = str_of(call->words[1])};
-    if (!parse_token("--token", own->token, &request.token)) {
-        return OUTCOME_WRONG_USE;
+    const struct lease_options *options = invocation->command_options;
+    struct ctl_session session;
+    struct election_request request = {.op = OP_RESIGN, .candidate = str_of(invocation->args[1])};
+    if (!parse_token("--token", options->token, &request.token)) {
+        return OUTCOME_USAGE_ERROR;
     }
-    inquiry_begin(&inquiry, call, 0);
-    enum outcome outcome = ask_election(&inquiry, request);
-    if (outcome == OUTCOME_YES && own->token == NULL) {
+    session_open(&session, invocation, 0);
+    enum outcome outcome = submit_or_report(&session, request);
+    if (outcome == OUTCOME_SUCCESS && options->token == NULL) {
         warn_of_overlap("electctl elect step-down stops it first");
     }
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry.answer.json);
-    } else if (outcome == OUTCOME_YES) {
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
+        output_json(session.response.json);
+    } else if (outcome == OUTCOME_SUCCESS) {
         struct buf line = BUF_EMPTY;
-        output_escape(&line, call->words[1]);
+        output_escape(&line, invocation->args[1]);
         buf_format(&line, " has resigned\n");
-        outcome = (enum outcome)command_print(&line, OUTCOME_YES);
+        outcome = (enum outcome)command_print(&line, OUTCOME_SUCCESS);
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
-int command_handover(const struct call *call)
+int command_handover(const struct invocation *invocation)
 {
-    const struct tenure *own = call->own;
-    struct inquiry inquiry;
+    const struct lease_options *options = invocation->command_options;
+    struct ctl_session session;
     struct election_request request = {
-        .op = OP_HANDOVER, .candidate = str_of(call->words[1]), .from = str_of(own->from)};
-    if (!parse_term(call->words[2], &request.term_ms) ||
-        !parse_token("--token", own->token, &request.token)) {
-        return OUTCOME_WRONG_USE;
+        .op = OP_HANDOVER, .candidate = str_of(invocation->args[1]), .from = str_of(options->from)};
+    if (!parse_term(invocation->args[2], &request.term_ms) ||
+        !parse_token("--token", options->token, &request.token)) {
+        return OUTCOME_USAGE_ERROR;
     }
-    inquiry_begin(&inquiry, call, own->drain_us > 0 ? own->drain_us / 1000 + SILENT_MS : 0);
-    (void)inquiry_submit(&inquiry, (struct election_request){.op = OP_INFO});
-    if (inquiry.answer.err != EA_OK) { /* no response; other failures are left to the handover */
-        return inquiry_end(&inquiry, output_failure(&inquiry.answer, call->shared->output));
+    session_open(&session, invocation,
+                 options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
+    (void)session_submit(&session, (struct election_request){.op = OP_INFO});
+    if (session.response.err != EA_OK) { /* no response; other failures are left to the handover */
+        return session_close(&session, output_failure(&session.response, invocation->global->output));
     }
-    json_t *info = json_incref(inquiry.answer.json);
-    const char *leader = response_text(&inquiry.answer, "leader");
-    const char *target = candidate_name_resolve(info, call->words[1], clock_wall(&clock_system));
-    enum outcome outcome = OUTCOME_WRONG_USE;
+    json_t *info = json_incref(session.response.json);
+    const char *leader = response_text(&session.response, "leader");
+    const char *target = candidate_name_resolve(info, invocation->args[1], clock_wall(&clock_system));
+    enum outcome outcome = OUTCOME_USAGE_ERROR;
     if (target != NULL) {
-        bool overrides = leader[0] != '\0' && own->drain_us == 0 && own->token == NULL;
+        bool overrides = leader[0] != '\0' && options->drain_us == 0 && options->token == NULL;
         request.candidate = str_of(target);
-        request.from =
-            own->from != NULL && candidate_name_matches(leader, own->from) ? str_of(leader) : request.from;
-        inquiry.fields.drain_ms = own->drain_us / 1000;
-        outcome = ask_election(&inquiry, request);
-        if (outcome == OUTCOME_YES && overrides) {
+        request.from = options->from != NULL && candidate_name_matches(leader, options->from) ? str_of(leader)
+                                                                                              : request.from;
+        session.fields.drain_ms = options->drain_us / 1000;
+        outcome = submit_or_report(&session, request);
+        if (outcome == OUTCOME_SUCCESS && overrides) {
             warn_of_overlap("--drain stops it first");
         }
     }
-    if (outcome == OUTCOME_YES) {
-        say_answer(&inquiry, target, "leads now");
+    if (outcome == OUTCOME_SUCCESS) {
+        print_lease(&session, target, "leads now");
     }
     json_decref(info);
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
-const struct option options_step_down[] = {OPTION(TEXT, struct tenure, from, 'f', "from", "LEADER", NULL,
-                                                  "Fail unless this candidate is the leader"),
-                                           OPTION(DURATION, struct tenure, drain_us, 0, "drain", "TIME",
-                                                  "10s", "Time for the leader to stop its work",
+const struct option options_step_down[] = {OPTION(TEXT, struct lease_options, from, 'f', "from", "LEADER",
+                                                  NULL, "Fail unless this candidate is the leader"),
+                                           OPTION(DURATION, struct lease_options, drain_us, 0, "drain",
+                                                  "TIME", "10s", "Time for the leader to stop its work",
                                                   .low = CONFIG_MS_US, .high = CONFIG_HOUR_US),
-                                           OPTION_END(struct tenure)};
+                                           OPTION_END(struct lease_options)};
 
 /* A drained handover to a placeholder, which then resigns. Every client that supports handovers supports this too. */
-int command_step_down(const struct call *call)
+int command_step_down(const struct invocation *invocation)
 {
-    const struct tenure *own = call->own;
-    struct inquiry inquiry;
-    inquiry_begin(&inquiry, call, own->drain_us / 1000 + SILENT_MS);
-    enum outcome outcome = ask_election(&inquiry, (struct election_request){.op = OP_GET});
-    if (outcome != OUTCOME_YES) {
-        return inquiry_end(&inquiry, outcome);
+    const struct lease_options *options = invocation->command_options;
+    struct ctl_session session;
+    session_open(&session, invocation, options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS);
+    enum outcome outcome = submit_or_report(&session, (struct election_request){.op = OP_GET});
+    if (outcome != OUTCOME_SUCCESS) {
+        return session_close(&session, outcome);
     }
-    const char *current = response_text(&inquiry.answer, "leader");
-    char *leader = mem_text(
-        str_of(own->from == NULL || candidate_name_matches(current, own->from) ? current : own->from));
-    inquiry.fields.drain_ms = own->drain_us / 1000;
-    outcome = ask_election(&inquiry, (struct election_request){.op = OP_HANDOVER,
-                                                               .candidate = STR(STEP_DOWN_NAME),
-                                                               .from = str_of(leader),
-                                                               .term_ms = STEP_DOWN_TERM_MS});
-    inquiry.fields.drain_ms = 0;
-    if (outcome == OUTCOME_YES) {
-        outcome = ask_election(&inquiry,
-                               (struct election_request){.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME)});
+    const char *current = response_text(&session.response, "leader");
+    char *leader = mem_text(str_of(
+        options->from == NULL || candidate_name_matches(current, options->from) ? current : options->from));
+    session.fields.drain_ms = options->drain_us / 1000;
+    outcome = submit_or_report(&session, (struct election_request){.op = OP_HANDOVER,
+                                                                   .candidate = STR(STEP_DOWN_NAME),
+                                                                   .from = str_of(leader),
+                                                                   .term_ms = STEP_DOWN_TERM_MS});
+    session.fields.drain_ms = 0;
+    if (outcome == OUTCOME_SUCCESS) {
+        outcome = submit_or_report(
+            &session, (struct election_request){.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME)});
     }
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:o}", "previous", output_json_string(str_of(leader)));
         output_json(value);
         json_decref(value);
-    } else if (outcome == OUTCOME_YES) {
+    } else if (outcome == OUTCOME_SUCCESS) {
         struct buf line = BUF_EMPTY;
         output_escape(&line, leader);
         buf_format(&line, " has stepped down\n");
-        (void)command_print(&line, OUTCOME_YES);
+        (void)command_print(&line, OUTCOME_SUCCESS);
     }
     mem_free(leader);
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
 /* --- leader, leaders --- */
 
-int command_leader(const struct call *call)
+int command_leader(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
-    inquiry_begin_reading(&inquiry, call);
-    enum outcome outcome = ask_election(&inquiry, (struct election_request){.op = OP_GET});
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry.answer.json);
-    } else if (outcome == OUTCOME_YES) { /* the name alone, as scripts want it */
+    struct ctl_session session;
+    session_open_read_only(&session, invocation);
+    enum outcome outcome = submit_or_report(&session, (struct election_request){.op = OP_GET});
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
+        output_json(session.response.json);
+    } else if (outcome == OUTCOME_SUCCESS) { /* the name alone, as scripts want it */
         struct buf line = BUF_EMPTY;
-        output_escape(&line, response_text(&inquiry.answer, "leader"));
+        output_escape(&line, response_text(&session.response, "leader"));
         buf_add(&line, "\n", 1);
-        outcome = (enum outcome)command_print(&line, OUTCOME_YES);
+        outcome = (enum outcome)command_print(&line, OUTCOME_SUCCESS);
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
 /* Adds the answer's leaders to `all`; writes the path of the next page. False: that was the last, or one that names itself as the next,
  * which is an earlier one from a cache that does not heed the query. */
-static bool take_page(const struct inquiry *inquiry, json_t *all, struct buf *path)
+static bool collect_page(const struct ctl_session *session, json_t *all, struct buf *path)
 {
     struct buf next = BUF_EMPTY;
-    const char *token = response_text(&inquiry->answer, "next_page_token");
-    agent_request_path(&next, "elections", str_of(inquiry->kind), STR(""));
+    const char *token = response_text(&session->response, "next_page_token");
+    agent_request_path(&next, "elections", str_of(session->kind), STR(""));
     buf_format(&next, "?page_size=%d", PAGE_SIZE);
     if (token[0] != '\0') {
         buf_format(&next, "&page_token=");
         http_escape(&next, str_of(token));
     }
     buf_add(&next, "", 1);
-    bool again = token[0] != '\0' && path->p != NULL && str_eq(buf_str(&next), buf_str(path));
-    if (!again) {
-        (void)json_array_extend(all, json_object_get(inquiry->answer.json, "leaders"));
+    bool is_repeated = token[0] != '\0' && path->p != NULL && str_eq(buf_str(&next), buf_str(path));
+    if (!is_repeated) {
+        (void)json_array_extend(all, json_object_get(session->response.json, "leaders"));
     }
     buf_fini(path);
     *path = next;
-    return token[0] != '\0' && !again;
+    return token[0] != '\0' && !is_repeated;
 }
 
 static void print_leaders(const json_t *all)
 {
     struct output_table table = {.columns = 4};
     size_t i;
-    json_t *one;
+    json_t *row;
     bool metadata = false;
-    json_array_foreach(all, i, one)
+    json_array_foreach(all, i, row)
     {
-        metadata = metadata || json_string_length(json_object_get(one, "metadata")) > 0;
+        metadata = metadata || json_string_length(json_object_get(row, "metadata")) > 0;
     }
-    output_table_heads(&table,
-                       (const char *const[]){"ELECTION", "LEADER", "TOKEN", metadata ? "METADATA" : ""});
-    json_array_foreach(all, i, one)
+    output_table_add_header(&table,
+                            (const char *const[]){"ELECTION", "LEADER", "TOKEN", metadata ? "METADATA" : ""});
+    json_array_foreach(all, i, row)
     {
-        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "election")));
-        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "name")));
-        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "token")));
-        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "metadata")));
+        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "election")));
+        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "name")));
+        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "token")));
+        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "metadata")));
     }
     output_table_print(&table, stdout);
 }
 
-int command_leaders(const struct call *call)
+int command_leaders(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
+    struct ctl_session session;
     struct buf path = BUF_EMPTY;
     json_t *all = json_array();
     enum outcome outcome;
-    inquiry_begin(&inquiry, call, 0);
-    if (call->n_words > 0) { /* the kind may also be said so */
-        inquiry.kind = call->words[0];
+    session_open(&session, invocation, 0);
+    if (invocation->n_args > 0) { /* the kind may also be said so */
+        session.kind = invocation->args[0];
     }
-    (void)take_page(&inquiry, all, &path);
+    (void)collect_page(&session, all, &path);
     do {
-        outcome = inquiry_ask(&inquiry, "GET", path.p, NULL);
-    } while (outcome == OUTCOME_YES && take_page(&inquiry, all, &path));
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:s,s:O}", "kind", inquiry.kind, "leaders", all);
+        outcome = session_send(&session, "GET", path.p, NULL);
+    } while (outcome == OUTCOME_SUCCESS && collect_page(&session, all, &path));
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
+        json_t *value = json_pack("{s:s,s:O}", "kind", session.kind, "leaders", all);
         output_json(value);
         json_decref(value);
-    } else if (outcome == OUTCOME_YES) {
+    } else if (outcome == OUTCOME_SUCCESS) {
         print_leaders(all);
     }
     json_decref(all);
     buf_fini(&path);
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }

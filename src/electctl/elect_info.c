@@ -11,7 +11,7 @@
 /* --- info --- */
 
 #define EVENTS_SHOWN 20
-#define MOMENT_BYTES (OUTPUT_DURATION_BYTES + 8)
+#define AGE_BYTES    (OUTPUT_DURATION_BYTES + 8)
 
 static const char *text_of(const json_t *object, const char *name)
 {
@@ -20,7 +20,7 @@ static const char *text_of(const json_t *object, const char *name)
 }
 
 /* "2026-12-18T04:28:02.123Z" as how long ago that was, by this machine's clock; its own words if they are no time. */
-static const char *ago(const char *at, char out[MOMENT_BYTES])
+static const char *format_age(const char *at, char out[AGE_BYTES])
 {
     struct tm parts = {0};
     char span[OUTPUT_DURATION_BYTES];
@@ -29,31 +29,31 @@ static const char *ago(const char *at, char out[MOMENT_BYTES])
         return at;
     }
     int64_t past = (int64_t)time(NULL) - (int64_t)timegm(&parts);
-    (void)snprintf(out, MOMENT_BYTES, past > 0 ? "%s ago" : "just now",
+    (void)snprintf(out, AGE_BYTES, past > 0 ? "%s ago" : "just now",
                    output_duration((past > 0 ? past : 0) * 1000000, span));
     return out;
 }
 
-static void add_moment(struct output_table *table, const char *label, const char *at)
+static void add_timestamp(struct output_table *table, const char *label, const char *at)
 {
-    char shown[MOMENT_BYTES];
+    char shown[AGE_BYTES];
     if (at[0] != '\0') {
-        output_table_add(table, SHADE_FAINT, label);
-        output_table_format(table, SHADE_PLAIN, "%s (%s)", at, ago(at, shown));
+        output_table_add(table, STYLE_FAINT, label);
+        output_table_format(table, STYLE_PLAIN, "%s (%s)", at, format_age(at, shown));
     }
 }
 
 static const char *const option_names[] = {"fail_back_delay", "min_tenure", "lock_delay"};
 
 /* Those of the election that are set. */
-static void add_options(struct output_table *table, const struct response *answer)
+static void add_options(struct output_table *table, const struct ctl_response *response)
 {
     char span[OUTPUT_DURATION_BYTES];
     for (size_t i = 0; i < ARRAY_LENGTH(option_names); i++) {
-        int64_t ms = response_number(answer, option_names[i]);
+        int64_t ms = response_number(response, option_names[i]);
         if (ms > 0) {
-            output_table_add(table, SHADE_FAINT, option_names[i]);
-            output_table_add(table, SHADE_PLAIN, output_duration_ms(ms, span));
+            output_table_add(table, STYLE_FAINT, option_names[i]);
+            output_table_add(table, STYLE_PLAIN, output_duration_ms(ms, span));
         }
     }
 }
@@ -61,8 +61,8 @@ static void add_options(struct output_table *table, const struct response *answe
 static void add_text(struct output_table *table, const char *label, const char *text)
 {
     if (text[0] != '\0') {
-        output_table_add(table, SHADE_FAINT, label);
-        output_table_add(table, SHADE_PLAIN, text);
+        output_table_add(table, STYLE_FAINT, label);
+        output_table_add(table, STYLE_PLAIN, text);
     }
 }
 
@@ -75,45 +75,45 @@ static void add_job(struct output_table *table, const json_t *info)
     add_text(table, "job state", text_of(job, "state"));
     add_text(table, "schedule", text_of(job, "schedule"));
     add_text(table, "due by", text_of(job, "due_at"));
-    add_moment(table, "last attempt", text_of(attempt, "at"));
+    add_timestamp(table, "last attempt", text_of(attempt, "at"));
     add_text(table, "  result", jobs_describe_attempt(attempt, result));
     add_text(table, "  host", text_of(attempt, "host"));
-    add_moment(table, "last success", text_of(success, "finished_at"));
-    add_moment(table, "  invoked", text_of(success, "invoked_at"));
+    add_timestamp(table, "last success", text_of(success, "finished_at"));
+    add_timestamp(table, "  invoked", text_of(success, "invoked_at"));
     add_text(table, "  host", text_of(success, "host"));
     add_text(table, "  candidate", text_of(success, "candidate"));
 }
 
-static void print_tenure(const struct response *answer)
+static void print_summary(const struct ctl_response *response)
 {
     struct output_table table = {.columns = 2};
     char span[OUTPUT_DURATION_BYTES];
-    const char *leader = response_text(answer, "leader");
-    output_table_add(&table, SHADE_FAINT, "election");
-    output_table_add(&table, SHADE_HEAD, response_text(answer, "election"));
-    output_table_add(&table, SHADE_FAINT, "kind");
-    output_table_add(&table, SHADE_PLAIN, response_text(answer, "kind"));
-    output_table_add(&table, SHADE_FAINT, "leader");
+    const char *leader = response_text(response, "leader");
+    output_table_add(&table, STYLE_FAINT, "election");
+    output_table_add(&table, STYLE_HEAD, response_text(response, "election"));
+    output_table_add(&table, STYLE_FAINT, "kind");
+    output_table_add(&table, STYLE_PLAIN, response_text(response, "kind"));
+    output_table_add(&table, STYLE_FAINT, "leader");
     if (leader[0] == '\0') {
-        output_table_add(&table, json_object_get(answer->json, "job") != NULL ? SHADE_PLAIN : SHADE_BAD,
+        output_table_add(&table, json_object_get(response->json, "job") != NULL ? STYLE_PLAIN : STYLE_BAD,
                          "none");
     } else {
-        output_table_add(&table, SHADE_GOOD, leader);
-        output_table_add(&table, SHADE_FAINT, "token");
-        output_table_add(&table, SHADE_PLAIN, response_text(answer, "token"));
-        output_table_add(&table, SHADE_FAINT, "expires in");
-        output_table_add(&table, SHADE_PLAIN,
-                         output_duration_ms(response_number(answer, "expires_in"), span));
-        output_table_add(&table, SHADE_FAINT, "term");
-        output_table_add(&table, SHADE_PLAIN, output_duration_ms(response_number(answer, "term"), span));
-        add_moment(&table, "elected", response_text(answer, "elected_at"));
-        add_moment(&table, "renewed", response_text(answer, "renewed_at"));
+        output_table_add(&table, STYLE_GOOD, leader);
+        output_table_add(&table, STYLE_FAINT, "token");
+        output_table_add(&table, STYLE_PLAIN, response_text(response, "token"));
+        output_table_add(&table, STYLE_FAINT, "expires in");
+        output_table_add(&table, STYLE_PLAIN,
+                         output_duration_ms(response_number(response, "expires_in"), span));
+        output_table_add(&table, STYLE_FAINT, "term");
+        output_table_add(&table, STYLE_PLAIN, output_duration_ms(response_number(response, "term"), span));
+        add_timestamp(&table, "elected", response_text(response, "elected_at"));
+        add_timestamp(&table, "renewed", response_text(response, "renewed_at"));
     }
     char blocked[BLOCK_TEXT_BYTES];
-    add_text(&table, "blocked by", inquiry_block_text(answer, blocked));
-    add_text(&table, "metadata", response_text(answer, "metadata"));
-    add_options(&table, answer);
-    add_job(&table, answer->json);
+    add_text(&table, "blocked by", describe_block(response, blocked));
+    add_text(&table, "metadata", response_text(response, "metadata"));
+    add_options(&table, response);
+    add_job(&table, response->json);
     output_table_print(&table, stdout);
 }
 
@@ -121,19 +121,19 @@ static void print_candidates(const json_t *candidates)
 {
     struct output_table table = {.columns = 4};
     size_t i;
-    json_t *one;
-    char shown[MOMENT_BYTES];
+    json_t *row;
+    char shown[AGE_BYTES];
     if (json_array_size(candidates) == 0) {
         return;
     }
-    output_table_heads(&table, (const char *const[]){"CANDIDATE", "PRIORITY", "SEEN", ""});
-    json_array_foreach(candidates, i, one)
+    output_table_add_header(&table, (const char *const[]){"CANDIDATE", "PRIORITY", "SEEN", ""});
+    json_array_foreach(candidates, i, row)
     {
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "name"));
-        output_table_format(&table, SHADE_PLAIN, "%d",
-                            (int)json_integer_value(json_object_get(one, "priority")));
-        output_table_add(&table, SHADE_PLAIN, ago(text_of(one, "last_seen"), shown));
-        output_table_add(&table, SHADE_GOOD, json_is_true(json_object_get(one, "leading")) ? "leads" : "");
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "name"));
+        output_table_format(&table, STYLE_PLAIN, "%d",
+                            (int)json_integer_value(json_object_get(row, "priority")));
+        output_table_add(&table, STYLE_PLAIN, format_age(text_of(row, "last_seen"), shown));
+        output_table_add(&table, STYLE_GOOD, json_is_true(json_object_get(row, "leading")) ? "leads" : "");
     }
     (void)putchar('\n');
     output_table_print(&table, stdout);
@@ -147,24 +147,24 @@ static void print_events(const json_t *events)
     if (n == 0) {
         return;
     }
-    output_table_heads(&table, (const char *const[]){"TIME", "EVENT", "CANDIDATE", "TOKEN"});
+    output_table_add_header(&table, (const char *const[]){"TIME", "EVENT", "CANDIDATE", "TOKEN"});
     for (size_t i = n > EVENTS_SHOWN ? n - EVENTS_SHOWN : 0; i < n; i++) {
-        const json_t *one = json_array_get(events, i);
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "at"));
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "action"));
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "leader"));
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "token"));
+        const json_t *row = json_array_get(events, i);
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "at"));
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "action"));
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "leader"));
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "token"));
     }
     (void)putchar('\n');
     output_table_print(&table, stdout);
 }
 
 /* Adds the record of a job to the response. It outlives everything else that is known about an election. */
-static void add_job_record(struct inquiry *inquiry)
+static void add_job_record(struct ctl_session *session)
 {
-    struct response info = inquiry->answer;
-    inquiry->answer = (struct response){.json = NULL};
-    enum err err = inquiry_submit(inquiry, (struct election_request){.op = OP_GET_CHECKPOINT});
+    struct ctl_response info = session->response;
+    session->response = (struct ctl_response){.json = NULL};
+    enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
     /* Omitting the record would suggest that the job has never succeeded. A hold-off explains its absence. */
     if (err_retryable(err) &&
         election_block_parse(str_of(response_text(&info, "blocked"))) != BLOCK_HOLD_OFF) {
@@ -172,36 +172,36 @@ static void add_job_record(struct inquiry *inquiry)
         return;
     }
     struct job_record record;
-    bool is_job = job_record_parse(str_of(response_text(&inquiry->answer, "value")), &record);
+    bool is_job = job_record_parse(str_of(response_text(&session->response, "value")), &record);
     if (is_job && info.result == EA_NOT_FOUND) {
         response_fini(&info);
-        info.json = json_pack("{s:s,s:s,s:s}", "kind", inquiry->kind, "election", inquiry->call->words[0],
-                              "leader", "");
+        info.json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election",
+                              session->invocation->args[0], "leader", "");
     }
     if (is_job) {
         jobs_add_record(info.json, &record);
     }
-    response_fini(&inquiry->answer);
-    inquiry->answer = info;
+    response_fini(&session->response);
+    session->response = info;
 }
 
-int command_info(const struct call *call)
+int command_info(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
-    inquiry_begin_reading(&inquiry, call);
-    enum err err = inquiry_submit(&inquiry, (struct election_request){.op = OP_INFO});
+    struct ctl_session session;
+    session_open_read_only(&session, invocation);
+    enum err err = session_submit(&session, (struct election_request){.op = OP_INFO});
     if (err == EA_OK || err == EA_NOT_FOUND) {
-        add_job_record(&inquiry);
+        add_job_record(&session);
     }
-    enum outcome outcome = output_failure(&inquiry.answer, call->shared->output);
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry.answer.json);
-    } else if (outcome == OUTCOME_YES) {
-        print_tenure(&inquiry.answer);
-        print_candidates(json_object_get(inquiry.answer.json, "candidates"));
-        print_events(json_object_get(inquiry.answer.json, "events"));
+    enum outcome outcome = output_failure(&session.response, invocation->global->output);
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
+        output_json(session.response.json);
+    } else if (outcome == OUTCOME_SUCCESS) {
+        print_summary(&session.response);
+        print_candidates(json_object_get(session.response.json, "candidates"));
+        print_events(json_object_get(session.response.json, "events"));
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }
 
 /* --- options --- */
@@ -237,32 +237,33 @@ static void print_options(const int32_t *ms, enum output output)
 }
 
 /* The API replaces all options, so those that are not given are read first. */
-int command_options(const struct call *call)
+int command_options(const struct invocation *invocation)
 {
-    const struct options_arguments *own = call->own;
-    const struct option_target *given = &call->options[OPTIONS_OWN];
-    struct inquiry inquiry;
+    const struct options_arguments *options = invocation->command_options;
+    const struct option_target *given = &invocation->options[OPTIONS_COMMAND];
+    struct ctl_session session;
     int32_t ms[ARRAY_LENGTH(option_names)];
     if (given->given != 0) {
-        inquiry_begin(&inquiry, call, 0);
+        session_open(&session, invocation, 0);
     } else {
-        inquiry_begin_reading(&inquiry, call);
+        session_open_read_only(&session, invocation);
     }
-    enum err err = inquiry_submit(&inquiry, (struct election_request){.op = OP_INFO});
+    enum err err = session_submit(&session, (struct election_request){.op = OP_INFO});
     err = err == EA_NOT_FOUND ? EA_OK : err;
     for (size_t i = 0; i < ARRAY_LENGTH(ms); i++) {
         bool changes = option_source(given, options_election[i].value.key) == OPTION_ARGUMENT;
-        ms[i] = (int32_t)(changes ? own->us[i] / 1000 : response_number(&inquiry.answer, option_names[i]));
+        ms[i] =
+            (int32_t)(changes ? options->us[i] / 1000 : response_number(&session.response, option_names[i]));
     }
     if (err == EA_OK && given->given != 0) {
-        err = inquiry_submit(
-            &inquiry, (struct election_request){.op = OP_SET_OPTIONS, .options = {ms[0], ms[1], ms[2]}});
+        err = session_submit(
+            &session, (struct election_request){.op = OP_SET_OPTIONS, .options = {ms[0], ms[1], ms[2]}});
     }
     if (err != EA_OK) {
-        return inquiry_end(&inquiry, output_failure(&inquiry.answer, call->shared->output));
+        return session_close(&session, output_failure(&session.response, invocation->global->output));
     }
-    print_options(ms, call->shared->output);
-    return inquiry_end(&inquiry, OUTCOME_YES);
+    print_options(ms, invocation->global->output);
+    return session_close(&session, OUTCOME_SUCCESS);
 }
 
 /* --- pods --- */
@@ -279,50 +280,50 @@ static void print_pods(const json_t *items)
 {
     struct output_table table = {.columns = 6};
     size_t i;
-    json_t *one;
-    output_table_heads(&table,
-                       (const char *const[]){"POD", "DEPLOYMENT", "IP", "PHASE", "STATE", "REVISION"});
-    json_array_foreach(items, i, one)
+    json_t *row;
+    output_table_add_header(&table,
+                            (const char *const[]){"POD", "DEPLOYMENT", "IP", "PHASE", "STATE", "REVISION"});
+    json_array_foreach(items, i, row)
     {
-        const json_t *status = json_object_get(one, "status");
-        const json_t *set = json_object_get(one, "replicaSet");
+        const json_t *status = json_object_get(row, "status");
+        const json_t *set = json_object_get(row, "replicaSet");
         const char *state = state_of(status);
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "name"));
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "deployment"));
-        output_table_add(&table, SHADE_PLAIN, text_of(one, "ip"));
-        output_table_add(&table, SHADE_PLAIN, text_of(status, "phase"));
-        output_table_add(&table, strcmp(state, "ready") == 0 ? SHADE_GOOD : SHADE_BAD, state);
-        output_table_format(&table, SHADE_PLAIN, "%d",
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "name"));
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "deployment"));
+        output_table_add(&table, STYLE_PLAIN, text_of(row, "ip"));
+        output_table_add(&table, STYLE_PLAIN, text_of(status, "phase"));
+        output_table_add(&table, strcmp(state, "ready") == 0 ? STYLE_GOOD : STYLE_BAD, state);
+        output_table_format(&table, STYLE_PLAIN, "%d",
                             (int)json_integer_value(json_object_get(set, "revision")));
     }
     output_table_print(&table, stdout);
 }
 
-int command_pods(const struct call *call)
+int command_pods(const struct invocation *invocation)
 {
-    struct inquiry inquiry;
+    struct ctl_session session;
     struct buf path = BUF_EMPTY;
-    const char *deployment = call->n_words > 1 ? call->words[1] : "-";
-    if (call->n_words == 1 || (call->n_words == 2 && strcmp(deployment, "-") == 0)) {
+    const char *deployment = invocation->n_args > 1 ? invocation->args[1] : "-";
+    if (invocation->n_args == 1 || (invocation->n_args == 2 && strcmp(deployment, "-") == 0)) {
         struct error error;
         (void)error_set(&error, EA_CONFIG,
                         "missing argument: specify a deployment, or - followed by a pod name");
         return command_fail(&error);
     }
-    inquiry_begin(&inquiry, call, 0);
-    agent_request_path(&path, "kube", str_of(call->words[0]), str_of(deployment));
+    session_open(&session, invocation, 0);
+    agent_request_path(&path, "kube", str_of(invocation->args[0]), str_of(deployment));
     buf_format(&path, "/pods");
-    if (call->n_words > 2) {
+    if (invocation->n_args > 2) {
         buf_format(&path, "?pod_name=");
-        http_escape(&path, str_of(call->words[2]));
+        http_escape(&path, str_of(invocation->args[2]));
     }
     buf_add(&path, "", 1);
-    enum outcome outcome = inquiry_ask(&inquiry, "GET", path.p, NULL);
+    enum outcome outcome = session_send(&session, "GET", path.p, NULL);
     buf_fini(&path);
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
-        output_json(inquiry.answer.json);
-    } else if (outcome == OUTCOME_YES) {
-        print_pods(json_object_get(inquiry.answer.json, "items"));
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
+        output_json(session.response.json);
+    } else if (outcome == OUTCOME_SUCCESS) {
+        print_pods(json_object_get(session.response.json, "items"));
     }
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }

@@ -112,19 +112,19 @@ void help_write(const struct command *command, struct buf *out)
     buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : statuses);
 }
 
-int command_help(const struct call *call)
+int command_help(const struct invocation *invocation)
 {
     struct buf text = BUF_EMPTY;
     const struct command *command = NULL;
     int used = 0;
-    if (call->n_words > 0 && (command = command_find(call->words, &used)) == NULL) {
+    if (invocation->n_args > 0 && (command = command_find(invocation->args, &used)) == NULL) {
         struct error error;
-        if (call->n_words == 1 && help_write_group(call->words[0], &text)) {
-            return command_print(&text, OUTCOME_YES);
+        if (invocation->n_args == 1 && help_write_group(invocation->args[0], &text)) {
+            return command_print(&text, OUTCOME_SUCCESS);
         }
-        (void)command_unknown(call->words, &error);
+        (void)command_unknown(invocation->args, &error);
         return command_fail(&error);
     }
     help_write(command, &text);
-    return command_print(&text, OUTCOME_YES);
+    return command_print(&text, OUTCOME_SUCCESS);
 }

@@ -94,12 +94,12 @@ static bool needs_attention(const json_t *job)
 
 static void add_cell(struct output_table *table, const char *text)
 {
-    output_table_add(table, SHADE_PLAIN, text[0] != '\0' ? text : "-");
+    output_table_add(table, STYLE_PLAIN, text[0] != '\0' ? text : "-");
 }
 
 static void add_time(struct output_table *table, const char *at)
 {
-    output_table_format(table, SHADE_PLAIN, "%.*s%s", SECONDS_BYTES, at, at[0] != '\0' ? "Z" : "-");
+    output_table_format(table, STYLE_PLAIN, "%.*s%s", SECONDS_BYTES, at, at[0] != '\0' ? "Z" : "-");
 }
 
 static void print_jobs(const json_t *jobs)
@@ -110,14 +110,14 @@ static void print_jobs(const json_t *jobs)
     char text[JOBS_RESULT_BYTES];
     size_t i;
     json_t *job;
-    output_table_heads(&table, heads);
+    output_table_add_header(&table, heads);
     json_array_foreach(jobs, i, job)
     {
         const json_t *attempt = json_object_get(job, "last_attempt");
         const json_t *success = json_object_get(job, "last_success");
         add_cell(&table, text_of(job, "kind"));
         add_cell(&table, text_of(job, "election"));
-        output_table_add(&table, needs_attention(job) ? SHADE_BAD : SHADE_GOOD, text_of(job, "state"));
+        output_table_add(&table, needs_attention(job) ? STYLE_BAD : STYLE_GOOD, text_of(job, "state"));
         add_cell(&table, text_of(job, "schedule"));
         add_time(&table, text_of(success, "at"));
         add_time(&table, text_of(job, "due_at"));
@@ -127,132 +127,134 @@ static void print_jobs(const json_t *jobs)
     output_table_print(&table, stdout);
 }
 
-static enum outcome list(struct inquiry *inquiry)
+static enum outcome list(struct ctl_session *session)
 {
-    const struct call *call = inquiry->call;
-    bool one_kind = option_source(&call->options[OPTIONS_SHARED], "kind") != OPTION_DEFAULT &&
-                    strcmp(inquiry->kind, "*") != 0;
-    const json_t *all = json_object_get(inquiry->answer.json, "jobs");
+    const struct invocation *invocation = session->invocation;
+    bool one_kind = option_source(&invocation->options[OPTIONS_GLOBAL], "kind") != OPTION_DEFAULT &&
+                    strcmp(session->kind, "*") != 0;
+    const json_t *all = json_object_get(session->response.json, "jobs");
     json_t *jobs = json_array();
     bool healthy = true;
     size_t i;
     json_t *job;
-    enum outcome outcome = output_failure(&inquiry->answer, call->shared->output);
+    enum outcome outcome = output_failure(&session->response, invocation->global->output);
     json_array_foreach(all, i, job)
     {
-        if (!one_kind || strcmp(text_of(job, "kind"), inquiry->kind) == 0) {
+        if (!one_kind || strcmp(text_of(job, "kind"), session->kind) == 0) {
             healthy = healthy && !needs_attention(job);
             (void)json_array_append(jobs, job);
         }
     }
-    if (outcome == OUTCOME_YES && call->shared->output == OUTPUT_JSON) {
+    if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
         json_t *value = json_pack("{s:O}", "jobs", jobs);
         output_json(value);
         json_decref(value);
-    } else if (outcome == OUTCOME_YES) {
+    } else if (outcome == OUTCOME_SUCCESS) {
         print_jobs(jobs);
     }
     json_decref(jobs);
-    return outcome == OUTCOME_YES && !healthy ? OUTCOME_NO : outcome;
+    return outcome == OUTCOME_SUCCESS && !healthy ? OUTCOME_NEGATIVE : outcome;
 }
 
 /* --- forget --- */
 
-static enum outcome refuse(struct inquiry *inquiry, enum err err, const char *reason, const char *name)
+static enum outcome fail_forget(struct ctl_session *session, enum err err, const char *reason,
+                                const char *name)
 {
     struct buf text = BUF_EMPTY;
-    buf_format(&text, "cannot forget job \"%s\": %s \"%s\"", inquiry->call->words[0], reason, name);
-    struct response answer = {
+    buf_format(&text, "cannot forget job \"%s\": %s \"%s\"", session->invocation->args[0], reason, name);
+    struct ctl_response response = {
         .result = err,
         .json = json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(buf_str(&text)))};
-    enum outcome outcome = output_failure(&answer, inquiry->call->shared->output);
-    response_fini(&answer);
+    enum outcome outcome = output_failure(&response, session->invocation->global->output);
+    response_fini(&response);
     buf_fini(&text);
     return outcome;
 }
 
-static enum outcome read_record(struct inquiry *inquiry, struct job_record *record)
+static enum outcome read_record(struct ctl_session *session, struct job_record *record)
 {
-    enum err err = inquiry_submit(inquiry, (struct election_request){.op = OP_GET_CHECKPOINT});
+    enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
     if (err != EA_OK && err != EA_NOT_FOUND) {
-        return output_failure(&inquiry->answer, inquiry->call->shared->output);
+        return output_failure(&session->response, session->invocation->global->output);
     }
-    return job_record_parse(str_of(response_text(&inquiry->answer, "value")), record)
-               ? OUTCOME_YES
-               : refuse(inquiry, EA_NOT_FOUND, "no such job in kind", inquiry->kind);
+    return job_record_parse(str_of(response_text(&session->response, "value")), record)
+               ? OUTCOME_SUCCESS
+               : fail_forget(session, EA_NOT_FOUND, "no such job in kind", session->kind);
 }
 
 /* The last success stays in the record, so that a late invocation does not repeat the run. */
-static enum outcome mark_forgotten(struct inquiry *inquiry)
+static enum outcome mark_forgotten(struct ctl_session *session)
 {
     struct job_record record = {.forgotten = false};
     char text[JOB_RECORD_BYTES];
-    enum outcome outcome = read_record(inquiry, &record);
-    if (outcome != OUTCOME_YES) {
+    enum outcome outcome = read_record(session, &record);
+    if (outcome != OUTCOME_SUCCESS) {
         return outcome;
     }
     record.forgotten = true;
     record.attempt = (struct job_attempt){.result = JOB_RESULT_NONE};
     job_record_format(&record, text);
-    (void)inquiry_submit(inquiry, (struct election_request){.op = OP_SET_CHECKPOINT,
+    (void)session_submit(session, (struct election_request){.op = OP_SET_CHECKPOINT,
                                                             .candidate = STR(FORGET_NAME),
                                                             .checkpoint = str_of(text)});
-    return output_failure(&inquiry->answer, inquiry->call->shared->output);
+    return output_failure(&session->response, session->invocation->global->output);
 }
 
 /* Only the leader can write a checkpoint. The first read keeps this from taking the lease of an election that is not a job. */
-static enum outcome forget(struct inquiry *inquiry)
+static enum outcome forget(struct ctl_session *session)
 {
-    enum output output = inquiry->call->shared->output;
+    enum output output = session->invocation->global->output;
     struct job_record record;
-    enum outcome outcome = read_record(inquiry, &record);
-    if (outcome != OUTCOME_YES) {
+    enum outcome outcome = read_record(session, &record);
+    if (outcome != OUTCOME_SUCCESS) {
         return outcome;
     }
-    if (inquiry_submit(inquiry, (struct election_request){.op = OP_CAMPAIGN,
+    if (session_submit(session, (struct election_request){.op = OP_CAMPAIGN,
                                                           .candidate = STR(FORGET_NAME),
                                                           .term_ms = FORGET_TERM_MS,
                                                           .priority = PRIORITY_MAX}) != EA_OK) {
-        return output_failure(&inquiry->answer, output);
+        return output_failure(&session->response, output);
     }
-    const char *leader = response_text(&inquiry->answer, "leader");
+    const char *leader = response_text(&session->response, "leader");
     if (strcmp(leader, FORGET_NAME) != 0) {
-        return leader[0] != '\0' ? refuse(inquiry, EA_HELD, "it is running; stop it on", leader)
-                                 : refuse(inquiry, EA_HELD, "its lease is not available yet; retry, or see",
-                                          "electctl elect info");
+        return leader[0] != '\0'
+                   ? fail_forget(session, EA_HELD, "it is running; stop it on", leader)
+                   : fail_forget(session, EA_HELD, "its lease is not available yet; retry, or see",
+                                 "electctl elect info");
     }
-    outcome = mark_forgotten(inquiry);
+    outcome = mark_forgotten(session);
     /* If this fails, the lease expires by itself. */
-    (void)inquiry_submit(inquiry, (struct election_request){.op = OP_RESIGN, .candidate = STR(FORGET_NAME)});
-    if (outcome == OUTCOME_YES && output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:o,s:s}", "kind", output_json_string(str_of(inquiry->kind)), "election",
-                                  inquiry->call->words[0]);
+    (void)session_submit(session, (struct election_request){.op = OP_RESIGN, .candidate = STR(FORGET_NAME)});
+    if (outcome == OUTCOME_SUCCESS && output == OUTPUT_JSON) {
+        json_t *value = json_pack("{s:o,s:s}", "kind", output_json_string(str_of(session->kind)), "election",
+                                  session->invocation->args[0]);
         output_json(value);
         json_decref(value);
-    } else if (outcome == OUTCOME_YES) {
+    } else if (outcome == OUTCOME_SUCCESS) {
         struct buf line = BUF_EMPTY;
-        output_escape(&line, inquiry->call->words[0]);
+        output_escape(&line, session->invocation->args[0]);
         buf_format(&line, " is no longer listed, until it runs again\n");
-        (void)command_print(&line, OUTCOME_YES);
+        (void)command_print(&line, OUTCOME_SUCCESS);
     }
     return outcome;
 }
 
-int command_jobs(const struct call *call)
+int command_jobs(const struct invocation *invocation)
 {
     struct error error;
-    struct inquiry inquiry;
-    if (call->n_words == 0) {
-        (void)inquiry_begin_jobs(&inquiry, call);
-        return inquiry_end(&inquiry, list(&inquiry));
+    struct ctl_session session;
+    if (invocation->n_args == 0) {
+        (void)session_open_jobs(&session, invocation);
+        return session_close(&session, list(&session));
     }
-    if (call->n_words != 2 || strcmp(call->words[0], "forget") != 0) {
-        (void)error_set(&error, EA_CONFIG, "usage: electctl jobs %s", call->command->arguments);
+    if (invocation->n_args != 2 || strcmp(invocation->args[0], "forget") != 0) {
+        (void)error_set(&error, EA_CONFIG, "usage: electctl jobs %s", invocation->command->arguments);
         return command_fail(&error);
     }
-    struct call named = *call; /* an inquiry takes the election from the first word */
-    named.words++;
-    named.n_words--;
-    inquiry_begin(&inquiry, &named, 0);
-    return inquiry_end(&inquiry, forget(&inquiry));
+    struct invocation named = *invocation; /* an inquiry takes the election from the first word */
+    named.args++;
+    named.n_args--;
+    session_open(&session, &named, 0);
+    return session_close(&session, forget(&session));
 }

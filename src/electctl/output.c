@@ -10,16 +10,16 @@
 
 #include "base/mem.h"
 
-static const char *const shades[] = {
-    [SHADE_PLAIN] = "",       [SHADE_HEAD] = "\033[1m",  [SHADE_GOOD] = "\033[32m",
-    [SHADE_BAD] = "\033[31m", [SHADE_FAINT] = "\033[2m",
+static const char *const style_codes[] = {
+    [STYLE_PLAIN] = "",       [STYLE_HEAD] = "\033[1m",  [STYLE_GOOD] = "\033[32m",
+    [STYLE_BAD] = "\033[31m", [STYLE_FAINT] = "\033[2m",
 };
 
 bool output_has_color(FILE *file)
 {
-    const char *refused = getenv("NO_COLOR"); /* https://no-color.org */
+    const char *no_color = getenv("NO_COLOR"); /* https://no-color.org */
     const char *terminal = getenv("TERM");
-    return (refused == NULL || refused[0] == '\0') && isatty(fileno(file)) == 1 && terminal != NULL &&
+    return (no_color == NULL || no_color[0] == '\0') && isatty(fileno(file)) == 1 && terminal != NULL &&
            strcmp(terminal, "dumb") != 0;
 }
 
@@ -51,55 +51,55 @@ static size_t width_of(struct str text)
     return width;
 }
 
-static void end_cell(struct output_table *table, enum shade shade, size_t at)
+static void end_cell(struct output_table *table, enum text_style style, size_t at)
 {
-    if (table->n == table->room) {
-        table->room = table->room > 0 ? 2 * table->room : 64;
-        table->cells = mem_realloc(table->cells, table->room * sizeof *table->cells);
+    if (table->n == table->capacity) {
+        table->capacity = table->capacity > 0 ? 2 * table->capacity : 64;
+        table->cells = mem_realloc(table->cells, table->capacity * sizeof *table->cells);
     }
     struct str text = table->text.n > at ? str_from(table->text.p + at, table->text.n - at) : STR("");
-    table->cells[table->n++] = (struct cell){.at = at, .n = text.n, .width = width_of(text), .shade = shade};
+    table->cells[table->n++] = (struct cell){.at = at, .n = text.n, .width = width_of(text), .style = style};
 }
 
-void output_table_add(struct output_table *table, enum shade shade, const char *text)
+void output_table_add(struct output_table *table, enum text_style style, const char *text)
 {
     if (table->n == 0) {
         (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() asks it */
     }
     size_t at = table->text.n;
     output_escape(&table->text, text);
-    end_cell(table, shade, at);
+    end_cell(table, style, at);
 }
 
-void output_table_format(struct output_table *table, enum shade shade, const char *format, ...)
+void output_table_format(struct output_table *table, enum text_style style, const char *format, ...)
 {
     char text[256];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    output_table_add(table, shade, text);
+    output_table_add(table, style, text);
 }
 
-void output_table_heads(struct output_table *table, const char *const *heads)
+void output_table_add_header(struct output_table *table, const char *const *titles)
 {
     for (unsigned i = 0; i < table->columns; i++) {
-        output_table_add(table, SHADE_HEAD, heads[i]);
+        output_table_add(table, STYLE_HEAD, titles[i]);
     }
 }
 
-static void print_cell(const struct output_table *table, const struct cell *cell, size_t width, bool colours,
-                       FILE *file)
+static void print_cell(const struct output_table *table, const struct cell *cell, size_t width,
+                       bool has_color, FILE *file)
 {
-    bool shaded = colours && cell->shade != SHADE_PLAIN;
-    (void)fprintf(file, "%s%.*s%s", shaded ? shades[cell->shade] : "", (int)cell->n,
-                  cell->n > 0 ? table->text.p + cell->at : "", shaded ? "\033[0m" : "");
+    bool is_styled = has_color && cell->style != STYLE_PLAIN;
+    (void)fprintf(file, "%s%.*s%s", is_styled ? style_codes[cell->style] : "", (int)cell->n,
+                  cell->n > 0 ? table->text.p + cell->at : "", is_styled ? "\033[0m" : "");
     (void)fprintf(file, "%*s", (int)(width - cell->width), "");
 }
 
 void output_table_print(struct output_table *table, FILE *file)
 {
-    bool colours = output_has_color(file);
+    bool has_color = output_has_color(file);
     size_t widths[OUTPUT_COLUMNS_MAX] = {0};
     for (size_t i = 0; i < table->n; i++) {
         size_t *width = &widths[i % table->columns];
@@ -112,7 +112,7 @@ void output_table_print(struct output_table *table, FILE *file)
         }
         for (size_t i = row; i < last; i++) {
             bool ends = i + 1 == last;
-            print_cell(table, &table->cells[i], ends ? table->cells[i].width : widths[i - row] + 2, colours,
+            print_cell(table, &table->cells[i], ends ? table->cells[i].width : widths[i - row] + 2, has_color,
                        file);
         }
         (void)fputc('\n', file);
@@ -146,68 +146,68 @@ const char *output_duration(int64_t us, char out[OUTPUT_DURATION_BYTES])
 
 const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES])
 {
-    int64_t most = INT64_MAX / 1000;
-    return output_duration((ms > most ? most : ms < 0 ? 0 : ms) * 1000, out);
+    int64_t max_ms = INT64_MAX / 1000;
+    return output_duration((ms > max_ms ? max_ms : ms < 0 ? 0 : ms) * 1000, out);
 }
 
 /* --- responses --- */
 
-enum outcome output_outcome(const struct response *answer)
+enum outcome output_outcome(const struct ctl_response *response)
 {
-    if (answer->err != EA_OK) {
-        return answer->err == EA_CONFIG ? OUTCOME_WRONG_USE : OUTCOME_UNREACHABLE;
+    if (response->err != EA_OK) {
+        return response->err == EA_CONFIG ? OUTCOME_USAGE_ERROR : OUTCOME_UNAVAILABLE;
     }
-    int code = err_exit(answer->result);
-    return code <= OUTCOME_UNREACHABLE ? (enum outcome)code : OUTCOME_UNREACHABLE;
+    int code = err_exit(response->result);
+    return code <= OUTCOME_UNAVAILABLE ? (enum outcome)code : OUTCOME_UNAVAILABLE;
 }
 
-static const char *hint(const struct response *answer)
+static const char *hint(const struct ctl_response *response)
 {
-    if (answer->err != EA_OK && (strstr(answer->error.text, "protocol version") != NULL ||
-                                 strstr(answer->error.text, "wrong version number") != NULL)) {
+    if (response->err != EA_OK && (strstr(response->error.text, "protocol version") != NULL ||
+                                   strstr(response->error.text, "wrong version number") != NULL)) {
         return "; if the agent does not use TLS, remove https://";
     }
-    if (answer->err == EA_PROTOCOL) {
+    if (response->err == EA_PROTOCOL) {
         return "; check that --host is the HTTP or gRPC address of an agent";
     }
-    if (answer->err != EA_OK && answer->err != EA_CONFIG) {
+    if (response->err != EA_OK && response->err != EA_CONFIG) {
         return "; set the agent's address with --host or ELECTCTL_HOST";
     }
     return "";
 }
 
-static void add_words(const struct response *answer, struct buf *out)
+static void describe_failure(const struct ctl_response *response, struct buf *out)
 {
-    const char *message = response_text(answer, "message");
-    if (answer->err != EA_OK) {
-        buf_format(out, "%s%s", answer->error.text, hint(answer));
+    const char *message = response_text(response, "message");
+    if (response->err != EA_OK) {
+        buf_format(out, "%s%s", response->error.text, hint(response));
     } else if (message[0] != '\0') {
         output_escape(out, message);
-    } else if (answer->status == 401 || answer->status == 403) {
-        buf_format(out, "access denied (HTTP %d); check --bearer and --tls-cert", answer->status);
+    } else if (response->status == 401 || response->status == 403) {
+        buf_format(out, "access denied (HTTP %d); check --bearer and --tls-cert", response->status);
     } else {
-        buf_format(out, "the response is not from an election agent (HTTP %d)", answer->status);
+        buf_format(out, "the response is not from an election agent (HTTP %d)", response->status);
     }
 }
 
-enum outcome output_failure(const struct response *answer, enum output output)
+enum outcome output_failure(const struct ctl_response *response, enum output output)
 {
-    enum outcome outcome = output_outcome(answer);
-    if (outcome == OUTCOME_YES) {
+    enum outcome outcome = output_outcome(response);
+    if (outcome == OUTCOME_SUCCESS) {
         return outcome;
     }
-    struct buf words = BUF_EMPTY;
-    add_words(answer, &words);
+    struct buf message = BUF_EMPTY;
+    describe_failure(response, &message);
     if (output != OUTPUT_JSON) {
-        (void)fprintf(stderr, "electctl: %.*s\n", STR_ARG(buf_str(&words)));
-    } else if (answer->json != NULL) {
-        output_json(answer->json);
+        (void)fprintf(stderr, "electctl: %.*s\n", STR_ARG(buf_str(&message)));
+    } else if (response->json != NULL) {
+        output_json(response->json);
     } else {
-        json_t *value = json_pack("{s:o}", "message", output_json_string(buf_str(&words)));
+        json_t *value = json_pack("{s:o}", "message", output_json_string(buf_str(&message)));
         output_json(value);
         json_decref(value);
     }
-    buf_fini(&words);
+    buf_fini(&message);
     return outcome;
 }
 

@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "electctl/request.h"
 
-enum shade { SHADE_PLAIN, SHADE_HEAD, SHADE_GOOD, SHADE_BAD, SHADE_FAINT };
+enum text_style { STYLE_PLAIN, STYLE_HEAD, STYLE_GOOD, STYLE_BAD, STYLE_FAINT };
 
 /* The file is a terminal that has colours, and nobody has said NO_COLOR. */
 bool output_has_color(FILE *file);
@@ -22,19 +22,19 @@ struct output_table {
         size_t at; /* in text */
         size_t n;
         size_t width;
-        enum shade shade;
+        enum text_style style;
     } * cells;
     size_t n;
-    size_t room;
+    size_t capacity;
     struct buf text;
 };
 
 /* The next cell, from left to right and from the top down; escaped. */
-void output_table_add(struct output_table *table, enum shade shade, const char *text);
-void output_table_format(struct output_table *table, enum shade shade, const char *format, ...)
+void output_table_add(struct output_table *table, enum text_style style, const char *text);
+void output_table_format(struct output_table *table, enum text_style style, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-void output_table_heads(struct output_table *table,
-                        const char *const *heads); /* as many as there are columns */
+void output_table_add_header(struct output_table *table,
+                             const char *const *titles); /* as many as there are columns */
 
 /* Writes it, and empties it. */
 void output_table_print(struct output_table *table, FILE *file);
@@ -49,13 +49,13 @@ const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]); /* 
 
 /* --- responses --- */
 
-enum outcome output_outcome(const struct response *answer);
+enum outcome output_outcome(const struct ctl_response *response);
 
 /*
  * Of an answer that does not mean yes: says why. For programs that is the agent's own answer, or {"message":...} where there is
  * none, on standard output; for people a line on standard error.
  */
-enum outcome output_failure(const struct response *answer, enum output output);
+enum outcome output_failure(const struct ctl_response *response, enum output output);
 
 /* A JSON string of text that came from elsewhere: broken UTF-8, of which JSON can have none, becomes U+FFFD. */
 json_t *output_json_string(struct str text);

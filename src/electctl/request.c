@@ -6,20 +6,20 @@
 #include "agent_client/response.h"
 #include "base/mem.h"
 
-struct http_client_options request_options(struct loop *loop, const struct shared *shared, struct str servers,
-                                           struct tls_options *tls)
+struct http_client_options request_options(struct loop *loop, const struct global_options *global,
+                                           struct str servers, struct tls_options *tls)
 {
     *tls = (struct tls_options){
-        .ca_file = shared->tls_ca, .cert_file = shared->tls_cert, .key_file = shared->tls_key};
+        .ca_file = global->tls_ca, .cert_file = global->tls_cert, .key_file = global->tls_key};
     return (struct http_client_options){.loop = loop,
                                         .servers = servers,
                                         .port = AGENT_DEFAULT_PORT,
                                         .name = "electctl",
                                         .tls = tls,
-                                        .token = str_of(shared->bearer)};
+                                        .token = str_of(global->bearer)};
 }
 
-enum err request_open(struct request_client *agent, const struct shared *shared, struct str servers,
+enum err request_open(struct request_client *agent, const struct global_options *global, struct str servers,
                       int64_t timeout_ms, struct error *error)
 {
     *agent = (struct request_client){.timeout_ms = timeout_ms};
@@ -28,7 +28,7 @@ enum err request_open(struct request_client *agent, const struct shared *shared,
         return err;
     }
     struct tls_options tls;
-    struct http_client_options options = request_options(agent->loop, shared, servers, &tls);
+    struct http_client_options options = request_options(agent->loop, global, servers, &tls);
     err = http_client_open(&agent->client, &options, error);
     if (err != EA_OK) {
         loop_free(agent->loop);
@@ -37,7 +37,7 @@ enum err request_open(struct request_client *agent, const struct shared *shared,
     return err;
 }
 
-static void stop(struct loop *loop, struct loop_timer *timer)
+static void stop_loop(struct loop *loop, struct loop_timer *timer)
 {
     loop_stop(loop);
 }
@@ -49,7 +49,7 @@ void request_close(struct request_client *agent)
     }
     http_client_close(agent->client);
     /* What was closed last is freed in a turn of its own. */
-    struct loop_timer timer = {.fire = stop};
+    struct loop_timer timer = {.fire = stop_loop};
     loop_timer_start(agent->loop, &timer, loop_now(agent->loop));
     loop_run(agent->loop);
     loop_free(agent->loop);
@@ -58,88 +58,88 @@ void request_close(struct request_client *agent)
 
 /* --- a question --- */
 
-struct question {
+struct blocking_request {
     struct http_request request;
     struct request_client *agent;
-    struct response *answer;
+    struct ctl_response *response;
 };
 
-static void done(struct http_request *request)
+static void on_done(struct http_request *request)
 {
-    const struct question *question = request->user;
-    response_init(question->answer, request);
-    loop_stop(question->agent->loop);
+    const struct blocking_request *blocking = request->user;
+    response_init(blocking->response, request);
+    loop_stop(blocking->agent->loop);
 }
 
 void request_send(struct request_client *agent, const char *method, struct str path, struct str body,
-                  struct response *answer)
+                  struct ctl_response *response)
 {
     struct mono began = loop_refresh(agent->loop);
-    struct question question = {.agent = agent, .answer = answer};
-    response_fini(answer);
-    question.request = (struct http_request){
+    struct blocking_request blocking = {.agent = agent, .response = response};
+    response_fini(response);
+    blocking.request = (struct http_request){
         .method = method,
         .path = path,
         .json = body,
         .deadline = mono_add_ms(began, agent->timeout_ms),
-        .done = done,
-        .user = &question,
+        .done = on_done,
+        .user = &blocking,
     };
-    http_send(agent->client, &question.request);
+    http_send(agent->client, &blocking.request);
     loop_run(agent->loop);
-    answer->took_us = mono_sub(loop_refresh(agent->loop), began);
+    response->took_us = mono_sub(loop_refresh(agent->loop), began);
 }
 
 void request_election(struct request_client *agent, const struct election_request *request,
-                      const struct agent_request_fields *fields, struct response *answer)
+                      const struct agent_request_fields *fields, struct ctl_response *response)
 {
     struct buf path = BUF_EMPTY;
     struct buf body = BUF_EMPTY;
     const char *method = agent_request_encode(request, fields, &path, &body);
-    request_send(agent, method, buf_str(&path), buf_str(&body), answer);
+    request_send(agent, method, buf_str(&path), buf_str(&body), response);
     buf_fini(&path);
     buf_fini(&body);
 }
 
-void response_init(struct response *answer, const struct http_request *request)
+void response_init(struct ctl_response *response, const struct http_request *request)
 {
     struct agent_response parsed;
-    *answer = (struct response){
+    *response = (struct ctl_response){
         .err = request->err, .result = request->err, .error = request->error, .status = request->status};
     if (request->err != EA_OK) {
         return;
     }
-    answer->result =
+    response->result =
         agent_response_result(agent_response_parse(&parsed, request->body) ? &parsed : NULL, request->status);
-    buf_add_str(&answer->text, request->body);
-    if (answer->text.n > 0) {
-        answer->json = json_loadb(answer->text.p, answer->text.n, 0, NULL);
+    buf_add_str(&response->text, request->body);
+    if (response->text.n > 0) {
+        response->json = json_loadb(response->text.p, response->text.n, 0, NULL);
     }
-    if (!json_is_object(answer->json)) {
-        json_decref(answer->json);
-        answer->json = NULL;
+    if (!json_is_object(response->json)) {
+        json_decref(response->json);
+        response->json = NULL;
     }
 }
 
-void response_fini(struct response *answer)
+void response_fini(struct ctl_response *response)
 {
-    buf_fini(&answer->text);
-    json_decref(answer->json);
-    *answer = (struct response){0};
+    buf_fini(&response->text);
+    json_decref(response->json);
+    *response = (struct ctl_response){0};
 }
 
-const char *response_text(const struct response *answer, const char *name)
+const char *response_text(const struct ctl_response *response, const char *name)
 {
-    const char *text = json_string_value(json_object_get(answer->json, name));
+    const char *text = json_string_value(json_object_get(response->json, name));
     return text != NULL ? text : "";
 }
 
-int64_t response_number(const struct response *answer, const char *name)
+int64_t response_number(const struct ctl_response *response, const char *name)
 {
-    return json_integer_value(json_object_get(answer->json, name));
+    return json_integer_value(json_object_get(response->json, name));
 }
 
-bool response_is(const struct response *answer, const char *name)
+bool response_flag(const struct ctl_response *response, const char *name)
 {
-    return json_is_true(json_object_get(answer->json, name));
+    return json_is_true(json_object_get(response->json, name));
 }

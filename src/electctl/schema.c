@@ -2,13 +2,13 @@
 #include "electctl/command.h"
 #include "store/postgres/options.h"
 
-int command_schema(const struct call *call)
+int command_schema(const struct invocation *invocation)
 {
     struct error error = ERROR_NONE;
     struct buf script = BUF_EMPTY;
-    const char *prefix = call->n_words > 1 ? call->words[1] : POSTGRES_PREFIX_DEFAULT;
-    if (postgres_schema(prefix, call->words[0], &script, &error) != EA_OK) {
+    const char *prefix = invocation->n_args > 1 ? invocation->args[1] : POSTGRES_PREFIX_DEFAULT;
+    if (postgres_schema(prefix, invocation->args[0], &script, &error) != EA_OK) {
         return command_fail(&error);
     }
-    return command_print(&script, OUTCOME_YES);
+    return command_print(&script, OUTCOME_SUCCESS);
 }

@@ -15,31 +15,31 @@ static struct str text_of(const json_t *object, const char *name)
 }
 
 /* ListLeaders accepts an election name as a page token, so the list can start at the group. */
-static enum outcome list_group(struct inquiry *inquiry, struct str group, json_t *leaders,
+static enum outcome list_group(struct ctl_session *session, struct str group, json_t *leaders,
                                struct arena *arena)
 {
     struct str after = shard_group_next_page(group, STR(""), arena);
     while (after.n > 0) {
         struct buf path = BUF_EMPTY;
-        agent_request_path(&path, "elections", str_of(inquiry->kind), STR(""));
+        agent_request_path(&path, "elections", str_of(session->kind), STR(""));
         buf_format(&path, "?page_size=%d&page_token=", PAGE_SIZE);
         http_escape(&path, after);
         buf_add(&path, "", 1);
-        enum outcome outcome = inquiry_ask(inquiry, "GET", path.p, NULL);
+        enum outcome outcome = session_send(session, "GET", path.p, NULL);
         buf_fini(&path);
-        if (outcome != OUTCOME_YES) {
+        if (outcome != OUTCOME_SUCCESS) {
             return outcome;
         }
-        json_t *page = json_object_get(inquiry->answer.json, "leaders");
+        json_t *page = json_object_get(session->response.json, "leaders");
         struct str last = text_of(json_array_get(page, json_array_size(page) - 1), "election");
         if (str_cmp(last, after) <= 0) {
             break; /* an empty page, or one from a cache that ignores the query */
         }
         (void)json_array_extend(leaders, page);
-        bool more = response_text(&inquiry->answer, "next_page_token")[0] != '\0';
+        bool more = response_text(&session->response, "next_page_token")[0] != '\0';
         after = more ? shard_group_next_page(group, last, arena) : STR("");
     }
-    return OUTCOME_YES;
+    return OUTCOME_SUCCESS;
 }
 
 static const struct shard_plan *read_plan(struct str group, const json_t *leaders, struct arena *arena)
@@ -101,7 +101,7 @@ static json_t *new_owners(const struct shard_plan *plan, struct str group, struc
 }
 
 /* Adds the count, and the shards as ranges such as "0-3,7". */
-static void add_shard_cells(struct output_table *table, enum shade shade, const json_t *shards)
+static void add_shard_cells(struct output_table *table, enum text_style style, const json_t *shards)
 {
     struct buf text = BUF_EMPTY;
     size_t n = json_array_size(shards);
@@ -117,56 +117,56 @@ static void add_shard_cells(struct output_table *table, enum shade shade, const 
         }
     }
     buf_add(&text, "", 1);
-    output_table_format(table, shade, "%zu", n);
-    output_table_add(table, shade, n > 0 ? text.p : "-");
+    output_table_format(table, style, "%zu", n);
+    output_table_add(table, style, n > 0 ? text.p : "-");
     buf_fini(&text);
 }
 
 static void print_owners(const json_t *owners, const json_t *vacant)
 {
     struct output_table table = {.columns = 4};
-    output_table_heads(&table, (const char *const[]){"MEMBER", "SLOT", "COUNT", "SHARDS"});
+    output_table_add_header(&table, (const char *const[]){"MEMBER", "SLOT", "COUNT", "SHARDS"});
     for (size_t i = 0; i < json_array_size(owners); i++) {
         const json_t *owner = json_array_get(owners, i);
         struct str slot = text_of(owner, "slot");
-        output_table_add(&table, SHADE_PLAIN, text_of(owner, "name").p);
-        output_table_add(&table, SHADE_PLAIN, slot.n > 0 ? slot.p : "-");
-        add_shard_cells(&table, SHADE_PLAIN, json_object_get(owner, "shards"));
+        output_table_add(&table, STYLE_PLAIN, text_of(owner, "name").p);
+        output_table_add(&table, STYLE_PLAIN, slot.n > 0 ? slot.p : "-");
+        add_shard_cells(&table, STYLE_PLAIN, json_object_get(owner, "shards"));
     }
     if (json_array_size(vacant) > 0) {
-        output_table_add(&table, SHADE_BAD, "(vacant)");
-        output_table_add(&table, SHADE_BAD, "-");
-        add_shard_cells(&table, SHADE_BAD, vacant);
+        output_table_add(&table, STYLE_BAD, "(vacant)");
+        output_table_add(&table, STYLE_BAD, "-");
+        add_shard_cells(&table, STYLE_BAD, vacant);
     }
     output_table_print(&table, stdout);
 }
 
-static enum outcome fail_not_found(const struct inquiry *inquiry, struct str group, struct arena *arena)
+static enum outcome fail_not_found(const struct ctl_session *session, struct str group, struct arena *arena)
 {
     struct str message = arena_format(arena, "group \"%.*s\" of kind %s has no members and no shard leaders",
-                                      STR_ARG(group), inquiry->kind);
-    struct response answer = {.result = EA_NOT_FOUND,
-                              .json = json_pack("{s:s,s:o}", "code", err_name(EA_NOT_FOUND), "message",
-                                                output_json_string(message))};
-    enum outcome outcome = output_failure(&answer, inquiry->call->shared->output);
-    response_fini(&answer);
+                                      STR_ARG(group), session->kind);
+    struct ctl_response response = {.result = EA_NOT_FOUND,
+                                    .json = json_pack("{s:s,s:o}", "code", err_name(EA_NOT_FOUND), "message",
+                                                      output_json_string(message))};
+    enum outcome outcome = output_failure(&response, session->invocation->global->output);
+    response_fini(&response);
     return outcome;
 }
 
-static enum outcome show(const struct inquiry *inquiry, struct str group, const json_t *leaders,
+static enum outcome show(const struct ctl_session *session, struct str group, const json_t *leaders,
                          struct arena *arena)
 {
     const struct shard_plan *plan = read_plan(group, leaders, arena);
     if (plan->n_shards == 0) {
-        return fail_not_found(inquiry, group, arena);
+        return fail_not_found(session, group, arena);
     }
     json_t *owners = new_owners(plan, group, arena);
     json_t *vacant = new_shard_list(plan, NO_MEMBER, STR(""));
-    enum outcome outcome = json_array_size(vacant) > 0 ? OUTCOME_NO : OUTCOME_YES;
+    enum outcome outcome = json_array_size(vacant) > 0 ? OUTCOME_NEGATIVE : OUTCOME_SUCCESS;
     json_t *value =
-        json_pack("{s:o,s:o,s:i,s:O,s:O}", "kind", output_json_string(str_of(inquiry->kind)), "group",
+        json_pack("{s:o,s:o,s:i,s:O,s:O}", "kind", output_json_string(str_of(session->kind)), "group",
                   output_json_string(group), "shards", plan->n_shards, "members", owners, "vacant", vacant);
-    if (inquiry->call->shared->output == OUTPUT_JSON) {
+    if (session->invocation->global->output == OUTPUT_JSON) {
         output_json(value);
     } else {
         print_owners(owners, vacant);
@@ -177,23 +177,23 @@ static enum outcome show(const struct inquiry *inquiry, struct str group, const 
     return outcome;
 }
 
-int command_shards(const struct call *call)
+int command_shards(const struct invocation *invocation)
 {
-    struct str group = str_of(call->words[0]);
+    struct str group = str_of(invocation->args[0]);
     struct error error = ERROR_NONE;
     if (shard_group_check(group, &error) != EA_OK) {
         return command_fail(&error);
     }
-    struct inquiry inquiry;
+    struct ctl_session session;
     struct arena arena;
     json_t *leaders = json_array();
     arena_init(&arena, NULL, 0);
-    inquiry_begin_reading(&inquiry, call);
-    enum outcome outcome = list_group(&inquiry, group, leaders, &arena);
-    if (outcome == OUTCOME_YES) {
-        outcome = show(&inquiry, group, leaders, &arena);
+    session_open_read_only(&session, invocation);
+    enum outcome outcome = list_group(&session, group, leaders, &arena);
+    if (outcome == OUTCOME_SUCCESS) {
+        outcome = show(&session, group, leaders, &arena);
     }
     json_decref(leaders);
     arena_reset(&arena);
-    return inquiry_end(&inquiry, outcome);
+    return session_close(&session, outcome);
 }

@@ -5,15 +5,15 @@
 #include "election.h"
 
 /* Initializes `config` from the store and TLS options. config->store is NULL if no store is configured. */
-enum err target_store(struct election_config *config, const struct call *call,
+enum err target_store(struct election_config *config, const struct invocation *invocation,
                       struct error *error) EA_MUST_CHECK;
 
 /* The same, but sets exactly one of config->store and config->agent. `agent` is the --agent option, or NULL. */
-enum err target_select(struct election_config *config, const struct call *call, const char *agent,
+enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error) EA_MUST_CHECK;
 
 /* Copies a message from libelection or a store, replacing the names of their settings with electctl's options. */
-void target_translate(const struct call *call, char *out, size_t bytes, const char *message);
+void target_translate(const struct invocation *invocation, char *out, size_t bytes, const char *message);
 
 /* command_fail() for such a message. */
-int target_fail(const struct call *call, const struct error *error);
+int target_fail(const struct invocation *invocation, const struct error *error);

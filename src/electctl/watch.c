@@ -11,45 +11,45 @@
 #include "electctl/output.h"
 #include "electctl/session.h"
 
-struct watch {
-    const struct call *call;
+struct watch_command {
+    const struct invocation *invocation;
     struct loop *loop;
-    bool began;  /* an agent has told something */
-    bool broken; /* and that was said */
+    bool has_started; /* an agent has told something */
+    bool broken;      /* and that was said */
     enum outcome outcome;
 };
 
 /* --- a line --- */
 
-struct word {
+struct event_format {
     const char *action;
-    enum shade shade;
-    const char *says; /* behind the leader's name, or alone where there is none */
+    enum text_style style;
+    const char *text; /* behind the leader's name, or alone where there is none */
 };
 
-static const struct word words[] = {
-    {"leads", SHADE_GOOD, "leads"},
-    {"vacant", SHADE_BAD, "no leader"},
-    {"elected", SHADE_GOOD, "is elected"},
-    {"handed_over", SHADE_GOOD, "leads by handover"},
-    {"resigned", SHADE_PLAIN, "has resigned"},
-    {"expired", SHADE_BAD, "did not renew in time"},
-    {"stepped_down", SHADE_PLAIN, "has stepped down"},
-    {"lagged", SHADE_BAD, "changes were missed; the current state follows"},
+static const struct event_format event_formats[] = {
+    {"leads", STYLE_GOOD, "leads"},
+    {"vacant", STYLE_BAD, "no leader"},
+    {"elected", STYLE_GOOD, "is elected"},
+    {"handed_over", STYLE_GOOD, "leads by handover"},
+    {"resigned", STYLE_PLAIN, "has resigned"},
+    {"expired", STYLE_BAD, "did not renew in time"},
+    {"stepped_down", STYLE_PLAIN, "has stepped down"},
+    {"lagged", STYLE_BAD, "changes were missed; the current state follows"},
 };
 
-static const struct word *word_of(const char *action)
+static const struct event_format *find_format(const char *action)
 {
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (strcmp(words[i].action, action) == 0) {
-            return &words[i];
+    for (size_t i = 0; i < sizeof event_formats / sizeof event_formats[0]; i++) {
+        if (strcmp(event_formats[i].action, action) == 0) {
+            return &event_formats[i];
         }
     }
     return NULL;
 }
 
 /* "TIME  ELECTION  LEADER is elected, token 17..." */
-static void print_event(const struct watch *watch, const json_t *event)
+static void print_event(const struct watch_command *watch, const json_t *event)
 {
     const char *election = json_string_value(json_object_get(event, "election"));
     const char *leader = json_string_value(json_object_get(event, "leader"));
@@ -57,39 +57,39 @@ static void print_event(const struct watch *watch, const json_t *event)
     const char *kind = json_string_value(json_object_get(event, "kind"));
     const char *at = json_string_value(json_object_get(event, "at"));
     const char *action = json_string_value(json_object_get(event, "action"));
-    const struct word *word = word_of(action != NULL ? action : "");
-    if (word == NULL) { /* `complete`, and what later agents tell besides */
+    const struct event_format *format = find_format(action != NULL ? action : "");
+    if (format == NULL) { /* `complete`, and what later agents tell besides */
         return;
     }
     struct output_table table = {.columns = 3};
-    struct buf says = BUF_EMPTY;
+    struct buf text = BUF_EMPTY;
     struct buf name = BUF_EMPTY;
-    if (strcmp(watch->call->shared->kind, "*") == 0 && kind != NULL) {
+    if (strcmp(watch->invocation->global->kind, "*") == 0 && kind != NULL) {
         buf_format(&name, "%s/", kind);
     }
     buf_format(&name, "%s", election != NULL ? election : "");
     buf_add(&name, "", 1);
     if (leader != NULL && leader[0] != '\0') {
-        buf_format(&says, "%s %s, token %s", leader, word->says, token != NULL ? token : "");
+        buf_format(&text, "%s %s, token %s", leader, format->text, token != NULL ? token : "");
     } else {
-        buf_format(&says, "%s", word->says);
+        buf_format(&text, "%s", format->text);
     }
     const char *metadata = json_string_value(json_object_get(event, "metadata"));
     if (str_of(metadata).n > 0) {
-        buf_format(&says, ", metadata %s", metadata);
+        buf_format(&text, ", metadata %s", metadata);
     }
-    buf_add(&says, "", 1);
-    output_table_add(&table, SHADE_FAINT, at != NULL ? at : "");
-    output_table_add(&table, SHADE_HEAD, name.p);
-    output_table_add(&table, word->shade, says.p);
+    buf_add(&text, "", 1);
+    output_table_add(&table, STYLE_FAINT, at != NULL ? at : "");
+    output_table_add(&table, STYLE_HEAD, name.p);
+    output_table_add(&table, format->style, text.p);
     output_table_print(&table, stdout);
-    buf_fini(&says);
+    buf_fini(&text);
     buf_fini(&name);
 }
 
 /* --- the stream --- */
 
-static void report_break(struct watch *watch, const char *reason)
+static void report_break(struct watch_command *watch, const char *reason)
 {
     struct buf text = BUF_EMPTY;
     output_escape(&text, str_of(reason).n > 0 ? reason : "agent unavailable");
@@ -102,7 +102,7 @@ static void report_break(struct watch *watch, const char *reason)
 
 static void on_event(struct agent_watch *stream, struct str json)
 {
-    struct watch *watch = stream->user;
+    struct watch_command *watch = stream->user;
     json_t *value = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
     if (str_eq(str_of(json_string_value(json_object_get(value, "action"))), STR("error"))) {
         report_break(watch, json_string_value(json_object_get(value, "message")));
@@ -110,8 +110,8 @@ static void on_event(struct agent_watch *stream, struct str json)
         (void)fprintf(stderr, "electctl: reconnected\n");
         watch->broken = false;
     }
-    watch->began = true;
-    if (watch->call->shared->output == OUTPUT_JSON && value != NULL) {
+    watch->has_started = true;
+    if (watch->invocation->global->output == OUTPUT_JSON && value != NULL) {
         output_json(value);
     } else if (json_is_object(value)) {
         print_event(watch, value);
@@ -127,40 +127,41 @@ static void on_event(struct agent_watch *stream, struct str json)
 
 static void on_broken(struct agent_watch *stream, const struct http_request *request)
 {
-    struct watch *watch = stream->user;
-    struct response answer;
-    response_init(&answer, request);
-    if (!watch->began || output_outcome(&answer) == OUTCOME_WRONG_USE) {
-        watch->outcome = output_failure(&answer, watch->call->shared->output);
+    struct watch_command *watch = stream->user;
+    struct ctl_response response;
+    response_init(&response, request);
+    if (!watch->has_started || output_outcome(&response) == OUTCOME_USAGE_ERROR) {
+        watch->outcome = output_failure(&response, watch->invocation->global->output);
         loop_stop(watch->loop);
     } else {
-        report_break(watch, answer.err != EA_OK ? answer.error.text : response_text(&answer, "message"));
+        report_break(watch,
+                     response.err != EA_OK ? response.error.text : response_text(&response, "message"));
     }
-    response_fini(&answer);
+    response_fini(&response);
 }
 
-int command_watch(const struct call *call)
+int command_watch(const struct invocation *invocation)
 {
     struct error error = ERROR_NONE;
-    struct watch watch = {.call = call};
-    struct agent_watch stream = {.kind = str_of(call->shared->kind),
-                                 .election = str_of(call->words[0]),
+    struct watch_command watch = {.invocation = invocation};
+    struct agent_watch stream = {.kind = str_of(invocation->global->kind),
+                                 .election = str_of(invocation->args[0]),
                                  .raw = on_event,
                                  .broken = on_broken,
                                  .user = &watch};
     struct tls_options tls;
-    struct agent_client *remote;
+    struct agent_client *client;
     if (loop_new(&watch.loop, &(struct loop_options){0}, &error) != EA_OK) {
         return command_fail(&error);
     }
     struct agent_client_options options = {
-        .http = request_options(watch.loop, call->shared, str_of(call->shared->host), &tls)};
-    enum err err = agent_client_open(&remote, &options, &error);
+        .http = request_options(watch.loop, invocation->global, str_of(invocation->global->host), &tls)};
+    enum err err = agent_client_open(&client, &options, &error);
     if (err == EA_OK) {
-        agent_watch_start(remote, &stream);
+        agent_watch_start(client, &stream);
         loop_run(watch.loop);
         agent_watch_stop(&stream);
-        agent_client_close(remote);
+        agent_client_close(client);
     }
     loop_free(watch.loop);
     return err == EA_OK ? (int)watch.outcome : command_fail(&error);

@@ -118,7 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     (void)fclose(stderr);
     stdout = real[0];
     stderr = real[1];
-    assert(code >= OUTCOME_YES && code <= OUTCOME_UNREACHABLE);
+    assert(code >= OUTCOME_SUCCESS && code <= OUTCOME_UNAVAILABLE);
     check_text(str_from(printed[1], n[1]));
     (json ? check_json : check_text)(str_from(printed[0], n[0]));
     for (int i = 0; i < 2; i++) {

@@ -12,14 +12,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct wall now = {INT64_C(1777600800000000)};
     struct job_record record;
     struct job_record again;
-    struct plan plan;
+    struct job_plan plan;
     char text[JOB_RECORD_BYTES];
     if (job_record_parse(str_from(data, size), &record)) {
         job_record_format(&record, text);
         assert(job_record_parse(str_of(text), &again));
         assert(job_state(&again, false, now) == job_state(&record, false, now));
         plan_once_per(&plan, now, 3600);
-        struct plan_verdict verdict = plan_decide(&plan, &record, true, now);
+        struct plan_decision verdict = plan_decide(&plan, &record, true, now);
         assert(verdict.backoff_ms >= 0 && verdict.backoff_ms < plan.length_ms);
     }
     return 0;

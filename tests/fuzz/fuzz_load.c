@@ -56,14 +56,14 @@ static struct outcome take(struct str text, size_t piece, bool grpc, unsigned cl
                                    .user = &outcome};
     struct load *load = load_new(&options, &error);
     struct load_conn *conn = load_conn_of(load, 0);
-    load_ask(load);
+    load_send_idle(load);
     /* Over HTTP/1.1 nothing is read behind the answer that ends the connection. */
-    for (size_t at = 0; at < text.n && outcome.err == EA_OK && (grpc || !conn->leaving); at += piece) {
+    for (size_t at = 0; at < text.n && outcome.err == EA_OK && (grpc || !conn->is_closing); at += piece) {
         size_t n = text.n - at < piece ? text.n - at : piece;
         outcome.err = load_read(conn, str_from(text.p + at, n));
         buf_clear(&conn->out); /* it is sent */
         assert(load_in_flight(load) == outcome.asked - outcome.answered);
-        assert(conn->written <= load_in_flight(load) && conn->kept.n <= KEPT_BYTES + n);
+        assert(conn->written <= load_in_flight(load) && conn->partial.n <= KEPT_BYTES + n);
     }
     load_close(load);
     buf_fini(&outcome.request.bytes);

@@ -8,10 +8,10 @@
 #include "core/lease.h"
 #include "core/names.h"
 
-#define TICK_SPREAD_PERCENT 20
-#define HURRY_MS            INT64_C(20)   /* after a hint the nodes don't all come in the same moment */
-#define HEIR_MIN_MS         INT64_C(1000) /* agents announce a waiting candidate this often */
-#define RESERVED_MS         INT64_C(2500) /* a pending handover is announced every second */
+#define TICK_JITTER_PERCENT      20
+#define POLL_JITTER_MS           INT64_C(20)   /* after a hint the nodes don't all come in the same moment */
+#define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000) /* agents announce a waiting candidate this often */
+#define RESERVED_MS              INT64_C(2500) /* a pending handover is announced every second */
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
     [ELECTION_FOLLOWING] = {"following", SM_TO(ELECTION_STANDING) | SM_TO(ELECTION_OVER), false},
@@ -26,15 +26,15 @@ const struct sm_state failover_states[ELECTION_OVER + 1] = {
     [ELECTION_OVER] = {"over", 0, true},
 };
 
-void failover_move(struct failover *f, enum election_state to)
+void failover_set_state(struct failover *f, enum election_state to)
 {
     sm_move(&f->state, to);
 }
 
-void failover_note(struct failover *f, enum election_act act, const char *node, uint64_t token,
-                   const char *reason)
+void failover_record(struct failover *f, enum election_act act, const char *node, uint64_t token,
+                     const char *reason)
 {
-    f->settings.hooks.note(f->settings.hooks.arg, act, node, token, reason);
+    f->settings.hooks.record(f->settings.hooks.arg, act, node, token, reason);
 }
 
 static void set_name(char to[ELECTION_NAME_BYTES], const char *from)
@@ -47,11 +47,11 @@ bool failover_is_self(const struct failover *f, const char *name)
     return strcmp(name, f->settings.node_id) == 0;
 }
 
-static struct mono tick_after(struct failover *f, struct mono now)
+static struct mono next_tick(struct failover *f, struct mono now)
 {
-    int64_t spread_us = f->settings.tick_ms * 1000 * TICK_SPREAD_PERCENT / 100;
-    return mono_add_us(now, rng_range(&f->rng, f->settings.tick_ms * 1000 - spread_us,
-                                      f->settings.tick_ms * 1000 + spread_us));
+    int64_t jitter_us = f->settings.tick_ms * 1000 * TICK_JITTER_PERCENT / 100;
+    return mono_add_us(now, rng_range(&f->rng, f->settings.tick_ms * 1000 - jitter_us,
+                                      f->settings.tick_ms * 1000 + jitter_us));
 }
 
 void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms)
@@ -72,18 +72,18 @@ static struct failover_node *find_node(struct failover *f, const char *name)
 }
 
 /* A leader that stopped leading without a successor counts as gone until it is heard of again. */
-static void doubt(struct failover *f, const char *name, struct mono now)
+static void remove_former_leader(struct failover *f, const char *name, struct mono now)
 {
     struct failover_node *node = find_node(f, name);
-    set_name(f->doubted, name);
-    f->doubted_at = now;
+    set_name(f->former_leader, name);
+    f->former_leader_at = now;
     if (node != NULL) {
-        failover_note(f, ELECTION_ACT_LEFT, name, 0, "leadership ended");
+        failover_record(f, ELECTION_ACT_LEFT, name, 0, "leadership ended");
         *node = f->nodes[--f->n_nodes];
     }
 }
 
-void failover_know_leader(struct failover *f, const char *leader, uint64_t token, struct mono now)
+void failover_set_leader(struct failover *f, const char *leader, uint64_t token, struct mono now)
 {
     bool same = strcmp(f->leader, leader) == 0;
     char previous[ELECTION_NAME_BYTES];
@@ -93,13 +93,13 @@ void failover_know_leader(struct failover *f, const char *leader, uint64_t token
     }
     set_name(previous, f->leader);
     if (leader[0] == '\0') {
-        failover_note(f, ELECTION_ACT_LOST, previous, f->leader_token, "no leader");
+        failover_record(f, ELECTION_ACT_LOST, previous, f->leader_token, "no leader");
     } else {
-        failover_note(f, ELECTION_ACT_ELECTED, leader, token, "");
+        failover_record(f, ELECTION_ACT_ELECTED, leader, token, "");
     }
     if (previous[0] != '\0' && !failover_is_self(f, previous) &&
         (leader[0] == '\0' || failover_is_self(f, leader))) {
-        doubt(f, previous, now);
+        remove_former_leader(f, previous, now);
     }
     set_name(f->leader, leader);
     f->leader_token = token;
@@ -107,7 +107,7 @@ void failover_know_leader(struct failover *f, const char *leader, uint64_t token
 }
 
 /* Our own end is no news of somebody else's: it was noted where it began. */
-void failover_forget_leader(struct failover *f)
+void failover_clear_leader(struct failover *f)
 {
     char previous[ELECTION_NAME_BYTES];
     if (f->leader[0] != '\0') {
@@ -122,57 +122,57 @@ void failover_forget_leader(struct failover *f)
 
 static void begin_stop_callback(struct failover *f, struct mono now)
 {
-    assert(f->callback != 0 && !f->starting && !f->stopping); /* F2 */
-    f->stopping = true;
-    f->stop_late_at = mono_add_ms(now, FAILOVER_STOP_MS);
-    f->settings.hooks.stop(f->settings.hooks.arg, f->callback);
+    assert(f->callback_token != 0 && !f->is_in_on_start && !f->is_in_on_stop); /* F2 */
+    f->is_in_on_stop = true;
+    f->on_stop_deadline = mono_add_ms(now, FAILOVER_STOP_MS);
+    f->settings.hooks.stop(f->settings.hooks.arg, f->callback_token);
 }
 
 /* Callbacks are over, or had their time: what is still ours is given, and then the node follows. */
 static void leave_stopping(struct failover *f, struct mono now)
 {
-    assert(!f->starting || f->closing); /* F3 */
-    f->stop_late_at = MONO_NEVER;
-    if ((f->owned || f->releases) && !f->starting) {
-        failover_move(f, ELECTION_GIVING);
+    assert(!f->is_in_on_start || f->is_closing); /* F3 */
+    f->on_stop_deadline = MONO_NEVER;
+    if ((f->holds_lease || f->must_resign) && !f->is_in_on_start) {
+        failover_set_state(f, ELECTION_GIVING);
         return;
     }
     f->token = 0;
-    failover_move(f, f->closing ? ELECTION_OVER : ELECTION_FOLLOWING);
-    f->tick_at = mono_min(f->tick_at, tick_after(f, now));
+    failover_set_state(f, f->is_closing ? ELECTION_OVER : ELECTION_FOLLOWING);
+    f->tick_at = mono_min(f->tick_at, next_tick(f, now));
 }
 
-static void stop_leading(struct failover *f, struct mono now, bool owned)
+static void stop_leading(struct failover *f, struct mono now, bool holds_lease)
 {
-    f->settings.hooks.lead(f->settings.hooks.arg, (struct mono){0}, 0);
+    f->settings.hooks.set_deadline(f->settings.hooks.arg, (struct mono){0}, 0);
     f->settings.hooks.end(f->settings.hooks.arg, f->token);
-    failover_move(f, ELECTION_STOPPING);
-    f->owned = owned;
-    f->releases = false;
-    f->keep_until = owned ? mono_add_ms(now, f->settings.ttl_ms) : now;
+    failover_set_state(f, ELECTION_STOPPING);
+    f->holds_lease = holds_lease;
+    f->must_resign = false;
+    f->renew_until = holds_lease ? mono_add_ms(now, f->settings.ttl_ms) : now;
     f->past = f->token > f->past ? f->token : f->past;
-    f->heartbeat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
-    failover_forget_leader(f);
-    if (!f->starting) {
+    f->is_heartbeat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
+    failover_clear_leader(f);
+    if (!f->is_in_on_start) {
         begin_stop_callback(f, now);
     }
 }
 
-void failover_lose(struct failover *f, struct mono now, const char *reason)
+void failover_lose_lease(struct failover *f, struct mono now, const char *reason)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
-        failover_note(f, ELECTION_ACT_LOST, f->settings.node_id, f->token, reason);
+        failover_record(f, ELECTION_ACT_LOST, f->settings.node_id, f->token, reason);
         stop_leading(f, now, false);
     } else {
-        f->owned = false;
+        f->holds_lease = false;
     }
     failover_pause_for_ms(f, now, f->settings.tick_ms);
 }
 
-static void step_down(struct failover *f, struct mono now, bool owned, const char *reason)
+static void step_down(struct failover *f, struct mono now, bool holds_lease, const char *reason)
 {
-    failover_note(f, ELECTION_ACT_STEPPED_DOWN, f->settings.node_id, f->token, reason);
-    stop_leading(f, now, owned);
+    failover_record(f, ELECTION_ACT_STEPPED_DOWN, f->settings.node_id, f->token, reason);
+    stop_leading(f, now, holds_lease);
 }
 
 void failover_step_down(struct failover *f, struct mono now)
@@ -183,17 +183,17 @@ void failover_step_down(struct failover *f, struct mono now)
     }
 }
 
-void failover_hand_over(struct failover *f, const char *heir, struct mono now)
+void failover_hand_over(struct failover *f, const char *successor, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
-        set_name(f->heir, heir);
-        f->handing_over = true;
-        f->heir_until = MONO_NEVER;
+        set_name(f->successor, successor);
+        f->is_handing_over = true;
+        f->successor_valid_until = MONO_NEVER;
         failover_step_down(f, now);
     }
 }
 
-void failover_lapsed(struct failover *f, struct mono now)
+void failover_on_late_renewal(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING) {
         failover_pause_for_ms(f, now, f->settings.tick_ms);
@@ -203,12 +203,12 @@ void failover_lapsed(struct failover *f, struct mono now)
 
 void failover_close(struct failover *f, struct mono now)
 {
-    if (f->closing) {
+    if (f->is_closing) {
         return;
     }
-    f->closing = true;
-    f->heartbeat_due = true;
-    f->give_up_at = mono_add_ms(now, f->settings.close_timeout_ms);
+    f->is_closing = true;
+    f->is_heartbeat_due = true;
+    f->close_deadline = mono_add_ms(now, f->settings.close_timeout_ms);
     if (sm_now(&f->state) == ELECTION_LEADING) {
         step_down(f, now, true, "closing");
     }
@@ -216,14 +216,14 @@ void failover_close(struct failover *f, struct mono now)
 
 /* --- callbacks --- */
 
-void failover_started(struct failover *f, int result, struct mono now)
+void failover_on_start_returned(struct failover *f, int result, struct mono now)
 {
-    assert(f->starting);
-    f->starting = false;
+    assert(f->is_in_on_start);
+    f->is_in_on_start = false;
     if (result != 0) {
         char reason[48];
         (void)snprintf(reason, sizeof reason, "on_start returned %d", result);
-        failover_note(f, ELECTION_ACT_START_FAILED, f->settings.node_id, f->callback, reason);
+        failover_record(f, ELECTION_ACT_START_FAILED, f->settings.node_id, f->callback_token, reason);
         failover_pause_for_ms(f, now, f->settings.tick_ms);
         if (sm_now(&f->state) == ELECTION_LEADING) {
             step_down(f, now, true, reason);
@@ -235,11 +235,11 @@ void failover_started(struct failover *f, int result, struct mono now)
     }
 }
 
-void failover_stopped(struct failover *f, struct mono now)
+void failover_on_stop_returned(struct failover *f, struct mono now)
 {
-    assert(f->stopping);
-    f->stopping = false;
-    f->callback = 0;
+    assert(f->is_in_on_stop);
+    f->is_in_on_stop = false;
+    f->callback_token = 0;
     if (sm_now(&f->state) == ELECTION_STOPPING) {
         leave_stopping(f, now);
     }
@@ -247,40 +247,41 @@ void failover_stopped(struct failover *f, struct mono now)
 
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall)
 {
-    assert(f->callback == 0 && token != 0); /* F2 */
-    failover_move(f, ELECTION_LEADING);
+    assert(f->callback_token == 0 && token != 0); /* F2 */
+    failover_set_state(f, ELECTION_LEADING);
     f->token = token;
-    f->callback = token;
-    f->starting = true;
+    f->callback_token = token;
+    f->is_in_on_start = true;
     f->elected_at = now;
     f->renewed_wall = wall;
-    f->deferred = 0;
-    f->handing_over = false;
-    f->namesake = false;
-    f->stranger_gone = true;
+    f->deferred_ticks = 0;
+    f->is_handing_over = false;
+    f->is_held_by_same_name = false;
+    f->is_safe_to_campaign = true;
     f->challenged_at = (struct mono){0};
-    failover_know_leader(f, f->settings.node_id, token, now);
+    failover_set_leader(f, f->settings.node_id, token, now);
     /* F1: before on_start can ask */
-    f->settings.hooks.lead(f->settings.hooks.arg, lease_valid_until(f->renewed, f->settings.ttl_ms), token);
+    f->settings.hooks.set_deadline(f->settings.hooks.arg,
+                                   lease_valid_until(f->renewed_at, f->settings.ttl_ms), token);
     f->settings.hooks.start(f->settings.hooks.arg, token);
 }
 
 /* --- nodes --- */
 
-int64_t failover_live_us(const struct failover *f)
+int64_t failover_heartbeat_timeout_us(const struct failover *f)
 {
     int64_t ticks_us = 4 * f->settings.tick_ms * 1000;
     int64_t lease_us = f->settings.ttl_ms * 1000 * 3 / 4;
     return ticks_us < lease_us ? ticks_us : lease_us;
 }
 
-bool failover_stands(const struct failover *f, struct mono now)
+bool failover_is_candidate(const struct failover *f, struct mono now)
 {
     unsigned state = sm_now(&f->state);
-    if (f->closing || state == ELECTION_STOPPING || state == ELECTION_GIVING || state == ELECTION_OVER) {
+    if (f->is_closing || state == ELECTION_STOPPING || state == ELECTION_GIVING || state == ELECTION_OVER) {
         return false;
     }
-    return state == ELECTION_LEADING || (f->callback == 0 && !mono_before(now, f->pause_until));
+    return state == ELECTION_LEADING || (f->callback_token == 0 && !mono_before(now, f->pause_until));
 }
 
 int32_t failover_priority(const struct failover *f, struct mono now)
@@ -291,7 +292,7 @@ int32_t failover_priority(const struct failover *f, struct mono now)
 
 int32_t failover_waited_ms(const struct failover *f, struct mono now)
 {
-    int64_t ms = mono_sub(now, f->standing_since) / 1000;
+    int64_t ms = mono_sub(now, f->candidate_since) / 1000;
     return ms < 0 ? 0 : ms < ELECTION_OPTION_MS_MAX ? (int32_t)ms : ELECTION_OPTION_MS_MAX;
 }
 
@@ -303,61 +304,63 @@ bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms
 
 /* A place for a node that is seen for the first time, or NULL. A full table keeps the most wanted nodes, because the heir is chosen
  * among them. */
-static struct failover_node *place_for(struct failover *f, int32_t priority)
+static struct failover_node *allocate_node(struct failover *f, int32_t priority)
 {
     if (f->n_nodes < ELECTION_NODES_MAX) {
         return &f->nodes[f->n_nodes++];
     }
-    struct failover_node *least = NULL;
+    struct failover_node *worst = NULL;
     for (size_t i = 0; i < f->n_nodes; i++) {
         struct failover_node *node = &f->nodes[i];
-        if (!failover_is_self(f, node->name) && (least == NULL || node->priority > least->priority)) {
-            least = node;
+        if (!failover_is_self(f, node->name) && (worst == NULL || node->priority > worst->priority)) {
+            worst = node;
         }
     }
-    return least != NULL && priority < least->priority ? least : NULL;
+    return worst != NULL && priority < worst->priority ? worst : NULL;
 }
 
 /* Stopping can take long, and a lease that is handed to a candidate who has left meanwhile blocks the election for a term. */
-static void confirm_heir(struct failover *f, const char *name, struct mono now)
+static void confirm_successor(struct failover *f, const char *name, struct mono now)
 {
-    if (f->handing_over && strcmp(name, f->heir) == 0) {
+    if (f->is_handing_over && strcmp(name, f->successor) == 0) {
         int64_t ms = f->settings.tick_ms * 3 / 2;
-        f->heir_until = mono_max(f->heir_until, mono_add_ms(now, ms > HEIR_MIN_MS ? ms : HEIR_MIN_MS));
+        f->successor_valid_until =
+            mono_max(f->successor_valid_until,
+                     mono_add_ms(now, ms > SUCCESSOR_TIMEOUT_MIN_MS ? ms : SUCCESSOR_TIMEOUT_MIN_MS));
     }
 }
 
-void failover_see(struct failover *f, const char *name, int32_t priority, int64_t age_us, struct mono now,
-                  struct wall wall)
+void failover_on_heartbeat(struct failover *f, const char *name, int32_t priority, int64_t age_us,
+                           struct mono now, struct wall wall)
 {
     struct mono seen = {now.us - (age_us > 0 ? age_us : 0)};
     struct failover_node *node = find_node(f, name);
-    if (mono_sub(now, seen) > failover_live_us(f) ||
-        (strcmp(name, f->doubted) == 0 && !mono_before(f->doubted_at, seen))) {
+    if (mono_sub(now, seen) > failover_heartbeat_timeout_us(f) ||
+        (strcmp(name, f->former_leader) == 0 && !mono_before(f->former_leader_at, seen))) {
         return;
     }
-    confirm_heir(f, name, now);
+    confirm_successor(f, name, now);
     if (node == NULL) {
-        node = place_for(f, priority);
+        node = allocate_node(f, priority);
         if (node == NULL) {
             return;
         }
-        *node = (struct failover_node){.since = now};
+        *node = (struct failover_node){.alive_since = now};
         set_name(node->name, name);
-        failover_note(f, ELECTION_ACT_JOINED, name, 0, "");
+        failover_record(f, ELECTION_ACT_JOINED, name, 0, "");
     }
-    if (!mono_before(seen, node->seen)) {
-        node->seen = seen;
+    if (!mono_before(seen, node->seen_at)) {
+        node->seen_at = seen;
         node->seen_wall.us = wall.us - mono_sub(now, seen);
         node->priority = priority;
     }
 }
 
-static void forget_silent(struct failover *f, struct mono now)
+static void expire_nodes(struct failover *f, struct mono now)
 {
     for (size_t i = 0; i < f->n_nodes;) {
-        if (mono_sub(now, f->nodes[i].seen) > failover_live_us(f)) {
-            failover_note(f, ELECTION_ACT_LEFT, f->nodes[i].name, 0, "heartbeat timed out");
+        if (mono_sub(now, f->nodes[i].seen_at) > failover_heartbeat_timeout_us(f)) {
+            failover_record(f, ELECTION_ACT_LEFT, f->nodes[i].name, 0, "heartbeat timed out");
             f->nodes[i] = f->nodes[--f->n_nodes];
         } else {
             i++;
@@ -366,13 +369,13 @@ static void forget_silent(struct failover *f, struct mono now)
 }
 
 /* The most wanted of those that are more wanted than this node, and have been alive long enough. */
-const struct failover_node *failover_better_node(const struct failover *f, struct mono now)
+const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now)
 {
     const struct failover_node *best = NULL;
     for (size_t i = 0; f->settings.strategy == ELECTION_PRIORITY && i < f->n_nodes; i++) {
         const struct failover_node *node = &f->nodes[i];
         bool ready = !failover_is_self(f, node->name) && node->priority < failover_priority(f, now) &&
-                     failover_has_elapsed(node->since, now, f->settings.fail_back_delay_ms,
+                     failover_has_elapsed(node->alive_since, now, f->settings.fail_back_delay_ms,
                                           f->options.fail_back_delay_ms);
         if (ready && (best == NULL || node->priority < best->priority)) {
             best = node;
@@ -381,36 +384,36 @@ const struct failover_node *failover_better_node(const struct failover *f, struc
     return best;
 }
 
-void failover_preempt(struct failover *f, const char *heir, struct mono now)
+void failover_preempt(struct failover *f, const char *successor, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING && f->settings.strategy == ELECTION_PRIORITY &&
-        !failover_is_self(f, heir) &&
+        !failover_is_self(f, successor) &&
         failover_has_elapsed(f->elected_at, now, f->settings.min_tenure_ms, f->options.min_tenure_ms)) {
-        set_name(f->heir, heir);
-        f->handing_over = true;
-        f->heir_until = now;
+        set_name(f->successor, successor);
+        f->is_handing_over = true;
+        f->successor_valid_until = now;
         step_down(f, now, true, "a preferred node is available");
     }
-    confirm_heir(f, heir, now);
+    confirm_successor(f, successor, now);
 }
 
-static void look_for_better(struct failover *f, struct mono now)
+static void yield_to_preferred_node(struct failover *f, struct mono now)
 {
-    const struct failover_node *better = failover_better_node(f, now);
-    if (better != NULL) {
-        failover_preempt(f, better->name, now);
+    const struct failover_node *preferred = failover_preferred_node(f, now);
+    if (preferred != NULL) {
+        failover_preempt(f, preferred->name, now);
     }
 }
 
-void failover_hear(struct failover *f, const struct peer_message *message, struct mono now)
+void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now)
 {
     char name[ELECTION_NAME_BYTES];
     (void)snprintf(name, sizeof name, "%.*s", STR_ARG(message->candidate));
     if (failover_is_self(f, name)) {
         if (message->what == PEER_TAKE_OVER && message->token != f->token) {
-            f->offer = message->token;
-            f->offer_version = message->version;
-            f->urgent = true;
+            f->offered_token = message->token;
+            f->offered_version = message->version;
+            f->is_request_due = true;
         }
     } else if (message->what == PEER_HANDOVER_DONE) {
         f->reserved_until = now;
@@ -431,16 +434,16 @@ void failover_hear(struct failover *f, const struct peer_message *message, struc
 
 static void tick_stopping(struct failover *f, struct mono now)
 {
-    if (f->owned && f->starting && !mono_before(now, f->keep_until)) {
-        f->owned = false; /* on_start goes on without it: tokens protect from here on */
+    if (f->holds_lease && f->is_in_on_start && !mono_before(now, f->renew_until)) {
+        f->holds_lease = false; /* on_start goes on without it: tokens protect from here on */
     }
-    if (f->stopping && !mono_before(now, f->stop_late_at)) {
-        failover_note(f, ELECTION_ACT_STOP_LATE, f->settings.node_id, f->callback,
-                      "on_stop has not returned within 1 s");
-        f->abandoned = f->closing;
+    if (f->is_in_on_stop && !mono_before(now, f->on_stop_deadline)) {
+        failover_record(f, ELECTION_ACT_STOP_LATE, f->settings.node_id, f->callback_token,
+                        "on_stop has not returned within 1 s");
+        f->has_abandoned_callback = f->is_closing;
         leave_stopping(f, now);
-    } else if (f->closing && f->starting && !mono_before(now, f->give_up_at)) {
-        f->abandoned = true;
+    } else if (f->is_closing && f->is_in_on_start && !mono_before(now, f->close_deadline)) {
+        f->has_abandoned_callback = true;
         leave_stopping(f, now);
     }
 }
@@ -448,62 +451,63 @@ static void tick_stopping(struct failover *f, struct mono now)
 void failover_tick(struct failover *f, struct mono now)
 {
     unsigned state = sm_now(&f->state);
-    forget_silent(f, now);
+    expire_nodes(f, now);
     if (state == ELECTION_LEADING || state == ELECTION_STOPPING) {
-        f->standing_since = now;
+        f->candidate_since = now;
     }
     if (state == ELECTION_LEADING) {
-        if (!mono_before(now, lease_valid_until(f->renewed, f->settings.ttl_ms))) {
-            failover_lose(f, now, "lease expired without a renewal");
-        } else if (!mono_before(now, mono_add_ms(f->renewed, f->settings.max_drift_ms))) {
+        if (!mono_before(now, lease_valid_until(f->renewed_at, f->settings.ttl_ms))) {
+            failover_lose_lease(f, now, "lease expired without a renewal");
+        } else if (!mono_before(now, mono_add_ms(f->renewed_at, f->settings.max_drift_ms))) {
             failover_pause_for_ms(f, now, f->settings.tick_ms);
             step_down(f, now, true, "no renewal has succeeded for max_drift");
-            f->keep_until = now; /* what can't be renewed is not kept */
+            f->renew_until = now; /* what can't be renewed is not kept */
         } else {
-            look_for_better(f, now);
+            yield_to_preferred_node(f, now);
         }
     }
     if (sm_now(&f->state) == ELECTION_STOPPING) {
         tick_stopping(f, now);
     }
-    if (f->closing && f->busy == FAILOVER_NOTHING && sm_now(&f->state) == ELECTION_FOLLOWING) {
-        f->abandoned = f->abandoned || f->starting || f->stopping;
-        failover_move(f, ELECTION_OVER);
+    if (f->is_closing && f->pending_op == FAILOVER_NONE && sm_now(&f->state) == ELECTION_FOLLOWING) {
+        f->has_abandoned_callback = f->has_abandoned_callback || f->is_in_on_start || f->is_in_on_stop;
+        failover_set_state(f, ELECTION_OVER);
     }
     if (!mono_before(now, f->tick_at)) {
-        f->tick_at = tick_after(f, now);
-        f->urgent = true;
-        f->heartbeat_due = true;
+        f->tick_at = next_tick(f, now);
+        f->is_request_due = true;
+        f->is_heartbeat_due = true;
     }
 }
 
-void failover_hint(struct failover *f, struct mono now)
+void failover_poll_soon(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
         /* At startup there is no herd to spread out. */
-        struct mono soon = f->stranger_gone ? mono_add_us(now, rng_range(&f->rng, 0, HURRY_MS * 1000)) : now;
+        struct mono soon =
+            f->is_safe_to_campaign ? mono_add_us(now, rng_range(&f->rng, 0, POLL_JITTER_MS * 1000)) : now;
         f->tick_at = mono_min(f->tick_at, soon);
     }
 }
 
-void failover_observe(struct failover *f, const char *leader, uint64_t token, struct mono now)
+void failover_on_leader_event(struct failover *f, const char *leader, uint64_t token, struct mono now)
 {
-    if (f->token == 0 && !f->closing && !failover_is_self(f, leader) && token > f->leader_token &&
+    if (f->token == 0 && !f->is_closing && !failover_is_self(f, leader) && token > f->leader_token &&
         token > f->past) {
-        failover_know_leader(f, leader, token, now);
+        failover_set_leader(f, leader, token, now);
     }
 }
 
-struct mono failover_wake(const struct failover *f)
+struct mono failover_next_wakeup(const struct failover *f)
 {
     struct mono at = f->tick_at;
     switch (sm_now(&f->state)) {
     case ELECTION_LEADING:
-        at = mono_min(at, mono_add_ms(f->renewed, f->settings.max_drift_ms));
+        at = mono_min(at, mono_add_ms(f->renewed_at, f->settings.max_drift_ms));
         break;
     case ELECTION_STOPPING:
-        at = f->stopping ? mono_min(at, f->stop_late_at) : at;
-        at = f->closing && f->starting ? mono_min(at, f->give_up_at) : at;
+        at = f->is_in_on_stop ? mono_min(at, f->on_stop_deadline) : at;
+        at = f->is_closing && f->is_in_on_start ? mono_min(at, f->close_deadline) : at;
         break;
     case ELECTION_OVER:
         at = MONO_NEVER;
@@ -524,7 +528,7 @@ void failover_init(struct failover *f, const struct failover_settings *settings,
     rng_seed(&f->rng, settings->seed);
     f->tick_at = now;
     f->pause_until = now;
-    f->standing_since = now;
-    f->stop_late_at = MONO_NEVER;
-    f->give_up_at = MONO_NEVER;
+    f->candidate_since = now;
+    f->on_stop_deadline = MONO_NEVER;
+    f->close_deadline = MONO_NEVER;
 }

@@ -38,11 +38,11 @@
  */
 extern const struct sm_state failover_states[ELECTION_OVER + 1];
 
-enum failover_ask {
-    FAILOVER_NOTHING,
+enum failover_op {
+    FAILOVER_NONE,
     FAILOVER_READ,
     FAILOVER_CAMPAIGN,
-    FAILOVER_EXTEND,
+    FAILOVER_RENEW,
     FAILOVER_RESIGN,
     FAILOVER_HAND_OVER,
     FAILOVER_CONFIRM, /* the renewal that gives a lease won after a long wait a usable deadline */
@@ -50,13 +50,13 @@ enum failover_ask {
 };
 
 /* What the store is asked. `start` and the texts are valid until the answer. */
-struct failover_question {
-    enum failover_ask ask;
+struct failover_request {
+    enum failover_op op;
     struct mono start;
     struct mono deadline;
     uint64_t token;               /* extend, resign, hand over: of our tenure */
     uint64_t past;                /* campaign */
-    const char *heir;             /* hand over: to whom */
+    const char *successor;        /* hand over: to whom */
     struct lease_version version; /* claim */
     int32_t priority;
     bool exclusive;    /* campaign: never adopt an existing lease */
@@ -70,7 +70,7 @@ enum failover_outcome {
     FAILOVER_UNKNOWN /* the store could not decide */
 };
 
-struct failover_answer {
+struct failover_response {
     enum failover_outcome outcome;
     const char *leader; /* campaign, read, extend: who leads; empty: nobody. Valid during the call */
     uint64_t token;     /* of the leader; 0: not known */
@@ -85,12 +85,13 @@ struct failover_answer {
 /* Called inside the functions below; must not call back. */
 struct failover_hooks {
     /* This node leads until then under that token; {0}, 0: not any more. */
-    void (*lead)(void *arg, struct mono until, uint64_t token);
-    void (*start)(void *arg, uint64_t token); /* on_start begins; failover_started() tells its end */
-    void (*end)(void *arg, uint64_t token);   /* its context is over */
-    void (*stop)(void *arg, uint64_t token);  /* on_stop begins; failover_stopped() tells its end */
+    void (*set_deadline)(void *arg, struct mono until, uint64_t token);
+    void (*start)(void *arg,
+                  uint64_t token);           /* on_start begins; failover_on_start_returned() tells its end */
+    void (*end)(void *arg, uint64_t token);  /* its context is over */
+    void (*stop)(void *arg, uint64_t token); /* on_stop begins; failover_on_stop_returned() tells its end */
     void (*change)(void *arg, const char *leader, const char *previous, uint64_t token);
-    void (*note)(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason);
+    void (*record)(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason);
     void *arg;
 };
 
@@ -113,8 +114,8 @@ struct failover_settings {
 struct failover_node {
     char name[ELECTION_NAME_BYTES];
     int32_t priority;
-    struct mono since; /* alive without a break, as seen here */
-    struct mono seen;
+    struct mono alive_since; /* alive without a break, as seen here */
+    struct mono seen_at;
     struct wall seen_wall;
 };
 
@@ -126,52 +127,52 @@ struct failover {
 
     struct mono tick_at;
     struct mono pause_until; /* does not stand before */
-    unsigned deferred;       /* ticks left to a better node */
-    bool heartbeat_due;
+    unsigned deferred_ticks; /* ticks left to a better node */
+    bool is_heartbeat_due;
 
-    enum failover_ask busy; /* under way */
-    struct mono asked;      /* when */
-    bool urgent;            /* tell the store now, not at the next tick */
+    enum failover_op pending_op; /* under way */
+    struct mono sent_at;         /* when */
+    bool is_request_due;         /* tell the store now, not at the next tick */
 
-    uint64_t token;     /* of our tenure, until it was given or lost; 0: none */
-    uint64_t past;      /* the highest that was given up */
-    bool stranger_gone; /* no tenure of a former life has this node's name any more: it may stand */
-    bool namesake;      /* a lease with this node's name belongs to another process */
-    bool unique_name;   /* no other process has this node's name, so F4 does not apply */
-    bool unanswered;    /* the outcome of the last campaign is unknown */
-    bool campaigned;    /* the store has decided at least one campaign */
-    int64_t wait_ms;    /* of the last campaign */
-    bool queued;        /* that campaign was lost, so the next one can wait long */
-    uint64_t offer;     /* token of a lease to claim; 0: none */
-    struct lease_version offer_version;
-    struct mono standing_since;
+    uint64_t token;            /* of our tenure, until it was given or lost; 0: none */
+    uint64_t past;             /* the highest that was given up */
+    bool is_safe_to_campaign;  /* no tenure of a former life has this node's name any more: it may stand */
+    bool is_held_by_same_name; /* a lease with this node's name belongs to another process */
+    bool has_unique_name;      /* no other process has this node's name, so F4 does not apply */
+    bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
+    bool has_campaigned;       /* the store has decided at least one campaign */
+    int64_t wait_ms;           /* of the last campaign */
+    bool has_lost_campaign;    /* that campaign was lost, so the next one can wait long */
+    uint64_t offered_token;    /* token of a lease to claim; 0: none */
+    struct lease_version offered_version;
+    struct mono candidate_since;
     struct mono reserved_until; /* a handover to another node is in progress */
     struct mono demoted_until;  /* campaigns with the worst priority until then */
     struct mono challenged_at;  /* since then every renewal has named a successor; 0: the last one did not */
     struct election_options options;
     struct mono elected_at;
-    struct mono renewed; /* the start of the last proven renewal */
+    struct mono renewed_at; /* the start of the last proven renewal */
     struct wall renewed_wall;
 
-    uint64_t callback;      /* the token of the start that has no finished stop; 0: none */
-    bool starting;          /* on_start runs */
-    bool stopping;          /* on_stop runs */
-    bool owned;             /* STOPPING: the lease is still ours */
-    bool releases;          /* STOPPING: resign even if the lease seems lost */
-    struct mono keep_until; /* STOPPING: renewed until then */
-    struct mono stop_late_at;
-    struct mono give_up_at; /* closing: on_start is not waited for any longer */
-    bool handing_over;
-    struct mono heir_until; /* the heir counts as a candidate until then */
-    bool abandoned;         /* closed while a callback runs */
-    bool closing;
-    char heir[ELECTION_NAME_BYTES];
+    uint64_t callback_token; /* the token of the start that has no finished stop; 0: none */
+    bool is_in_on_start;     /* on_start runs */
+    bool is_in_on_stop;      /* on_stop runs */
+    bool holds_lease;        /* STOPPING: the lease is still ours */
+    bool must_resign;        /* STOPPING: resign even if the lease seems lost */
+    struct mono renew_until; /* STOPPING: renewed until then */
+    struct mono on_stop_deadline;
+    struct mono close_deadline; /* closing: on_start is not waited for any longer */
+    bool is_handing_over;
+    struct mono successor_valid_until; /* the heir counts as a candidate until then */
+    bool has_abandoned_callback;       /* closed while a callback runs */
+    bool is_closing;
+    char successor[ELECTION_NAME_BYTES];
 
     char leader[ELECTION_NAME_BYTES]; /* as known; empty: nobody */
     uint64_t leader_token;
-    char doubted
+    char former_leader
         [ELECTION_NAME_BYTES]; /* led, and left or died: what it said of itself until then does not count */
-    struct mono doubted_at;
+    struct mono former_leader_at;
 
     struct failover_node nodes[ELECTION_NODES_MAX]; /* the others and this one */
     size_t n_nodes;
@@ -182,33 +183,33 @@ void failover_init(struct failover *f, const struct failover_settings *settings,
 /* --- news --- */
 
 void failover_tick(struct failover *f, struct mono now);
-void failover_answer(struct failover *f, const struct failover_answer *answer, struct mono now,
-                     struct wall wall);
-void failover_started(struct failover *f, int result, struct mono now); /* on_start returned */
-void failover_stopped(struct failover *f, struct mono now);             /* on_stop returned */
+void failover_on_response(struct failover *f, const struct failover_response *response, struct mono now,
+                          struct wall wall);
+void failover_on_start_returned(struct failover *f, int result, struct mono now); /* on_start returned */
+void failover_on_stop_returned(struct failover *f, struct mono now);              /* on_stop returned */
 /* The election changed hands, somebody said: the truth is asked for now. */
-void failover_hint(struct failover *f, struct mono now);
+void failover_poll_soon(struct failover *f, struct mono now);
 /* An event reported a new leader. During a long poll there is no other way to learn of it. */
-void failover_observe(struct failover *f, const char *leader, uint64_t token, struct mono now);
+void failover_on_leader_event(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_step_down(struct failover *f, struct mono now);
-/* The same, and `heir` leads next. */
-void failover_hand_over(struct failover *f, const char *heir, struct mono now);
+/* The same, and `successor` leads next. */
+void failover_hand_over(struct failover *f, const char *successor, struct mono now);
 /* A message about this election from another process on the store. */
-void failover_hear(struct failover *f, const struct peer_message *message, struct mono now);
+void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /* What hooks.lead prolonged was over already: somebody was told so. */
-void failover_lapsed(struct failover *f, struct mono now);
+void failover_on_late_renewal(struct failover *f, struct mono now);
 
 /* --- nodes --- */
 
 /* A server tells that a node was alive so long ago. */
-void failover_see(struct failover *f, const char *name, int32_t priority, int64_t age_us, struct mono now,
-                  struct wall wall);
+void failover_on_heartbeat(struct failover *f, const char *name, int32_t priority, int64_t age_us,
+                           struct mono now, struct wall wall);
 /* How long a silent node counts as alive. Less than lease_ttl: a leader that died is not alive any more when the next
  * one is elected. */
-int64_t failover_live_us(const struct failover *f);
+int64_t failover_heartbeat_timeout_us(const struct failover *f);
 /* Whether this node may be elected or leads: only then it says that it lives. */
-bool failover_stands(const struct failover *f, struct mono now);
+bool failover_is_candidate(const struct failover *f, struct mono now);
 
 /* The priority to advertise, which is the worst one while the node is demoted. */
 int32_t failover_priority(const struct failover *f, struct mono now);
@@ -217,14 +218,14 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
 
 /* --- wants --- */
 
-/* What to ask the store now; anything but FAILOVER_NOTHING is answered by failover_answer() before there is another. */
-struct failover_question failover_next(struct failover *f, struct mono now);
+/* What to ask the store now; anything but FAILOVER_NONE is answered by failover_on_response() before there is another. */
+struct failover_request failover_next_request(struct failover *f, struct mono now);
 
 /* Once a tick: whether to tell that this node lives, and to hear who else does. */
-bool failover_heartbeat(struct failover *f);
+bool failover_take_heartbeat(struct failover *f);
 
-/* When failover_tick() and failover_next() should be called again, if nothing happens before. */
-struct mono failover_wake(const struct failover *f);
+/* When failover_tick() and failover_next_request() should be called again, if nothing happens before. */
+struct mono failover_next_wakeup(const struct failover *f);
 
 static inline enum election_state failover_state(const struct failover *f)
 {

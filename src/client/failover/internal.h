@@ -3,15 +3,15 @@
 
 #include "client/failover/failover.h"
 
-void failover_move(struct failover *f, enum election_state to);
-void failover_note(struct failover *f, enum election_act act, const char *node, uint64_t token,
-                   const char *reason);
+void failover_set_state(struct failover *f, enum election_state to);
+void failover_record(struct failover *f, enum election_act act, const char *node, uint64_t token,
+                     const char *reason);
 bool failover_is_self(const struct failover *f, const char *name);
 void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms);
-void failover_know_leader(struct failover *f, const char *leader, uint64_t token, struct mono now);
-void failover_forget_leader(struct failover *f);
-void failover_lose(struct failover *f, struct mono now, const char *reason);
+void failover_set_leader(struct failover *f, const char *leader, uint64_t token, struct mono now);
+void failover_clear_leader(struct failover *f);
+void failover_lose_lease(struct failover *f, struct mono now, const char *reason);
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall);
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms);
-const struct failover_node *failover_better_node(const struct failover *f, struct mono now);
-void failover_preempt(struct failover *f, const char *heir, struct mono now);
+const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now);
+void failover_preempt(struct failover *f, const char *successor, struct mono now);

@@ -48,24 +48,24 @@ const struct option options_bench[] = {BENCH_OPTIONS("100", "10000", "0")};
 const struct option options_latency[] = {BENCH_OPTIONS("1", "1000", "500")};
 
 /* What a client asks, in this order; EXTEND and LOSE in turn. */
-enum step { STEP_CAMPAIGN, STEP_EXTEND, STEP_LOSE, STEP_RESIGN, STEPS };
+enum step { STEP_CAMPAIGN, STEP_RENEW, STEP_LOSE, STEP_RESIGN, STEPS };
 
-struct client {
+struct bench_client {
     struct load_request requests[STEPS];
     uint32_t left; /* requests between the campaign and the end */
     enum step step;
-    bool began;
-    bool leaves;
+    bool has_campaigned;
+    bool has_resigned;
 };
 
 struct bench {
     const struct bench_options *options;
-    struct http_endpoint places[HTTP_ENDPOINTS_MAX];
+    struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX];
     struct buf authority; /* "host:port", terminated */
     struct tls_context *tls;
-    struct client *clients;
+    struct bench_client *clients;
     struct histogram all;
-    struct histogram lately;
+    struct histogram recent;
     uint64_t failed; /* no answer, or none that decides */
     uint64_t lost;   /* campaigns and extensions that should have succeeded */
     uint64_t stolen; /* campaigns that should have lost */
@@ -77,75 +77,76 @@ static const enum election_op ops[STEPS] = {OP_CAMPAIGN, OP_RENEW, OP_CAMPAIGN, 
 static const char *const methods[STEPS] = {"Campaign", "ExtendElectedTerm", "Campaign", "Resign"};
 
 /* Fields 1, 2 and 3 are election, who, and term in all four; the kind is 4, of a resignation 3. */
-static void make_grpc(struct load_request *request, enum step step, const struct shared *shared,
-                      const char *name, const char *who, int64_t term_ms)
+static void make_grpc(struct load_request *request, enum step step, const struct global_options *global,
+                      const char *name, const char *candidate_name, int64_t term_ms)
 {
     struct buf message = BUF_EMPTY;
     char method[96];
     load_add_text(&message, 1, name);
-    load_add_text(&message, 2, who);
+    load_add_text(&message, 2, candidate_name);
     if (step != STEP_RESIGN) {
         load_add_number(&message, 3, (uint64_t)term_ms);
     }
-    load_add_text(&message, step == STEP_RESIGN ? 3 : 4, shared->kind);
+    load_add_text(&message, step == STEP_RESIGN ? 3 : 4, global->kind);
     (void)snprintf(method, sizeof method, "/grpc.election_agent.v1.Election/%s", methods[step]);
-    load_grpc(request, method, buf_str(&message), shared->bearer);
+    load_grpc(request, method, buf_str(&message), global->bearer);
     buf_fini(&message);
 }
 
 static void make_http(struct load_request *request, enum step step, const char *host,
-                      const struct shared *shared, const char *name, const char *who, int64_t term_ms)
+                      const struct global_options *global, const char *name, const char *candidate_name,
+                      int64_t term_ms)
 {
     struct buf path = BUF_EMPTY;
     struct buf json = BUF_EMPTY;
     struct election_request election = {.op = ops[step],
-                                        .kind = str_of(shared->kind),
+                                        .kind = str_of(global->kind),
                                         .election = str_of(name),
-                                        .candidate = str_of(who),
+                                        .candidate = str_of(candidate_name),
                                         .term_ms = (int32_t)term_ms,
                                         .priority = PRIORITY_DEFAULT};
     const char *verb = agent_request_encode(&election, &(struct agent_request_fields){0}, &path, &json);
-    load_http(request, host, verb, buf_str(&path), buf_str(&json), shared->bearer);
+    load_http(request, host, verb, buf_str(&path), buf_str(&json), global->bearer);
     buf_fini(&path);
     buf_fini(&json);
 }
 
-static void make_clients(struct bench *bench, const struct call *call, bool grpc)
+static void make_clients(struct bench *bench, const struct invocation *invocation, bool grpc)
 {
     struct rng rng;
     rng_seed_system(&rng);
     unsigned run = (unsigned)rng_next(&rng);
     bench->clients = mem_zalloc(bench->options->clients * sizeof *bench->clients);
     for (uint32_t i = 0; i < bench->options->clients; i++) {
-        struct client *client = &bench->clients[i];
+        struct bench_client *client = &bench->clients[i];
         char name[NAME_BYTES];
         (void)snprintf(name, sizeof name, "bench-%08x-%" PRIu32, run, i);
         client->left = bench->options->iterations;
         for (enum step step = 0; step < STEPS; step++) {
-            const char *who = step == STEP_LOSE ? "loser" : "leader";
+            const char *candidate_name = step == STEP_LOSE ? "loser" : "leader";
             int64_t term_ms = bench->options->term_us / 1000;
             if (grpc) {
-                make_grpc(&client->requests[step], step, call->shared, name, who, term_ms);
+                make_grpc(&client->requests[step], step, invocation->global, name, candidate_name, term_ms);
             } else {
-                make_http(&client->requests[step], step, bench->authority.p, call->shared, name, who,
-                          term_ms);
+                make_http(&client->requests[step], step, bench->authority.p, invocation->global, name,
+                          candidate_name, term_ms);
             }
         }
     }
 }
 
-static const struct load_request *next(void *user, unsigned index)
+static const struct load_request *next_request(void *user, unsigned index)
 {
     const struct bench *bench = user;
-    struct client *client = &bench->clients[index];
-    if (!client->began) {
-        client->began = true;
+    struct bench_client *client = &bench->clients[index];
+    if (!client->has_campaigned) {
+        client->has_campaigned = true;
         client->step = STEP_CAMPAIGN;
     } else if (client->left > 0) {
         client->left--;
-        client->step = client->step == STEP_EXTEND ? STEP_LOSE : STEP_EXTEND;
-    } else if (!client->leaves) {
-        client->leaves = true;
+        client->step = client->step == STEP_RENEW ? STEP_LOSE : STEP_RENEW;
+    } else if (!client->has_resigned) {
+        client->has_resigned = true;
         client->step = STEP_RESIGN;
     } else {
         return NULL;
@@ -153,15 +154,15 @@ static const struct load_request *next(void *user, unsigned index)
     return &client->requests[client->step];
 }
 
-static void answered(void *user, unsigned index, const struct load_answer *answer)
+static void on_response(void *user, unsigned index, const struct load_answer *response)
 {
     struct bench *bench = user;
     enum step step = bench->clients[index].step;
-    histogram_add(&bench->lately, answer->delay_ns / 1000);
-    bench->failed += !answer->good;
+    histogram_add(&bench->recent, response->delay_ns / 1000);
+    bench->failed += !response->good;
     /* An extension over HTTP has no word for yes but its status. */
-    bench->lost += answer->good && !answer->yes && step == STEP_CAMPAIGN;
-    bench->stolen += answer->good && answer->yes && step == STEP_LOSE;
+    bench->lost += response->good && !response->yes && step == STEP_CAMPAIGN;
+    bench->stolen += response->good && response->yes && step == STEP_LOSE;
 }
 
 /* --- what is shown --- */
@@ -172,15 +173,16 @@ static void print_progress(struct bench *bench, int64_t began_ns, int64_t took_n
     char p99[OUTPUT_DURATION_BYTES];
     double seconds = (double)took_ns / 1e9;
     (void)fprintf(stderr, "%4.0f s  %8.0f requests/s  p50 %s  p99 %s  %" PRIu64 " failed\n",
-                  (double)(load_now() - began_ns) / 1e9, (double)bench->lately.n / seconds,
-                  output_duration(histogram_at(&bench->lately, 500000), p50),
-                  output_duration(histogram_at(&bench->lately, 990000), p99), bench->failed);
+                  (double)(load_now() - began_ns) / 1e9, (double)bench->recent.n / seconds,
+                  output_duration(histogram_at(&bench->recent, 500000), p50),
+                  output_duration(histogram_at(&bench->recent, 990000), p99), bench->failed);
 }
 
 static const struct {
     const char *name;
     unsigned ppm;
-} marks[] = {{"p50", 500000}, {"p90", 900000}, {"p99", 990000}, {"p99.9", 999000}, {"longest", 1000000}};
+} percentiles[] = {
+    {"p50", 500000}, {"p90", 900000}, {"p99", 990000}, {"p99.9", 999000}, {"longest", 1000000}};
 
 static void print_json(const struct bench *bench, double seconds)
 {
@@ -189,9 +191,9 @@ static void print_json(const struct bench *bench, double seconds)
                   "requests_per_second", (double)bench->all.n / seconds, "failed", (json_int_t)bench->failed,
                   "unexpected", (json_int_t)bench->lost + (json_int_t)bench->stolen);
     json_t *delays = json_object();
-    for (size_t i = 0; i < ARRAY_LENGTH(marks); i++) {
-        (void)json_object_set_new(delays, marks[i].name,
-                                  json_integer(histogram_at(&bench->all, marks[i].ppm)));
+    for (size_t i = 0; i < ARRAY_LENGTH(percentiles); i++) {
+        (void)json_object_set_new(delays, percentiles[i].name,
+                                  json_integer(histogram_at(&bench->all, percentiles[i].ppm)));
     }
     (void)json_object_set_new(value, "delay_us", delays);
     output_json(value);
@@ -202,21 +204,22 @@ static void print_result(const struct bench *bench, double seconds)
 {
     struct output_table table = {.columns = 2};
     char span[OUTPUT_DURATION_BYTES];
-    output_table_add(&table, SHADE_FAINT, "requests");
-    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 " in %.1f s", bench->all.n, seconds);
-    output_table_add(&table, SHADE_FAINT, "per second");
-    output_table_format(&table, SHADE_HEAD, "%.0f", (double)bench->all.n / seconds);
-    for (size_t i = 0; i < ARRAY_LENGTH(marks); i++) {
-        output_table_add(&table, SHADE_FAINT, marks[i].name);
-        output_table_add(&table, SHADE_PLAIN, output_duration(histogram_at(&bench->all, marks[i].ppm), span));
+    output_table_add(&table, STYLE_FAINT, "requests");
+    output_table_format(&table, STYLE_PLAIN, "%" PRIu64 " in %.1f s", bench->all.n, seconds);
+    output_table_add(&table, STYLE_FAINT, "per second");
+    output_table_format(&table, STYLE_HEAD, "%.0f", (double)bench->all.n / seconds);
+    for (size_t i = 0; i < ARRAY_LENGTH(percentiles); i++) {
+        output_table_add(&table, STYLE_FAINT, percentiles[i].name);
+        output_table_add(&table, STYLE_PLAIN,
+                         output_duration(histogram_at(&bench->all, percentiles[i].ppm), span));
     }
     if (bench->failed > 0) {
-        output_table_add(&table, SHADE_FAINT, "failed");
-        output_table_format(&table, SHADE_BAD, "%" PRIu64, bench->failed);
+        output_table_add(&table, STYLE_FAINT, "failed");
+        output_table_format(&table, STYLE_BAD, "%" PRIu64, bench->failed);
     }
     if (bench->lost > 0 || bench->stolen > 0) {
-        output_table_add(&table, SHADE_FAINT, "unexpected");
-        output_table_format(&table, SHADE_BAD,
+        output_table_add(&table, STYLE_FAINT, "unexpected");
+        output_table_format(&table, STYLE_BAD,
                             "%" PRIu64 " lost a vacant election, %" PRIu64 " won a held election",
                             bench->lost, bench->stolen);
     }
@@ -228,7 +231,7 @@ static void print_bars(const struct histogram *all)
 {
     struct output_table table = {.columns = 3};
     static const char bar[] = "##################################################";
-    uint64_t most = 1;
+    uint64_t largest = 1;
     uint64_t counts[64] = {0};
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
         unsigned doubling = 0;
@@ -236,15 +239,15 @@ static void print_bars(const struct histogram *all)
             doubling++;
         }
         counts[doubling] += all->counts[i];
-        most = counts[doubling] > most ? counts[doubling] : most;
+        largest = counts[doubling] > largest ? counts[doubling] : largest;
     }
     for (unsigned i = 0; i < ARRAY_LENGTH(counts); i++) {
         char span[OUTPUT_DURATION_BYTES];
         if (counts[i] > 0) {
-            output_table_format(&table, SHADE_FAINT, "< %s", output_duration(INT64_C(1) << i, span));
-            output_table_format(&table, SHADE_PLAIN, "%" PRIu64, counts[i]);
-            output_table_format(&table, SHADE_GOOD, "%.*s",
-                                (int)((counts[i] * (sizeof bar - 1) + most - 1) / most), bar);
+            output_table_format(&table, STYLE_FAINT, "< %s", output_duration(INT64_C(1) << i, span));
+            output_table_format(&table, STYLE_PLAIN, "%" PRIu64, counts[i]);
+            output_table_format(&table, STYLE_GOOD, "%.*s",
+                                (int)((counts[i] * (sizeof bar - 1) + largest - 1) / largest), bar);
         }
     }
     output_table_print(&table, stdout);
@@ -258,41 +261,43 @@ static enum err run(struct bench *bench, struct load *load, double *seconds, str
     int64_t began_ns = load_now();
     int64_t last_ns = began_ns;
     enum err err;
-    bool over;
+    bool is_done;
     do {
         err = load_run(load, last_ns + PROGRESS_NS, error);
         int64_t now_ns = load_now();
-        over = err != EA_OK || now_ns < last_ns + PROGRESS_NS;
-        if (!over) {
+        is_done = err != EA_OK || now_ns < last_ns + PROGRESS_NS;
+        if (!is_done) {
             print_progress(bench, began_ns, now_ns - last_ns);
         }
-        histogram_merge(&bench->all, &bench->lately);
-        bench->lately = (struct histogram){0};
+        histogram_merge(&bench->all, &bench->recent);
+        bench->recent = (struct histogram){0};
         last_ns = now_ns;
-    } while (!over);
+    } while (!is_done);
     *seconds = (double)(last_ns - began_ns) / 1e9;
     return err;
 }
 
-static enum err read_target(struct bench *bench, const struct shared *shared, bool grpc, struct error *error)
+static enum err read_target(struct bench *bench, const struct global_options *global, bool grpc,
+                            struct error *error)
 {
     unsigned n;
-    if (http_endpoints_parse(bench->places, &n, str_of(shared->host), AGENT_DEFAULT_PORT, error) != EA_OK ||
-        http_check_token(str_of(shared->bearer), error) != EA_OK) {
+    if (http_endpoints_parse(bench->endpoints, &n, str_of(global->host), AGENT_DEFAULT_PORT, error) !=
+            EA_OK ||
+        http_check_token(str_of(global->bearer), error) != EA_OK) {
         return EA_CONFIG;
     }
-    if (n != 1 || bench->places[0].port == 0) {
+    if (n != 1 || bench->endpoints[0].port == 0) {
         return error_set(error, EA_CONFIG,
                          "--host: this command requires the TCP address of exactly one agent");
     }
-    http_endpoint_format(&bench->places[0], &bench->authority);
+    http_endpoint_format(&bench->endpoints[0], &bench->authority);
     buf_add(&bench->authority, "", 1);
-    if (!bench->places[0].tls) {
+    if (!bench->endpoints[0].tls) {
         return EA_OK;
     }
-    struct tls_options tls = {.ca_file = shared->tls_ca,
-                              .cert_file = shared->tls_cert,
-                              .key_file = shared->tls_key,
+    struct tls_options tls = {.ca_file = global->tls_ca,
+                              .cert_file = global->tls_cert,
+                              .key_file = global->tls_key,
                               .alpn = {grpc ? "h2" : "http/1.1"}};
     (void)signal(SIGPIPE, SIG_IGN); /* OpenSSL writes without MSG_NOSIGNAL */
     return tls_context_new(&bench->tls, &tls, error);
@@ -313,27 +318,27 @@ static void free_bench(struct bench *bench)
     mem_free(bench);
 }
 
-static int bench_run(const struct call *call, bool grpc, bool bars)
+static int bench_run(const struct invocation *invocation, bool grpc, bool bars)
 {
     struct bench *bench = mem_zalloc(sizeof *bench);
     struct error error = ERROR_NONE;
     struct load *load;
     double seconds = 0;
     int code;
-    bench->options = call->own;
-    enum err err = read_target(bench, call->shared, grpc, &error);
+    bench->options = invocation->command_options;
+    enum err err = read_target(bench, invocation->global, grpc, &error);
     if (err == EA_OK) {
-        make_clients(bench, call, grpc);
+        make_clients(bench, invocation, grpc);
         err = load_open(&load,
                         &(struct load_options){.grpc = grpc,
-                                               .host = bench->places[0].host,
-                                               .port = bench->places[0].port,
+                                               .host = bench->endpoints[0].host,
+                                               .port = bench->endpoints[0].port,
                                                .tls = bench->tls,
                                                .clients = bench->options->clients,
                                                .shared = bench->options->shared,
                                                .rate = bench->options->rate,
-                                               .next = next,
-                                               .answered = answered,
+                                               .next = next_request,
+                                               .answered = on_response,
                                                .user = bench},
                         &error);
     }
@@ -344,7 +349,7 @@ static int bench_run(const struct call *call, bool grpc, bool bars)
     if (err != EA_OK) {
         code = command_fail(&error);
     } else {
-        if (call->shared->output == OUTPUT_JSON) {
+        if (invocation->global->output == OUTPUT_JSON) {
             print_json(bench, seconds);
         } else {
             if (bars) {
@@ -352,23 +357,23 @@ static int bench_run(const struct call *call, bool grpc, bool bars)
             }
             print_result(bench, seconds);
         }
-        code = bench->failed + bench->lost + bench->stolen > 0 ? OUTCOME_NO : OUTCOME_YES;
+        code = bench->failed + bench->lost + bench->stolen > 0 ? OUTCOME_NEGATIVE : OUTCOME_SUCCESS;
     }
     free_bench(bench);
     return code;
 }
 
-int command_bench_grpc(const struct call *call)
+int command_bench_grpc(const struct invocation *invocation)
 {
-    return bench_run(call, true, false);
+    return bench_run(invocation, true, false);
 }
 
-int command_bench_http(const struct call *call)
+int command_bench_http(const struct invocation *invocation)
 {
-    return bench_run(call, false, false);
+    return bench_run(invocation, false, false);
 }
 
-int command_latency(const struct call *call)
+int command_latency(const struct invocation *invocation)
 {
-    return bench_run(call, false, true);
+    return bench_run(invocation, false, true);
 }

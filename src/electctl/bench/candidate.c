@@ -13,216 +13,221 @@
 #include "electctl/bench/simulate.h"
 
 #define WAIT_MS                INT64_C(10000)
-#define PATIENCE_MS            INT64_C(5000)
+#define REQUEST_TIMEOUT_MS     INT64_C(5000)
 #define VIOLATIONS_SHOWN_BYTES 4000
 
-static struct mono now_of(const struct candidate *candidate)
+static struct mono now_of(const struct simulated_candidate *candidate)
 {
     return clock_mono(loop_clock(candidate->simulation->loop));
 }
 
-static void plan(struct candidate *candidate, struct mono at)
+static void schedule(struct simulated_candidate *candidate, struct mono at)
 {
     loop_timer_start(candidate->simulation->loop, &candidate->timer, at);
 }
 
-static void plan_after(struct candidate *candidate, int64_t ms)
+static void schedule_after(struct simulated_candidate *candidate, int64_t ms)
 {
-    plan(candidate, mono_add_ms(now_of(candidate), ms));
+    schedule(candidate, mono_add_ms(now_of(candidate), ms));
 }
 
 /* --- beliefs --- */
 
-static void note_violations(struct simulation *simulation, const struct election *election, struct buf *wrong)
+static void record_violations(struct simulation *simulation, const struct simulated_election *election,
+                              struct buf *report)
 {
-    struct str rest = buf_str(wrong);
+    struct str rest = buf_str(report);
     for (struct str line; rest.n > 0 && str_split(&rest, '\n', &line);) {
         simulation->violations++;
-        if (simulation->wrong.n < VIOLATIONS_SHOWN_BYTES) {
-            buf_format(&simulation->wrong, "%s: %.*s\n", election->name, STR_ARG(line));
+        if (simulation->report.n < VIOLATIONS_SHOWN_BYTES) {
+            buf_format(&simulation->report, "%s: %.*s\n", election->name, STR_ARG(line));
         }
     }
-    buf_fini(wrong);
+    buf_fini(report);
 }
 
-static void lead(struct candidate *candidate, const struct election_lease *tenure)
+static void lead(struct simulated_candidate *candidate, const struct election_lease *lease)
 {
     struct simulation *simulation = candidate->simulation;
-    struct election *election = candidate->election;
-    struct buf wrong = BUF_EMPTY;
+    struct simulated_election *election = candidate->election;
+    struct buf report = BUF_EMPTY;
     int64_t gap_us;
-    safety_check_leads(&election->judge, candidate->name, tenure->token, candidate->known, tenure->expires,
-                       now_of(candidate), &gap_us, &wrong);
+    safety_check_grant(&election->checker, candidate->name, lease->token, candidate->highest_at_send,
+                       lease->expires, now_of(candidate), &gap_us, &report);
     if (gap_us >= 0) {
         histogram_add(&simulation->gaps, gap_us);
     }
-    note_violations(simulation, election, &wrong);
+    record_violations(simulation, election, &report);
     candidate->state = CANDIDATE_LEADING;
-    candidate->token = tenure->token;
-    candidate->until = tenure->expires;
+    candidate->token = lease->token;
+    candidate->until = lease->expires;
     election->leader = candidate;
 }
 
-static void stop_leading(struct candidate *candidate, bool gives_up)
+static void stop_leading(struct simulated_candidate *candidate, bool releases)
 {
-    struct election *election = candidate->election;
-    if (gives_up) {
-        safety_check_gives_up(&election->judge, candidate->token, now_of(candidate));
+    struct simulated_election *election = candidate->election;
+    if (releases) {
+        safety_check_release(&election->checker, candidate->token, now_of(candidate));
         candidate->past = candidate->token > candidate->past ? candidate->token : candidate->past;
     }
     election->leader = election->leader == candidate ? NULL : election->leader;
-    candidate->state = CANDIDATE_STANDING;
+    candidate->state = CANDIDATE_CAMPAIGNING;
     candidate->token = 0;
 }
 
 /* --- questions --- */
 
-static void answered(struct agent_call *call);
+static void on_response(struct agent_call *call);
 
-static void ask(struct candidate *candidate, enum election_op op, struct str who, uint64_t token)
+static void send_request(struct simulated_candidate *candidate, enum election_op op,
+                         struct str candidate_name, uint64_t token)
 {
     struct simulation *simulation = candidate->simulation;
-    bool waits = op == OP_CAMPAIGN && candidate->waits;
+    bool waits = op == OP_CAMPAIGN && candidate->uses_long_poll;
     candidate->request = (struct election_request){
         .op = op,
         .kind = str_of(simulation->kind),
         .election = str_of(candidate->election->name),
-        .candidate = who,
+        .candidate = candidate_name,
         .from = op == OP_HANDOVER ? str_of(candidate->name) : STR(""),
         .token = token,
         .past = candidate->past,
         .term_ms = simulation->term_ms,
         .priority = PRIORITY_DEFAULT,
-        .deadline = mono_add_ms(now_of(candidate), PATIENCE_MS + (waits ? WAIT_MS : 0)),
+        .deadline = mono_add_ms(now_of(candidate), REQUEST_TIMEOUT_MS + (waits ? WAIT_MS : 0)),
     };
     candidate->call = (struct agent_call){.request = &candidate->request,
                                           .fields.wait_ms = waits ? WAIT_MS : 0,
-                                          .done = answered,
+                                          .done = on_response,
                                           .user = candidate};
-    candidate->known = safety_check_asks(&candidate->election->judge);
-    candidate->asking = true;
-    simulation->asked++;
-    agent_client_send(candidate->remote, &candidate->call);
+    candidate->highest_at_send = safety_check_highest_token(&candidate->election->checker);
+    candidate->has_request = true;
+    simulation->n_requests++;
+    agent_client_send(candidate->client, &candidate->call);
 }
 
-static void campaign(struct candidate *candidate)
+static void campaign(struct simulated_candidate *candidate)
 {
-    ask(candidate, OP_CAMPAIGN, str_of(candidate->name), 0);
+    send_request(candidate, OP_CAMPAIGN, str_of(candidate->name), 0);
 }
 
-static void extend(struct candidate *candidate)
+static void renew(struct simulated_candidate *candidate)
 {
-    ask(candidate, OP_RENEW, str_of(candidate->name), candidate->token);
+    send_request(candidate, OP_RENEW, str_of(candidate->name), candidate->token);
 }
 
-static void take_campaign(struct candidate *candidate, const struct election_request *request)
+static void on_campaign_response(struct simulated_candidate *candidate,
+                                 const struct election_request *request)
 {
     if (request->err != EA_OK || !request->elected) {
-        plan_after(candidate, candidate->simulation->interval_ms);
-    } else if (candidate->waits) { /* what it was granted counts from the answer, which may be late */
+        schedule_after(candidate, candidate->simulation->interval_ms);
+    } else if (candidate
+                   ->uses_long_poll) { /* what it was granted counts from the answer, which may be late */
         candidate->token = request->lease.token;
         candidate->state = CANDIDATE_LEADING;
         candidate->until = (struct mono){0};
-        extend(candidate);
+        renew(candidate);
     } else {
         lead(candidate, &request->lease);
-        plan_after(candidate, candidate->simulation->term_ms / 3);
+        schedule_after(candidate, candidate->simulation->term_ms / 3);
     }
 }
 
-static void take_extension(struct candidate *candidate, const struct election_request *request)
+static void on_renew_response(struct simulated_candidate *candidate, const struct election_request *request)
 {
     if (request->err == EA_OK) {
         lead(candidate, &request->lease);
-        plan_after(candidate, candidate->simulation->term_ms / 3);
+        schedule_after(candidate, candidate->simulation->term_ms / 3);
     } else if (request->err == EA_HELD || request->err == EA_NOT_FOUND) {
         stop_leading(candidate, true); /* it is told so, and believes it */
-        plan_after(candidate, 0);
+        schedule_after(candidate, 0);
     } else { /* perhaps it is extended: it asks again while it may still lead */
-        plan_after(candidate, candidate->simulation->interval_ms);
+        schedule_after(candidate, candidate->simulation->interval_ms);
     }
 }
 
-static void answered(struct agent_call *call)
+static void on_response(struct agent_call *call)
 {
-    struct candidate *candidate = call->user;
+    struct simulated_candidate *candidate = call->user;
     const struct election_request *request = call->request;
     bool decided = request->err == EA_OK || request->err == EA_HELD || request->err == EA_NOT_FOUND;
-    candidate->asking = false;
-    candidate->simulation->unanswered += !decided;
+    candidate->has_request = false;
+    candidate->simulation->n_failed += !decided;
     if (candidate->simulation->closing) {
         return;
     }
     if (request->op == OP_CAMPAIGN) {
-        take_campaign(candidate, request);
+        on_campaign_response(candidate, request);
     } else if (request->op == OP_RENEW) {
-        take_extension(candidate, request);
+        on_renew_response(candidate, request);
     } else { /* Given up, whatever is answered. Without an answer it does not stand before its old validity is over. */
-        plan(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
+        schedule(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
     }
 }
 
 /* --- what happens to a leader --- */
 
-static void go_away(struct candidate *candidate, int64_t most_ms)
+static void go_down(struct simulated_candidate *candidate, int64_t max_ms)
 {
-    candidate->state = CANDIDATE_AWAY;
-    plan_after(candidate, rng_range(loop_rng(candidate->simulation->loop), most_ms / 10, most_ms));
+    candidate->state = CANDIDATE_DOWN;
+    schedule_after(candidate, rng_range(loop_rng(candidate->simulation->loop), max_ms / 10, max_ms));
 }
 
-static void name(struct candidate *candidate)
+static void assign_name(struct simulated_candidate *candidate)
 {
     (void)snprintf(candidate->name, sizeof candidate->name, "candidate-%u.%u", candidate->number,
-                   candidate->life++);
+                   candidate->incarnation++);
 }
 
 /* Somebody else who stands for the same; NULL: nobody does. */
-static const struct candidate *heir_of(const struct candidate *candidate)
+static const struct simulated_candidate *pick_successor(const struct simulated_candidate *candidate)
 {
     const struct simulation *simulation = candidate->simulation;
     uint64_t first = rng_below(loop_rng(simulation->loop), simulation->n_candidates);
     for (uint32_t i = 0; i < simulation->n_candidates; i++) {
-        const struct candidate *other = &simulation->candidates[(first + i) % simulation->n_candidates];
+        const struct simulated_candidate *other =
+            &simulation->candidates[(first + i) % simulation->n_candidates];
         if (other != candidate && other->election == candidate->election &&
-            other->state == CANDIDATE_STANDING) {
+            other->state == CANDIDATE_CAMPAIGNING) {
             return other;
         }
     }
     return NULL;
 }
 
-static void give_up(struct candidate *candidate, const struct candidate *heir)
+static void release_lease(struct simulated_candidate *candidate, const struct simulated_candidate *successor)
 {
     uint64_t token = candidate->token;
     stop_leading(candidate, true);
-    ask(candidate, heir != NULL ? OP_HANDOVER : OP_RESIGN,
-        str_of(heir != NULL ? heir->name : candidate->name), token);
+    send_request(candidate, successor != NULL ? OP_HANDOVER : OP_RESIGN,
+                 str_of(successor != NULL ? successor->name : candidate->name), token);
 }
 
-static void suffer(struct candidate *candidate, enum fault fault)
+static void inject_fault(struct simulated_candidate *candidate, enum fault fault)
 {
     struct simulation *simulation = candidate->simulation;
-    const struct candidate *heir = fault == FAULT_HANDOVER ? heir_of(candidate) : NULL;
-    simulation->injected[fault == FAULT_HANDOVER && heir == NULL ? FAULT_RESIGN : fault]++;
+    const struct simulated_candidate *successor = fault == FAULT_HANDOVER ? pick_successor(candidate) : NULL;
+    simulation->injected[fault == FAULT_HANDOVER && successor == NULL ? FAULT_RESIGN : fault]++;
     switch (fault) {
     case FAULT_CRASH:
         stop_leading(candidate, true);
         candidate->past = 0;
-        name(candidate);
-        go_away(candidate, simulation->term_ms);
+        assign_name(candidate);
+        go_down(candidate, simulation->term_ms);
         break;
     case FAULT_PAUSE: /* until its validity is over it may do what leaders do */
         stop_leading(candidate, false);
-        go_away(candidate, 3 * (int64_t)simulation->term_ms);
+        go_down(candidate, 3 * (int64_t)simulation->term_ms);
         break;
     case FAULT_CUT:
-        extend(candidate);
+        renew(candidate);
         agent_call_cancel(&candidate->call);
-        candidate->asking = false;
-        plan_after(candidate, simulation->interval_ms);
+        candidate->has_request = false;
+        schedule_after(candidate, simulation->interval_ms);
         break;
     default:
-        give_up(candidate, heir);
+        release_lease(candidate, successor);
     }
 }
 
@@ -230,7 +235,7 @@ static void suffer(struct candidate *candidate, enum fault fault)
 
 static void step(struct loop *loop, struct loop_timer *timer)
 {
-    struct candidate *candidate = CONTAINER_OF(timer, struct candidate, timer);
+    struct simulated_candidate *candidate = CONTAINER_OF(timer, struct simulated_candidate, timer);
     const struct simulation *simulation = candidate->simulation;
     bool leads = candidate->state == CANDIDATE_LEADING;
     if (leads && !mono_before(now_of(candidate), candidate->until)) {
@@ -241,36 +246,36 @@ static void step(struct loop *loop, struct loop_timer *timer)
         return;
     }
     if (!leads) {
-        candidate->state = CANDIDATE_STANDING;
+        candidate->state = CANDIDATE_CAMPAIGNING;
         campaign(candidate);
     } else if (rng_below(loop_rng(loop), 100) < simulation->faults) {
-        suffer(candidate, (enum fault)rng_below(loop_rng(loop), FAULT_COUNT));
+        inject_fault(candidate, (enum fault)rng_below(loop_rng(loop), FAULT_COUNT));
     } else {
-        extend(candidate);
+        renew(candidate);
     }
 }
 
-void candidate_start(struct candidate *candidate)
+void candidate_start(struct simulated_candidate *candidate)
 {
     candidate->timer.fire = step;
-    name(candidate);
-    plan_after(candidate,
-               rng_range(loop_rng(candidate->simulation->loop), 0, candidate->simulation->interval_ms));
+    assign_name(candidate);
+    schedule_after(candidate,
+                   rng_range(loop_rng(candidate->simulation->loop), 0, candidate->simulation->interval_ms));
 }
 
-void candidate_stop(struct candidate *candidate)
+void candidate_stop(struct simulated_candidate *candidate)
 {
     loop_timer_stop(candidate->simulation->loop, &candidate->timer);
-    if (candidate->asking) {
+    if (candidate->has_request) {
         agent_call_cancel(&candidate->call);
-        candidate->asking = false;
+        candidate->has_request = false;
     }
     if (candidate->state == CANDIDATE_LEADING) {
-        give_up(candidate, NULL);
+        release_lease(candidate, NULL);
     }
 }
 
-bool candidate_is_over(const struct candidate *candidate)
+bool candidate_is_idle(const struct simulated_candidate *candidate)
 {
-    return !candidate->asking;
+    return !candidate->has_request;
 }

@@ -35,7 +35,7 @@ struct load {
     struct load_client *idle;
     struct load_conn *dirty; /* have something to write, or must be made anew */
     unsigned in_flight;
-    unsigned through; /* clients that have nothing to ask any more */
+    unsigned n_finished; /* clients that have nothing to ask any more */
     bool draining;
     uint64_t due; /* requests that were due by now, at a given rate */
     int64_t began_ns;
@@ -63,7 +63,7 @@ static void fail(struct load *load, const char *what, int errnum)
     }
 }
 
-void load_refuse(struct load_conn *conn, const char *reason)
+void load_fail(struct load_conn *conn, const char *reason)
 {
     struct load *load = conn->load;
     if (load->err == EA_OK) {
@@ -72,7 +72,7 @@ void load_refuse(struct load_conn *conn, const char *reason)
     }
 }
 
-static void touch(struct load_conn *conn)
+static void mark_dirty(struct load_conn *conn)
 {
     if (!conn->dirty) {
         conn->dirty = true;
@@ -93,12 +93,12 @@ static void write_request(struct load_conn *conn, struct load_client *client)
     conn->written++;
 }
 
-static void ask(struct load *load, struct load_client *client, int64_t due_ns)
+static void send_next(struct load *load, struct load_client *client, int64_t due_ns)
 {
     struct load_conn *conn = client->conn;
     client->request = load->options.next(load->options.user, (unsigned)(client - load->clients));
     if (client->request == NULL) {
-        load->through++;
+        load->n_finished++;
         return;
     }
     client->good = false;
@@ -110,18 +110,18 @@ static void ask(struct load *load, struct load_client *client, int64_t due_ns)
     *conn->end = client;
     conn->end = &client->next;
     load->in_flight++;
-    if (!conn->leaving) { /* else it waits for the next connection */
+    if (!conn->is_closing) { /* else it waits for the next connection */
         write_request(conn, client);
     }
-    touch(conn);
+    mark_dirty(conn);
 }
 
-void load_answered(struct load_client *client)
+void load_complete(struct load_client *client)
 {
     struct load_conn *conn = client->conn;
     struct load *load = conn->load;
     int64_t now_ns = load_now();
-    struct load_answer answer = {
+    struct load_answer response = {
         .good = client->good, .yes = client->good && client->yes, .delay_ns = now_ns - client->due_ns};
     struct load_client **at = &conn->first;
     while (*at != client) {
@@ -133,10 +133,10 @@ void load_answered(struct load_client *client)
     }
     conn->written--;
     load->in_flight--;
-    touch(conn);
-    load->options.answered(load->options.user, (unsigned)(client - load->clients), &answer);
+    mark_dirty(conn);
+    load->options.answered(load->options.user, (unsigned)(client - load->clients), &response);
     if (load->options.rate == 0 && !load->draining) {
-        ask(load, client, now_ns);
+        send_next(load, client, now_ns);
     } else {
         client->next = load->idle;
         load->idle = client;
@@ -145,7 +145,7 @@ void load_answered(struct load_client *client)
 
 /* --- connections --- */
 
-static void shut(struct load_conn *conn)
+static void close_conn(struct load_conn *conn)
 {
     if (conn->fd >= 0) {
         (void)close(conn->fd);
@@ -154,7 +154,7 @@ static void shut(struct load_conn *conn)
     SSL_free(conn->ssl);
     conn->ssl = NULL;
     buf_fini(&conn->out);
-    buf_fini(&conn->kept);
+    buf_fini(&conn->partial);
 }
 
 static void fail_tls(struct load_conn *conn)
@@ -164,7 +164,7 @@ static void fail_tls(struct load_conn *conn)
     const char *reason = verified != X509_V_OK ? X509_verify_cert_error_string(verified)
                                                : ERR_reason_error_string(ERR_get_error());
     (void)snprintf(text, sizeof text, "TLS: %s", reason != NULL ? reason : "handshake failed");
-    load_refuse(conn, text);
+    load_fail(conn, text);
 }
 
 /* The handshake and writes block. Later input goes through a memory BIO, so a partial record does not. */
@@ -203,20 +203,20 @@ static void open_conn(struct load_conn *conn)
 {
     struct load *load = conn->load;
     int yes = 1;
-    struct timeval patience = {.tv_sec = CONNECT_S}; /* connect() heeds it, too */
-    shut(conn);
-    conn->leaving = false;
+    struct timeval timeout = {.tv_sec = CONNECT_S}; /* connect() heeds it, too */
+    close_conn(conn);
+    conn->is_closing = false;
     conn->written = 0;
     conn->skip = 0;
     conn->last = false;
-    conn->greeted = false;
+    conn->has_settings = false;
     conn->stream = 0;
     conn->unacked = 0;
     conn->n = 0;
     conn->fd = socket(load->address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (conn->fd >= 0) {
-        (void)setsockopt(conn->fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
-        (void)setsockopt(conn->fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+        (void)setsockopt(conn->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        (void)setsockopt(conn->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
         (void)setsockopt(conn->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
     }
     if (conn->fd < 0 || connect(conn->fd, (struct sockaddr *)&load->address, load->address_n) < 0) {
@@ -231,21 +231,21 @@ static void open_conn(struct load_conn *conn)
         fail(load, "epoll_ctl", errno);
     }
     if (load->options.grpc) {
-        load_grpc_hello(&conn->out);
+        load_grpc_preface(&conn->out);
     }
     for (struct load_client *client = conn->first; client != NULL; client = client->next) {
         write_request(conn, client);
     }
-    touch(conn);
+    mark_dirty(conn);
 }
 
 /* The server has closed it. What was under way is not asked again: it may have been done. */
-static void lose(struct load_conn *conn)
+static void fail_in_flight(struct load_conn *conn)
 {
-    conn->leaving = true;
+    conn->is_closing = true;
     while (conn->written > 0 && conn->first != NULL) {
         conn->first->good = false;
-        load_answered(conn->first);
+        load_complete(conn->first);
     }
 }
 
@@ -256,11 +256,11 @@ static void flush(struct load *load)
         load->dirty = conn->next_dirty;
         conn->dirty = false;
         /* Over HTTP/1.1 the answer that says so is the last one, over HTTP/2 all are given. */
-        if (conn->leaving && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
+        if (conn->is_closing && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
             open_conn(conn);
         }
         if (conn->out.n > 0 && load->err == EA_OK && !send_output(conn)) {
-            lose(conn);
+            fail_in_flight(conn);
         }
         buf_clear(&conn->out);
     }
@@ -284,7 +284,7 @@ static void read_input(struct load *load, struct load_conn *conn)
         return;
     }
     if (n <= 0) {
-        lose(conn);
+        fail_in_flight(conn);
         open_conn(conn);
     } else if (conn->ssl != NULL) {
         read_tls(conn, input, (int)n);
@@ -292,7 +292,7 @@ static void read_input(struct load *load, struct load_conn *conn)
         (void)load_read(conn, str_from(input, (size_t)n));
     }
     if (conn->out.n > 0) {
-        touch(conn);
+        mark_dirty(conn);
     }
 }
 
@@ -304,11 +304,11 @@ static void wait_until(struct load *load, int64_t until_ns)
     struct epoll_event events[EVENTS];
     flush(load);
     int64_t ns = until_ns - load_now();
-    struct timespec patience = {0, 0};
+    struct timespec timeout = {0, 0};
     if (ns > 0) {
-        patience = (struct timespec){.tv_sec = ns / SECOND_NS, .tv_nsec = ns % SECOND_NS};
+        timeout = (struct timespec){.tv_sec = ns / SECOND_NS, .tv_nsec = ns % SECOND_NS};
     }
-    int n = load->err == EA_OK ? epoll_pwait2(load->epoll, events, EVENTS, &patience, NULL) : 0;
+    int n = load->err == EA_OK ? epoll_pwait2(load->epoll, events, EVENTS, &timeout, NULL) : 0;
     if (n < 0 && errno != EINTR) {
         fail(load, "epoll_pwait2", errno);
     }
@@ -318,32 +318,32 @@ static void wait_until(struct load *load, int64_t until_ns)
 }
 
 /* Asks what is due; returns when something will be. */
-static int64_t ask_due(struct load *load, int64_t now_ns, int64_t until_ns)
+static int64_t send_due(struct load *load, int64_t now_ns, int64_t until_ns)
 {
     int64_t rate = load->options.rate;
     int64_t next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
     while (next_ns <= now_ns && load->idle != NULL) {
         struct load_client *client = load->idle;
-        unsigned through = load->through;
+        unsigned n_finished = load->n_finished;
         load->idle = client->next;
-        ask(load, client, next_ns);
-        load->due += load->through == through;
+        send_next(load, client, next_ns);
+        load->due += load->n_finished == n_finished;
         next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
     }
     return load->idle != NULL && next_ns < until_ns ? next_ns : until_ns;
 }
 
-static bool is_over(const struct load *load)
+static bool is_finished(const struct load *load)
 {
-    return load->err != EA_OK || (load->through == load->options.clients && load->in_flight == 0);
+    return load->err != EA_OK || (load->n_finished == load->options.clients && load->in_flight == 0);
 }
 
-void load_ask(struct load *load)
+void load_send_idle(struct load *load)
 {
     while (load->idle != NULL) {
         struct load_client *client = load->idle;
         load->idle = client->next;
-        ask(load, client, load_now());
+        send_next(load, client, load_now());
     }
 }
 
@@ -355,11 +355,11 @@ enum err load_run(struct load *load, int64_t until_ns, struct error *error)
         load->began_ns = load_now();
     }
     if (load->options.rate == 0) {
-        load_ask(load);
+        load_send_idle(load);
     }
-    for (int64_t now_ns = load_now(); now_ns < until_ns && !is_over(load); now_ns = load_now()) {
-        int64_t wake_ns = load->options.rate > 0 ? ask_due(load, now_ns, until_ns) : until_ns;
-        if (!is_over(load)) {
+    for (int64_t now_ns = load_now(); now_ns < until_ns && !is_finished(load); now_ns = load_now()) {
+        int64_t wake_ns = load->options.rate > 0 ? send_due(load, now_ns, until_ns) : until_ns;
+        if (!is_finished(load)) {
             wait_until(load, wake_ns);
         }
     }
@@ -387,7 +387,7 @@ enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
 
 /* --- life --- */
 
-static enum err look_up(struct load *load, struct error *error)
+static enum err resolve_host(struct load *load, struct error *error)
 {
     char port[8];
     struct addrinfo *found = NULL;
@@ -415,7 +415,7 @@ static enum err look_up(struct load *load, struct error *error)
     return EA_OK;
 }
 
-static enum err allow_files(rlim_t n, struct error *error)
+static enum err raise_file_limit(rlim_t n, struct error *error)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < n) {
@@ -460,9 +460,9 @@ enum err load_open(struct load **out, const struct load_options *options, struct
 {
     struct load *load = load_new(options, error);
     load->epoll = epoll_create1(EPOLL_CLOEXEC);
-    load->err = allow_files((rlim_t)load->n_conns + SPARE_FILES, error);
+    load->err = raise_file_limit((rlim_t)load->n_conns + SPARE_FILES, error);
     if (load->err == EA_OK) {
-        load->err = look_up(load, error);
+        load->err = resolve_host(load, error);
     }
     for (unsigned i = 0; i < load->n_conns && load->err == EA_OK; i++) {
         open_conn(&load->conns[i]);
@@ -479,7 +479,7 @@ enum err load_open(struct load **out, const struct load_options *options, struct
 void load_close(struct load *load)
 {
     for (unsigned i = 0; i < load->n_conns; i++) {
-        shut(&load->conns[i]);
+        close_conn(&load->conns[i]);
     }
     if (load->epoll >= 0) {
         (void)close(load->epoll);

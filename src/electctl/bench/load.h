@@ -44,7 +44,7 @@ struct load_options {
     int64_t rate;    /* requests per second of all clients; 0: as many as are answered */
     /* The client's next request, which stays until it is answered; NULL: it is through. */
     const struct load_request *(*next)(void *user, unsigned client);
-    void (*answered)(void *user, unsigned client, const struct load_answer *answer);
+    void (*answered)(void *user, unsigned client, const struct load_answer *response);
     void *user;
 };
 

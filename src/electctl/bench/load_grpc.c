@@ -103,7 +103,7 @@ void load_grpc(struct load_request *request, const char *method, struct str mess
     buf_fini(&fields);
 }
 
-void load_grpc_hello(struct buf *out)
+void load_grpc_preface(struct buf *out)
 {
     buf_add_str(out, STR("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
     add_frame(out, 6, FRAME_SETTINGS, 0);
@@ -118,7 +118,7 @@ void load_grpc_write(struct load_conn *conn, struct load_client *client)
 {
     const struct load_request *request = client->request;
     conn->stream += conn->stream == 0 ? 1 : 2;
-    conn->leaving = conn->leaving || conn->stream >= STREAM_LAST;
+    conn->is_closing = conn->is_closing || conn->stream >= STREAM_LAST;
     client->stream = conn->stream;
     uint32_t number = htonl(conn->stream);
     size_t at = conn->out.n;
@@ -153,17 +153,17 @@ static struct load_client *client_of(const struct load_conn *conn)
 }
 
 /* It may come in several frames. */
-static void take_message(struct load_client *client, const uint8_t *piece, size_t n)
+static void on_data(struct load_client *client, const uint8_t *piece, size_t n)
 {
-    size_t room = MESSAGE_BYTES - client->message_n;
-    memcpy(client->message + client->message_n, piece, n < room ? n : room);
-    client->message_n += n < room ? n : room;
+    size_t available = MESSAGE_BYTES - client->message_n;
+    memcpy(client->message + client->message_n, piece, n < available ? n : available);
+    client->message_n += n < available ? n : available;
     client->good = client->message_n >= 5;
     client->yes =
         client->message_n == MESSAGE_BYTES && client->message[5] == 1 << 3 && client->message[6] == 1;
 }
 
-static void take_control(struct load_conn *conn, uint8_t type, uint8_t flags, size_t length)
+static void on_control_frame(struct load_conn *conn, uint8_t type, uint8_t flags, size_t length)
 {
     if (type == FRAME_SETTINGS && (flags & FLAG_ACK) == 0) {
         add_frame(&conn->out, 0, FRAME_SETTINGS, FLAG_ACK);
@@ -171,17 +171,17 @@ static void take_control(struct load_conn *conn, uint8_t type, uint8_t flags, si
         add_frame(&conn->out, 8, FRAME_PING, FLAG_ACK);
         buf_add(&conn->out, conn->head + FRAME_HEAD_BYTES, 8);
     } else if (type == FRAME_GOAWAY) {
-        conn->leaving = true;
+        conn->is_closing = true;
     }
 }
 
 /* A whole frame; of its payload only the first CONTROL_BYTES are in head. */
-static void take_frame(struct load_conn *conn, size_t length)
+static void on_frame(struct load_conn *conn, size_t length)
 {
     uint8_t type = conn->head[3];
     uint8_t flags = conn->head[4];
     if (type != FRAME_DATA && type != FRAME_HEADERS && type != FRAME_RST) {
-        take_control(conn, type, flags, length);
+        on_control_frame(conn, type, flags, length);
         return;
     }
     struct load_client *client = client_of(conn);
@@ -192,11 +192,11 @@ static void take_frame(struct load_conn *conn, size_t length)
         return;
     }
     if (type == FRAME_DATA) {
-        take_message(client, conn->head + FRAME_HEAD_BYTES, length < CONTROL_BYTES ? length : CONTROL_BYTES);
+        on_data(client, conn->head + FRAME_HEAD_BYTES, length < CONTROL_BYTES ? length : CONTROL_BYTES);
     }
     client->good = client->good && type != FRAME_RST;
     if (type == FRAME_RST || (flags & FLAG_END_STREAM) != 0) {
-        load_answered(client);
+        load_complete(client);
     }
 }
 
@@ -208,9 +208,10 @@ static size_t frame_length(const struct load_conn *conn)
 /* What the head says can be: a server begins with its settings, whatever it is asked. */
 static bool is_frame(struct load_conn *conn)
 {
-    bool can_be = frame_length(conn) <= FRAME_BYTES && (conn->greeted || conn->head[3] == FRAME_SETTINGS);
-    conn->greeted = true;
-    return can_be;
+    bool is_valid =
+        frame_length(conn) <= FRAME_BYTES && (conn->has_settings || conn->head[3] == FRAME_SETTINGS);
+    conn->has_settings = true;
+    return is_valid;
 }
 
 void load_grpc_read(struct load_conn *conn, struct str input)
@@ -240,7 +241,7 @@ void load_grpc_read(struct load_conn *conn, struct str input)
             break;
         }
         if (wanted == FRAME_HEAD_BYTES && !is_frame(conn)) {
-            load_refuse(conn, "the server does not support gRPC; for TLS, use an https:// address");
+            load_fail(conn, "the server does not support gRPC; for TLS, use an https:// address");
             return;
         }
         if (wanted == FRAME_HEAD_BYTES && frame_length(conn) != 0) {
@@ -248,6 +249,6 @@ void load_grpc_read(struct load_conn *conn, struct str input)
         }
         conn->n = 0;
         conn->skip = length - (wanted - FRAME_HEAD_BYTES);
-        take_frame(conn, length);
+        on_frame(conn, length);
     }
 }

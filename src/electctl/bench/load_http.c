@@ -30,15 +30,15 @@ void load_http(struct load_request *request, const char *host, const char *verb,
 /* The value of a field of the head, if the line is of that name. */
 static bool read_field(struct str line, struct str name, struct str *value)
 {
-    bool is = line.n > name.n && line.p[name.n] == ':' && strncasecmp(line.p, name.p, name.n) == 0;
-    if (is) {
+    bool matches = line.n > name.n && line.p[name.n] == ':' && strncasecmp(line.p, name.p, name.n) == 0;
+    if (matches) {
         *value = str_trim((struct str){line.p + name.n + 1, line.n - name.n - 1});
     }
-    return is;
+    return matches;
 }
 
 /* "close", or "upgrade, close" */
-static bool says_close(struct str value)
+static bool has_close_token(struct str value)
 {
     bool close = false;
     for (struct str word; str_split(&value, ',', &word);) {
@@ -56,11 +56,11 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
     const char *end = memmem(input.p, input.n, "\r\n\r\n", 4);
     struct str begins = {input.p, input.n < PROTOCOL.n ? input.n : PROTOCOL.n};
     if (!str_starts(PROTOCOL, begins)) {
-        load_refuse(conn, "the server does not support HTTP/1.1");
+        load_fail(conn, "the server does not support HTTP/1.1");
         return 0;
     }
     if ((end != NULL ? (size_t)(end - input.p) + 3 : input.n) > HEAD_BYTES_MAX) {
-        load_refuse(conn, "response headers exceed 16 KiB");
+        load_fail(conn, "response headers exceed 16 KiB");
         return 0;
     }
     if (end == NULL) {
@@ -77,11 +77,11 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
         if (read_field(line, STR("content-length"), &value)) {
             sized = str_to_u64(value, &length);
         } else if (read_field(line, STR("connection"), &value)) {
-            last = last || says_close(value);
+            last = last || has_close_token(value);
         }
     }
     if (!sized && !last) {
-        load_refuse(conn, "response has no Content-Length; connect to the agent without a proxy");
+        load_fail(conn, "response has no Content-Length; connect to the agent without a proxy");
         return 0;
     }
     size_t head = (size_t)(end - input.p) + 4;
@@ -97,12 +97,12 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
 }
 
 /* Answers come in the order of their questions. What comes behind the last one, or without a question, is none. */
-static struct str read_answers(struct load_conn *conn, struct str input)
+static struct str read_responses(struct load_conn *conn, struct str input)
 {
-    while (input.n > 0 && !conn->leaving) {
+    while (input.n > 0 && !conn->is_closing) {
         struct load_client *client = load_first(conn);
         if (client == NULL) {
-            conn->leaving = true;
+            conn->is_closing = true;
             break;
         }
         if (conn->skip == 0) {
@@ -116,8 +116,8 @@ static struct str read_answers(struct load_conn *conn, struct str input)
         conn->skip -= skipped;
         input = (struct str){input.p + skipped, input.n - skipped};
         if (conn->skip == 0) {
-            conn->leaving = conn->last;
-            load_answered(client);
+            conn->is_closing = conn->last;
+            load_complete(client);
         }
     }
     return STR("");
@@ -126,14 +126,14 @@ static struct str read_answers(struct load_conn *conn, struct str input)
 void load_http_read(struct load_conn *conn, struct str input)
 {
     struct buf left = BUF_EMPTY;
-    if (conn->kept.n > 0) {
-        buf_add_str(&conn->kept, input);
-        input = buf_str(&conn->kept);
+    if (conn->partial.n > 0) {
+        buf_add_str(&conn->partial, input);
+        input = buf_str(&conn->partial);
     }
-    input = read_answers(conn, input);
+    input = read_responses(conn, input);
     if (input.n > 0) {
         buf_add_str(&left, input);
     }
-    buf_fini(&conn->kept);
-    conn->kept = left;
+    buf_fini(&conn->partial);
+    conn->partial = left;
 }

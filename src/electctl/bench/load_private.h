@@ -24,7 +24,7 @@ struct load_conn {
     struct load *load;
     int fd;
     struct ssl_st *ssl;        /* NULL: plain text */
-    bool leaving;              /* the server takes nothing more here */
+    bool is_closing;           /* the server takes nothing more here */
     struct load_client *first; /* under way, in the order in which they asked */
     struct load_client **end;
     unsigned written; /* of them, from the first on */
@@ -33,10 +33,10 @@ struct load_conn {
     struct load_conn *next_dirty;
     size_t skip; /* of a body or frame, still to come */
     /* HTTP/1.1 */
-    struct buf kept; /* of a head that has not arrived whole */
-    bool last;       /* the answer that arrives says that the server closes behind it */
+    struct buf partial; /* of a head that has not arrived whole */
+    bool last;          /* the answer that arrives says that the server closes behind it */
     /* HTTP/2 */
-    bool greeted;                                   /* the server's first frame has come */
+    bool has_settings;                              /* the server's first frame has come */
     uint32_t stream;                                /* of the last request */
     uint32_t unacked;                               /* bytes of DATA since the window was last opened */
     uint8_t head[FRAME_HEAD_BYTES + CONTROL_BYTES]; /* of the frame that arrives */
@@ -50,21 +50,21 @@ static inline struct load_client *load_first(const struct load_conn *conn)
 }
 
 /* A client has its whole answer: takes it off the connection, and lets it ask the next. */
-void load_answered(struct load_client *client);
+void load_complete(struct load_client *client);
 
 /* What answers there can't be measured so: the run ends with these words. */
-void load_refuse(struct load_conn *conn, const char *reason);
+void load_fail(struct load_conn *conn, const char *reason);
 
 /* --- A load without a network, for who plays the server itself --- */
 
 /* All but the connections: what is asked stands in their `out`. */
 struct load *load_new(const struct load_options *options, struct error *error);
 struct load_conn *load_conn_of(const struct load *load, unsigned index);
-void load_ask(struct load *load);                             /* every client that is idle */
+void load_send_idle(struct load *load);                       /* every client that is idle */
 enum err load_read(struct load_conn *conn, struct str input); /* what has arrived there */
 
 /* What a connection begins with. */
-void load_grpc_hello(struct buf *out);
+void load_grpc_preface(struct buf *out);
 /* The client's request goes out as this connection's next. */
 void load_grpc_write(struct load_conn *conn, struct load_client *client);
 /* What has arrived. */

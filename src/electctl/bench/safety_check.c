@@ -4,87 +4,91 @@
 #include <stdio.h>
 #include <string.h>
 
-static void note_over(struct safety_check *judge, struct mono when)
+static void extend_last_end(struct safety_check *checker, struct mono when)
 {
-    judge->over = mono_max(judge->over, when);
+    checker->last_end = mono_max(checker->last_end, when);
 }
 
 /* This token's belief, or room for it. */
-static struct belief *belief_of(struct safety_check *judge, uint64_t token)
+static struct granted_lease *find_lease(struct safety_check *checker, uint64_t token)
 {
-    struct belief *room = &judge->beliefs[0];
-    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
-        struct belief *belief = &judge->beliefs[i];
-        if (belief->token == token) {
-            return belief;
+    struct granted_lease *oldest = &checker->leases[0];
+    for (size_t i = 0; i < SAFETY_CHECK_LEASES; i++) {
+        struct granted_lease *lease = &checker->leases[i];
+        if (lease->token == token) {
+            return lease;
         }
-        room = mono_before(belief->until, room->until) ? belief : room;
+        oldest = mono_before(lease->until, oldest->until) ? lease : oldest;
     }
-    *room = (struct belief){.token = 0};
-    return room;
+    *oldest = (struct granted_lease){.token = 0};
+    return oldest;
 }
 
-static void find_others(const struct safety_check *judge, const char *who, uint64_t token, struct mono now,
-                        struct buf *wrong)
+static void check_overlap(const struct safety_check *checker, const char *candidate_name, uint64_t token,
+                          struct mono now, struct buf *report)
 {
-    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
-        const struct belief *other = &judge->beliefs[i];
+    for (size_t i = 0; i < SAFETY_CHECK_LEASES; i++) {
+        const struct granted_lease *other = &checker->leases[i];
         if (other->token != 0 && other->token != token && mono_before(now, other->until)) {
-            buf_format(wrong,
+            buf_format(report,
                        "two leaders: %s was granted token %" PRIu64 " while %s holds token %" PRIu64
                        " for %" PRId64 " ms more\n",
-                       who, token, other->who, other->token, mono_sub(other->until, now) / 1000);
+                       candidate_name, token, other->candidate_name, other->token,
+                       mono_sub(other->until, now) / 1000);
         }
     }
 }
 
-void safety_check_leads(struct safety_check *judge, const char *who, uint64_t token, uint64_t known,
-                        struct mono until, struct mono now, int64_t *gap_us, struct buf *wrong)
+void safety_check_grant(struct safety_check *checker, const char *candidate_name, uint64_t token,
+                        uint64_t known, struct mono until, struct mono now, int64_t *gap_us,
+                        struct buf *report)
 {
-    struct belief *belief = belief_of(judge, token);
-    bool fresh = belief->token == 0;
+    struct granted_lease *lease = find_lease(checker, token);
+    bool is_new = lease->token == 0;
     *gap_us = -1;
     if (token == 0) {
-        buf_format(wrong, "%s was elected without a fencing token\n", who);
+        buf_format(report, "%s was elected without a fencing token\n", candidate_name);
     }
-    if (fresh && token < known) {
-        buf_format(wrong,
+    if (is_new && token < known) {
+        buf_format(report,
                    "fencing token decreased: %s campaigned after %" PRIu64
                    " was issued, and received %" PRIu64 "\n",
-                   who, known, token);
+                   candidate_name, known, token);
     }
-    if (!fresh && strcmp(belief->who, who) != 0) {
-        buf_format(wrong, "token %" PRIu64 " was given to %s and to %s\n", token, belief->who, who);
+    if (!is_new && strcmp(lease->candidate_name, candidate_name) != 0) {
+        buf_format(report, "token %" PRIu64 " was given to %s and to %s\n", token, lease->candidate_name,
+                   candidate_name);
     }
-    if (belief->ended) {
-        buf_format(wrong, "%s leads again with token %" PRIu64 ", which had been released\n", who, token);
+    if (lease->is_released) {
+        buf_format(report, "%s leads again with token %" PRIu64 ", which had been released\n", candidate_name,
+                   token);
     }
-    judge->highest = token > judge->highest ? token : judge->highest;
+    checker->highest = token > checker->highest ? token : checker->highest;
     if (!mono_before(now, until)) {
         return; /* told too late to believe in it */
     }
-    find_others(judge, who, token, now, wrong);
-    if (fresh) {
-        judge->tenures++;
-        *gap_us = judge->over.us != 0 ? mono_sub(now, mono_min(judge->over, now)) : -1;
-        belief->token = token;
-        (void)snprintf(belief->who, sizeof belief->who, "%s", who);
+    check_overlap(checker, candidate_name, token, now, report);
+    if (is_new) {
+        checker->n_leases++;
+        *gap_us = checker->last_end.us != 0 ? mono_sub(now, mono_min(checker->last_end, now)) : -1;
+        lease->token = token;
+        (void)snprintf(lease->candidate_name, sizeof lease->candidate_name, "%s", candidate_name);
     }
-    belief->until = mono_max(belief->until, until);
-    note_over(judge, belief->until);
+    lease->until = mono_max(lease->until, until);
+    extend_last_end(checker, lease->until);
 }
 
-void safety_check_gives_up(struct safety_check *judge, uint64_t token, struct mono now)
+void safety_check_release(struct safety_check *checker, uint64_t token, struct mono now)
 {
-    judge->over = (struct mono){0};
-    for (size_t i = 0; i < SAFETY_CHECK_BELIEFS; i++) {
-        struct belief *belief = &judge->beliefs[i];
-        if (belief->token == token && token != 0) {
-            belief->until = mono_min(belief->until, now);
-            belief->ended = true;
+    checker->last_end = (struct mono){0};
+    for (size_t i = 0; i < SAFETY_CHECK_LEASES; i++) {
+        struct granted_lease *lease = &checker->leases[i];
+        if (lease->token == token && token != 0) {
+            lease->until = mono_min(lease->until, now);
+            lease->is_released = true;
         }
-        if (belief->token != 0) {
-            note_over(judge, belief->until);
+        if (lease->token != 0) {
+            extend_last_end(checker, lease->until);
         }
     }
 }

@@ -43,16 +43,16 @@ const struct option options_simulate[] = {
            .high = 100),
     OPTION_END(struct simulate_options)};
 
-struct show_run {
+struct simulate_run {
     struct simulation simulation;
-    const struct call *call;
-    struct agent_client **remotes;
-    uint32_t n_remotes;
+    const struct invocation *invocation;
+    struct agent_client **clients;
+    uint32_t n_clients;
     struct mono began;
     struct mono ends;
     struct loop_timer timer;
     uv_signal_t interrupt;
-    bool told; /* a line that is written anew stands on the terminal */
+    bool has_progress_line; /* a line that is written anew stands on the terminal */
 };
 
 static const struct {
@@ -66,16 +66,16 @@ static const struct {
 
 /* --- what is shown --- */
 
-static uint64_t tenures_of(const struct simulation *simulation)
+static uint64_t count_leases(const struct simulation *simulation)
 {
     uint64_t n = 0;
     for (uint32_t i = 0; i < simulation->n_elections; i++) {
-        n += simulation->elections[i].judge.tenures;
+        n += simulation->elections[i].checker.n_leases;
     }
     return n;
 }
 
-static void print_progress(struct show_run *run)
+static void print_progress(struct simulate_run *run)
 {
     const struct simulation *simulation = &run->simulation;
     uint32_t led = 0;
@@ -87,9 +87,9 @@ static void print_progress(struct show_run *run)
     (void)fprintf(
         stderr,
         "%s%4" PRId64 " s  %u of %u led  %" PRIu64 " leaders  %" PRIu64 " failed  %" PRIu64 " violations%s",
-        terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections, tenures_of(simulation),
-        simulation->unanswered, simulation->violations, terminal ? "\033[K" : "\n");
-    run->told = terminal;
+        terminal ? "\r" : "", past_us / 1000000, led, simulation->n_elections, count_leases(simulation),
+        simulation->n_failed, simulation->violations, terminal ? "\033[K" : "\n");
+    run->has_progress_line = terminal;
 }
 
 static void print_json(const struct simulation *simulation)
@@ -101,8 +101,8 @@ static void print_json(const struct simulation *simulation)
     }
     json_t *value = json_pack(
         "{s:I,s:I,s:I,s:I,s:o,s:{s:I,s:I,s:I}}", "violations", (json_int_t)simulation->violations, "tenures",
-        (json_int_t)tenures_of(simulation), "requests", (json_int_t)simulation->asked, "unanswered",
-        (json_int_t)simulation->unanswered, "injected", faults, "without_leader_us", "p50",
+        (json_int_t)count_leases(simulation), "requests", (json_int_t)simulation->n_requests, "unanswered",
+        (json_int_t)simulation->n_failed, "injected", faults, "without_leader_us", "p50",
         histogram_at(&simulation->gaps, 500000), "p99", histogram_at(&simulation->gaps, 990000), "longest",
         histogram_at(&simulation->gaps, 1000000));
     output_json(value);
@@ -117,7 +117,7 @@ static void add_faults(const struct simulation *simulation, struct buf *out)
     buf_add(out, "", 1);
 }
 
-static void print_verdict(const struct simulation *simulation)
+static void print_summary(const struct simulation *simulation)
 {
     struct output_table table = {.columns = 2};
     struct buf faults = BUF_EMPTY;
@@ -125,28 +125,28 @@ static void print_verdict(const struct simulation *simulation)
     char p99[OUTPUT_DURATION_BYTES];
     char longest[OUTPUT_DURATION_BYTES];
     add_faults(simulation, &faults);
-    output_table_add(&table, SHADE_FAINT, "requests");
-    output_table_format(&table, SHADE_PLAIN, "%" PRIu64 ", %" PRIu64 " failed", simulation->asked,
-                        simulation->unanswered);
-    output_table_add(&table, SHADE_FAINT, "injected");
-    output_table_add(&table, SHADE_PLAIN, faults.p);
-    output_table_add(&table, SHADE_FAINT, "leaders");
-    output_table_format(&table, SHADE_PLAIN, "%" PRIu64, tenures_of(simulation));
-    output_table_add(&table, SHADE_FAINT, "without a leader");
-    output_table_format(&table, SHADE_PLAIN, "p50 %s, p99 %s, longest %s",
+    output_table_add(&table, STYLE_FAINT, "requests");
+    output_table_format(&table, STYLE_PLAIN, "%" PRIu64 ", %" PRIu64 " failed", simulation->n_requests,
+                        simulation->n_failed);
+    output_table_add(&table, STYLE_FAINT, "injected");
+    output_table_add(&table, STYLE_PLAIN, faults.p);
+    output_table_add(&table, STYLE_FAINT, "leaders");
+    output_table_format(&table, STYLE_PLAIN, "%" PRIu64, count_leases(simulation));
+    output_table_add(&table, STYLE_FAINT, "without a leader");
+    output_table_format(&table, STYLE_PLAIN, "p50 %s, p99 %s, longest %s",
                         output_duration(histogram_at(&simulation->gaps, 500000), p50),
                         output_duration(histogram_at(&simulation->gaps, 990000), p99),
                         output_duration(histogram_at(&simulation->gaps, 1000000), longest));
-    output_table_add(&table, SHADE_FAINT, "verdict");
+    output_table_add(&table, STYLE_FAINT, "verdict");
     if (simulation->violations == 0) {
-        output_table_add(&table, SHADE_GOOD, "no split brain; fencing tokens always increased");
+        output_table_add(&table, STYLE_GOOD, "no split brain; fencing tokens always increased");
     } else {
-        output_table_format(&table, SHADE_BAD, "%" PRIu64 " violations", simulation->violations);
+        output_table_format(&table, STYLE_BAD, "%" PRIu64 " violations", simulation->violations);
     }
     output_table_print(&table, stdout);
     buf_fini(&faults);
-    if (simulation->wrong.n > 0) {
-        (void)fwrite(simulation->wrong.p, 1, simulation->wrong.n, stdout);
+    if (simulation->report.n > 0) {
+        (void)fwrite(simulation->report.p, 1, simulation->report.n, stdout);
     }
 }
 
@@ -162,7 +162,7 @@ static void close_all(struct simulation *simulation)
 
 static void tick(struct loop *loop, struct loop_timer *timer)
 {
-    struct show_run *run = CONTAINER_OF(timer, struct show_run, timer);
+    struct simulate_run *run = CONTAINER_OF(timer, struct simulate_run, timer);
     struct simulation *simulation = &run->simulation;
     struct mono now = loop_now(loop);
     if (!simulation->closing) {
@@ -171,11 +171,11 @@ static void tick(struct loop *loop, struct loop_timer *timer)
             close_all(simulation);
         }
     } else {
-        bool over = true;
+        bool is_idle = true;
         for (uint32_t i = 0; i < simulation->n_candidates; i++) {
-            over = over && candidate_is_over(&simulation->candidates[i]);
+            is_idle = is_idle && candidate_is_idle(&simulation->candidates[i]);
         }
-        if (over) {
+        if (is_idle) {
             loop_stop(loop);
             return;
         }
@@ -187,7 +187,7 @@ static void tick(struct loop *loop, struct loop_timer *timer)
 
 static void on_interrupt(uv_signal_t *signal, int number)
 {
-    struct show_run *run = signal->data;
+    struct simulate_run *run = signal->data;
     loop_enter(run->simulation.loop);
     run->ends = loop_now(run->simulation.loop);
     loop_timer_start(run->simulation.loop, &run->timer, run->ends);
@@ -215,55 +215,56 @@ static void rotate(const char *hosts, uint32_t by, struct buf *out)
     buf_fini(&last);
 }
 
-static enum err open_remotes(struct show_run *run, struct error *error)
+static enum err open_clients(struct simulate_run *run, struct error *error)
 {
-    const struct simulate_options *own = run->call->own;
+    const struct simulate_options *options = run->invocation->command_options;
     enum err err = EA_OK;
-    run->remotes = mem_zalloc(own->clients * sizeof(struct agent_client *));
-    for (uint32_t i = 0; i < own->clients && err == EA_OK; i++) {
+    run->clients = mem_zalloc(options->clients * sizeof(struct agent_client *));
+    for (uint32_t i = 0; i < options->clients && err == EA_OK; i++) {
         struct buf hosts = BUF_EMPTY;
-        rotate(run->call->shared->host, i, &hosts);
+        rotate(run->invocation->global->host, i, &hosts);
         struct tls_options tls;
-        struct agent_client_options options = {
-            .http = request_options(run->simulation.loop, run->call->shared, buf_str(&hosts), &tls)};
-        err = agent_client_open(&run->remotes[i], &options, error);
-        run->n_remotes += err == EA_OK;
+        struct agent_client_options client_options = {
+            .http = request_options(run->simulation.loop, run->invocation->global, buf_str(&hosts), &tls)};
+        err = agent_client_open(&run->clients[i], &client_options, error);
+        run->n_clients += err == EA_OK;
         buf_fini(&hosts);
     }
     return err;
 }
 
-static void people(struct show_run *run)
+static void create_candidates(struct simulate_run *run)
 {
-    const struct simulate_options *own = run->call->own;
+    const struct simulate_options *options = run->invocation->command_options;
     struct simulation *simulation = &run->simulation;
     unsigned number = (unsigned)rng_next(loop_rng(simulation->loop));
-    simulation->n_elections = own->elections;
-    simulation->elections = mem_zalloc(own->elections * sizeof *simulation->elections);
-    for (uint32_t i = 0; i < own->elections; i++) {
+    simulation->n_elections = options->elections;
+    simulation->elections = mem_zalloc(options->elections * sizeof *simulation->elections);
+    for (uint32_t i = 0; i < options->elections; i++) {
         (void)snprintf(simulation->elections[i].name, SAFETY_CHECK_NAME_BYTES, "simulate-%08x-%u", number, i);
     }
-    simulation->n_candidates = own->clients * own->candidates;
+    simulation->n_candidates = options->clients * options->candidates;
     simulation->candidates = mem_zalloc(simulation->n_candidates * sizeof *simulation->candidates);
     for (uint32_t i = 0; i < simulation->n_candidates; i++) {
-        struct candidate *candidate = &simulation->candidates[i];
+        struct simulated_candidate *candidate = &simulation->candidates[i];
         candidate->simulation = simulation;
         /* Consecutive candidates share an election, and consecutive clients prefer different agents. */
-        candidate->election = &simulation->elections[(uint64_t)i * own->elections / simulation->n_candidates];
-        candidate->remote = run->remotes[i % own->clients];
+        candidate->election =
+            &simulation->elections[(uint64_t)i * options->elections / simulation->n_candidates];
+        candidate->client = run->clients[i % options->clients];
         candidate->number = i;
-        candidate->waits = i / 2 % 2 == 1; /* some of those for each election */
+        candidate->uses_long_poll = i / 2 % 2 == 1; /* some of those for each election */
         candidate_start(candidate);
     }
 }
 
-static void run_all(struct show_run *run)
+static void run_all(struct simulate_run *run)
 {
-    const struct simulate_options *own = run->call->own;
+    const struct simulate_options *options = run->invocation->command_options;
     struct loop *loop = run->simulation.loop;
-    people(run);
+    create_candidates(run);
     run->began = loop_now(loop);
-    run->ends = mono_add_us(run->began, own->duration_us);
+    run->ends = mono_add_us(run->began, options->duration_us);
     run->timer.fire = tick;
     loop_timer_start(loop, &run->timer, mono_add_ms(run->began, TICK_MS));
     (void)uv_signal_init(loop_uv(loop), &run->interrupt);
@@ -271,62 +272,62 @@ static void run_all(struct show_run *run)
     (void)uv_signal_start(&run->interrupt, on_interrupt, SIGINT);
     loop_run(loop);
     uv_close((uv_handle_t *)&run->interrupt, NULL);
-    if (run->told) {
+    if (run->has_progress_line) {
         (void)fputc('\n', stderr);
     }
 }
 
-static int judge_all(const struct show_run *run)
+static int report_result(const struct simulate_run *run)
 {
     const struct simulation *simulation = &run->simulation;
-    if (simulation->asked == simulation->unanswered || tenures_of(simulation) == 0) {
+    if (simulation->n_requests == simulation->n_failed || count_leases(simulation) == 0) {
         const char *reason;
         struct error error;
-        (void)agent_client_state(run->remotes[0], &reason);
+        (void)agent_client_state(run->clients[0], &reason);
         (void)error_set(&error, EA_TIMEOUT, "no leader was elected%s%s", reason[0] != '\0' ? ": " : "",
                         reason);
         return command_fail(&error);
     }
-    if (run->call->shared->output == OUTPUT_JSON) {
+    if (run->invocation->global->output == OUTPUT_JSON) {
         print_json(simulation);
     } else {
-        print_verdict(simulation);
+        print_summary(simulation);
     }
-    return simulation->violations > 0 ? OUTCOME_NO : OUTCOME_YES;
+    return simulation->violations > 0 ? OUTCOME_NEGATIVE : OUTCOME_SUCCESS;
 }
 
-int command_simulate(const struct call *call)
+int command_simulate(const struct invocation *invocation)
 {
-    const struct simulate_options *own = call->own;
+    const struct simulate_options *options = invocation->command_options;
     struct error error = ERROR_NONE;
-    struct show_run *run = mem_zalloc(sizeof *run);
-    run->call = call;
-    run->simulation.kind = call->shared->kind;
-    run->simulation.term_ms = (int32_t)(own->term_us / 1000);
-    run->simulation.interval_ms = own->interval_us / 1000;
-    run->simulation.faults = own->faults;
+    struct simulate_run *run = mem_zalloc(sizeof *run);
+    run->invocation = invocation;
+    run->simulation.kind = invocation->global->kind;
+    run->simulation.term_ms = (int32_t)(options->term_us / 1000);
+    run->simulation.interval_ms = options->interval_us / 1000;
+    run->simulation.faults = options->faults;
     log_set_level(LOG_ERROR); /* agents that fail are what it is about, and are counted */
     enum err err = loop_new(&run->simulation.loop, &(struct loop_options){0}, &error);
     int code;
     if (err == EA_OK) {
-        err = open_remotes(run, &error);
+        err = open_clients(run, &error);
     }
     if (err == EA_OK) {
         run_all(run);
-        code = judge_all(run);
+        code = report_result(run);
     } else {
         code = command_fail(&error);
     }
-    for (uint32_t i = 0; i < run->n_remotes; i++) {
-        agent_client_close(run->remotes[i]);
+    for (uint32_t i = 0; i < run->n_clients; i++) {
+        agent_client_close(run->clients[i]);
     }
     if (run->simulation.loop != NULL) {
         loop_free(run->simulation.loop);
     }
-    mem_free(run->remotes);
+    mem_free(run->clients);
     mem_free(run->simulation.candidates);
     mem_free(run->simulation.elections);
-    buf_fini(&run->simulation.wrong);
+    buf_fini(&run->simulation.report);
     mem_free(run);
     return code;
 }

@@ -27,49 +27,49 @@ struct simulation {
     int32_t term_ms;
     int64_t interval_ms; /* between two campaigns of a candidate that lost */
     uint32_t faults;     /* of 100 steps of a leader */
-    struct election *elections;
+    struct simulated_election *elections;
     uint32_t n_elections;
-    struct candidate *candidates;
+    struct simulated_candidate *candidates;
     uint32_t n_candidates;
     bool closing;
-    uint64_t asked;
-    uint64_t unanswered; /* no answer, or none that decides */
+    uint64_t n_requests;
+    uint64_t n_failed; /* no answer, or none that decides */
     uint64_t injected[FAULT_COUNT];
     struct histogram gaps; /* without a leader */
     uint64_t violations;
-    struct buf wrong; /* the first of them, a line each */
+    struct buf report; /* the first of them, a line each */
 };
 
-struct election {
+struct simulated_election {
     char name[SAFETY_CHECK_NAME_BYTES];
-    struct safety_check judge;
-    struct candidate *leader; /* who believes so; NULL: nobody is known to */
+    struct safety_check checker;
+    struct simulated_candidate *leader; /* who believes so; NULL: nobody is known to */
 };
 
-enum candidate_state { CANDIDATE_STANDING, CANDIDATE_LEADING, CANDIDATE_AWAY };
+enum candidate_state { CANDIDATE_CAMPAIGNING, CANDIDATE_LEADING, CANDIDATE_DOWN };
 
-struct candidate {
+struct simulated_candidate {
     struct simulation *simulation;
-    struct election *election;
-    struct agent_client *remote;
+    struct simulated_election *election;
+    struct agent_client *client;
     char name[SAFETY_CHECK_NAME_BYTES];
     uint32_t number;
-    uint32_t life;
-    bool waits; /* at the agent, instead of asking again and again */
+    uint32_t incarnation;
+    bool uses_long_poll; /* at the agent, instead of asking again and again */
     enum candidate_state state;
     uint64_t token;
     uint64_t past;
-    struct mono until; /* leading: its validity */
-    uint64_t known;    /* when it asked */
-    bool asking;
+    struct mono until;        /* leading: its validity */
+    uint64_t highest_at_send; /* when it asked */
+    bool has_request;
     struct election_request request;
     struct agent_call call;
     struct loop_timer timer;
 };
 
 /* Begins to stand, a moment later. */
-void candidate_start(struct candidate *candidate);
+void candidate_start(struct simulated_candidate *candidate);
 
-/* Asks nothing more; a leader resigns, which candidate_is_over() waits for. */
-void candidate_stop(struct candidate *candidate);
-bool candidate_is_over(const struct candidate *candidate);
+/* Asks nothing more; a leader resigns, which candidate_is_idle() waits for. */
+void candidate_stop(struct simulated_candidate *candidate);
+bool candidate_is_idle(const struct simulated_candidate *candidate);

@@ -13,7 +13,7 @@
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
 
-#define LOOK_AGAIN_MS 1000
+#define RETRY_MS 1000
 
 struct doctor_options {
     int64_t wait_us;
@@ -29,7 +29,7 @@ const struct option options_doctor[] = {
 
 static const char *const grades[] = {[GRADE_GOOD] = "ok", [GRADE_NOTE] = "note", [GRADE_WRONG] = "wrong"};
 
-void doctor_tell(struct doctor *doctor, enum grade grade, const char *about, const char *text)
+void doctor_report(struct doctor *doctor, enum grade grade, const char *about, const char *text)
 {
     doctor->healthy = doctor->healthy && grade != GRADE_WRONG;
     (void)json_array_append_new(doctor->findings, json_pack("{s:s,s:o,s:o}", "grade", grades[grade], "about",
@@ -37,49 +37,49 @@ void doctor_tell(struct doctor *doctor, enum grade grade, const char *about, con
                                                             output_json_string(str_of(text))));
 }
 
-static void print(const struct doctor *doctor)
+static void print_findings(const struct doctor *doctor)
 {
     struct output_table table = {.columns = 3};
     size_t i;
-    json_t *one;
-    json_array_foreach(doctor->findings, i, one)
+    json_t *finding;
+    json_array_foreach(doctor->findings, i, finding)
     {
-        const char *grade = json_string_value(json_object_get(one, "grade"));
-        enum shade shade = strcmp(grade, grades[GRADE_GOOD]) == 0    ? SHADE_GOOD
-                           : strcmp(grade, grades[GRADE_WRONG]) == 0 ? SHADE_BAD
-                                                                     : SHADE_PLAIN;
-        output_table_add(&table, shade, grade);
-        output_table_add(&table, SHADE_HEAD, json_string_value(json_object_get(one, "about")));
-        output_table_add(&table, SHADE_PLAIN, json_string_value(json_object_get(one, "text")));
+        const char *grade = json_string_value(json_object_get(finding, "grade"));
+        enum text_style style = strcmp(grade, grades[GRADE_GOOD]) == 0    ? STYLE_GOOD
+                                : strcmp(grade, grades[GRADE_WRONG]) == 0 ? STYLE_BAD
+                                                                          : STYLE_PLAIN;
+        output_table_add(&table, style, grade);
+        output_table_add(&table, STYLE_HEAD, json_string_value(json_object_get(finding, "about")));
+        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(finding, "text")));
     }
     output_table_print(&table, stdout);
 }
 
 /* --- Redis --- */
 
-struct examination {
+struct redis_check {
     struct doctor *doctor;
     struct loop *loop;
 };
 
 static void on_finding(void *user, enum redis_grade grade, const char *server, const char *text)
 {
-    static const enum grade same[] = {
+    static const enum grade grade_of[] = {
         [REDIS_GOOD] = GRADE_GOOD, [REDIS_NOTE] = GRADE_NOTE, [REDIS_WRONG] = GRADE_WRONG};
-    const struct examination *examination = user;
-    doctor_tell(examination->doctor, same[grade], server != NULL ? server : "redis", text);
+    const struct redis_check *examination = user;
+    doctor_report(examination->doctor, grade_of[grade], server != NULL ? server : "redis", text);
 }
 
 static void on_done(void *user)
 {
-    const struct examination *examination = user;
+    const struct redis_check *examination = user;
     loop_stop(examination->loop);
 }
 
 static enum err examine_redis(struct doctor *doctor, const struct election_settings *settings,
                               struct error *error)
 {
-    struct examination examination = {.doctor = doctor};
+    struct redis_check examination = {.doctor = doctor};
     struct redis_examination *redis;
     enum err err = loop_new(&examination.loop, &(struct loop_options){0}, error);
     if (err != EA_OK) {
@@ -105,9 +105,9 @@ static enum err examine_redis(struct doctor *doctor, const struct election_setti
 
 static void on_postgres_finding(void *user, enum postgres_grade grade, const char *text)
 {
-    static const enum grade same[] = {
+    static const enum grade grade_of[] = {
         [POSTGRES_OK] = GRADE_GOOD, [POSTGRES_NOTE] = GRADE_NOTE, [POSTGRES_WRONG] = GRADE_WRONG};
-    doctor_tell(user, same[grade], "postgres", text);
+    doctor_report(user, grade_of[grade], "postgres", text);
 }
 
 /* --- the command --- */
@@ -126,7 +126,7 @@ static enum err examine_store(struct doctor *doctor, const struct election_confi
     return err;
 }
 
-static void compare_store_ids(struct doctor *doctor, const struct call *call,
+static void compare_store_ids(struct doctor *doctor, const struct invocation *invocation,
                               const struct election_config *config)
 {
     struct direct *direct;
@@ -134,7 +134,7 @@ static void compare_store_ids(struct doctor *doctor, const struct call *call,
     char text[300];
     const char *host;
     json_t *agents_id;
-    if (direct_open(&direct, call, config, DIRECT_READ, &(struct error){0}) != EA_OK) {
+    if (direct_open(&direct, invocation, config, DIRECT_READ, &(struct error){0}) != EA_OK) {
         return; /* examine_store() has reported the cause */
     }
     bool available = direct_store_id(direct, id);
@@ -147,14 +147,14 @@ static void compare_store_ids(struct doctor *doctor, const struct call *call,
                            "%s%s; both can elect a "
                            "leader, so configure the same store and key prefix everywhere",
                            json_string_value(agents_id), id[0] != '\0' ? "ID " : "no ID", id);
-            doctor_tell(doctor, GRADE_WRONG, host, text);
+            doctor_report(doctor, GRADE_WRONG, host, text);
         }
     }
 }
 
-static void look_at_agents(struct doctor *doctor, const struct call *call)
+static void check_agents(struct doctor *doctor, const struct invocation *invocation)
 {
-    struct str rest = str_of(call->shared->host);
+    struct str rest = str_of(invocation->global->host);
     struct str first = STR("");
     for (struct str host; str_split(&rest, ',', &host);) {
         host = str_trim(host);
@@ -168,63 +168,64 @@ static void look_at_agents(struct doctor *doctor, const struct call *call)
         }
     }
     if (json_object_size(doctor->versions) > 1) {
-        doctor_tell(doctor, GRADE_NOTE, "agents", "agents run different versions; complete the upgrade");
+        doctor_report(doctor, GRADE_NOTE, "agents", "agents run different versions; complete the upgrade");
     }
 }
 
 /* Whether it has come as far as that; else what is wrong is said. */
-static bool look(struct doctor *doctor, const struct call *call, struct error *error)
+static bool run_checks(struct doctor *doctor, const struct invocation *invocation, struct error *error)
 {
-    const struct doctor_options *own = call->own;
+    const struct doctor_options *options = invocation->command_options;
     json_array_clear(doctor->findings);
     json_object_clear(doctor->versions);
     json_object_clear(doctor->store_ids);
     doctor->healthy = true;
-    doctor->settled = true;
+    doctor->is_quorum_complete = true;
     struct election_config config;
-    if (target_store(&config, call, error) != EA_OK) {
+    if (target_store(&config, invocation, error) != EA_OK) {
         return false;
     }
     /* Programs that use the store directly need no agent, so the default address is not tried then. */
-    if (config.store == NULL || option_source(&call->options[OPTIONS_SHARED], "host") != OPTION_DEFAULT) {
-        look_at_agents(doctor, call);
+    if (config.store == NULL ||
+        option_source(&invocation->options[OPTIONS_GLOBAL], "host") != OPTION_DEFAULT) {
+        check_agents(doctor, invocation);
     }
     if (config.store != NULL && examine_store(doctor, &config, error) != EA_OK) {
         return false;
     }
     if (config.store != NULL && json_object_size(doctor->store_ids) > 0) {
-        compare_store_ids(doctor, call, &config);
+        compare_store_ids(doctor, invocation, &config);
     }
-    doctor->healthy = doctor->healthy && (doctor->settled || own->wait_us == 0);
+    doctor->healthy = doctor->healthy && (doctor->is_quorum_complete || options->wait_us == 0);
     return true;
 }
 
-int command_doctor(const struct call *call)
+int command_doctor(const struct invocation *invocation)
 {
-    const struct doctor_options *own = call->own;
-    struct doctor doctor = {.shared = call->shared,
+    const struct doctor_options *options = invocation->command_options;
+    struct doctor doctor = {.global = invocation->global,
                             .findings = json_array(),
                             .versions = json_object(),
                             .store_ids = json_object()};
     struct error error = ERROR_NONE;
-    struct mono until = mono_add_us(clock_mono(&clock_system), own->wait_us);
+    struct mono until = mono_add_us(clock_mono(&clock_system), options->wait_us);
     int code;
-    bool looked = look(&doctor, call, &error);
-    while (looked && !doctor.healthy && mono_before(clock_mono(&clock_system), until)) {
-        (void)poll(NULL, 0, LOOK_AGAIN_MS);
-        looked = look(&doctor, call, &error);
+    bool completed = run_checks(&doctor, invocation, &error);
+    while (completed && !doctor.healthy && mono_before(clock_mono(&clock_system), until)) {
+        (void)poll(NULL, 0, RETRY_MS);
+        completed = run_checks(&doctor, invocation, &error);
     }
-    if (!looked) {
-        code = target_fail(call, &error);
+    if (!completed) {
+        code = target_fail(invocation, &error);
     } else {
-        if (call->shared->output == OUTPUT_JSON) {
+        if (invocation->global->output == OUTPUT_JSON) {
             json_t *value = json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings);
             output_json(value);
             json_decref(value);
         } else {
-            print(&doctor);
+            print_findings(&doctor);
         }
-        code = doctor.healthy ? OUTCOME_YES : OUTCOME_NO;
+        code = doctor.healthy ? OUTCOME_SUCCESS : OUTCOME_NEGATIVE;
     }
     json_decref(doctor.findings);
     json_decref(doctor.versions);

@@ -13,20 +13,20 @@
 #define LABEL_BYTES     64
 
 /* Names a period in messages. UTC, because the hosts may disagree about the zone. */
-static const char *period_label(const struct plan *plan, const struct plan_period *period,
+static const char *period_label(const struct job_plan *plan, const struct plan_period *period,
                                 char out[LABEL_BYTES])
 {
     struct tm parts = {0};
     (void)gmtime_r(&period->at, &parts);
     (void)strftime(out, LABEL_BYTES,
-                   plan->aligned ? "the period that began at %FT%TZ" : "the run scheduled for %FT%TZ",
+                   plan->is_once_per ? "the period that began at %FT%TZ" : "the run scheduled for %FT%TZ",
                    &parts);
     return out;
 }
 
-void attempt_report_missed(const struct attempt *attempt, const char *format, ...)
+void attempt_report_missed(const struct run_attempt *attempt, const char *format, ...)
 {
-    const struct run *run = attempt->leadership->run;
+    const struct run_state *run = attempt->leadership->run;
     char label[LABEL_BYTES];
     char reason[2 * ELECTION_NAME_BYTES];
     va_list arguments;
@@ -37,21 +37,21 @@ void attempt_report_missed(const struct attempt *attempt, const char *format, ..
             period_label(&run->plan, &run->plan.current, label), reason);
 }
 
-static void report_warnings(struct attempt *attempt)
+static void report_warnings(struct run_attempt *attempt)
 {
-    const struct run *run = attempt->leadership->run;
+    const struct run_state *run = attempt->leadership->run;
     const struct job_record *record = &attempt->record;
-    const struct plan_verdict *verdict = &attempt->verdict;
+    const struct plan_decision *decision = &attempt->decision;
     char host[4 * JOB_HOST_BYTES];
     char text[4 * JOB_SCHEDULE_BYTES];
-    if (attempt->warned) {
+    if (attempt->has_warned) {
         return;
     }
-    attempt->warned = verdict->future || verdict->mismatch || verdict->doubled || verdict->missed;
-    if (verdict->future) {
+    attempt->has_warned = decision->future || decision->mismatch || decision->doubled || decision->missed;
+    if (decision->future) {
         run_log(run, RUN_ALWAYS, "ignoring a run recorded in the future; check the clocks of all hosts");
     }
-    if (verdict->mismatch) {
+    if (decision->mismatch) {
         char start[WALL_TEXT_BYTES];
         wall_format(record->attempt.period, start);
         (void)str_escape(str_of(record->attempt.host), host, sizeof host);
@@ -62,14 +62,14 @@ static void report_warnings(struct attempt *attempt)
                 "skipped",
                 run->election, host, text, start);
     }
-    if (verdict->doubled) {
+    if (decision->doubled) {
         run_log(
             run, RUN_ALWAYS,
             "job \"%s\" runs twice around a period boundary: it succeeded in an invocation %s before this "
             "one; use --schedule if both belong to the same run",
             run->election, output_duration(run->plan.invoked.us - record->success.invoked.us, text));
     }
-    if (verdict->missed) {
+    if (decision->missed) {
         char last[WALL_TEXT_BYTES] = "none";
         if (record->success.finished.us != 0) {
             wall_format(record->success.finished, last);
@@ -79,23 +79,23 @@ static void report_warnings(struct attempt *attempt)
     }
 }
 
-enum err attempt_read(struct attempt *attempt, char reason[ELECTION_TEXT_BYTES])
+enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES])
 {
-    const struct run *run = attempt->leadership->run;
+    const struct run_state *run = attempt->leadership->run;
     struct job_record *record = &attempt->record;
-    struct job_attempt own = record->attempt;
+    struct job_attempt previous = record->attempt;
     enum err err = job_read_checkpoint(attempt->leadership->election, reason);
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
-    if (attempt->open && record->attempt.number == own.number && record->attempt.number > 0 &&
-        record->attempt.started.us / 1000 == own.started.us / 1000) {
+    if (attempt->is_in_progress && record->attempt.number == previous.number && record->attempt.number > 0 &&
+        record->attempt.started.us / 1000 == previous.started.us / 1000) {
         record->attempt.number--; /* this process recorded the start, but did not get to run the command */
     }
-    attempt->verdict = plan_decide(&run->plan, record, attempt->has_run, clock_wall(&clock_system));
+    attempt->decision = plan_decide(&run->plan, record, attempt->has_run, clock_wall(&clock_system));
     report_warnings(attempt);
-    if (attempt->verdict.action == PLAN_SKIP) {
+    if (attempt->decision.action == PLAN_SKIP) {
         char host[4 * JOB_HOST_BYTES];
         char finished[WALL_TEXT_BYTES];
         (void)str_escape(str_of(record->success.host), host, sizeof host);
@@ -106,29 +106,29 @@ enum err attempt_read(struct attempt *attempt, char reason[ELECTION_TEXT_BYTES])
     return EA_OK;
 }
 
-static enum err write_record(const struct attempt *attempt, char reason[ELECTION_TEXT_BYTES])
+static enum err write_record(const struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES])
 {
     char text[JOB_RECORD_BYTES];
     job_record_format(&attempt->record, text);
     return job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
 }
 
-enum err attempt_begin(struct attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
+enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
 {
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host);
-    plan_start(&attempt->leadership->run->plan, &attempt->record, attempt->verdict.attempts + 1, host,
+    plan_start(&attempt->leadership->run->plan, &attempt->record, attempt->decision.attempts + 1, host,
                clock_wall(&clock_system));
     attempt->token = token;
-    attempt->open = true;
+    attempt->is_in_progress = true;
     return write_record(attempt, reason);
 }
 
-static void record_success(const struct attempt *attempt)
+static void record_success(const struct run_attempt *attempt)
 {
-    const struct run *run = attempt->leadership->run;
+    const struct run_state *run = attempt->leadership->run;
     char reason[ELECTION_TEXT_BYTES];
-    struct mono deadline = mono_add_ms(clock_mono(&clock_system), run->times.term_ms);
+    struct mono deadline = mono_add_ms(clock_mono(&clock_system), run->deadlines.term_ms);
     enum err err;
     while ((err = write_record(attempt, reason)) != EA_OK) {
         bool lost = err == EA_HELD || err == EA_NOT_FOUND;
@@ -141,12 +141,12 @@ static void record_success(const struct attempt *attempt)
     }
 }
 
-void attempt_end(struct attempt *attempt, enum job_result result, int status, int64_t duration_ms)
+void attempt_end(struct run_attempt *attempt, enum job_result result, int status, int64_t duration_ms)
 {
-    const struct run *run = attempt->leadership->run;
+    const struct run_state *run = attempt->leadership->run;
     struct job_attempt *last = &attempt->record.attempt;
     char reason[ELECTION_TEXT_BYTES];
-    attempt->open = false;
+    attempt->is_in_progress = false;
     attempt->has_run = true;
     last->result = result;
     last->status = status;

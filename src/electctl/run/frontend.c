@@ -18,17 +18,17 @@
 #include "electctl/run/spawn.h"
 
 struct frontend {
-    struct run *run;
-    pid_t keeper; /* 0: it has ended */
-    int code;     /* then: its exit code */
-    int link;
-    int signals;
-    bool told;       /* the service manager, that it is ready: before anybody leads */
-    int timer;       /* when the command must be dead */
-    int terminal;    /* -1: none */
-    bool lent;       /* the terminal's foreground is the command's */
-    bool asked;      /* the keeper has died, and the command was asked to end */
-    struct mono end; /* then: when it is killed */
+    struct run_state *run;
+    pid_t supervisor; /* 0: it has ended */
+    int code;         /* then: its exit code */
+    int socket_fd;
+    int signal_fd;
+    bool has_notified_ready; /* the service manager, that it is ready: before anybody leads */
+    int timer_fd;            /* when the command must be dead */
+    int terminal;            /* -1: none */
+    bool has_lent_terminal;  /* the terminal's foreground is the command's */
+    bool has_sent_stop;      /* the keeper has died, and the command was asked to end */
+    struct mono kill_at;     /* then: when it is killed */
 };
 
 /* --- the terminal --- */
@@ -40,8 +40,8 @@ static bool in_foreground(const struct frontend *f)
 
 static void lend_terminal(struct frontend *f)
 {
-    pid_t group = atomic_load(&f->run->bond->group);
-    f->lent = in_foreground(f) && group > 0 && tcsetpgrp(f->terminal, group) == 0;
+    pid_t group = atomic_load(&f->run->shared->group);
+    f->has_lent_terminal = in_foreground(f) && group > 0 && tcsetpgrp(f->terminal, group) == 0;
 }
 
 static bool is_pipe(int fd)
@@ -56,15 +56,15 @@ static void on_started(struct frontend *f)
 {
     if (isatty(STDIN_FILENO) == 1 && !is_pipe(STDOUT_FILENO) && !is_pipe(STDERR_FILENO) && in_foreground(f)) {
         lend_terminal(f);
-        run_send(f->link, RUN_CONTINUE, 0, NULL);
+        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL);
     }
 }
 
 static void take_terminal(struct frontend *f)
 {
-    if (f->lent) {
+    if (f->has_lent_terminal) {
         (void)tcsetpgrp(f->terminal, getpgrp()); /* SIGTTOU is blocked */
-        f->lent = false;
+        f->has_lent_terminal = false;
     }
 }
 
@@ -90,12 +90,12 @@ static bool stop_job(int signal)
 static void on_stopped(struct frontend *f, int signal)
 {
     bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
-    bool had_terminal = f->lent;
+    bool had_terminal = f->has_lent_terminal;
     if (!wants_terminal && signal != SIGTSTP) {
         return; /* somebody stopped it on purpose, and lets it go on */
     }
-    if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->bond->group)) {
-        run_send(f->link, RUN_CONTINUE, 0, NULL); /* it stopped just before it got the terminal */
+    if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->shared->group)) {
+        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL); /* it stopped just before it got the terminal */
         return;
     }
     if (!wants_terminal || !in_foreground(f)) {
@@ -103,14 +103,14 @@ static void on_stopped(struct frontend *f, int signal)
         if (!stop_job(signal) && wants_terminal && !in_foreground(f)) {
             run_log(f->run, RUN_ALWAYS,
                     "the command needs a terminal, but none is available; start it with </dev/null");
-            run_send(f->link, RUN_GIVE_UP, 0, NULL);
+            run_send(f->socket_fd, RUN_NO_TERMINAL, 0, NULL);
             return;
         }
     }
     if (wants_terminal || had_terminal) {
         lend_terminal(f);
     }
-    run_send(f->link, RUN_CONTINUE, 0, NULL);
+    run_send(f->socket_fd, RUN_CONTINUE, 0, NULL);
 }
 
 /* --- children --- */
@@ -120,15 +120,15 @@ static void on_child(struct frontend *f)
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG) == 0 && info.si_pid != 0) {
         bool ended = info.si_code == CLD_EXITED || info.si_code == CLD_KILLED || info.si_code == CLD_DUMPED;
-        if (info.si_pid == f->keeper && ended) {
-            f->keeper = 0;
+        if (info.si_pid == f->supervisor && ended) {
+            f->supervisor = 0;
             f->code = info.si_code == CLD_EXITED ? info.si_status : RUN_EXIT_SUPERVISOR_DIED;
             if (info.si_code != CLD_EXITED) {
                 run_log(f->run, RUN_ALWAYS, "supervisor killed by signal %d; stopping the command",
                         info.si_status);
             }
-        } else if (info.si_pid == f->keeper) {
-            (void)kill(f->keeper, SIGCONT); /* its clock must not stand still */
+        } else if (info.si_pid == f->supervisor) {
+            (void)kill(f->supervisor, SIGCONT); /* its clock must not stand still */
         }
         info.si_pid = 0; /* others were orphans: as process 1 we inherit all */
     }
@@ -143,18 +143,18 @@ static void on_signal(struct frontend *f, int signal)
         on_child(f);
         break;
     case SIGTSTP:
-        if (atomic_load(&f->run->bond->group) == 0) {
+        if (atomic_load(&f->run->shared->group) == 0) {
             (void)stop_job(SIGTSTP);
             break;
         }
-        run_send(f->link, RUN_SIGNAL, signal, NULL); /* we stop when the command has */
+        run_send(f->socket_fd, RUN_SIGNAL, signal, NULL); /* we stop when the command has */
         break;
     case SIGTTIN:
     case SIGTTOU:
     case SIGPIPE:
         break;
     default:
-        run_send(f->link, RUN_SIGNAL, signal, NULL);
+        run_send(f->socket_fd, RUN_SIGNAL, signal, NULL);
         break;
     }
 }
@@ -162,29 +162,29 @@ static void on_signal(struct frontend *f, int signal)
 static void on_signals(struct frontend *f)
 {
     struct signalfd_siginfo info;
-    while (read(f->signals, &info, sizeof info) == sizeof info) {
+    while (read(f->signal_fd, &info, sizeof info) == sizeof info) {
         on_signal(f, (int)info.ssi_signo);
     }
 }
 
-static void on_note(struct frontend *f, const struct run_note *note)
+static void on_message(struct frontend *f, const struct run_message *message)
 {
-    char state[sizeof note->text + 16];
-    switch (note->what) {
+    char state[sizeof message->text + 16];
+    switch (message->type) {
     case RUN_STATUS:
-        (void)snprintf(state, sizeof state, "READY=1\nSTATUS=%s", note->text);
-        (void)notify_send(state, f->told ? 0 : NOTIFY_PATIENCE_MS);
-        f->told = true;
+        (void)snprintf(state, sizeof state, "READY=1\nSTATUS=%s", message->text);
+        (void)notify_send(state, f->has_notified_ready ? 0 : NOTIFY_PATIENCE_MS);
+        f->has_notified_ready = true;
         break;
-    case RUN_ASK:
-        run_set_timer(f->timer, (struct mono){atomic_load(&f->run->bond->end_us)});
-        run_send(f->link, RUN_GO, note->value, NULL);
+    case RUN_ARM_TIMER:
+        run_set_timer(f->timer_fd, (struct mono){atomic_load(&f->run->shared->kill_at_us)});
+        run_send(f->socket_fd, RUN_TIMER_ARMED, message->value, NULL);
         break;
     case RUN_STARTED:
         on_started(f);
         break;
     case RUN_STOPPED:
-        on_stopped(f, note->value);
+        on_stopped(f, message->value);
         break;
     case RUN_ENDED:
         take_terminal(f);
@@ -198,8 +198,8 @@ static void on_note(struct frontend *f, const struct run_note *note)
 
 static unsigned signal_command(const struct frontend *f, int signal)
 {
-    struct process_tree tree = {.group = atomic_load(&f->run->bond->group),
-                                .spare = {f->keeper, f->run->witness}};
+    struct process_tree tree = {.group = atomic_load(&f->run->shared->group),
+                                .excluded = {f->supervisor, f->run->witness}};
     return process_tree_signal(tree, signal);
 }
 
@@ -207,41 +207,41 @@ static unsigned signal_command(const struct frontend *f, int signal)
 static void on_timer(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
-    struct mono end = {atomic_load(&f->run->bond->end_us)};
-    pid_t group = atomic_load(&f->run->bond->group);
-    if (mono_before(now, end)) {
-        run_set_timer(f->timer, end); /* renewed meanwhile */
+    struct mono kill_at = {atomic_load(&f->run->shared->kill_at_us)};
+    pid_t group = atomic_load(&f->run->shared->group);
+    if (mono_before(now, kill_at)) {
+        run_set_timer(f->timer_fd, kill_at); /* renewed meanwhile */
     } else if (group == 0) {
-        run_set_timer(f->timer, MONO_NEVER); /* armed again by the next RUN_ASK */
-    } else if (group == SPAWN_BEGINS) {
-        run_set_timer(f->timer, deadlines_look(end, now));
+        run_set_timer(f->timer_fd, MONO_NEVER); /* armed again by the next RUN_ARM_TIMER */
+    } else if (group == SPAWN_STARTING) {
+        run_set_timer(f->timer_fd, deadlines_next_check(kill_at, now));
     } else {
         (void)signal_command(f, SIGKILL);
-        run_set_timer(f->timer, deadlines_look(end, now));
+        run_set_timer(f->timer_fd, deadlines_next_check(kill_at, now));
     }
 }
 
 /* The keeper was killed while the command ran. True: all of it has ended. */
-static bool end_alone(struct frontend *f)
+static bool stop_orphaned_command(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
-    pid_t group = atomic_load(&f->run->bond->group);
+    pid_t group = atomic_load(&f->run->shared->group);
     if (group == 0) {
         return true;
     }
-    if (!f->asked) {
-        f->asked = true;
-        f->end = mono_min(mono_add_ms(now, f->run->times.kill_after_ms),
-                          (struct mono){atomic_load(&f->run->bond->end_us)});
+    if (!f->has_sent_stop) {
+        f->has_sent_stop = true;
+        f->kill_at = mono_min(mono_add_ms(now, f->run->deadlines.kill_after_ms),
+                              (struct mono){atomic_load(&f->run->shared->kill_at_us)});
         (void)signal_command(f, f->run->options->stop_signal);
         (void)signal_command(f, SIGCONT);
     }
-    bool late = !mono_before(now, f->end);
+    bool late = !mono_before(now, f->kill_at);
     if (signal_command(f, late ? SIGKILL : 0) == 0) {
-        atomic_store(&f->run->bond->group, 0);
+        atomic_store(&f->run->shared->group, 0);
         return true;
     }
-    run_set_timer(f->timer, deadlines_look(f->end, now));
+    run_set_timer(f->timer_fd, deadlines_next_check(f->kill_at, now));
     return false;
 }
 
@@ -250,53 +250,53 @@ static bool end_alone(struct frontend *f)
 /* What this process was told to ignore (nohup, a shell's background) goes on being ignored. */
 static int open_signals(void)
 {
-    sigset_t heeded;
+    sigset_t handled;
     struct sigaction action;
-    (void)sigfillset(&heeded);
+    (void)sigfillset(&handled);
     for (int signal = 1; signal < NSIG; signal++) {
         if (signal != SIGCHLD && sigaction(signal, NULL, &action) == 0 && action.sa_handler == SIG_IGN) {
-            (void)sigdelset(&heeded, signal);
+            (void)sigdelset(&handled, signal);
         }
     }
-    (void)sigprocmask(SIG_SETMASK, &heeded, NULL);
-    return signalfd(-1, &heeded, SFD_CLOEXEC | SFD_NONBLOCK);
+    (void)sigprocmask(SIG_SETMASK, &handled, NULL);
+    return signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static void turn(struct frontend *f, int timeout_ms)
+static void poll_events(struct frontend *f, int timeout_ms)
 {
-    struct pollfd fds[] = {{.fd = f->signals, .events = POLLIN},
-                           {.fd = f->link, .events = POLLIN},
-                           {.fd = f->timer, .events = POLLIN}};
-    struct run_note note;
-    bool gone = false;
+    struct pollfd fds[] = {{.fd = f->signal_fd, .events = POLLIN},
+                           {.fd = f->socket_fd, .events = POLLIN},
+                           {.fd = f->timer_fd, .events = POLLIN}};
+    struct run_message message;
+    bool is_closed = false;
     if (poll(fds, 3, timeout_ms) < 0) {
         return;
     }
     on_signals(f);
-    while (f->link >= 0 && run_receive(f->link, &note, &gone)) {
-        on_note(f, &note);
+    while (f->socket_fd >= 0 && run_receive(f->socket_fd, &message, &is_closed)) {
+        on_message(f, &message);
     }
-    if (gone) { /* it ends: SIGCHLD says so, too */
-        (void)close(f->link);
-        f->link = -1;
+    if (is_closed) { /* it ends: SIGCHLD says so, too */
+        (void)close(f->socket_fd);
+        f->socket_fd = -1;
     }
     if (fds[2].revents != 0) {
         on_timer(f);
     }
 }
 
-int frontend_run(struct run *run, pid_t keeper, int link)
+int frontend_run(struct run_state *run, pid_t supervisor, int socket_fd)
 {
     struct frontend f = {.run = run,
-                         .keeper = keeper,
-                         .link = link,
-                         .signals = open_signals(),
-                         .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+                         .supervisor = supervisor,
+                         .socket_fd = socket_fd,
+                         .signal_fd = open_signals(),
+                         .timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
                          .terminal = open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)};
     int64_t watchdog_us = notify_watchdog_us();
     int timeout_ms = watchdog_us > 0 && watchdog_us / 2000 < INT32_MAX ? (int)(watchdog_us / 2000) + 1 : -1;
-    while (f.keeper != 0 || !end_alone(&f)) {
-        turn(&f, timeout_ms);
+    while (f.supervisor != 0 || !stop_orphaned_command(&f)) {
+        poll_events(&f, timeout_ms);
         if (timeout_ms > 0) {
             (void)notify_send("WATCHDOG=1", 0);
         }

@@ -4,14 +4,14 @@
 
 #include "electctl/run/spawn.h"
 
-void health_start(struct health *health, char *const *env, struct mono now)
+void health_start(struct health_check *health, char *const *env, struct mono now)
 {
     health->env = env;
     health->at = mono_add_us(now, health->interval_us);
     health->failures = 0;
 }
 
-static void kill_check(struct health *health)
+static void kill_check(struct health_check *health)
 {
     if (health->pid != 0) {
         (void)kill(-health->pid, SIGKILL);
@@ -19,13 +19,13 @@ static void kill_check(struct health *health)
     }
 }
 
-void health_stop(struct health *health)
+void health_stop(struct health_check *health)
 {
     kill_check(health);
     health->env = NULL;
 }
 
-bool health_is_good(struct health *health, struct mono now)
+bool health_poll(struct health_check *health, struct mono now)
 {
     if (health->command == NULL || health->env == NULL) {
         return true;
@@ -45,15 +45,15 @@ bool health_is_good(struct health *health, struct mono now)
     return health->failures < health->failures_max;
 }
 
-struct mono health_wake(const struct health *health)
+struct mono health_next_wakeup(const struct health_check *health)
 {
     return health->command != NULL && health->env != NULL ? health->at : MONO_NEVER;
 }
 
-void health_ended(struct health *health, pid_t pid, bool well)
+void health_on_exit(struct health_check *health, pid_t pid, bool succeeded)
 {
     if (pid == health->pid && pid != 0) {
         health->pid = 0;
-        health->failures = well ? 0 : health->failures + 1;
+        health->failures = succeeded ? 0 : health->failures + 1;
     }
 }

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 
-struct health {
+struct health_check {
     char *command; /* for /bin/sh; NULL: it is always well */
     int64_t interval_us;
     uint32_t failures_max;
@@ -22,14 +22,14 @@ struct health {
 };
 
 /* Begins to ask, after the first interval. `env` stays until health_stop(). */
-void health_start(struct health *health, char *const *env, struct mono now);
-void health_stop(struct health *health);
+void health_start(struct health_check *health, char *const *env, struct mono now);
+void health_stop(struct health_check *health);
 
 /* Asks if it is time. False: it has failed too often. */
-bool health_is_good(struct health *health, struct mono now);
+bool health_poll(struct health_check *health, struct mono now);
 
-/* When health_is_good() should be called again. */
-struct mono health_wake(const struct health *health);
+/* When health_poll() should be called again. */
+struct mono health_next_wakeup(const struct health_check *health);
 
 /* A process has ended. */
-void health_ended(struct health *health, pid_t pid, bool well);
+void health_on_exit(struct health_check *health, pid_t pid, bool succeeded);

@@ -14,18 +14,18 @@
 
 /* --- on libelection's threads --- */
 
-static void tell(struct leadership *l)
+static void wake_supervisor(struct leadership *l)
 {
     const uint64_t one = 1;
-    (void)!write(l->news, &one, sizeof one);
+    (void)!write(l->wakeup_fd, &one, sizeof one);
 }
 
 static int on_start(void *user, struct election_context *context)
 {
     struct leadership *l = user;
     (void)pthread_mutex_lock(&l->lock);
-    l->context = l->over ? NULL : context;
-    tell(l);
+    l->context = l->is_retired ? NULL : context;
+    wake_supervisor(l);
     while (l->context != NULL) {
         (void)pthread_cond_wait(&l->changed, &l->lock);
     }
@@ -40,7 +40,7 @@ static void on_change(void *user, const struct election_change *change)
     (void)pthread_mutex_lock(&l->lock);
     (void)snprintf(l->leader, sizeof l->leader, "%s", change->leader);
     (void)pthread_mutex_unlock(&l->lock);
-    tell(l);
+    wake_supervisor(l);
 }
 
 static void on_log(void *user, enum election_level level, const char *message,
@@ -54,7 +54,7 @@ static void on_log(void *user, enum election_level level, const char *message,
         at += (size_t)snprintf(line + at, sizeof line - at, "%s%s=%s", i == 0 ? ": " : ", ", fields[i].name,
                                fields[i].value);
     }
-    target_translate(l->run->call, text, sizeof text, line);
+    target_translate(l->run->invocation, text, sizeof text, line);
     /* wait.c and the supervisor report the consequences of all other warnings. */
     run_log(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
@@ -69,11 +69,11 @@ struct election_context *leadership_context(struct leadership *l)
     return context;
 }
 
-void leadership_release(struct leadership *l, bool stays)
+void leadership_release(struct leadership *l, bool keeps_lease)
 {
     (void)pthread_mutex_lock(&l->lock);
     l->context = NULL;
-    l->result = stays ? 0 : 1;
+    l->result = keeps_lease ? 0 : 1;
     (void)pthread_cond_signal(&l->changed);
     (void)pthread_mutex_unlock(&l->lock);
 }
@@ -85,52 +85,52 @@ void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES])
     (void)pthread_mutex_unlock(&l->lock);
 }
 
-int leadership_begin(struct leadership *l, const struct run *run)
+int leadership_begin(struct leadership *l, const struct run_state *run)
 {
     const struct run_options *options = run->options;
-    char words[ELECTION_WORDS_BYTES];
+    char message[ELECTION_WORDS_BYTES];
     char text[ELECTION_TEXT_BYTES];
     struct election_config config = run->config;
     *l = (struct leadership){.run = run,
-                             .news = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+                             .wakeup_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
                              .lock = PTHREAD_MUTEX_INITIALIZER,
                              .changed = PTHREAD_COND_INITIALIZER};
     config.project = run->election;
     config.node_id = run->candidate;
     config.metadata = options->metadata;
     /* It could give up before the command that it preempts has stopped. */
-    bool impatient =
-        mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->times.kill_after_ms));
+    bool has_short_wait =
+        mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->deadlines.kill_after_ms));
     /* Preempting a job that is meant to run once would only repeat its work. */
-    bool yields = options->priority > 0 && !impatient && !options->once && !run->is_job;
+    bool yields = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
     config.strategy = yields ? ELECTION_PRIORITY : ELECTION_RACE;
     config.fail_back_delay_ms = options->fail_back_delay_us / 1000;
     config.min_tenure_ms = options->min_tenure_us / 1000;
-    config.node_priority = impatient ? PRIORITY_MAX : (int32_t)options->priority;
-    config.lease_ttl_ms = run->times.term_ms;
-    config.max_drift_ms = run->times.proof_ms;
-    config.tick_interval_ms = run->times.tick_ms;
+    config.node_priority = has_short_wait ? PRIORITY_MAX : (int32_t)options->priority;
+    config.lease_ttl_ms = run->deadlines.term_ms;
+    config.max_drift_ms = run->deadlines.max_drift_ms;
+    config.tick_interval_ms = run->deadlines.tick_ms;
     config.on_start = on_start;
     config.on_change = on_change;
     config.logger = on_log;
     config.log_level = ELECTION_WARNING;
     config.user = l;
-    enum election_error err = election_run(&l->election, &config, words, sizeof words);
+    enum election_error err = election_run(&l->election, &config, message, sizeof message);
     if (err == ELECTION_OK) {
         if (options->candidate == NULL) {
             job_declare_unique_name(l->election);
         }
         return 0;
     }
-    target_translate(run->call, text, sizeof text, words);
+    target_translate(run->invocation, text, sizeof text, message);
     run_log(run, RUN_ALWAYS, "%s", text);
-    return err == ELECTION_CONFIG ? OUTCOME_WRONG_USE : err_exit(EA_IO);
+    return err == ELECTION_CONFIG ? OUTCOME_USAGE_ERROR : err_exit(EA_IO);
 }
 
 void leadership_retire(struct leadership *l)
 {
     (void)pthread_mutex_lock(&l->lock);
-    l->over = true;
+    l->is_retired = true;
     (void)pthread_mutex_unlock(&l->lock);
     leadership_release(l, true);
     job_retire(l->election);

@@ -28,17 +28,17 @@ static struct plan_period aligned_period(time_t t, int64_t length_s)
         .at = span.start, .span = span, .expected = span.end, .grace_ms = length_s * 100};
 }
 
-void plan_once_per(struct plan *plan, struct wall invoked, int64_t length_s)
+void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s)
 {
     char length[CONFIG_DURATION_BYTES];
     struct plan_period current = aligned_period(invoked.us / SECOND_US, length_s);
-    *plan = (struct plan){.invoked = invoked,
-                          .previous = aligned_period(current.span.start - 1, length_s),
-                          .current = current,
-                          .next = aligned_period(current.span.end, length_s),
-                          .length_ms = length_s * 1000,
-                          .aligned = true,
-                          .grace_ms = -1};
+    *plan = (struct job_plan){.invoked = invoked,
+                              .previous = aligned_period(current.span.start - 1, length_s),
+                              .current = current,
+                              .next = aligned_period(current.span.end, length_s),
+                              .length_ms = length_s * 1000,
+                              .is_once_per = true,
+                              .grace_ms = -1};
     if (length_s % DAY_S == 0) {
         (void)snprintf(plan->text, sizeof plan->text, "once per %dd", (int)(length_s / DAY_S));
     } else {
@@ -62,7 +62,7 @@ static struct plan_period scheduled_period(const time_t times[3])
 }
 
 /* Hosts compare this text, so the spacing must not matter. */
-static void set_text(struct plan *plan, struct str expression)
+static void set_text(struct job_plan *plan, struct str expression)
 {
     char text[CRON_BYTES_MAX + 1];
     size_t n = 0;
@@ -77,7 +77,8 @@ static void set_text(struct plan *plan, struct str expression)
     job_text_set(plan->text, sizeof plan->text, text);
 }
 
-bool plan_schedule(struct plan *plan, struct wall invoked, const struct cron *cron, const char *expression)
+bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
+                   const char *expression)
 {
     time_t now = invoked.us / SECOND_US;
     time_t times[6]; /* three up to now, and three after it */
@@ -88,12 +89,12 @@ bool plan_schedule(struct plan *plan, struct wall invoked, const struct cron *cr
         }
     }
     const time_t *nearest = &times[now < halfway(times[2], times[3]) ? 2 : 3];
-    *plan = (struct plan){.invoked = invoked,
-                          .previous = scheduled_period(nearest - 2),
-                          .current = scheduled_period(nearest - 1),
-                          .next = scheduled_period(nearest),
-                          .length_ms = (nearest[1] - nearest[0]) * 1000,
-                          .grace_ms = -1};
+    *plan = (struct job_plan){.invoked = invoked,
+                              .previous = scheduled_period(nearest - 2),
+                              .current = scheduled_period(nearest - 1),
+                              .next = scheduled_period(nearest),
+                              .length_ms = (nearest[1] - nearest[0]) * 1000,
+                              .grace_ms = -1};
     set_text(plan, str_trim(str_of(expression)));
     return true;
 }
@@ -106,20 +107,20 @@ static bool contains(const struct plan_period *period, struct wall invoked)
 /* --- decisions --- */
 
 /* A host whose clock is slightly ahead can be in a later period. A record further ahead must not block the job. */
-static bool is_future(const struct plan *plan, struct wall invoked, struct wall now)
+static bool is_future(const struct job_plan *plan, struct wall invoked, struct wall now)
 {
     return invoked.us >= plan->current.span.end * SECOND_US &&
            invoked.us > now.us + min(plan->length_ms / 2, SKEW_MAX_MS) * 1000;
 }
 
-static bool has_same_text(const struct plan *plan, const struct job_record *record)
+static bool has_same_text(const struct job_plan *plan, const struct job_record *record)
 {
     struct str ours = str_of(plan->text);
     struct str theirs = str_of(record->schedule);
     return theirs.n > TEXT_CUT_BYTES ? str_starts(ours, theirs) : str_eq(ours, theirs);
 }
 
-static bool is_mismatch(const struct plan *plan, const struct job_record *record)
+static bool is_mismatch(const struct job_plan *plan, const struct job_record *record)
 {
     const struct job_attempt *attempt = &record->attempt;
     const struct plan_period *ours = contains(&plan->current, attempt->invoked)    ? &plan->current
@@ -130,8 +131,8 @@ static bool is_mismatch(const struct plan *plan, const struct job_record *record
 }
 
 /* The end of a lost attempt is unknown, so its backoff counts from its start. */
-static int64_t remaining_backoff_ms(const struct plan *plan, const struct job_attempt *attempt, bool has_run,
-                                    struct wall now)
+static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
+                                    bool has_run, struct wall now)
 {
     int64_t longest_ms = min(plan->length_ms / 4, has_run ? BACKOFF_MAX_MS : FIRST_MAX_MS);
     int64_t backoff_ms = min(BACKOFF_MIN_MS << min(attempt->number - 1, 20), longest_ms);
@@ -139,46 +140,47 @@ static int64_t remaining_backoff_ms(const struct plan *plan, const struct job_at
     return left_ms < 0 ? 0 : min(left_ms, backoff_ms);
 }
 
-struct plan_verdict plan_decide(const struct plan *plan, const struct job_record *record, bool has_run,
-                                struct wall now)
+struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
+                                 struct wall now)
 {
     const struct job_attempt *attempt = &record->attempt;
     struct wall succeeded = record->success.invoked;
     int64_t start_us = plan->current.span.start * SECOND_US;
-    int64_t end_us = plan->current.span.end * SECOND_US;
+    int64_t kill_at_us = plan->current.span.end * SECOND_US;
     bool future_success = is_future(plan, succeeded, now);
     bool future_attempt = is_future(plan, attempt->invoked, now);
-    struct plan_verdict verdict = {.action = PLAN_RUN,
-                                   .future = future_success || future_attempt,
-                                   .mismatch = is_mismatch(plan, record)};
+    struct plan_decision decision = {.action = PLAN_RUN,
+                                     .future = future_success || future_attempt,
+                                     .mismatch = is_mismatch(plan, record)};
     if (succeeded.us >= start_us && !future_success) {
-        verdict.action = PLAN_SKIP;
-    } else if (attempt->invoked.us >= end_us && !future_attempt) {
-        verdict.action = PLAN_SUPERSEDED;
+        decision.action = PLAN_SKIP;
+    } else if (attempt->invoked.us >= kill_at_us && !future_attempt) {
+        decision.action = PLAN_SUPERSEDED;
     } else if (contains(&plan->current, attempt->invoked) && attempt->number > 0) {
-        verdict.attempts = attempt->number;
-        verdict.backoff_ms = remaining_backoff_ms(plan, attempt, has_run, now);
-        verdict.action =
+        decision.attempts = attempt->number;
+        decision.backoff_ms = remaining_backoff_ms(plan, attempt, has_run, now);
+        decision.action =
             plan->attempts_max > 0 && attempt->number >= plan->attempts_max ? PLAN_EXHAUSTED : PLAN_RUN;
     } else if (contains(&plan->previous, succeeded)) {
-        verdict.doubled = plan->aligned && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
+        decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
     } else {
         /* A --grace that reaches past this period declares the gap to be normal. */
-        verdict.missed = record->due.us != 0 && record->due.us < end_us && !record->forgotten &&
-                         !verdict.future && !verdict.mismatch;
+        decision.missed = record->due.us != 0 && record->due.us < kill_at_us && !record->forgotten &&
+                          !decision.future && !decision.mismatch;
     }
-    return verdict;
+    return decision;
 }
 
 /* --- updates of the record --- */
 
-static struct wall due_time(const struct plan *plan, const struct plan_period *period, int64_t duration_ms)
+static struct wall due_time(const struct job_plan *plan, const struct plan_period *period,
+                            int64_t duration_ms)
 {
     int64_t grace_ms = plan->grace_ms >= 0 ? plan->grace_ms : period->grace_ms + duration_ms;
     return (struct wall){period->expected * SECOND_US + grace_ms * 1000};
 }
 
-void plan_start(const struct plan *plan, struct job_record *record, uint32_t number, const char *host,
+void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now)
 {
     bool future =
@@ -189,7 +191,7 @@ void plan_start(const struct plan *plan, struct job_record *record, uint32_t num
     /* Otherwise only a success moves the due time, so that a job that keeps failing becomes overdue. */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
         /* The duration is not known yet. Allow as much as --once-per would for an invocation at the start of its period. */
-        int64_t late_ms = plan->aligned ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
+        int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
         record->due = due_time(plan, &plan->current, late_ms);
     }
     record->forgotten = false;
@@ -202,7 +204,8 @@ void plan_start(const struct plan *plan, struct job_record *record, uint32_t num
     job_text_set(record->schedule, sizeof record->schedule, plan->text);
 }
 
-void plan_finish(const struct plan *plan, struct job_record *record, const char *candidate, struct wall now)
+void plan_finish(const struct job_plan *plan, struct job_record *record, const char *candidate,
+                 struct wall now)
 {
     if (record->attempt.result == JOB_RESULT_SUCCEEDED) {
         record->success = (struct job_success){.invoked = plan->invoked, .finished = now};

@@ -13,13 +13,13 @@ struct plan_period {
     int64_t grace_ms; /* the default, without the job's duration */
 };
 
-struct plan {
+struct job_plan {
     struct wall invoked;
     struct plan_period previous;
     struct plan_period current;
     struct plan_period next;
     int64_t length_ms; /* from this period to the next */
-    bool aligned;      /* --once-per */
+    bool is_once_per;  /* --once-per */
     char text[JOB_SCHEDULE_BYTES];
     /* The caller sets these afterward. */
     int64_t grace_ms;      /* negative: the default */
@@ -27,8 +27,8 @@ struct plan {
 };
 
 /* Both use the process's time zone. False if the expression has no times near `invoked`. */
-void plan_once_per(struct plan *plan, struct wall invoked, int64_t length_s);
-bool plan_schedule(struct plan *plan, struct wall invoked, const struct cron *cron,
+void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s);
+bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
                    const char *expression) EA_MUST_CHECK;
 
 enum plan_action {
@@ -38,7 +38,7 @@ enum plan_action {
     PLAN_SUPERSEDED, /* the job has been started for a later period */
 };
 
-struct plan_verdict {
+struct plan_decision {
     enum plan_action action;
     uint32_t attempts;  /* so far in this period */
     int64_t backoff_ms; /* the remaining wait before the next attempt */
@@ -50,12 +50,13 @@ struct plan_verdict {
 };
 
 /* A job without a record has a zeroed one. `has_run`: this invocation has made an attempt already. */
-struct plan_verdict plan_decide(const struct plan *plan, const struct job_record *record, bool has_run,
-                                struct wall now);
+struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
+                                 struct wall now);
 
 /* Updates the record for the start of the attempt with this number. */
-void plan_start(const struct plan *plan, struct job_record *record, uint32_t number, const char *host,
+void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now);
 
 /* Completes that attempt. The caller has set its result, status and duration. */
-void plan_finish(const struct plan *plan, struct job_record *record, const char *candidate, struct wall now);
+void plan_finish(const struct job_plan *plan, struct job_record *record, const char *candidate,
+                 struct wall now);

@@ -20,8 +20,8 @@ struct process {
     pid_t parent;
     pid_t group;
     pid_t session;
-    bool dead;  /* a zombie */
-    bool below; /* this process */
+    bool dead;          /* a zombie */
+    bool is_descendant; /* this process */
 };
 
 struct processes {
@@ -80,7 +80,7 @@ static int by_pid(const void *a, const void *b)
 }
 
 /* Parents have mostly lesser numbers than their children, so that one or two rounds find all. */
-static void find_below(struct processes *processes, pid_t root)
+static void mark_descendants(struct processes *processes, pid_t root)
 {
     if (processes->n == 0) {
         return;
@@ -91,24 +91,26 @@ static void find_below(struct processes *processes, pid_t root)
         for (size_t i = 0; i < processes->n; i++) {
             struct process *process = &processes->all[i];
             struct process key = {.pid = process->parent};
-            const struct process *parent = process->below ? NULL
-                                                          : bsearch(&key, processes->all, processes->n,
-                                                                    sizeof processes->all[0], by_pid);
-            if (process->below || (process->parent != root && (parent == NULL || !parent->below))) {
+            const struct process *parent =
+                process->is_descendant
+                    ? NULL
+                    : bsearch(&key, processes->all, processes->n, sizeof processes->all[0], by_pid);
+            if (process->is_descendant ||
+                (process->parent != root && (parent == NULL || !parent->is_descendant))) {
                 continue;
             }
-            process->below = true;
+            process->is_descendant = true;
             more = true;
         }
     }
 }
 
 /* Of the living ones that stay: of several in a group the first stands for it. */
-static bool stands_for_group(const struct processes *processes, size_t at)
+static bool is_first_in_group(const struct processes *processes, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
         const struct process *other = &processes->all[i];
-        if (other->below && !other->dead && other->group == processes->all[at].group) {
+        if (other->is_descendant && !other->dead && other->group == processes->all[at].group) {
             return false;
         }
     }
@@ -117,9 +119,9 @@ static bool stands_for_group(const struct processes *processes, size_t at)
 
 bool process_tree_boost(pid_t process)
 {
-    const struct sched_param least = {.sched_priority = 1};
+    const struct sched_param lowest = {.sched_priority = 1};
     return sched_getscheduler(process) == SCHED_OTHER &&
-           sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &least) == 0;
+           sched_setscheduler(process, SCHED_RR | SCHED_RESET_ON_FORK, &lowest) == 0;
 }
 
 void process_tree_end_boost(void)
@@ -142,27 +144,27 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
         (void)kill(-group, signal); /* first: to look for the others takes a while on a busy machine */
     }
     read_all(&processes);
-    find_below(&processes, getpid());
+    mark_descendants(&processes, getpid());
     for (size_t i = 0; i < processes.n; i++) {
         struct process *process = &processes.all[i];
         bool in_scope = tree.scope == PROCESS_ALL ||
                         (process->session == session) == (tree.scope == PROCESS_SAME_SESSION);
-        process->below =
-            process->below && in_scope && process->pid != tree.spare[0] && process->pid != tree.spare[1];
-        if (!process->below || process->dead) {
+        process->is_descendant = process->is_descendant && in_scope && process->pid != tree.excluded[0] &&
+                                 process->pid != tree.excluded[1];
+        if (!process->is_descendant || process->dead) {
             continue;
         }
         living++;
         if (signal == SIGKILL) {
             (void)kill(process->pid, signal);
             (void)process_tree_boost(process->pid);
-        } else if (signal != 0 && process->group != group && stands_for_group(&processes, i)) {
+        } else if (signal != 0 && process->group != group && is_first_in_group(&processes, i)) {
             (void)kill(-process->group, signal);
         }
     }
     mem_free(processes.all);
-    bool blind = processes.n == 0; /* without /proc only the group is known */
-    return blind && group > 0 && kill(-group, 0) == 0 ? 1 : living;
+    bool has_no_proc = processes.n == 0; /* without /proc only the group is known */
+    return has_no_proc && group > 0 && kill(-group, 0) == 0 ? 1 : living;
 }
 
 bool process_has_name(pid_t pid, const char *name)

@@ -10,8 +10,8 @@
 enum process_scope { PROCESS_ALL, PROCESS_SAME_SESSION, PROCESS_OTHER_SESSIONS };
 
 struct process_tree {
-    pid_t group;    /* the command's; 0: unknown */
-    pid_t spare[2]; /* not part of the tree, although their descendants are */
+    pid_t group;       /* the command's; 0: unknown */
+    pid_t excluded[2]; /* not part of the tree, although their descendants are */
     enum process_scope scope;
 };
 

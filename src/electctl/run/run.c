@@ -27,7 +27,7 @@
 
 #define COMMAND_LINE_MAX    ((size_t)1 << 20)
 #define LINE_BYTES          2048
-#define SAY_MS              100
+#define LOG_TIMEOUT_MS      100
 #define TERM_MAX_US         CONFIG_HOUR_US
 #define TERM_MIN_US         (300 * CONFIG_MS_US)
 #define WEEK_US             (168 * CONFIG_HOUR_US)
@@ -36,23 +36,23 @@
 #define GRACE_MAX_US        (720 * CONFIG_HOUR_US)
 #define SCHEDULE_TERM_MS    INT64_C(120000) /* outlasts a database failover */
 
-static const struct config_word signal_words[] = {{"TERM", SIGTERM, false},
-                                                  {"INT", SIGINT, false},
-                                                  {"QUIT", SIGQUIT, false},
-                                                  {"HUP", SIGHUP, false},
-                                                  {"USR1", SIGUSR1, false},
-                                                  {"USR2", SIGUSR2, false},
-                                                  {"WINCH", SIGWINCH, false},
-                                                  {"KILL", SIGKILL, false},
-                                                  {"SIGTERM", SIGTERM, true},
-                                                  {"SIGINT", SIGINT, true},
-                                                  {"SIGQUIT", SIGQUIT, true},
-                                                  {"SIGHUP", SIGHUP, true},
-                                                  {"SIGUSR1", SIGUSR1, true},
-                                                  {"SIGUSR2", SIGUSR2, true},
-                                                  {"SIGWINCH", SIGWINCH, true},
-                                                  {"SIGKILL", SIGKILL, true},
-                                                  {NULL, 0, false}};
+static const struct config_word signal_choices[] = {{"TERM", SIGTERM, false},
+                                                    {"INT", SIGINT, false},
+                                                    {"QUIT", SIGQUIT, false},
+                                                    {"HUP", SIGHUP, false},
+                                                    {"USR1", SIGUSR1, false},
+                                                    {"USR2", SIGUSR2, false},
+                                                    {"WINCH", SIGWINCH, false},
+                                                    {"KILL", SIGKILL, false},
+                                                    {"SIGTERM", SIGTERM, true},
+                                                    {"SIGINT", SIGINT, true},
+                                                    {"SIGQUIT", SIGQUIT, true},
+                                                    {"SIGHUP", SIGHUP, true},
+                                                    {"SIGUSR1", SIGUSR1, true},
+                                                    {"SIGUSR2", SIGUSR2, true},
+                                                    {"SIGWINCH", SIGWINCH, true},
+                                                    {"SIGKILL", SIGKILL, true},
+                                                    {NULL, 0, false}};
 
 const struct option options_run[] = {
     OPTION(TEXT, struct run_options, schedule, 0, "schedule", "CRON", NULL,
@@ -83,7 +83,7 @@ const struct option options_run[] = {
            "at most 2m",
            .low = TERM_MIN_US, .high = TERM_MAX_US),
     OPTION(ENUM(signal), struct run_options, stop_signal, 0, "stop-signal", "SIGNAL", "TERM",
-           "Signal that stops the command", .words = signal_words),
+           "Signal that stops the command", .words = signal_choices),
     OPTION(DURATION, struct run_options, kill_after_us, 0, "kill-after", "TIME", NULL,
            "Time from the stop signal to SIGKILL (default: a third of the term, at most 5s)",
            .low = CONFIG_MS_US, .high = TERM_MAX_US),
@@ -111,12 +111,12 @@ const struct option options_run[] = {
 
 /* --- what both processes use --- */
 
-void run_log(const struct run *run, enum run_voice voice, const char *format, ...)
+void run_log(const struct run_state *run, enum run_log_level level, const char *format, ...)
 {
     char line[LINE_BYTES];
     va_list arguments;
-    bool on_terminal = voice == RUN_ON_TERMINAL && isatty(STDERR_FILENO) == 1;
-    if (voice != RUN_ALWAYS && !run->options->verbose && !on_terminal) {
+    bool on_terminal = level == RUN_ON_TERMINAL && isatty(STDERR_FILENO) == 1;
+    if (level != RUN_ALWAYS && !run->options->verbose && !on_terminal) {
         return;
     }
     int head = snprintf(line, sizeof line, "electctl: ");
@@ -126,7 +126,7 @@ void run_log(const struct run *run, enum run_voice voice, const char *format, ..
     size_t length = strnlen(line, sizeof line - 2);
     line[length] = '\n';
     if (n >= 0) {
-        (void)fd_offer(STDERR_FILENO, line, length + 1, SAY_MS);
+        (void)fd_offer(STDERR_FILENO, line, length + 1, LOG_TIMEOUT_MS);
     }
 }
 
@@ -139,24 +139,24 @@ void run_set_timer(int fd, struct mono at)
     (void)timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, NULL);
 }
 
-void run_send(int fd, enum run_note_what what, int value, const char *text)
+void run_send(int fd, enum run_message_type type, int value, const char *text)
 {
-    struct run_note note = {.what = what, .value = value};
-    (void)snprintf(note.text, sizeof note.text, "%s", text != NULL ? text : "");
-    (void)send(fd, &note, sizeof note,
+    struct run_message message = {.type = type, .value = value};
+    (void)snprintf(message.text, sizeof message.text, "%s", text != NULL ? text : "");
+    (void)send(fd, &message, sizeof message,
                MSG_DONTWAIT | MSG_NOSIGNAL); /* a full socket belongs to one that is stopped */
 }
 
-bool run_receive(int fd, struct run_note *out, bool *gone)
+bool run_receive(int fd, struct run_message *out, bool *is_closed)
 {
     ssize_t got = recv(fd, out, sizeof *out, MSG_DONTWAIT);
-    *gone = got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR);
+    *is_closed = got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR);
     return got == sizeof *out;
 }
 
 /* --- the command line --- */
 
-static enum err name_candidate(struct run *run, struct error *error)
+static enum err name_candidate(struct run_state *run, struct error *error)
 {
     char host[HOST_NAME_MAX + 2] = "";
     struct rng rng;
@@ -176,12 +176,12 @@ static enum err name_candidate(struct run *run, struct error *error)
     return EA_OK;
 }
 
-static bool is_given(const struct run *run, const char *option)
+static bool is_given(const struct run_state *run, const char *option)
 {
-    return option_source(&run->call->options[OPTIONS_OWN], option) == OPTION_ARGUMENT;
+    return option_source(&run->invocation->options[OPTIONS_COMMAND], option) == OPTION_ARGUMENT;
 }
 
-static enum err check_job_options(const struct run *run, struct error *error)
+static enum err check_job_options(const struct run_state *run, struct error *error)
 {
     const struct run_options *options = run->options;
     if (options->once && run->is_job) {
@@ -202,7 +202,7 @@ static enum err check_job_options(const struct run *run, struct error *error)
 }
 
 struct scheduling {
-    struct run *run;
+    struct run_state *run;
     struct wall now;
     struct cron cron;
     bool planned;
@@ -215,7 +215,7 @@ static void plan_in_zone(void *arg)
 }
 
 /* Also sets the default term. */
-static enum err plan_scheduled_job(struct run *run, int64_t *term_ms, struct error *error)
+static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, struct error *error)
 {
     struct scheduling s = {.run = run, .now = clock_wall(&clock_system)};
     if (cron_parse(str_of(run->options->schedule), &s.cron, error) != EA_OK) {
@@ -238,7 +238,7 @@ static enum err plan_scheduled_job(struct run *run, int64_t *term_ms, struct err
 }
 
 /* A zone that cannot be loaded is only a warning here, because rejecting it would stop jobs that earlier versions ran. */
-static void plan_periodic_job(struct run *run)
+static void plan_periodic_job(struct run_state *run)
 {
     struct error error;
     if (zone_check(getenv("TZ"), &error) != EA_OK) {
@@ -248,13 +248,13 @@ static void plan_periodic_job(struct run *run)
     plan_once_per(&run->plan, clock_wall(&clock_system), run->options->once_per_us / CONFIG_SECOND_US);
 }
 
-static enum err check(struct run *run, const struct call *call, struct error *error)
+static enum err load_options(struct run_state *run, const struct invocation *invocation, struct error *error)
 {
     const struct run_options *options = run->options;
     int64_t term_ms = options->term_us / 1000;
     run->is_job = options->once_per_us > 0 || is_given(run, "schedule");
     if (check_job_options(run, error) != EA_OK ||
-        target_select(&run->config, call, options->agent, error) != EA_OK) {
+        target_select(&run->config, invocation, options->agent, error) != EA_OK) {
         return EA_CONFIG;
     }
     if (options->once_per_us > 0) {
@@ -264,11 +264,11 @@ static enum err check(struct run *run, const struct call *call, struct error *er
     }
     run->plan.attempts_max = options->attempts;
     run->plan.grace_ms = is_given(run, "grace") ? options->grace_us / 1000 : -1;
-    enum err err = deadlines_plan(&run->times, term_ms, options->kill_after_us / 1000, error);
+    enum err err = deadlines_plan(&run->deadlines, term_ms, options->kill_after_us / 1000, error);
     return err == EA_OK ? name_candidate(run, error) : err;
 }
 
-static void plan_wait(struct run *run)
+static void plan_wait(struct run_state *run)
 {
     struct mono now = clock_mono(&clock_system);
     run->wait_end = is_given(run, "wait") ? mono_add_us(now, run->options->wait_us) : MONO_NEVER;
@@ -276,11 +276,11 @@ static void plan_wait(struct run *run)
 }
 
 /* Copies: the keeper writes its own name over the command line. */
-static char **copy_command(char *const *words, int n)
+static char **copy_command(char *const *args, int n)
 {
     char **copy = mem_zalloc(((size_t)n + 1) * sizeof(char *));
     for (int i = 0; i < n; i++) {
-        copy[i] = mem_text(str_of(words[i]));
+        copy[i] = mem_text(str_of(args[i]));
     }
     return copy;
 }
@@ -299,16 +299,16 @@ static void free_command(char **command)
 static void rename_process(const char *name)
 {
     char *begin = program_invocation_name;
-    size_t room = environ[0] != NULL && environ[0] > begin ? (size_t)(environ[0] - begin) : 0;
+    size_t capacity = environ[0] != NULL && environ[0] > begin ? (size_t)(environ[0] - begin) : 0;
     (void)prctl(PR_SET_NAME, name);
-    if (room > strlen(name) && room < COMMAND_LINE_MAX) {
-        memset(begin, 0, room);
-        (void)snprintf(begin, room, "%s", name);
+    if (capacity > strlen(name) && capacity < COMMAND_LINE_MAX) {
+        memset(begin, 0, capacity);
+        (void)snprintf(begin, capacity, "%s", name);
     }
 }
 
 /* Waits until nobody can write to `alive` any more. If a command still runs then, both that guard it were killed. */
-static _Noreturn void witness(const struct run *run, int alive)
+static _Noreturn void run_witness(const struct run_state *run, int alive)
 {
     char none;
     (void)setsid();
@@ -317,7 +317,7 @@ static _Noreturn void witness(const struct run *run, int alive)
     rename_process("leader-witness");
     while (read(alive, &none, 1) < 0 && errno == EINTR) {
     }
-    pid_t group = atomic_load(&run->bond->group);
+    pid_t group = atomic_load(&run->shared->group);
     if (group > 0) {
         (void)kill(-group, SIGKILL);
     }
@@ -325,37 +325,37 @@ static _Noreturn void witness(const struct run *run, int alive)
 }
 
 /* Front and keeper hold the other end, and nobody else. Without a witness they guard each other all the same. */
-static void start_witness(struct run *run, const int alive[2])
+static void start_witness(struct run_state *run, const int alive[2])
 {
     run->witness = fork();
     if (run->witness == 0) {
         (void)close(alive[1]);
-        witness(run, alive[0]);
+        run_witness(run, alive[0]);
     }
     (void)close(alive[0]);
 }
 
-static int become_keeper(struct run *run, int link)
+static int become_supervisor(struct run_state *run, int socket_fd)
 {
     (void)setpgid(0, 0); /* the terminal's signals are the front's */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     rename_process("leader-keeper");
-    return supervisor_run(run, link);
+    return supervisor_run(run, socket_fd);
 }
 
 /* A calling shell ends its script only if it received SIGINT too and its child died of that signal. */
-static void die_of_interrupt(const struct run *run)
+static void die_of_interrupt(const struct run_state *run)
 {
     sigset_t interrupt;
     (void)sigemptyset(&interrupt);
     (void)sigaddset(&interrupt, SIGINT);
-    (void)kill(atomic_load(&run->bond->keyboard) ? 0 : getpid(), SIGINT);
+    (void)kill(atomic_load(&run->shared->keyboard) ? 0 : getpid(), SIGINT);
     (void)sigprocmask(SIG_UNBLOCK, &interrupt, NULL);
 }
 
-static int run_all(struct run *run)
+static int run_processes(struct run_state *run)
 {
-    int link[2];
+    int sockets[2];
     int alive[2];
     sigset_t all;
     (void)signal(SIGCHLD, SIG_DFL); /* ignored, children would leave no exit code */
@@ -363,52 +363,53 @@ static int run_all(struct run *run)
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, &run->mask);
     run->nice = getpriority(PRIO_PROCESS, 0);
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, link) != 0 || pipe2(alive, O_CLOEXEC) != 0) {
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0 || pipe2(alive, O_CLOEXEC) != 0) {
         run_log(run, RUN_ALWAYS, "cannot create a socket: %s", strerror(errno));
         return err_exit(EA_IO);
     }
     start_witness(run, alive);
-    pid_t keeper = fork();
-    if (keeper < 0) {
+    pid_t supervisor = fork();
+    if (supervisor < 0) {
         run_log(run, RUN_ALWAYS, "cannot create a process: %s", strerror(errno));
         return err_exit(EA_IO);
     }
-    (void)close(link[keeper == 0 ? 0 : 1]);
-    bool hurries = process_tree_boost(0);
-    int code = keeper > 0 ? frontend_run(run, keeper, link[0]) : become_keeper(run, link[1]);
-    if (hurries) {
+    (void)close(sockets[supervisor == 0 ? 0 : 1]);
+    bool is_boosted = process_tree_boost(0);
+    int code =
+        supervisor > 0 ? frontend_run(run, supervisor, sockets[0]) : become_supervisor(run, sockets[1]);
+    if (is_boosted) {
         process_tree_end_boost();
     }
-    if (keeper > 0 && atomic_load(&run->bond->interrupted)) {
+    if (supervisor > 0 && atomic_load(&run->shared->interrupted)) {
         die_of_interrupt(run);
     }
     return code;
 }
 
-int command_run(const struct call *call)
+int command_run(const struct invocation *invocation)
 {
     struct error error = ERROR_NONE;
-    struct run run = {.options = call->own, .call = call};
-    if (check(&run, call, &error) != EA_OK) {
+    struct run_state run = {.options = invocation->command_options, .invocation = invocation};
+    if (load_options(&run, invocation, &error) != EA_OK) {
         return command_fail(&error);
     }
     plan_wait(&run);
-    int missing = spawn_check(call->words[1]);
+    int missing = spawn_check(invocation->args[1]);
     if (missing != 0) {
-        run_log(&run, RUN_ALWAYS, "%s: %s", call->words[1],
+        run_log(&run, RUN_ALWAYS, "%s: %s", invocation->args[1],
                 missing == SPAWN_NOT_FOUND ? "command not found" : "not executable");
         return missing;
     }
-    run.bond = mmap(NULL, sizeof *run.bond, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (run.bond == MAP_FAILED) {
+    run.shared = mmap(NULL, sizeof *run.shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (run.shared == MAP_FAILED) {
         run_log(&run, RUN_ALWAYS, "out of memory");
         return err_exit(EA_NOMEM);
     }
-    char **command = copy_command(call->words, call->n_words);
+    char **command = copy_command(invocation->args, invocation->n_args);
     run.election = command[0];
     run.command = command + 1;
-    int code = run_all(&run);
+    int code = run_processes(&run);
     free_command(command);
-    (void)munmap(run.bond, sizeof *run.bond);
+    (void)munmap(run.shared, sizeof *run.shared);
     return code;
 }

@@ -26,13 +26,14 @@ int spawn_check(const char *program)
 {
     const char *path = getenv("PATH");
     struct str rest = str_of(path != NULL ? path : "/bin:/usr/bin"); /* as execvp() */
-    struct str folder;
+    struct str directory;
     if (strchr(program, '/') != NULL) {
         return is_program(program) ? 0 : access(program, F_OK) == 0 ? SPAWN_NOT_EXECUTABLE : SPAWN_NOT_FOUND;
     }
-    while (str_split(&rest, ':', &folder)) {
+    while (str_split(&rest, ':', &directory)) {
         char file[PATH_BYTES];
-        int n = snprintf(file, sizeof file, "%.*s%s%s", STR_ARG(folder), folder.n > 0 ? "/" : "", program);
+        int n =
+            snprintf(file, sizeof file, "%.*s%s%s", STR_ARG(directory), directory.n > 0 ? "/" : "", program);
         if (n > 0 && n < PATH_BYTES && is_program(file)) {
             return 0;
         }
@@ -53,12 +54,12 @@ char **spawn_env(char *const *env, const char *const *without, char *const *with
     char **out = mem_alloc((n + more + 1) * sizeof(char *));
     size_t at = 0;
     for (size_t i = 0; i < n; i++) {
-        bool kept = true;
-        for (size_t j = 0; without[j] != NULL && kept; j++) {
+        bool is_kept = true;
+        for (size_t j = 0; without[j] != NULL && is_kept; j++) {
             size_t length = strlen(without[j]);
-            kept = strncmp(env[i], without[j], length) != 0 || env[i][length] != '=';
+            is_kept = strncmp(env[i], without[j], length) != 0 || env[i][length] != '=';
         }
-        if (kept) {
+        if (is_kept) {
             out[at++] = env[i];
         }
     }
@@ -66,7 +67,7 @@ char **spawn_env(char *const *env, const char *const *without, char *const *with
     return out;
 }
 
-static void read_nothing(void)
+static void redirect_to_null(void)
 {
     int fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (fd >= 0) {
@@ -76,7 +77,7 @@ static void read_nothing(void)
 }
 
 /* Between fork and exec in a process that had threads: only what is safe in a signal's handler. */
-static _Noreturn void become(const struct spawn *spawn, pid_t parent, int failed)
+static _Noreturn void exec_child(const struct spawn *spawn, pid_t parent, int error_pipe)
 {
     (void)setpgid(0, 0);
     if (spawn->group != NULL) {
@@ -88,39 +89,39 @@ static _Noreturn void become(const struct spawn *spawn, pid_t parent, int failed
     }
     (void)setpriority(PRIO_PROCESS, 0, spawn->nice);
     if (spawn->quiet) {
-        read_nothing();
+        redirect_to_null();
     }
     (void)sigprocmask(SIG_SETMASK, spawn->mask, NULL);
     int reason = ETIME;
-    if (spawn->end_us == NULL || clock_mono(&clock_system).us < atomic_load(spawn->end_us)) {
+    if (spawn->kill_at_us == NULL || clock_mono(&clock_system).us < atomic_load(spawn->kill_at_us)) {
         (void)execvpe(spawn->argv[0], spawn->argv, spawn->env);
         reason = errno;
     }
-    (void)!write(failed, &reason, sizeof reason);
+    (void)!write(error_pipe, &reason, sizeof reason);
     _exit(SPAWN_NOT_EXECUTABLE);
 }
 
 pid_t spawn_start(const struct spawn *spawn)
 {
-    int failed[2];
+    int error_pipe[2];
     int reason = 0;
     pid_t parent = getpid();
-    if (pipe2(failed, O_CLOEXEC) != 0) {
+    if (pipe2(error_pipe, O_CLOEXEC) != 0) {
         return -errno;
     }
     if (spawn->group != NULL) {
-        atomic_store(spawn->group, SPAWN_BEGINS);
+        atomic_store(spawn->group, SPAWN_STARTING);
     }
     pid_t pid = fork();
     if (pid == 0) {
-        become(spawn, parent, failed[1]);
+        exec_child(spawn, parent, error_pipe[1]);
     }
     reason = pid < 0 ? errno : 0;
-    (void)close(failed[1]);
-    if (pid > 0 && read(failed[0], &reason, sizeof reason) == sizeof reason) {
+    (void)close(error_pipe[1]);
+    if (pid > 0 && read(error_pipe[0], &reason, sizeof reason) == sizeof reason) {
         (void)waitpid(pid, NULL, 0);
     }
-    (void)close(failed[0]);
+    (void)close(error_pipe[0]);
     if (reason != 0 && spawn->group != NULL) {
         atomic_store(spawn->group, 0);
     }

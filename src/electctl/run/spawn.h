@@ -15,15 +15,15 @@ enum { SPAWN_NOT_EXECUTABLE = 126, SPAWN_NOT_FOUND = 127 };
 struct spawn {
     char *const *argv; /* the program is looked up in PATH */
     char *const *env;
-    const sigset_t *mask;          /* of signals, in the program */
-    int nice;                      /* of the program: a parent in a hurry leaves it 0 */
-    bool quiet;                    /* reads nothing, and its standard output is nowhere */
-    _Atomic int32_t *group;        /* SPAWN_BEGINS, then told before the program begins; may be NULL */
-    const _Atomic int64_t *end_us; /* clock_mono(): it does not begin later; may be NULL */
+    const sigset_t *mask;              /* of signals, in the program */
+    int nice;                          /* of the program: a parent in a hurry leaves it 0 */
+    bool quiet;                        /* reads nothing, and its standard output is nowhere */
+    _Atomic int32_t *group;            /* SPAWN_STARTING, then told before the program begins; may be NULL */
+    const _Atomic int64_t *kill_at_us; /* clock_mono(): it does not begin later; may be NULL */
 };
 
 /* A group, while nobody knows yet which. */
-#define SPAWN_BEGINS (-1)
+#define SPAWN_STARTING (-1)
 
 /* Its process id, or -errno: nothing runs. -ETIME: its time had ended. */
 pid_t spawn_start(const struct spawn *spawn);

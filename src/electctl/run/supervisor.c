@@ -1,7 +1,7 @@
 /*
  * The process that holds the lease and supervises the command. Only its main thread starts and stops processes.
  *
- *   WAITING ──elected──► ASKING ──frontend is armed──► RUNNING ──exit or abort──► ENDING ──all dead──► RESTING
+ *   WAITING ──elected──► ARMING ──frontend is armed──► RUNNING ──exit or abort──► STOPPING ──all dead──► FINISHED
  *      ▲                   │                                                                              │
  *      └───────────────────┴───────────────────────────── --restart ──────────────────────────────────────┘
  */
@@ -23,112 +23,112 @@
 #include "electctl/run/spawn.h"
 #include "electctl/run/wait.h"
 
-#define ASK_MS          1000 /* a front that is stopped does not answer: then another should lead */
-#define LEFT_MS         1000 /* so long what a command has left running may end by itself */
-#define START_PACE_MS   1000 /* with --restart: at most one start in that time */
-#define BACKOFF_MIN_MS  INT64_C(30000)
-#define BACKOFF_MAX_MS  INT64_C(3600000)
-#define STABLE_MS       600000 /* a run of this length resets the backoff */
-#define READMIT_MS      30000
-#define READMIT_POLL_MS 10
+#define ARM_TIMEOUT_MS      1000 /* a front that is stopped does not answer: then another should lead */
+#define LEFTOVER_GRACE_MS   1000 /* so long what a command has left running may end by itself */
+#define RESTART_INTERVAL_MS 1000 /* with --restart: at most one start in that time */
+#define BACKOFF_MIN_MS      INT64_C(30000)
+#define BACKOFF_MAX_MS      INT64_C(3600000)
+#define STABLE_MS           600000 /* a run of this length resets the backoff */
+#define READMIT_MS          30000
+#define READMIT_POLL_MS     10
 
 static const char lease_lost[] = "lease lost";
 
-enum stage { WAITING, ASKING, RUNNING, ENDING, RESTING };
+enum stage { WAITING, ARMING, RUNNING, STOPPING, FINISHED };
 
 struct supervisor {
-    struct run *run;
+    struct run_state *run;
     struct leadership leadership;
     char leader[ELECTION_NAME_BYTES]; /* who was said to lead */
-    int link;                         /* to the front; -1: it has died */
-    int signals;
-    int timer;
+    int socket_fd;                    /* to the front; -1: it has died */
+    int signal_fd;
+    int timer_fd;
 
     enum stage stage;
     struct wait wait;
-    struct attempt attempt;
-    int asked; /* number of the question to the front */
-    struct mono asked_at;
-    bool allowed;
+    struct run_attempt attempt;
+    int arm_sequence; /* number of the question to the front */
+    struct mono arm_sent_at;
+    bool is_armed;
     struct mono started_at;
-    struct mono end;      /* when the command must be dead, by what is proven */
-    struct mono ended_at; /* ENDING: since then */
-    struct mono kill_at;  /* and this is when it is killed; MONO_NEVER: it was not yet asked to end */
-    pid_t command;        /* 0: it has ended */
-    int code;             /* then: its exit code */
-    const char *reason;   /* the leadership ended before the command; NULL: it did not */
-    int leaving;          /* the signal that asked for the end of everything; 0: none did */
-    int abort_code;       /* exit status that goes with `reason` */
-    bool failed;          /* the command, not the lease, caused the last run to end badly */
-    bool forked;          /* the command was setsid(1), which exits at once and leaves the job to its child */
-    bool detached;        /* RUNNING: the command has exited, but its processes in other sessions have not */
+    struct mono kill_at;        /* when the command must be dead, by what is proven */
+    struct mono stopping_since; /* STOPPING: since then */
+    struct mono grace_end;      /* and this is when it is killed; MONO_NEVER: it was not yet asked to end */
+    pid_t command;              /* 0: it has ended */
+    int code;                   /* then: its exit code */
+    const char *abort_reason;   /* the leadership ended before the command; NULL: it did not */
+    int exit_signal;            /* the signal that asked for the end of everything; 0: none did */
+    int abort_code;             /* exit status that goes with `abort_reason` */
+    bool has_command_failed;    /* the command, not the lease, caused the last run to end badly */
+    bool is_setsid;   /* the command was setsid(1), which exits at once and leaves the job to its child */
+    bool is_detached; /* RUNNING: the command has exited, but its processes in other sessions have not */
     int64_t backoff_ms;
     pid_t probe; /* see spawn_interrupt_probe(); 0: none */
-    struct health health;
+    struct health_check health;
     char variables[3][ELECTION_NAME_BYTES + 32]; /* referenced by `env` */
     char **env;                                  /* of the command */
 };
 
 /* Takes note of renewals. False: the leadership is over. */
-static bool prove(struct supervisor *k, struct mono now)
+static bool refresh_deadline(struct supervisor *s, struct mono now)
 {
-    struct election_context *context = leadership_context(&k->leadership);
+    struct election_context *context = leadership_context(&s->leadership);
     int64_t left_ms = context != NULL ? election_context_left_ms(context) : 0;
     if (left_ms == 0) {
         return false;
     }
-    k->end = deadlines_end(&k->run->times, now, left_ms);
-    atomic_store(&k->run->bond->end_us, k->end.us);
-    return mono_before(now, deadlines_ask(&k->run->times, k->end));
+    s->kill_at = deadlines_kill_at(&s->run->deadlines, now, left_ms);
+    atomic_store(&s->run->shared->kill_at_us, s->kill_at.us);
+    return mono_before(now, deadlines_stop_at(&s->run->deadlines, s->kill_at));
 }
 
 /* --- the command --- */
 
-static void tell(struct supervisor *k, const char *format, const char *what)
+static void report_status(struct supervisor *s, const char *format, const char *what)
 {
-    char text[sizeof((struct run_note *)NULL)->text];
+    char text[sizeof((struct run_message *)NULL)->text];
     (void)snprintf(text, sizeof text, format, what);
-    run_send(k->link, RUN_STATUS, 0, text);
-    run_log(k->run, RUN_ON_TERMINAL, "%s", text);
+    run_send(s->socket_fd, RUN_STATUS, 0, text);
+    run_log(s->run, RUN_ON_TERMINAL, "%s", text);
 }
 
-static unsigned signal_command(const struct supervisor *k, int signal)
+static unsigned signal_command(const struct supervisor *s, int signal)
 {
     bool spares_daemons =
-        !k->forked && k->command == 0 && k->code == 0 && k->reason == NULL && k->leaving == 0;
-    struct process_tree tree = {.group = atomic_load(&k->run->bond->group),
+        !s->is_setsid && s->command == 0 && s->code == 0 && s->abort_reason == NULL && s->exit_signal == 0;
+    struct process_tree tree = {.group = atomic_load(&s->run->shared->group),
                                 .scope = spares_daemons ? PROCESS_SAME_SESSION : PROCESS_ALL};
     return process_tree_signal(tree, signal);
 }
 
-static bool has_detached_work(const struct supervisor *k)
+static bool has_detached_work(const struct supervisor *s)
 {
-    return k->code == 0 && k->leaving == 0 && k->forked &&
+    return s->code == 0 && s->exit_signal == 0 && s->is_setsid &&
            process_tree_signal((struct process_tree){.scope = PROCESS_OTHER_SESSIONS}, 0) > 0;
 }
 
-static void ask_to_end(struct supervisor *k, struct mono now)
+static void send_stop_signal(struct supervisor *s, struct mono now)
 {
-    k->kill_at = mono_add_ms(now, k->run->times.kill_after_ms);
-    (void)signal_command(k, k->run->options->stop_signal);
-    (void)signal_command(k, SIGCONT); /* a suspended process cannot handle the signal */
+    s->grace_end = mono_add_ms(now, s->run->deadlines.kill_after_ms);
+    (void)signal_command(s, s->run->options->stop_signal);
+    (void)signal_command(s, SIGCONT); /* a suspended process cannot handle the signal */
 }
 
-/* `reason` unless the command has ended by itself: then what it left may still be writing its last lines. */
-static void begin_end(struct supervisor *k, struct mono now, const char *reason)
+/* `abort_reason` unless the command has ended by itself: then what it left may still be writing its last lines. */
+static void begin_stopping(struct supervisor *s, struct mono now, const char *reason)
 {
-    k->stage = ENDING;
-    k->reason = reason;
-    k->ended_at = now;
-    k->kill_at = MONO_NEVER;
-    health_stop(&k->health);
+    s->stage = STOPPING;
+    s->abort_reason = reason;
+    s->stopping_since = now;
+    s->grace_end = MONO_NEVER;
+    health_stop(&s->health);
     if (reason != NULL) {
-        run_log(k->run, RUN_ALWAYS, "%s; stopping the command", reason);
-        ask_to_end(k, now);
+        run_log(s->run, RUN_ALWAYS, "%s; stopping the command", reason);
+        send_stop_signal(s, now);
     }
 }
 
-static void start_command(struct supervisor *k, struct mono now, uint64_t token)
+static void start_command(struct supervisor *s, struct mono now, uint64_t token)
 {
     static const char *const ours[] = {"ELECTION_TOKEN",
                                        "ELECTION_NAME",
@@ -137,147 +137,147 @@ static void start_command(struct supervisor *k, struct mono now, uint64_t token)
                                        "WATCHDOG_USEC",
                                        "WATCHDOG_PID",
                                        NULL};
-    char *token_text = k->variables[0];
-    char *name = k->variables[1];
-    char *candidate = k->variables[2];
-    (void)snprintf(token_text, sizeof k->variables[0], "ELECTION_TOKEN=%llu", (unsigned long long)token);
-    (void)snprintf(name, sizeof k->variables[0], "ELECTION_NAME=%s", k->run->election);
-    (void)snprintf(candidate, sizeof k->variables[0], "ELECTION_CANDIDATE=%s", k->run->candidate);
-    mem_free(k->env);
-    k->env = spawn_env(environ, ours, (char *[]){token_text, name, candidate, NULL});
-    struct spawn spawn = {.argv = k->run->command,
-                          .env = k->env,
-                          .mask = &k->run->mask,
-                          .nice = k->run->nice,
-                          .group = &k->run->bond->group,
-                          .end_us = &k->run->bond->end_us};
+    char *token_text = s->variables[0];
+    char *name = s->variables[1];
+    char *candidate = s->variables[2];
+    (void)snprintf(token_text, sizeof s->variables[0], "ELECTION_TOKEN=%llu", (unsigned long long)token);
+    (void)snprintf(name, sizeof s->variables[0], "ELECTION_NAME=%s", s->run->election);
+    (void)snprintf(candidate, sizeof s->variables[0], "ELECTION_CANDIDATE=%s", s->run->candidate);
+    mem_free(s->env);
+    s->env = spawn_env(environ, ours, (char *[]){token_text, name, candidate, NULL});
+    struct spawn spawn = {.argv = s->run->command,
+                          .env = s->env,
+                          .mask = &s->run->mask,
+                          .nice = s->run->nice,
+                          .group = &s->run->shared->group,
+                          .kill_at_us = &s->run->shared->kill_at_us};
     pid_t pid = spawn_start(&spawn);
     if (pid == -ETIME) { /* a busy machine took all of it to make a process */
-        leadership_release(&k->leadership, false);
-        k->stage = WAITING;
+        leadership_release(&s->leadership, false);
+        s->stage = WAITING;
         return;
     }
-    k->started_at = now;
-    k->reason = NULL;
-    k->abort_code = RUN_EXIT_ABORTED;
-    k->failed = false;
-    k->forked = false;
-    k->detached = false;
-    wait_started(&k->wait);
-    k->command = pid > 0 ? pid : 0;
-    k->stage = RUNNING;
+    s->started_at = now;
+    s->abort_reason = NULL;
+    s->abort_code = RUN_EXIT_ABORTED;
+    s->has_command_failed = false;
+    s->is_setsid = false;
+    s->is_detached = false;
+    wait_started(&s->wait);
+    s->command = pid > 0 ? pid : 0;
+    s->stage = RUNNING;
     if (pid > 0) {
-        k->probe = isatty(STDIN_FILENO) == 1 ? spawn_interrupt_probe(pid) : 0;
-        run_send(k->link, RUN_STARTED, 0, NULL);
-        tell(k, "leading with token %s", token_text + strlen("ELECTION_TOKEN="));
-        health_start(&k->health, k->env, now);
+        s->probe = isatty(STDIN_FILENO) == 1 ? spawn_interrupt_probe(pid) : 0;
+        run_send(s->socket_fd, RUN_STARTED, 0, NULL);
+        report_status(s, "leading with token %s", token_text + strlen("ELECTION_TOKEN="));
+        health_start(&s->health, s->env, now);
     } else {
-        k->code = pid == -ENOENT ? SPAWN_NOT_FOUND : SPAWN_NOT_EXECUTABLE;
-        run_log(k->run, RUN_ALWAYS, "%s: %s", k->run->command[0], strerror(-pid));
+        s->code = pid == -ENOENT ? SPAWN_NOT_FOUND : SPAWN_NOT_EXECUTABLE;
+        run_log(s->run, RUN_ALWAYS, "%s: %s", s->run->command[0], strerror(-pid));
     }
 }
 
 /* --- what others say --- */
 
-static void on_signal(struct supervisor *k, int signal)
+static void on_signal(struct supervisor *s, int signal)
 {
     bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
-    pid_t group = atomic_load(&k->run->bond->group);
-    if (k->command == 0) {
-        k->leaving = ends || signal == SIGHUP ? signal : k->leaving;
+    pid_t group = atomic_load(&s->run->shared->group);
+    if (s->command == 0) {
+        s->exit_signal = ends || signal == SIGHUP ? signal : s->exit_signal;
     } else if (ends || signal == SIGTSTP || signal == SIGCONT) {
-        k->leaving = ends ? signal : k->leaving;
+        s->exit_signal = ends ? signal : s->exit_signal;
         (void)kill(-group,
-                   signal == SIGTERM ? k->run->options->stop_signal : signal); /* as a terminal does */
+                   signal == SIGTERM ? s->run->options->stop_signal : signal); /* as a terminal does */
     } else {
         /* What a program means by it only it knows: its children may die of it. */
-        (void)kill(k->command, signal);
+        (void)kill(s->command, signal);
     }
 }
 
-static void on_notes(struct supervisor *k)
+static void receive_messages(struct supervisor *s)
 {
-    struct run_note note;
-    bool gone = false;
-    while (k->link >= 0 && run_receive(k->link, &note, &gone)) {
-        switch (note.what) {
-        case RUN_GO:
-            k->allowed = note.value == k->asked;
+    struct run_message message;
+    bool is_closed = false;
+    while (s->socket_fd >= 0 && run_receive(s->socket_fd, &message, &is_closed)) {
+        switch (message.type) {
+        case RUN_TIMER_ARMED:
+            s->is_armed = message.value == s->arm_sequence;
             break;
         case RUN_SIGNAL:
-            on_signal(k, note.value);
+            on_signal(s, message.value);
             break;
         case RUN_CONTINUE:
-            (void)signal_command(k, SIGCONT);
+            (void)signal_command(s, SIGCONT);
             break;
-        case RUN_GIVE_UP:
-            if (k->stage == RUNNING) {
-                k->leaving = SIGTTIN;
-                begin_end(k, clock_mono(&clock_system), "no terminal");
+        case RUN_NO_TERMINAL:
+            if (s->stage == RUNNING) {
+                s->exit_signal = SIGTTIN;
+                begin_stopping(s, clock_mono(&clock_system), "no terminal");
             }
             break;
         default:
             break;
         }
     }
-    if (gone) {
-        (void)close(k->link);
-        k->link = -1;
+    if (is_closed) {
+        (void)close(s->socket_fd);
+        s->socket_fd = -1;
     }
 }
 
 /* SIGINT that electctl did not send came from the keyboard. */
-static void on_probe_exit(struct supervisor *k, int signal)
+static void on_probe_exit(struct supervisor *s, int signal)
 {
-    bool sent = k->leaving != 0 || (k->reason != NULL && k->run->options->stop_signal == SIGINT);
-    k->probe = 0;
+    bool sent = s->exit_signal != 0 || (s->abort_reason != NULL && s->run->options->stop_signal == SIGINT);
+    s->probe = 0;
     if (signal == SIGINT && !sent) {
-        k->leaving = SIGINT;
-        atomic_store(&k->run->bond->keyboard, true);
+        s->exit_signal = SIGINT;
+        atomic_store(&s->run->shared->keyboard, true);
     }
 }
 
-static void on_command_exit(struct supervisor *k, bool exited, int status)
+static void on_command_exit(struct supervisor *s, bool exited, int status)
 {
-    k->command = 0;
-    k->code = exited ? status : 128 + status;
-    if (k->probe != 0) {
+    s->command = 0;
+    s->code = exited ? status : 128 + status;
+    if (s->probe != 0) {
         siginfo_t info = {.si_pid = 0};
-        (void)kill(k->probe, SIGKILL); /* an earlier SIGINT remains the cause of death */
-        (void)waitid(P_PID, (id_t)k->probe, &info, WEXITED);
-        on_probe_exit(k, info.si_status);
+        (void)kill(s->probe, SIGKILL); /* an earlier SIGINT remains the cause of death */
+        (void)waitid(P_PID, (id_t)s->probe, &info, WEXITED);
+        on_probe_exit(s, info.si_status);
     }
-    if (!exited && k->reason == NULL && k->leaving == 0 && (status == SIGHUP || status == SIGINT)) {
-        k->leaving = status; /* the terminal was closed, or the user pressed Ctrl-C */
+    if (!exited && s->abort_reason == NULL && s->exit_signal == 0 && (status == SIGHUP || status == SIGINT)) {
+        s->exit_signal = status; /* the terminal was closed, or the user pressed Ctrl-C */
     }
 }
 
-static void on_children(struct supervisor *k)
+static void on_children(struct supervisor *s)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
         /* A child's name and session can be read only until it is reaped. */
         pid_t pid = info.si_pid;
-        bool is_job = k->forked && k->code == 0 && getsid(pid) == pid && pid != k->health.pid;
-        k->forked = pid == k->command ? process_has_name(pid, "setsid") : k->forked;
+        bool is_job = s->is_setsid && s->code == 0 && getsid(pid) == pid && pid != s->health.pid;
+        s->is_setsid = pid == s->command ? process_has_name(pid, "setsid") : s->is_setsid;
         info.si_pid = 0;
         if (waitid(P_PID, (id_t)pid, &info, WEXITED | WSTOPPED | WNOHANG) != 0 || info.si_pid == 0) {
             continue; /* it was stopped, and has been continued since */
         }
         bool exited = info.si_code == CLD_EXITED;
         if (info.si_code == CLD_STOPPED) {
-            if (info.si_pid == k->command) {
-                run_send(k->link, RUN_STOPPED, info.si_status, NULL);
+            if (info.si_pid == s->command) {
+                run_send(s->socket_fd, RUN_STOPPED, info.si_status, NULL);
             }
-        } else if (info.si_pid == k->command) {
-            on_command_exit(k, exited, info.si_status);
-        } else if (info.si_pid == k->probe) {
-            on_probe_exit(k, info.si_status);
+        } else if (info.si_pid == s->command) {
+            on_command_exit(s, exited, info.si_status);
+        } else if (info.si_pid == s->probe) {
+            on_probe_exit(s, info.si_status);
         } else if (is_job) {
-            k->code = exited ? info.si_status : 128 + info.si_status;
-            k->failed = k->failed || (k->code != 0 && k->reason == NULL);
+            s->code = exited ? info.si_status : 128 + info.si_status;
+            s->has_command_failed = s->has_command_failed || (s->code != 0 && s->abort_reason == NULL);
         } else {
-            health_ended(&k->health, info.si_pid, exited && info.si_status == 0);
+            health_on_exit(&s->health, info.si_pid, exited && info.si_status == 0);
         }
         info.si_pid = 0;
     }
@@ -285,268 +285,269 @@ static void on_children(struct supervisor *k)
 
 /* --- the stages --- */
 
-static void report_leader(struct supervisor *k)
+static void report_leader(struct supervisor *s)
 {
     char leader[ELECTION_NAME_BYTES];
-    leadership_leader(&k->leadership, leader);
-    bool is_news = strcmp(leader, k->leader) != 0;
-    memcpy(k->leader, leader, sizeof leader);
-    if (is_news && !str_ends(str_of(leader), STR(RUN_DONE)) && leader[0] != '\0' &&
-        strcmp(leader, k->run->candidate) != 0) {
-        tell(k, "waiting, %s leads", leader);
+    leadership_leader(&s->leadership, leader);
+    bool has_changed = strcmp(leader, s->leader) != 0;
+    memcpy(s->leader, leader, sizeof leader);
+    if (has_changed && !str_ends(str_of(leader), STR(RUN_DONE)) && leader[0] != '\0' &&
+        strcmp(leader, s->run->candidate) != 0) {
+        report_status(s, "waiting, %s leads", leader);
     }
 }
 
 /* True: all is over, with this exit code. */
-static bool wait_to_lead(struct supervisor *k, struct mono now, int *code)
+static bool step_waiting(struct supervisor *s, struct mono now, int *code)
 {
-    *code = k->leaving != 0 ? 128 + k->leaving : 0;
-    if (k->leaving != 0 || k->link < 0) {
+    *code = s->exit_signal != 0 ? 128 + s->exit_signal : 0;
+    if (s->exit_signal != 0 || s->socket_fd < 0) {
         return true;
     }
-    int verdict = wait_check(&k->wait, now);
-    if (verdict >= 0) {
-        *code = verdict != 0 && k->code != 0 ? k->code
-                                             : verdict; /* the failure of an earlier attempt matters more */
+    int status = wait_check(&s->wait, now);
+    if (status >= 0) {
+        *code = status != 0 && s->code != 0 ? s->code
+                                            : status; /* the failure of an earlier attempt matters more */
         return true;
     }
     now = clock_mono(&clock_system);
-    if (verdict == WAIT_CONTINUE) {
-        report_leader(k);
-    } else if (!prove(k, now)) {
-        leadership_release(&k->leadership, false); /* elected so late that nothing can begin */
+    if (status == WAIT_CONTINUE) {
+        report_leader(s);
+    } else if (!refresh_deadline(s, now)) {
+        leadership_release(&s->leadership, false); /* elected so late that nothing can begin */
     } else {
-        k->stage = ASKING;
-        k->allowed = false;
-        k->asked_at = now;
-        run_send(k->link, RUN_ASK, ++k->asked, NULL);
+        s->stage = ARMING;
+        s->is_armed = false;
+        s->arm_sent_at = now;
+        run_send(s->socket_fd, RUN_ARM_TIMER, ++s->arm_sequence, NULL);
     }
     return false;
 }
 
-static void ask_front(struct supervisor *k, struct mono now)
+static void step_arming(struct supervisor *s, struct mono now)
 {
-    bool late = mono_sub(now, k->asked_at) >= ASK_MS * INT64_C(1000);
-    if (!prove(k, now) || k->leaving != 0 || k->link < 0 || late) {
-        leadership_release(&k->leadership, false);
-        k->stage = WAITING;
-    } else if (k->allowed) {
-        start_command(k, now, election_context_token(leadership_context(&k->leadership)));
+    bool late = mono_sub(now, s->arm_sent_at) >= ARM_TIMEOUT_MS * INT64_C(1000);
+    if (!refresh_deadline(s, now) || s->exit_signal != 0 || s->socket_fd < 0 || late) {
+        leadership_release(&s->leadership, false);
+        s->stage = WAITING;
+    } else if (s->is_armed) {
+        start_command(s, now, election_context_token(leadership_context(&s->leadership)));
     }
 }
 
-static struct mono timeout_at(const struct supervisor *k)
+static struct mono timeout_at(const struct supervisor *s)
 {
-    int64_t timeout_us = k->run->options->timeout_us;
-    return timeout_us > 0 ? mono_add_us(k->started_at, timeout_us) : MONO_NEVER;
+    int64_t timeout_us = s->run->options->timeout_us;
+    return timeout_us > 0 ? mono_add_us(s->started_at, timeout_us) : MONO_NEVER;
 }
 
-static void look_after(struct supervisor *k, struct mono now)
+static void step_running(struct supervisor *s, struct mono now)
 {
-    bool leads = prove(k, now);
+    bool leads = refresh_deadline(s, now);
     /* Past the deadline, the frontend may have killed the processes before this one noticed the loss. */
-    bool killed = !mono_before(now, k->end) && (k->detached || k->code == 128 + SIGKILL);
-    if (k->command == 0 && !killed && !(k->detached && has_detached_work(k))) {
-        k->failed = k->code != 0;
-        begin_end(k, now, NULL);
-    } else if (k->link < 0) {
-        k->leaving = SIGKILL;
-        begin_end(k, now, "electctl was killed");
+    bool killed = !mono_before(now, s->kill_at) && (s->is_detached || s->code == 128 + SIGKILL);
+    if (s->command == 0 && !killed && !(s->is_detached && has_detached_work(s))) {
+        s->has_command_failed = s->code != 0;
+        begin_stopping(s, now, NULL);
+    } else if (s->socket_fd < 0) {
+        s->exit_signal = SIGKILL;
+        begin_stopping(s, now, "electctl was killed");
     } else if (!leads) {
         struct job_status status;
-        job_status(k->leadership.election, &status);
-        begin_end(k, now, status.handing_over ? "handing over leadership" : lease_lost);
-    } else if (!mono_before(now, timeout_at(k))) {
-        k->failed = true;
-        k->abort_code = RUN_EXIT_TIMEOUT;
-        begin_end(k, now, "--timeout expired");
-    } else if (!health_is_good(&k->health, now)) {
-        k->failed = true;
-        begin_end(k, now, "health check failed");
+        job_status(s->leadership.election, &status);
+        begin_stopping(s, now, status.handing_over ? "handing over leadership" : lease_lost);
+    } else if (!mono_before(now, timeout_at(s))) {
+        s->has_command_failed = true;
+        s->abort_code = RUN_EXIT_TIMEOUT;
+        begin_stopping(s, now, "--timeout expired");
+    } else if (!health_poll(&s->health, now)) {
+        s->has_command_failed = true;
+        begin_stopping(s, now, "health check failed");
     }
 }
 
-static enum job_result job_result(const struct supervisor *k)
+static enum job_result job_result(const struct supervisor *s)
 {
-    if (k->reason == NULL && k->leaving == 0) {
-        return k->code == 0 ? JOB_RESULT_SUCCEEDED : JOB_RESULT_FAILED;
+    if (s->abort_reason == NULL && s->exit_signal == 0) {
+        return s->code == 0 ? JOB_RESULT_SUCCEEDED : JOB_RESULT_FAILED;
     }
-    return k->reason == lease_lost             ? JOB_RESULT_LOST
-           : k->abort_code == RUN_EXIT_TIMEOUT ? JOB_RESULT_TIMEOUT
+    return s->abort_reason == lease_lost       ? JOB_RESULT_LOST
+           : s->abort_code == RUN_EXIT_TIMEOUT ? JOB_RESULT_TIMEOUT
                                                : JOB_RESULT_ABORTED;
 }
 
 /* Settles and records the exit status of a run, and keeps a failing host from preempting a healthy one. */
-static void conclude(struct supervisor *k, struct mono now)
+static void finish_run(struct supervisor *s, struct mono now)
 {
-    const struct run_options *options = k->run->options;
-    if (k->reason != NULL) {
-        k->code = k->abort_code;
-    } else if (k->code == 0 && k->leaving != 0 && (k->run->is_job || k->detached)) {
-        k->code = 128 + k->leaving; /* interrupted, so the job is not done */
+    const struct run_options *options = s->run->options;
+    if (s->abort_reason != NULL) {
+        s->code = s->abort_code;
+    } else if (s->code == 0 && s->exit_signal != 0 && (s->run->is_job || s->is_detached)) {
+        s->code = 128 + s->exit_signal; /* interrupted, so the job is not done */
     }
-    if (k->run->is_job) {
-        attempt_end(&k->attempt, job_result(k), k->code, mono_sub(now, k->started_at) / 1000);
+    if (s->run->is_job) {
+        attempt_end(&s->attempt, job_result(s), s->code, mono_sub(now, s->started_at) / 1000);
     }
-    if (!mono_before(now, mono_add_ms(k->started_at, STABLE_MS))) {
-        k->backoff_ms = 0;
+    if (!mono_before(now, mono_add_ms(s->started_at, STABLE_MS))) {
+        s->backoff_ms = 0;
     }
-    if (k->failed && k->leaving == 0 && options->restart && options->priority > 0) {
-        int64_t doubled_ms = k->backoff_ms > 0 ? 2 * k->backoff_ms : BACKOFF_MIN_MS;
-        k->backoff_ms = doubled_ms < BACKOFF_MAX_MS ? doubled_ms : BACKOFF_MAX_MS;
-        job_demote(k->leadership.election, k->backoff_ms);
-        run_log(k->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
-                (int)(k->backoff_ms / 1000));
+    if (s->has_command_failed && s->exit_signal == 0 && options->restart && options->priority > 0) {
+        int64_t doubled_ms = s->backoff_ms > 0 ? 2 * s->backoff_ms : BACKOFF_MIN_MS;
+        s->backoff_ms = doubled_ms < BACKOFF_MAX_MS ? doubled_ms : BACKOFF_MAX_MS;
+        job_demote(s->leadership.election, s->backoff_ms);
+        run_log(s->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
+                (int)(s->backoff_ms / 1000));
     }
 }
 
-static void end_all(struct supervisor *k, struct mono now)
+static void step_stopping(struct supervisor *s, struct mono now)
 {
-    bool leads = prove(k, now);
-    bool late = !mono_before(now, mono_min(k->kill_at, k->end));
-    if (k->command != 0 && !late) {
+    bool leads = refresh_deadline(s, now);
+    bool late = !mono_before(now, mono_min(s->grace_end, s->kill_at));
+    if (s->command != 0 && !late) {
         return;
     }
-    if (signal_command(k, late ? SIGKILL : 0) == 0 && k->command == 0) {
-        on_children(k); /* a job under setsid may have exited during the scan, and its status counts */
-        atomic_store(&k->run->bond->group, 0);
-        run_send(k->link, RUN_ENDED, 0, NULL);
-        k->stage = RESTING;
-        conclude(k, now);
-    } else if (k->kill_at.us == MONO_NEVER.us &&
-               (!leads || mono_sub(now, k->ended_at) >= LEFT_MS * INT64_C(1000))) {
-        if (has_detached_work(k)) {
-            run_log(k->run, RUN_VERBOSE, "holding the lease until the job under setsid exits");
-            k->detached = true;
-            k->stage = RUNNING;
-            health_start(&k->health, k->env, now);
+    if (signal_command(s, late ? SIGKILL : 0) == 0 && s->command == 0) {
+        on_children(s); /* a job under setsid may have exited during the scan, and its status counts */
+        atomic_store(&s->run->shared->group, 0);
+        run_send(s->socket_fd, RUN_ENDED, 0, NULL);
+        s->stage = FINISHED;
+        finish_run(s, now);
+    } else if (s->grace_end.us == MONO_NEVER.us &&
+               (!leads || mono_sub(now, s->stopping_since) >= LEFTOVER_GRACE_MS * INT64_C(1000))) {
+        if (has_detached_work(s)) {
+            run_log(s->run, RUN_VERBOSE, "holding the lease until the job under setsid exits");
+            s->is_detached = true;
+            s->stage = RUNNING;
+            health_start(&s->health, s->env, now);
         } else {
-            run_log(k->run, RUN_ALWAYS, "stopping processes that the command left running");
-            ask_to_end(k, now);
+            run_log(s->run, RUN_ALWAYS, "stopping processes that the command left running");
+            send_stop_signal(s, now);
         }
     }
 }
 
 /* True: all is over, with this exit code. */
-static bool rest(struct supervisor *k, struct mono now, int *code)
+static bool step_finished(struct supervisor *s, struct mono now, int *code)
 {
-    const struct run_options *options = k->run->options;
+    const struct run_options *options = s->run->options;
     /* Who was asked to end, and did so in order, has not done its work. */
-    bool done = (options->once || k->run->is_job) && k->code == 0 && k->reason == NULL && k->leaving == 0;
-    bool leads = prove(k, now);
-    *code = k->code;
-    if (!options->restart || k->leaving != 0 || done) {
+    bool done =
+        (options->once || s->run->is_job) && s->code == 0 && s->abort_reason == NULL && s->exit_signal == 0;
+    bool leads = refresh_deadline(s, now);
+    *code = s->code;
+    if (!options->restart || s->exit_signal != 0 || done) {
         char name[ELECTION_NAME_BYTES];
-        (void)snprintf(name, sizeof name, "%s" RUN_DONE, k->run->candidate);
+        (void)snprintf(name, sizeof name, "%s" RUN_DONE, s->run->candidate);
         if (done && options->once &&
-            (!leads || election_hand_over(k->leadership.election, name) != ELECTION_OK)) {
-            run_log(k->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
+            (!leads || election_hand_over(s->leadership.election, name) != ELECTION_OK)) {
+            run_log(s->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
         }
         return true;
     }
-    if (!leads || mono_sub(now, k->started_at) >= START_PACE_MS * INT64_C(1000)) {
-        leadership_release(&k->leadership, false); /* whoever waits comes first */
-        k->stage = WAITING;
+    if (!leads || mono_sub(now, s->started_at) >= RESTART_INTERVAL_MS * INT64_C(1000)) {
+        leadership_release(&s->leadership, false); /* whoever waits comes first */
+        s->stage = WAITING;
     }
     return false;
 }
 
 /* Until nothing changes any more. True: all is over, with this exit code. */
-static bool advance(struct supervisor *k, int *code)
+static bool advance(struct supervisor *s, int *code)
 {
     enum stage before;
     do {
         struct mono now = clock_mono(&clock_system);
-        before = k->stage;
-        switch (k->stage) {
+        before = s->stage;
+        switch (s->stage) {
         case WAITING:
-            if (wait_to_lead(k, now, code)) {
+            if (step_waiting(s, now, code)) {
                 return true;
             }
             break;
-        case ASKING:
-            ask_front(k, now);
+        case ARMING:
+            step_arming(s, now);
             break;
         case RUNNING:
-            look_after(k, now);
+            step_running(s, now);
             break;
-        case ENDING:
-            end_all(k, now);
+        case STOPPING:
+            step_stopping(s, now);
             break;
-        case RESTING:
-            if (rest(k, now, code)) {
+        case FINISHED:
+            if (step_finished(s, now, code)) {
                 return true;
             }
             break;
         }
-    } while (k->stage != before);
+    } while (s->stage != before);
     return false;
 }
 
-static struct mono next_look(const struct supervisor *k, struct mono now)
+static struct mono next_wakeup(const struct supervisor *s, struct mono now)
 {
-    struct mono half = {now.us + (k->end.us - now.us) / 2}; /* until then it was renewed, mostly */
-    struct mono ask = deadlines_ask(&k->run->times, k->end);
-    switch (k->stage) {
+    struct mono half = {now.us + (s->kill_at.us - now.us) / 2}; /* until then it was renewed, mostly */
+    struct mono stop_at = deadlines_stop_at(&s->run->deadlines, s->kill_at);
+    switch (s->stage) {
     case WAITING:
-        return k->wait.check_at;
-    case ASKING:
-        return mono_add_ms(k->asked_at, ASK_MS);
+        return s->wait.check_at;
+    case ARMING:
+        return mono_add_ms(s->arm_sent_at, ARM_TIMEOUT_MS);
     case RUNNING:
-        return mono_min(mono_min(half, ask), mono_min(health_wake(&k->health), timeout_at(k)));
-    case ENDING:
-        return deadlines_look(mono_min(k->kill_at, k->end), now);
-    case RESTING:
-        return mono_min(ask, mono_add_ms(k->started_at, START_PACE_MS));
+        return mono_min(mono_min(half, stop_at), mono_min(health_next_wakeup(&s->health), timeout_at(s)));
+    case STOPPING:
+        return deadlines_next_check(mono_min(s->grace_end, s->kill_at), now);
+    case FINISHED:
+        return mono_min(stop_at, mono_add_ms(s->started_at, RESTART_INTERVAL_MS));
     }
     return now;
 }
 
-static void wait_for_news(struct supervisor *k)
+static void wait_for_events(struct supervisor *s)
 {
-    struct election_context *context = leadership_context(&k->leadership);
-    bool looks = context != NULL && k->stage != WAITING && k->stage != ENDING;
-    struct pollfd fds[] = {{.fd = k->signals, .events = POLLIN},
-                           {.fd = k->link, .events = POLLIN},
-                           {.fd = k->leadership.news, .events = POLLIN},
-                           {.fd = k->timer, .events = POLLIN},
-                           {.fd = looks ? election_context_fd(context) : -1, .events = POLLIN}};
+    struct election_context *context = leadership_context(&s->leadership);
+    bool watches_lease = context != NULL && s->stage != WAITING && s->stage != STOPPING;
+    struct pollfd fds[] = {{.fd = s->signal_fd, .events = POLLIN},
+                           {.fd = s->socket_fd, .events = POLLIN},
+                           {.fd = s->leadership.wakeup_fd, .events = POLLIN},
+                           {.fd = s->timer_fd, .events = POLLIN},
+                           {.fd = watches_lease ? election_context_fd(context) : -1, .events = POLLIN}};
     struct signalfd_siginfo info;
     uint64_t ignored;
-    run_set_timer(k->timer, next_look(k, clock_mono(&clock_system)));
+    run_set_timer(s->timer_fd, next_wakeup(s, clock_mono(&clock_system)));
     (void)poll(fds, 5, -1);
-    while (read(k->signals, &info, sizeof info) == sizeof info) {
+    while (read(s->signal_fd, &info, sizeof info) == sizeof info) {
     }
-    (void)!read(k->leadership.news, &ignored, sizeof ignored);
+    (void)!read(s->leadership.wakeup_fd, &ignored, sizeof ignored);
     if (fds[4].revents != 0 && !election_context_is_over(context)) {
         (void)poll(NULL, 0, 1); /* for a deadline that a renewal is just moving */
     }
-    on_children(k);
-    on_notes(k);
+    on_children(s);
+    receive_messages(s);
 }
 
 /* --- life --- */
 
 /* Readmitting a restarted Redis node takes seconds. If only short jobs use the store, no other process would complete it. */
-static void finish_readmission(struct supervisor *k)
+static void finish_readmission(struct supervisor *s)
 {
     struct mono deadline = mono_add_ms(clock_mono(&clock_system), READMIT_MS);
     struct job_status status;
-    job_status(k->leadership.election, &status);
-    while (status.readmitting && !status.failing && k->leaving == 0 && k->link >= 0 &&
+    job_status(s->leadership.election, &status);
+    while (status.readmitting && !status.failing && s->exit_signal == 0 && s->socket_fd >= 0 &&
            mono_before(clock_mono(&clock_system), deadline)) {
-        (void)poll(&(struct pollfd){.fd = k->link, .events = POLLIN}, 1, READMIT_POLL_MS);
-        on_notes(k);
-        job_status(k->leadership.election, &status);
+        (void)poll(&(struct pollfd){.fd = s->socket_fd, .events = POLLIN}, 1, READMIT_POLL_MS);
+        receive_messages(s);
+        job_status(s->leadership.election, &status);
     }
 }
 
-int supervisor_run(struct run *run, int link)
+int supervisor_run(struct run_state *run, int socket_fd)
 {
     sigset_t children;
-    struct supervisor k = {.run = run,
-                           .link = link,
-                           .timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
+    struct supervisor s = {.run = run,
+                           .socket_fd = socket_fd,
+                           .timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),
                            .health = {.command = run->options->health_cmd,
                                       .interval_us = run->options->health_interval_us,
                                       .failures_max = run->options->health_failures,
@@ -554,23 +555,23 @@ int supervisor_run(struct run *run, int link)
                                       .nice = run->nice}};
     (void)sigemptyset(&children);
     (void)sigaddset(&children, SIGCHLD);
-    k.signals = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
-    int code = leadership_begin(&k.leadership, run);
+    s.signal_fd = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+    int code = leadership_begin(&s.leadership, run);
     if (code != 0) {
         return code;
     }
-    k.attempt.leadership = &k.leadership;
-    wait_init(&k.wait, &k.leadership, &k.attempt, clock_mono(&clock_system));
-    run_send(link, RUN_STATUS, 0, "campaigning");
-    while (!advance(&k, &code)) {
-        wait_for_news(&k);
+    s.attempt.leadership = &s.leadership;
+    wait_init(&s.wait, &s.leadership, &s.attempt, clock_mono(&clock_system));
+    run_send(socket_fd, RUN_STATUS, 0, "campaigning");
+    while (!advance(&s, &code)) {
+        wait_for_events(&s);
     }
-    leadership_retire(&k.leadership);
-    if (k.started_at.us != 0) {
-        finish_readmission(&k);
+    leadership_retire(&s.leadership);
+    if (s.started_at.us != 0) {
+        finish_readmission(&s);
     }
-    leadership_end(&k.leadership);
-    atomic_store(&run->bond->interrupted, k.leaving == SIGINT && code == 128 + SIGINT);
-    mem_free(k.env);
+    leadership_end(&s.leadership);
+    atomic_store(&run->shared->interrupted, s.exit_signal == SIGINT && code == 128 + SIGINT);
+    mem_free(s.env);
     return code;
 }

@@ -8,7 +8,7 @@
 #define FAST_POLL_MS 50
 #define SLOW_POLL_MS 1000
 
-void wait_init(struct wait *wait, struct leadership *leadership, struct attempt *attempt, struct mono now)
+void wait_init(struct wait *wait, struct leadership *leadership, struct run_attempt *attempt, struct mono now)
 {
     *wait = (struct wait){.leadership = leadership,
                           .attempt = attempt,
@@ -39,10 +39,10 @@ static bool has_expired(const struct wait *wait, struct mono now)
     return !mono_before(now, deadline(wait)) && !is_connecting(wait, now);
 }
 
-static void report(const struct run *run, const char *what, const char *reason)
+static void report(const struct run_state *run, const char *what, const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
-    target_translate(run->call, text, sizeof text, reason[0] != '\0' ? reason : "no response");
+    target_translate(run->invocation, text, sizeof text, reason[0] != '\0' ? reason : "no response");
     run_log(run, RUN_ALWAYS, "%s: %s", what, text);
 }
 
@@ -51,10 +51,11 @@ static void report(const struct run *run, const char *what, const char *reason)
 static int on_record_error(struct wait *wait, enum err err, const char *what, const char *reason,
                            struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     if (err == EA_UNKNOWN_METHOD) {
         report(run,
-               run->plan.aligned ? "--once-per requires a newer agent" : "--schedule requires a newer agent",
+               run->plan.is_once_per ? "--once-per requires a newer agent"
+                                     : "--schedule requires a newer agent",
                reason);
         return RUN_EXIT_CONFIG;
     }
@@ -69,10 +70,10 @@ static int on_record_error(struct wait *wait, enum err err, const char *what, co
 }
 
 /* The exit status if the record leaves nothing to do, or else WAIT_CONTINUE. */
-static int follow_verdict(const struct wait *wait)
+static int apply_decision(const struct wait *wait)
 {
-    const struct attempt *attempt = wait->attempt;
-    switch (attempt->verdict.action) {
+    const struct run_attempt *attempt = wait->attempt;
+    switch (attempt->decision.action) {
     case PLAN_SKIP:
         return 0;
     case PLAN_EXHAUSTED:
@@ -89,7 +90,7 @@ static int follow_verdict(const struct wait *wait)
 
 static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     char reason[ELECTION_TEXT_BYTES];
     wait->read_token = 0;
     enum err err = attempt_begin(wait->attempt, token, reason);
@@ -109,8 +110,8 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
 /* The lease is kept during a backoff. Otherwise the waiting hosts would pass it around until the backoff ends. */
 static int check_job(struct wait *wait, struct election_context *context, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
-    const struct plan_verdict *verdict = &wait->attempt->verdict;
+    const struct run_state *run = wait->leadership->run;
+    const struct plan_decision *decision = &wait->attempt->decision;
     uint64_t token = election_context_token(context);
     char text[ELECTION_TEXT_BYTES];
     if (election_context_is_over(context)) {
@@ -119,21 +120,21 @@ static int check_job(struct wait *wait, struct election_context *context, struct
     }
     if (wait->read_token != token) {
         enum err err = attempt_read(wait->attempt, text);
-        int status = err == EA_OK ? follow_verdict(wait)
+        int status = err == EA_OK ? apply_decision(wait)
                                   : on_record_error(wait, err, "cannot read the last success", text, now);
         if (err != EA_OK || status != WAIT_CONTINUE) {
             return status;
         }
         wait->read_token = token;
-        wait->retry_at = mono_add_ms(now, verdict->backoff_ms);
+        wait->retry_at = mono_add_ms(now, decision->backoff_ms);
         if (!mono_before(wait->retry_at, run->period_end) &&
-            (verdict->attempts > 0 || !is_connecting(wait, now))) {
-            attempt_report_missed(wait->attempt, "no time is left for attempt %u", verdict->attempts + 1);
+            (decision->attempts > 0 || !is_connecting(wait, now))) {
+            attempt_report_missed(wait->attempt, "no time is left for attempt %u", decision->attempts + 1);
             return RUN_EXIT_HELD;
         }
-        if (verdict->backoff_ms > 0) {
-            run_log(run, RUN_ON_TERMINAL, "starting attempt %u in %s", verdict->attempts + 1,
-                    output_duration_ms(verdict->backoff_ms, text));
+        if (decision->backoff_ms > 0) {
+            run_log(run, RUN_ON_TERMINAL, "starting attempt %u in %s", decision->attempts + 1,
+                    output_duration_ms(decision->backoff_ms, text));
         }
     }
     if (mono_before(now, wait->retry_at)) {
@@ -154,7 +155,7 @@ static const char *block_text(enum election_block blocked)
 
 static int give_up(struct wait *wait, const struct job_status *status, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     const char *leader = status->leader[0] != '\0' ? status->leader : "another process";
     char reason[ELECTION_TEXT_BYTES];
     if (status->failing && status->blocked == BLOCK_NONE) {
@@ -162,7 +163,7 @@ static int give_up(struct wait *wait, const struct job_status *status, struct mo
         return RUN_EXIT_UNAVAILABLE;
     }
     if (run->is_job && !status->failing && attempt_read(wait->attempt, reason) == EA_OK &&
-        wait->attempt->verdict.action == PLAN_SKIP) {
+        wait->attempt->decision.action == PLAN_SKIP) {
         return 0;
     }
     if (status->blocked != BLOCK_NONE && !status->held) {
@@ -183,7 +184,7 @@ static int give_up(struct wait *wait, const struct job_status *status, struct mo
 
 static void report_outage(struct wait *wait, const struct job_status *status, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     if (!status->failing) {
         if (wait->outage) {
             run_log(run, RUN_ON_TERMINAL, "store available again");
@@ -198,7 +199,7 @@ static void report_outage(struct wait *wait, const struct job_status *status, st
 
 static void report_status(struct wait *wait, const struct job_status *status, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     char text[ELECTION_NAME_BYTES];
     if (run->options->verbose && !wait->store_reported && !status->failing) {
         wait->store_reported = true;
@@ -233,7 +234,7 @@ static void discount_hold_off(struct wait *wait, const struct job_status *status
 
 int wait_check(struct wait *wait, struct mono now)
 {
-    const struct run *run = wait->leadership->run;
+    const struct run_state *run = wait->leadership->run;
     struct election_context *context = leadership_context(wait->leadership);
     struct job_status status;
     job_status(wait->leadership->election, &status);

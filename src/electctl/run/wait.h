@@ -6,7 +6,7 @@
 
 struct wait {
     struct leadership *leadership;
-    struct attempt *attempt;
+    struct run_attempt *attempt;
     struct mono began;      /* or when a hold-off last blocked the election */
     struct mono wait_end;   /* of --wait */
     struct mono checked_at; /* the last call of wait_check() */
@@ -24,7 +24,8 @@ struct wait {
 /* Results of wait_check() other than an exit status. */
 enum { WAIT_CONTINUE = -1, WAIT_START = -2 };
 
-void wait_init(struct wait *wait, struct leadership *leadership, struct attempt *attempt, struct mono now);
+void wait_init(struct wait *wait, struct leadership *leadership, struct run_attempt *attempt,
+               struct mono now);
 
 /* Reports the reason for any exit status that it returns. May block for a few seconds to access a job's record. */
 int wait_check(struct wait *wait, struct mono now);

@@ -11,7 +11,7 @@
 static void expect(const char *from, const char *to)
 {
     char out[240];
-    words_translate(out, sizeof out, from);
+    setting_names_translate(out, sizeof out, from);
     assert_string_equal(out, to);
 }
 
@@ -46,7 +46,7 @@ static void every_setting_of_redis_is_known(void **state)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strncmp(names[i], "redis.", 6) == 0) {
             char out[240];
-            words_translate(out, sizeof out, names[i]);
+            setting_names_translate(out, sizeof out, names[i]);
             assert_null(strchr(out, '.'));
             seen++;
         }
@@ -59,11 +59,11 @@ static void what_is_too_long_is_cut(void **state)
     char out[14];
     for (size_t bytes = 1; bytes <= sizeof out; bytes++) {
         memset(out, 'x', sizeof out);
-        words_translate(out, bytes, "set redis.urls now");
+        setting_names_translate(out, bytes, "set redis.urls now");
         assert_int_equal(strlen(out), bytes - 1);
         assert_memory_equal(out, "set redis_urls", bytes - 1);
     }
-    words_translate(NULL, 0, "x");
+    setting_names_translate(NULL, 0, "x");
 }
 
 int main(void)

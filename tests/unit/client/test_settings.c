@@ -61,7 +61,7 @@ static void defaults_are_those_of_the_header(void **state)
     assert_int_equal(settings.failover.priority, 1);
     assert_string_equal(settings.prefix, "billing");
     assert_string_equal(settings.kind, "default");
-    assert_true(settings.own_loop);
+    assert_true(settings.has_loop_thread);
     fini();
 }
 
@@ -200,7 +200,7 @@ static void an_agent_takes_the_place_of_the_servers(void **state)
     config.agent = "a:1";
     config.project = "tenure/x"; /* no matter of a node's: the agent knows where its keys are */
     taken(&config);
-    assert_true(settings.by_agent);
+    assert_true(settings.uses_agent);
     assert_true(str_eq(settings.agent.election, STR("tenure/x")));
     config.agent_token = "two words";
     refused(&config, "agent_token: ", "without spaces");

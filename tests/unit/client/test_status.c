@@ -15,13 +15,13 @@
 #define TAME "&lt;a href=&quot;x&quot;&gt;&amp;&#39;"
 
 static struct election *e;
-static struct election_term term;
+static struct shared_lease term;
 
 static int setup(void **state)
 {
     e = calloc(1, sizeof *e);
-    atomic_store(&term.alive, 1);
-    e->term = &term;
+    atomic_store(&term.is_creator, 1);
+    e->lease = &term;
     failover_init(&e->failover,
                   &(struct failover_settings){.node_id = e->settings.node_id, .ttl_ms = 3000, .tick_ms = 500},
                   (struct mono){0});
@@ -41,7 +41,7 @@ static void name_everything(const char *name, size_t nodes, size_t entries)
     (void)snprintf(e->settings.project, sizeof e->settings.project, "%s", name);
     (void)snprintf(e->settings.node_id, sizeof e->settings.node_id, "%s", name);
     (void)snprintf(e->failover.leader, sizeof e->failover.leader, "%s", name);
-    (void)snprintf(e->store_why, sizeof e->store_why, "%.150s", name);
+    (void)snprintf(e->store_reason, sizeof e->store_reason, "%.150s", name);
     e->failover.leader_token = UINT64_MAX;
     e->failover.n_nodes = nodes;
     for (size_t i = 0; i < nodes; i++) {
@@ -193,9 +193,9 @@ static void the_log_comes_to_the_program_with_what_is_from_outside_escaped(void 
     struct log_field fields[] = {LOG_TEXT("why", "a\nb\x1B"), LOG_INT("less", INT64_MIN),
                                  LOG_UINT("more", UINT64_MAX)};
     e->settings.program.user = e;
-    show_log(&e->tap, LOG_WARNING, "redis", "went away", fields, 3); /* no logger: silent */
+    status_log(&e->tap, LOG_WARNING, "redis", "went away", fields, 3); /* no logger: silent */
     e->settings.program.logger = hear;
-    show_log(&e->tap, LOG_WARNING, "redis", "went away", fields, 3);
+    status_log(&e->tap, LOG_WARNING, "redis", "went away", fields, 3);
     assert_string_equal(heard, "2 redis: went away|why=a\\nb\\x1b|less=-9223372036854775808|"
                                "more=18446744073709551615");
 }

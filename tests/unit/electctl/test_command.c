@@ -26,7 +26,7 @@ static void every_command_is_found_by_its_name(void **state)
         words[n] = W("more");
         assert_ptr_equal(command_find(words, &used), command);
         assert_int_equal(used, n);
-        assert_true(command->summary[0] != '\0' && command->least >= 0);
+        assert_true(command->summary[0] != '\0' && command->min_args >= 0);
     }
 }
 
@@ -47,10 +47,10 @@ static void a_misspelt_command_is_guessed(void **state)
 static void no_option_hides_another(void **state)
 {
     for (const struct command *command = commands; command->name != NULL; command++) {
-        for (const struct option *own = command->options; own->value.key != NULL; own++) {
+        for (const struct option *options = command->options; options->value.key != NULL; options++) {
             for (const struct option *other = options_shared; other->value.key != NULL; other++) {
-                assert_true(own->letter == '\0' || own->letter != other->letter);
-                assert_string_not_equal(own->value.key, other->value.key);
+                assert_true(options->letter == '\0' || options->letter != other->letter);
+                assert_string_not_equal(options->value.key, other->value.key);
             }
         }
     }

@@ -15,7 +15,7 @@
 struct scene {
     struct failover f;
     struct mono now;
-    struct failover_question question;
+    struct failover_request question;
     struct mono until; /* as told by lead */
     uint64_t token;
     uint64_t running; /* the token of the last start or stop */
@@ -97,28 +97,28 @@ static void begin(struct scene *s, enum election_strategy strategy, int32_t prio
 static bool step(struct scene *s, struct mono at)
 {
     failover_tick(&s->f, s->now);
-    s->question = failover_next(&s->f, s->now);
-    if (s->question.ask == FAILOVER_NOTHING && failover_state(&s->f) != ELECTION_OVER) {
-        struct mono wake = failover_wake(&s->f);
+    s->question = failover_next_request(&s->f, s->now);
+    if (s->question.op == FAILOVER_NONE && failover_state(&s->f) != ELECTION_OVER) {
+        struct mono wake = failover_next_wakeup(&s->f);
         s->now = mono_max(s->now, mono_min(wake, at));
     }
-    return s->question.ask != FAILOVER_NOTHING;
+    return s->question.op != FAILOVER_NONE;
 }
 
-static enum failover_ask until_question(struct scene *s)
+static enum failover_op until_question(struct scene *s)
 {
     struct mono end_at = mono_add_ms(s->now, 20000);
     while (!step(s, end_at)) {
         assert_true(mono_before(s->now, end_at));
     }
-    return s->question.ask;
+    return s->question.op;
 }
 
 static void answer(struct scene *s, enum failover_outcome outcome, const char *leader, uint64_t token)
 {
-    failover_answer(&s->f, &(struct failover_answer){outcome, leader, token}, s->now,
-                    (struct wall){s->now.us});
-    s->question.ask = FAILOVER_NOTHING;
+    failover_on_response(&s->f, &(struct failover_response){outcome, leader, token}, s->now,
+                         (struct wall){s->now.us});
+    s->question.op = FAILOVER_NONE;
 }
 
 static void elect(struct scene *s, uint64_t token)
@@ -169,8 +169,8 @@ static void a_slow_renewal_counts_from_when_it_was_sent(void **state)
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
-    failover_started(&s.f, 0, s.now);
-    assert_int_equal(until_question(&s), FAILOVER_EXTEND);
+    failover_on_start_returned(&s.f, 0, s.now);
+    assert_int_equal(until_question(&s), FAILOVER_RENEW);
     struct mono sent = s.now;
     s.now = mono_add_ms(s.now, 400);
     answer(&s, FAILOVER_OK, "me", 11);
@@ -225,7 +225,7 @@ static void without_a_renewal_for_max_drift_it_steps_down(void **state)
     assert_int_equal(s.ends, 1);
     assert_true(noted(&s, ELECTION_ACT_STEPPED_DOWN));
     assert_int_equal(s.stops, 0); /* on_start has not returned */
-    failover_started(&s.f, 0, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
     assert_int_equal(s.stops, 1);
 }
 
@@ -234,14 +234,14 @@ static void a_lost_lease_ends_it_at_once_and_is_not_resigned(void **state)
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
-    assert_int_equal(until_question(&s), FAILOVER_EXTEND);
+    assert_int_equal(until_question(&s), FAILOVER_RENEW);
     answer(&s, FAILOVER_LOST, "other", 12);
     assert_int_equal(s.until.us, 0);
     assert_int_equal(s.ends, 1);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(failover_state(&s.f), ELECTION_FOLLOWING);
-    enum failover_ask next = until_question(&s);
+    enum failover_op next = until_question(&s);
     assert_true(next == FAILOVER_CAMPAIGN || next == FAILOVER_READ);
 }
 
@@ -251,16 +251,16 @@ static void a_failing_on_start_resigns_and_stands_again_after_a_tick(void **stat
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
     struct mono before = s.now;
-    failover_started(&s.f, 3, s.now);
+    failover_on_start_returned(&s.f, 3, s.now);
     assert_int_equal(s.until.us, 0);
     assert_int_equal(s.stops, 1);
-    failover_stopped(&s.f, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN);
     answer(&s, FAILOVER_OK, "", 0);
     while (until_question(&s) == FAILOVER_READ) {
         answer(&s, FAILOVER_LOST, "", 0);
     }
-    assert_int_equal(s.question.ask, FAILOVER_CAMPAIGN);
+    assert_int_equal(s.question.op, FAILOVER_CAMPAIGN);
     assert_int_equal(s.question.past, 11); /* is never led again */
     assert_in_range(mono_sub(s.now, before), 500 * MS, 1200 * MS);
 }
@@ -270,14 +270,14 @@ static void on_stop_has_a_second_and_then_the_lease_is_given_without_it(void **s
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
-    failover_started(&s.f, 0, s.now); /* returned, and leads on */
+    failover_on_start_returned(&s.f, 0, s.now); /* returned, and leads on */
     assert_int_equal(s.stops, 0);
     failover_step_down(&s.f, s.now);
     struct mono before = s.now;
-    while (until_question(&s) == FAILOVER_EXTEND) {
+    while (until_question(&s) == FAILOVER_RENEW) {
         answer(&s, FAILOVER_OK, "me", 11);
     }
-    assert_int_equal(s.question.ask, FAILOVER_RESIGN);
+    assert_int_equal(s.question.op, FAILOVER_RESIGN);
     assert_int_equal(mono_sub(s.now, before), 1000 * MS);
     assert_true(noted(&s, ELECTION_ACT_STOP_LATE));
     answer(&s, FAILOVER_OK, "", 0);
@@ -285,7 +285,7 @@ static void on_stop_has_a_second_and_then_the_lease_is_given_without_it(void **s
         assert_int_equal(until_question(&s), FAILOVER_READ);
         answer(&s, FAILOVER_LOST, "", 0);
     }
-    failover_stopped(&s.f, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
 }
 
@@ -296,11 +296,11 @@ static void after_a_step_down_others_come_first(void **state)
     elect(&s, 11);
     struct mono before = s.now;
     failover_step_down(&s.f, s.now);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN);
     answer(&s, FAILOVER_OK, "", 0);
-    assert_false(failover_stands(&s.f, s.now));
+    assert_false(failover_is_candidate(&s.f, s.now));
     while (until_question(&s) == FAILOVER_READ) {
         answer(&s, FAILOVER_LOST, "", 0);
     }
@@ -317,15 +317,15 @@ static void the_lease_is_kept_while_on_start_ends_but_not_for_ever(void **state)
     failover_step_down(&s.f, s.now);
     while (mono_sub(s.now, before) < 10000 * MS) {
         if (step(&s, mono_add_ms(before, 10000))) {
-            assert_int_equal(s.question.ask, FAILOVER_EXTEND);
+            assert_int_equal(s.question.op, FAILOVER_RENEW);
             last = s.now;
             answer(&s, FAILOVER_OK, "me", 11);
             assert_int_equal(s.until.us, 0); /* renewed, and yet no leader */
         }
     }
     assert_in_range(mono_sub(last, before), 2000 * MS, 3000 * MS);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(failover_state(&s.f), ELECTION_FOLLOWING);
 }
 
@@ -334,20 +334,20 @@ static void a_leader_hands_over_to_a_more_wanted_node_after_its_work_has_ended(v
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
     elect(&s, 11);
-    failover_see(&s.f, "worse", 7, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "worse", 7, 0, s.now, (struct wall){0});
     failover_tick(&s.f, s.now);
     assert_int_equal(s.ends, 0);
-    failover_see(&s.f, "good", 2, 0, s.now, (struct wall){0});
-    failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "good", 2, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     failover_tick(&s.f, s.now);
     assert_int_equal(s.ends, 1);
     assert_int_equal(s.until.us, 0);
     (void)step(&s, s.now);
-    assert_int_not_equal(s.question.ask, FAILOVER_HAND_OVER);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    assert_int_not_equal(s.question.op, FAILOVER_HAND_OVER);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_HAND_OVER);
-    assert_string_equal(s.question.heir, "best");
+    assert_string_equal(s.question.successor, "best");
     assert_int_equal(s.question.token, 11);
     answer(&s, FAILOVER_OK, "best", 12);
     assert_string_equal(s.leader, "best");
@@ -362,10 +362,10 @@ static void a_leader_hands_over_to_whom_it_was_told_to_and_others_come_first_aft
     failover_hand_over(&s.f, "nobody/here", s.now);
     assert_int_equal(s.ends, 1);
     failover_close(&s.f, s.now);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_HAND_OVER);
-    assert_string_equal(s.question.heir, "nobody/here");
+    assert_string_equal(s.question.successor, "nobody/here");
     answer(&s, FAILOVER_OK, "nobody/here", 12);
     assert_int_equal(failover_state(&s.f), ELECTION_OVER);
 }
@@ -375,10 +375,10 @@ static void a_handover_that_fails_becomes_a_resignation_of_that_very_token(void 
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
     elect(&s, 11);
-    failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     failover_tick(&s.f, s.now);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_HAND_OVER);
     answer(&s, FAILOVER_UNKNOWN, "", 0);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN);
@@ -395,8 +395,8 @@ static void fail_back_delay_and_min_tenure_are_waited_for(void **state)
         elect(&s, 11);
         struct mono before = s.now;
         while (failover_state(&s.f) == ELECTION_LEADING) {
-            failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
-            if (step(&s, mono_add_ms(s.now, 1000)) && s.question.ask == FAILOVER_EXTEND) {
+            failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
+            if (step(&s, mono_add_ms(s.now, 1000)) && s.question.op == FAILOVER_RENEW) {
                 answer(&s, FAILOVER_OK, "me", 11);
             }
         }
@@ -408,8 +408,8 @@ static void who_died_while_leading_is_not_alive_when_the_next_is_elected(void **
 {
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
-    assert_true(failover_live_us(&s.f) < 3000 * MS);
-    failover_see(&s.f, "best", 1, 3000 * MS, s.now, (struct wall){0}); /* died a lease ago */
+    assert_true(failover_heartbeat_timeout_us(&s.f) < 3000 * MS);
+    failover_on_heartbeat(&s.f, "best", 1, 3000 * MS, s.now, (struct wall){0}); /* died a lease ago */
     assert_int_equal(s.f.n_nodes, 0);
     elect(&s, 11);
     failover_tick(&s.f, s.now);
@@ -420,11 +420,11 @@ static void a_free_election_is_left_to_a_better_node_for_a_while(void **state)
 {
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
-    failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     for (unsigned i = 0; i < 2; i++) {
         assert_int_equal(until_question(&s), FAILOVER_READ);
         answer(&s, FAILOVER_LOST, "", 0);
-        failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+        failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     }
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
 }
@@ -436,20 +436,21 @@ static void a_better_leader_that_leaves_is_neither_waited_for_nor_given_the_leas
         init(&s, ELECTION_PRIORITY, 5);
         assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
         answer(&s, FAILOVER_LOST, "best", 11);
-        failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+        failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
         struct mono said = s.now;
         if (seen_over == 1) {
-            failover_hint(&s.f, s.now);
+            failover_poll_soon(&s.f, s.now);
             assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
             answer(&s, FAILOVER_LOST, "", 0);
         }
         elect(&s, 12);
         assert_true(noted(&s, ELECTION_ACT_LEFT));
-        failover_see(&s.f, "best", 1, mono_sub(s.now, said), s.now, (struct wall){0}); /* heard once more */
+        failover_on_heartbeat(&s.f, "best", 1, mono_sub(s.now, said), s.now,
+                              (struct wall){0}); /* heard once more */
         failover_tick(&s.f, s.now);
         assert_int_equal(failover_state(&s.f), ELECTION_LEADING);
         s.now = mono_add_ms(s.now, 1);
-        failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0}); /* it is back */
+        failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0}); /* it is back */
         failover_tick(&s.f, s.now);
         assert_int_equal(failover_state(&s.f), ELECTION_STOPPING);
     }
@@ -460,14 +461,14 @@ static void an_end_that_was_seen_before_the_renewal_is_the_end(void **state)
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
-    failover_lapsed(&s.f, s.now);
+    failover_on_late_renewal(&s.f, s.now);
     assert_int_equal(s.ends, 1);
     assert_int_equal(s.until.us, 0);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN); /* the lease itself was renewed */
     answer(&s, FAILOVER_OK, "", 0);
-    failover_lapsed(&s.f, s.now);
+    failover_on_late_renewal(&s.f, s.now);
     assert_int_equal(failover_state(&s.f), ELECTION_FOLLOWING);
 }
 
@@ -493,8 +494,8 @@ static void a_tenure_that_was_given_up_is_no_news_while_the_store_still_has_it(v
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     elect(&s, 11);
-    failover_started(&s.f, 3, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 3, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN);
     answer(&s, FAILOVER_UNKNOWN, "", 0);
     for (unsigned i = 0; i < 4; i++) {
@@ -509,11 +510,11 @@ static void who_stops_leading_says_at_once_that_it_does_not_stand(void **state)
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
     elect(&s, 11);
-    (void)failover_heartbeat(&s.f);
-    assert_false(failover_heartbeat(&s.f));
+    (void)failover_take_heartbeat(&s.f);
+    assert_false(failover_take_heartbeat(&s.f));
     failover_step_down(&s.f, s.now);
-    assert_true(failover_heartbeat(&s.f));
-    assert_false(failover_stands(&s.f, s.now));
+    assert_true(failover_take_heartbeat(&s.f));
+    assert_false(failover_is_candidate(&s.f, s.now));
 }
 
 static void of_more_nodes_than_are_kept_the_most_wanted_are(void **state)
@@ -522,27 +523,27 @@ static void of_more_nodes_than_are_kept_the_most_wanted_are(void **state)
     char name[16];
     init(&s, ELECTION_PRIORITY, 5);
     elect(&s, 11);
-    failover_see(&s.f, "me", 5, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "me", 5, 0, s.now, (struct wall){0});
     for (int i = 1; i < ELECTION_NODES_MAX + 10; i++) {
         (void)snprintf(name, sizeof name, "n%d", i);
-        failover_see(&s.f, name, 7, 0, s.now, (struct wall){0});
+        failover_on_heartbeat(&s.f, name, 7, 0, s.now, (struct wall){0});
     }
     assert_int_equal(s.f.n_nodes, ELECTION_NODES_MAX);
     failover_tick(&s.f, s.now);
     assert_int_equal(failover_state(&s.f), ELECTION_LEADING);
-    failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     assert_int_equal(s.f.n_nodes, ELECTION_NODES_MAX);
     assert_string_equal(s.f.nodes[0].name, "me"); /* this node stays */
     failover_tick(&s.f, s.now);
     assert_int_equal(failover_state(&s.f), ELECTION_STOPPING);
-    assert_string_equal(s.f.heir, "best");
+    assert_string_equal(s.f.successor, "best");
 }
 
 static void nodes_that_fall_silent_leave(void **state)
 {
     struct scene s;
     init(&s, ELECTION_RACE, 1);
-    failover_see(&s.f, "other", 1, 0, s.now, (struct wall){0});
+    failover_on_heartbeat(&s.f, "other", 1, 0, s.now, (struct wall){0});
     assert_true(noted(&s, ELECTION_ACT_JOINED));
     s.now = mono_add_ms(s.now, 2000);
     failover_tick(&s.f, s.now);
@@ -560,12 +561,12 @@ static void closing_waits_for_the_callbacks_and_resigns(void **state)
     elect(&s, 11);
     failover_close(&s.f, s.now);
     assert_int_equal(s.ends, 1);
-    failover_started(&s.f, 0, s.now);
-    failover_stopped(&s.f, s.now);
+    failover_on_start_returned(&s.f, 0, s.now);
+    failover_on_stop_returned(&s.f, s.now);
     assert_int_equal(until_question(&s), FAILOVER_RESIGN);
     answer(&s, FAILOVER_OK, "", 0);
     assert_int_equal(failover_state(&s.f), ELECTION_OVER);
-    assert_int_equal(failover_wake(&s.f).us, MONO_NEVER.us);
+    assert_int_equal(failover_next_wakeup(&s.f).us, MONO_NEVER.us);
 }
 
 static void closing_gives_an_election_back_that_comes_meanwhile(void **state)
@@ -590,17 +591,17 @@ static void closing_does_not_wait_for_ever_and_then_does_not_resign(void **state
     failover_close(&s.f, s.now);
     while (failover_state(&s.f) != ELECTION_OVER) {
         if (step(&s, mono_add_ms(s.now, 10000))) {
-            assert_int_equal(s.question.ask, FAILOVER_EXTEND);
+            assert_int_equal(s.question.op, FAILOVER_RENEW);
             answer(&s, FAILOVER_OK, "me", 11);
         }
     }
     assert_int_equal(mono_sub(s.now, before), 5000 * MS);
-    assert_true(s.f.abandoned);
+    assert_true(s.f.has_abandoned_callback);
 }
 
-static void reply(struct scene *s, struct failover_answer result)
+static void reply(struct scene *s, struct failover_response result)
 {
-    failover_answer(&s->f, &result, s->now, (struct wall){s->now.us});
+    failover_on_response(&s->f, &result, s->now, (struct wall){s->now.us});
 }
 
 static void lease_of_a_namesake_is_neither_used_nor_renewed(void **state)
@@ -608,7 +609,7 @@ static void lease_of_a_namesake_is_neither_used_nor_renewed(void **state)
     struct scene s;
     init(&s, ELECTION_RACE, 1);
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
-    reply(&s, (struct failover_answer){.leader = "me", .token = 5, .adopted = true});
+    reply(&s, (struct failover_response){.leader = "me", .token = 5, .adopted = true});
     assert_int_equal(s.starts, 0);
     assert_string_equal(s.leader, "");
     assert_int_equal(until_question(&s), FAILOVER_READ);
@@ -620,12 +621,12 @@ static void unique_name_adopts_a_grant_whose_response_was_lost(void **state)
 {
     struct scene s;
     init(&s, ELECTION_RACE, 1);
-    s.f.unique_name = true;
+    s.f.has_unique_name = true;
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
     answer(&s, FAILOVER_UNKNOWN, "", 0);
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
     assert_false(s.question.exclusive);
-    reply(&s, (struct failover_answer){.leader = "me", .token = 5, .adopted = true});
+    reply(&s, (struct failover_response){.leader = "me", .token = 5, .adopted = true});
     assert_int_equal(s.starts, 1);
 }
 
@@ -635,12 +636,12 @@ static void preempted_leader_resigns_if_its_heir_has_left(void **state)
         struct scene s;
         init(&s, ELECTION_PRIORITY, 5);
         elect(&s, 11);
-        failover_see(&s.f, "best", 1, 0, s.now, (struct wall){0});
+        failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
         failover_tick(&s.f, s.now);
         s.now = mono_add_ms(s.now, 2 * s.f.settings.tick_ms);
-        failover_see(&s.f, stays ? "best" : "other", 1, 0, s.now, (struct wall){0});
-        failover_started(&s.f, 0, s.now);
-        failover_stopped(&s.f, s.now);
+        failover_on_heartbeat(&s.f, stays ? "best" : "other", 1, 0, s.now, (struct wall){0});
+        failover_on_start_returned(&s.f, 0, s.now);
+        failover_on_stop_returned(&s.f, s.now);
         assert_int_equal(until_question(&s), stays ? FAILOVER_HAND_OVER : FAILOVER_RESIGN);
     }
 }
@@ -650,13 +651,13 @@ static void offered_lease_is_used_only_after_a_successful_claim(void **state)
     for (unsigned wins = 0; wins < 2; wins++) {
         struct scene s;
         init(&s, ELECTION_RACE, 1);
-        failover_hear(
+        failover_on_message(
             &s.f, &(struct peer_message){.what = PEER_TAKE_OVER, .token = 5, .candidate = STR("me")}, s.now);
         assert_int_equal(until_question(&s), FAILOVER_CLAIM);
         assert_int_equal(s.question.token, 5);
         answer(&s, wins ? FAILOVER_OK : FAILOVER_LOST, "me", 6);
         assert_int_equal(s.starts, wins);
-        assert_int_equal(until_question(&s), wins ? FAILOVER_EXTEND : FAILOVER_READ);
+        assert_int_equal(until_question(&s), wins ? FAILOVER_RENEW : FAILOVER_READ);
     }
 }
 
@@ -673,25 +674,25 @@ static void grant_after_a_long_poll_is_confirmed_before_work_starts(void **state
         assert_int_equal(until_question(&s), FAILOVER_CONFIRM);
         answer(&s, confirmed ? FAILOVER_OK : FAILOVER_UNKNOWN, "me", 5);
         assert_int_equal(s.until.us, confirmed ? lease_valid_until(s.now, 3000).us : 0);
-        assert_int_equal(until_question(&s), confirmed ? FAILOVER_EXTEND : FAILOVER_RESIGN);
+        assert_int_equal(until_question(&s), confirmed ? FAILOVER_RENEW : FAILOVER_RESIGN);
     }
 }
 
 static void successor_or_rejected_renewal_releases_the_lease_after_the_work(void **state)
 {
-    const struct failover_answer replies[] = {{.leader = "me", .successor = "next"},
-                                              {.outcome = FAILOVER_LOST, .leader = "", .held = true}};
+    const struct failover_response replies[] = {{.leader = "me", .successor = "next"},
+                                                {.outcome = FAILOVER_LOST, .leader = "", .held = true}};
     for (unsigned i = 0; i < 2; i++) {
         struct scene s;
         init(&s, ELECTION_PRIORITY, 5);
         s.f.settings.long_poll = true;
         elect(&s, 5);
-        assert_int_equal(until_question(&s), FAILOVER_EXTEND);
+        assert_int_equal(until_question(&s), FAILOVER_RENEW);
         reply(&s, replies[i]);
         assert_int_equal(s.ends, 1);
         assert_false(step(&s, s.now));
-        failover_started(&s.f, 0, s.now);
-        failover_stopped(&s.f, s.now);
+        failover_on_start_returned(&s.f, 0, s.now);
+        failover_on_stop_returned(&s.f, s.now);
         assert_int_equal(until_question(&s), i == 0 ? FAILOVER_HAND_OVER : FAILOVER_RESIGN);
     }
 }

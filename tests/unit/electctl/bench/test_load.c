@@ -32,12 +32,12 @@ static const struct load_request *next(void *user, unsigned client)
     return &rig->request;
 }
 
-static void answered(void *user, unsigned client, const struct load_answer *answer)
+static void answered(void *user, unsigned client, const struct load_answer *response)
 {
     struct rig *rig = user;
     rig->answered++;
-    rig->failed += !answer->good;
-    rig->elected += answer->yes;
+    rig->failed += !response->good;
+    rig->elected += response->yes;
 }
 
 static void begin(struct rig *rig, bool grpc)
@@ -58,7 +58,7 @@ static void begin(struct rig *rig, bool grpc)
                                                 .user = rig},
                          &rig->error);
     rig->conn = load_conn_of(rig->load, 0);
-    load_ask(rig->load);
+    load_send_idle(rig->load);
 }
 
 static void end(struct rig *rig)
@@ -129,7 +129,7 @@ static void behind_the_last_answer_there_is_none(void **state)
     begin(&rig, false);
     assert_int_equal(load_read(rig.conn, buf_str(&text)), EA_OK);
     assert_int_equal(rig.answered, 2);
-    assert_true(rig.conn->leaving);
+    assert_true(rig.conn->is_closing);
     end(&rig);
     buf_fini(&text);
 }

@@ -9,8 +9,8 @@
 
 #include "electctl/bench/safety_check.h"
 
-static struct safety_check judge;
-static struct buf wrong;
+static struct safety_check checker;
+static struct buf report;
 
 static struct mono at(int64_t ms)
 {
@@ -19,28 +19,29 @@ static struct mono at(int64_t ms)
 
 static int begin(void **state)
 {
-    judge = (struct safety_check){0};
+    checker = (struct safety_check){0};
     return 0;
 }
 
 static int end(void **state)
 {
-    buf_fini(&wrong);
+    buf_fini(&report);
     return 0;
 }
 
 /* Told at `now` that it leads until then, when it knew all that had been told before. The time without a leader, in ms. */
-static int64_t leads(const char *who, uint64_t token, int64_t now, int64_t until)
+static int64_t leads(const char *candidate_name, uint64_t token, int64_t now, int64_t until)
 {
     int64_t gap_us;
-    safety_check_leads(&judge, who, token, safety_check_asks(&judge), at(until), at(now), &gap_us, &wrong);
+    safety_check_grant(&checker, candidate_name, token, safety_check_highest_token(&checker), at(until),
+                       at(now), &gap_us, &report);
     return gap_us < 0 ? -1 : gap_us / 1000;
 }
 
 static bool says(const char *words)
 {
-    bool found = wrong.n > 0 && memmem(wrong.p, wrong.n, words, strlen(words)) != NULL;
-    buf_clear(&wrong);
+    bool found = report.n > 0 && memmem(report.p, report.n, words, strlen(words)) != NULL;
+    buf_clear(&report);
     return found;
 }
 
@@ -50,10 +51,10 @@ static void one_after_the_other_is_right(void **state)
     assert_int_equal(leads("a", 1, 50, 150), -1);
     assert_int_equal(leads("b", 2, 150, 250), 0);
     assert_int_equal(leads("a", 3, 300, 400), 50);
-    safety_check_gives_up(&judge, 3, at(310));
+    safety_check_release(&checker, 3, at(310));
     assert_int_equal(leads("b", 4, 311, 400), 1);
-    assert_int_equal(judge.tenures, 4);
-    assert_int_equal(wrong.n, 0);
+    assert_int_equal(checker.n_leases, 4);
+    assert_int_equal(report.n, 0);
 }
 
 static void two_at_a_time_are_found(void **state)
@@ -70,8 +71,8 @@ static void an_answer_that_comes_too_late_makes_no_leader(void **state)
 {
     (void)leads("a", 1, 0, 100);
     (void)leads("b", 2, 50, 40);
-    assert_int_equal(wrong.n, 0);
-    assert_int_equal(safety_check_asks(&judge), 2);
+    assert_int_equal(report.n, 0);
+    assert_int_equal(safety_check_highest_token(&checker), 2);
 }
 
 static void tokens_that_go_back_are_found(void **state)
@@ -88,17 +89,17 @@ static void tokens_that_go_back_are_found(void **state)
 static void a_token_of_a_question_asked_before_may_be_smaller(void **state)
 {
     int64_t gap_us;
-    uint64_t known = safety_check_asks(&judge);
+    uint64_t known = safety_check_highest_token(&checker);
     (void)leads("a", 5, 0, 100);
-    safety_check_gives_up(&judge, 5, at(10));
-    safety_check_leads(&judge, "b", 4, known, at(200), at(20), &gap_us, &wrong);
-    assert_int_equal(wrong.n, 0);
+    safety_check_release(&checker, 5, at(10));
+    safety_check_grant(&checker, "b", 4, known, at(200), at(20), &gap_us, &report);
+    assert_int_equal(report.n, 0);
 }
 
 static void what_was_given_up_is_never_led_again(void **state)
 {
     (void)leads("a", 1, 0, 100);
-    safety_check_gives_up(&judge, 1, at(10));
+    safety_check_release(&checker, 1, at(10));
     (void)leads("a", 1, 20, 120);
     assert_true(says("a leads again with token 1, which had been released"));
 }

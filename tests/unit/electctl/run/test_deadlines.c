@@ -19,12 +19,12 @@ static void the_command_is_dead_before_the_proof_ends(void **state)
         struct deadlines times;
         struct mono valid = lease_valid_until(renewed, terms_ms[i]);
         assert_int_equal(deadlines_plan(&times, terms_ms[i], 0, NULL), 0);
-        struct mono end = deadlines_end(&times, renewed, lease_left_ms(valid, renewed));
-        struct mono ask = deadlines_ask(&times, end);
+        struct mono end = deadlines_kill_at(&times, renewed, lease_left_ms(valid, renewed));
+        struct mono ask = deadlines_stop_at(&times, end);
         assert_true(mono_before(renewed, ask) && mono_before(ask, end) && mono_before(end, valid));
         /* Without a renewal libelection steps down no later than the command is asked to end. */
-        assert_true(times.proof_ms <= (mono_sub(ask, renewed) + 1999) / 1000);
-        assert_true(times.tick_ms * 2 <= times.proof_ms);
+        assert_true(times.max_drift_ms <= (mono_sub(ask, renewed) + 1999) / 1000);
+        assert_true(times.tick_ms * 2 <= times.max_drift_ms);
     }
 }
 
@@ -42,11 +42,11 @@ static void what_does_not_fit_is_refused_with_what_would(void **state)
 static void who_must_be_dead_is_looked_at_in_time_and_then_less_and_less_often(void **state)
 {
     struct mono due = {10000000};
-    assert_int_equal(deadlines_look(due, (struct mono){1000000}).us, 1100000);
-    assert_int_equal(deadlines_look(due, (struct mono){9990000}).us, due.us);
-    assert_int_equal(deadlines_look(due, due).us, due.us + 5000);
-    assert_int_equal(deadlines_look(due, (struct mono){10040000}).us, 10080000);
-    assert_int_equal(deadlines_look(due, (struct mono){900000000}).us, 901000000);
+    assert_int_equal(deadlines_next_check(due, (struct mono){1000000}).us, 1100000);
+    assert_int_equal(deadlines_next_check(due, (struct mono){9990000}).us, due.us);
+    assert_int_equal(deadlines_next_check(due, due).us, due.us + 5000);
+    assert_int_equal(deadlines_next_check(due, (struct mono){10040000}).us, 10080000);
+    assert_int_equal(deadlines_next_check(due, (struct mono){900000000}).us, 901000000);
 }
 
 int main(void)

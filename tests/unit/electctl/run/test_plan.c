@@ -46,18 +46,18 @@ static struct wall wall(time_t t)
     return (struct wall){t * 1000000};
 }
 
-static struct plan scheduled(const char *expression, time_t at)
+static struct job_plan scheduled(const char *expression, time_t at)
 {
     struct cron cron;
-    struct plan plan;
+    struct job_plan plan;
     assert_int_equal(cron_parse(str_of(expression), &cron, NULL), EA_OK);
     assert_true(plan_schedule(&plan, wall(at), &cron, expression));
     return plan;
 }
 
-static struct plan periodic(int64_t length_s, time_t at)
+static struct job_plan periodic(int64_t length_s, time_t at)
 {
-    struct plan plan;
+    struct job_plan plan;
     plan_once_per(&plan, wall(at), length_s);
     return plan;
 }
@@ -70,26 +70,26 @@ static struct job_record record(void)
 }
 
 /* If there is anything to do, runs the job for 10 s with this result. */
-static struct plan_verdict invoke_at(struct plan plan, time_t now, enum job_result result)
+static struct plan_decision invoke_at(struct job_plan plan, time_t now, enum job_result result)
 {
     struct job_record r = record();
-    struct plan_verdict verdict = plan_decide(&plan, &r, now > plan.invoked.us / 1000000, wall(now));
-    if (verdict.action == PLAN_RUN) {
-        plan_start(&plan, &r, verdict.attempts + 1, "host", wall(now));
+    struct plan_decision decision = plan_decide(&plan, &r, now > plan.invoked.us / 1000000, wall(now));
+    if (decision.action == PLAN_RUN) {
+        plan_start(&plan, &r, decision.attempts + 1, "host", wall(now));
         r.attempt.result = result;
         r.attempt.duration_ms = result == JOB_RESULT_RUNNING ? 0 : 10000;
         plan_finish(&plan, &r, "candidate", wall(now + 10));
         job_record_format(&r, stored);
     }
-    return verdict;
+    return decision;
 }
 
-static struct plan_verdict invoke(struct plan plan, enum job_result result)
+static struct plan_decision invoke(struct job_plan plan, enum job_result result)
 {
     return invoke_at(plan, plan.invoked.us / 1000000, result);
 }
 
-static struct plan_verdict succeed(struct plan plan)
+static struct plan_decision succeed(struct job_plan plan)
 {
     return invoke(plan, JOB_RESULT_SUCCEEDED);
 }
@@ -112,10 +112,10 @@ static void thirty_nights_with_jitter_have_thirty_successes(void **state)
             for (int host = 0; host < 3; host++) {
                 time_t at = local(month, 15 + night, 23, 59) + rng_range(&rng, -7, 2 * MINUTE);
                 assert_int_equal(state_at(at, false), JOB_OK);
-                struct plan_verdict verdict = succeed(scheduled("59 23 * * *", at));
-                assert_int_equal(verdict.action, host == 0 ? PLAN_RUN : PLAN_SKIP);
-                assert_false(verdict.future || verdict.mismatch || verdict.doubled || verdict.missed);
-                successes += verdict.action == PLAN_RUN;
+                struct plan_decision decision = succeed(scheduled("59 23 * * *", at));
+                assert_int_equal(decision.action, host == 0 ? PLAN_RUN : PLAN_SKIP);
+                assert_false(decision.future || decision.mismatch || decision.doubled || decision.missed);
+                successes += decision.action == PLAN_RUN;
             }
         }
         assert_int_equal(successes, 30);
@@ -142,16 +142,16 @@ static void invocation_belongs_to_the_nearest_time(void **state)
 static void retries_back_off_and_count_per_period(void **state)
 {
     time_t now = local(5, 1, 2, 0);
-    struct plan plan = scheduled("0 2 * * *", now);
+    struct job_plan plan = scheduled("0 2 * * *", now);
     plan.attempts_max = 14;
     for (uint32_t n = 0; n < 14; n++, now += 10) {
-        struct plan_verdict verdict = invoke_at(plan, now, JOB_RESULT_FAILED);
-        assert_int_equal(verdict.attempts, n);
-        assert_int_equal(verdict.backoff_ms, n == 0 ? 0 : n <= 10 ? 1000 << (n - 1) : 600000);
+        struct plan_decision decision = invoke_at(plan, now, JOB_RESULT_FAILED);
+        assert_int_equal(decision.attempts, n);
+        assert_int_equal(decision.backoff_ms, n == 0 ? 0 : n <= 10 ? 1000 << (n - 1) : 600000);
     }
     assert_int_equal(invoke_at(plan, now, JOB_RESULT_FAILED).action, PLAN_EXHAUSTED);
     assert_int_equal(invoke(scheduled("0 2 * * *", now), JOB_RESULT_FAILED).backoff_ms, 10000);
-    struct plan_verdict next = invoke(scheduled("0 2 * * *", local(5, 2, 2, 0)), JOB_RESULT_FAILED);
+    struct plan_decision next = invoke(scheduled("0 2 * * *", local(5, 2, 2, 0)), JOB_RESULT_FAILED);
     assert_true(next.action == PLAN_RUN && next.attempts == 0 && next.backoff_ms == 0 && next.missed);
     assert_int_equal(invoke_at(plan, local(5, 2, 2, 1), JOB_RESULT_FAILED).action, PLAN_SUPERSEDED);
 }
@@ -173,7 +173,7 @@ static void hung_lost_and_missed_runs_become_overdue(void **state)
 
 static void grace_covers_the_weekend_of_a_daily_period(void **state)
 {
-    struct plan friday = periodic(DAY, local(5, 1, 2, 0));
+    struct job_plan friday = periodic(DAY, local(5, 1, 2, 0));
     succeed(friday);
     assert_true(succeed(periodic(DAY, local(5, 3, 0, 0))).missed);
     stored[0] = '\0';
@@ -219,8 +219,8 @@ static void doubled_runs_and_disagreements_are_detected(void **state)
 {
     succeed(periodic(DAY, local(5, 1, 23, 59)));
     assert_true(succeed(periodic(DAY, local(5, 2, 0, 1))).doubled);
-    struct plan_verdict verdict = succeed(periodic(DAY, local(5, 3, 0, 1)));
-    assert_false(verdict.doubled || verdict.mismatch || verdict.missed);
+    struct plan_decision decision = succeed(periodic(DAY, local(5, 3, 0, 1)));
+    assert_false(decision.doubled || decision.mismatch || decision.missed);
     assert_true(succeed(periodic(12 * HOUR, local(5, 3, 0, 2))).mismatch);
     succeed(periodic(DAY, local(5, 4, 2, 0)));
     use_zone("EST5");

@@ -16,7 +16,7 @@
 
 static sigset_t no_signals;
 static _Atomic int32_t *group; /* shared with what is started */
-static _Atomic int64_t end_us;
+static _Atomic int64_t kill_at_us;
 
 static pid_t start(const char *name, const char *script)
 {
@@ -26,15 +26,19 @@ static pid_t start(const char *name, const char *script)
     (void)snprintf(program, sizeof program, "%s", name);
     (void)snprintf(argument, sizeof argument, "%s", script);
     char *argv[] = {program, option, argument, NULL};
-    struct spawn spawn = {
-        .argv = argv, .env = environ, .mask = &no_signals, .quiet = true, .group = group, .end_us = &end_us};
+    struct spawn spawn = {.argv = argv,
+                          .env = environ,
+                          .mask = &no_signals,
+                          .quiet = true,
+                          .group = group,
+                          .kill_at_us = &kill_at_us};
     return spawn_start(&spawn);
 }
 
 static void it_runs_in_a_group_of_its_own(void **state)
 {
     int status = 0;
-    end_us = clock_mono(&clock_system).us + INT64_C(3600000000);
+    kill_at_us = clock_mono(&clock_system).us + INT64_C(3600000000);
     pid_t pid = start("sh", "exit 7");
     assert_true(pid > 0);
     assert_int_equal(*group, pid);
@@ -49,7 +53,7 @@ static void nothing_begins_when_its_time_has_ended(void **state)
     char byte;
     assert_int_equal(pipe(wrote), 0);
     (void)snprintf(text, sizeof text, "echo late >&%d", wrote[1]);
-    end_us = clock_mono(&clock_system).us;
+    kill_at_us = clock_mono(&clock_system).us;
     assert_int_equal(start("sh", text), -ETIME);
     assert_int_equal(*group, 0);
     assert_int_equal(waitpid(-1, NULL, 0), -1); /* nor is anything left */
@@ -60,7 +64,7 @@ static void nothing_begins_when_its_time_has_ended(void **state)
 
 static void what_is_no_program_leaves_no_group(void **state)
 {
-    end_us = INT64_MAX;
+    kill_at_us = INT64_MAX;
     assert_int_equal(start("/nowhere/program", ""), -ENOENT);
     assert_int_equal(*group, 0);
 }
