@@ -1,4 +1,4 @@
-/* The store's operations: see internal.h for who does what. */
+/* The store's operations: see worker/state.h for who does what. */
 #include "store/redis/redis.h"
 
 #include <assert.h>
@@ -13,8 +13,8 @@
 #include "core/names.h"
 #include "metrics/id.h"
 #include "store/redis/conn/resolver.h"
-#include "store/redis/internal.h"
 #include "store/redis/metadata/leader.h"
+#include "store/redis/worker/state.h"
 
 /* At the end undos are still sent: they are waited for so long, in real time. */
 #define CLOSE_PATIENCE_US INT64_C(500000)

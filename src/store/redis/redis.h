@@ -1,6 +1,6 @@
 /*
  * The Redis store: a quorum over independent Redis servers. The protocol is
- * store/redis/quorum; this room moves its commands. internal.h names the parts.
+ * store/redis/quorum; this room moves its commands. worker/state.h names the parts.
  */
 #pragma once
 

@@ -14,7 +14,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define SCAN_COUNT 1000
 #define SCAN_SHORT 100            /* where nobody waits: it holds the server up for less */

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 /* SCAN visits every key of the database. If that is slow, its result is reused, which keeps the scans below 2% of the time. */
 #define SLOW_MS      250

@@ -4,7 +4,7 @@
  * events/pubsub.c cannot prove this in a Redis Cluster, where it receives forwarded notices.
  */
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 struct redis_feed {
     struct redis_conn conn;

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define READS_MAX 256 /* elections asked for at once */
 #define LOOK_MS   1   /* whether the catalog knows enough by now */

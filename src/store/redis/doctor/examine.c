@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "store/redis/doctor/findings.h"
 #include "store/redis/doctor/sentinels.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define TICK_MS     INT64_C(50)
 #define PATIENCE_MS INT64_C(5000) /* for servers that are not there yet */

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "store/redis/conn/handshake.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define CLOCK_APART_S 60
 #define SPEED_PERCENT 1 /* what elections allow for (store/redis/quorum/DESIGN.md) */

@@ -9,8 +9,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/redis/events/merge.h"
-#include "store/redis/internal.h"
 #include "store/redis/metadata/leader.h"
+#include "store/redis/worker/state.h"
 
 #define QUESTIONS_MAX 256 /* to the quorum at once */
 #define DEFER_MAX_MS  1000

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define BACKLOG_MAX ((size_t)64 * 1024) /* bytes: that server has enough to do */
 #define QUARTER_MS  INT64_C(21600000)   /* of a day */

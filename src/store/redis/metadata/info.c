@@ -3,8 +3,8 @@
  * reachable server and merged (history.h).
  */
 #include "base/mem.h"
-#include "store/redis/internal.h"
 #include "store/redis/metadata/history.h"
+#include "store/redis/worker/state.h"
 
 #define ASK_MS          1000 /* for what is only shown */
 #define HOLDOFF_READ_MS 500

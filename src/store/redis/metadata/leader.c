@@ -6,7 +6,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "store/redis/metadata/broadcast.h"
+#include "store/redis/worker/broadcast.h"
 
 #define SLOTS_AGENT   32768
 #define SLOTS_LIBRARY 16 /* an instance of libelection has one election */

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 /* A renewal can change the metadata, and an administrator the options. Responses lag by at most this much. */
 #define LEADER_FRESH_MS 1000

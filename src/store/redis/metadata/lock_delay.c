@@ -9,7 +9,7 @@
  * Elections without a delay begin at CAMPAIGN, and end there.
  */
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 struct lock {
     struct redis_worker *worker;

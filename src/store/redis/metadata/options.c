@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
 #include "store/redis/metadata/leader.h"
+#include "store/redis/worker/state.h"
 
 struct tell {
     struct redis_call call;

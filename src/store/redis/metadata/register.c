@@ -8,7 +8,7 @@
 #include <inttypes.h>
 
 #include "base/mem.h"
-#include "store/redis/metadata/broadcast.h"
+#include "store/redis/worker/broadcast.h"
 
 /* The first majority to reply can include a node that restarted without its data. */
 #define READ_LINGER_MS 250

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define FIELD    "status "
 #define AGAIN_MS 1000

@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/redis/metadata/broadcast.h"
+#include "store/redis/worker/broadcast.h"
 
 #define VERSION_MAX (INT64_C(1) << 53) /* Lua numbers are doubles */
 #define CONNECT_MS  20

@@ -1,6 +1,6 @@
 /*
  * The Redis Cluster topology. Each URL lists the seeds of one cluster. The slot map is read from any
- * reachable server and refreshed after a redirect (redirect.c).
+ * reachable server and refreshed after a redirect (../worker/redirect.c).
  */
 #include <assert.h>
 #include <stdio.h>

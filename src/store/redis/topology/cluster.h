@@ -1,7 +1,7 @@
-/* The slot map operations that redirect.c needs. Other code uses topology.h. */
+/* The slot map operations that ../worker/redirect.c needs. Other code uses ../worker/topology_ops.h. */
 #pragma once
 
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 /* Finds or connects to another server in the cluster of `server`. NULL if the address is invalid. */
 struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port);

@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/redis/conn/handshake.h"
-#include "store/redis/internal.h"
 #include "store/redis/schema/layout.h"
+#include "store/redis/worker/state.h"
 
 #define PATIENCE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
 #define RETRY_MS    200

@@ -11,8 +11,8 @@ foreach source : [
   'schema/test_keys.c',
   'schema/test_layout.c',
   'schema/test_wire.c',
-  'test_group.c',
   'topology/test_run_ids.c',
+  'worker/test_group.c',
 ]
   name = 'redis_' + source.split('test_')[1].split('.')[0]
   test(

@@ -1,6 +1,6 @@
 /*
  * State shared by the files of the Redis store. The store executes the commands of store/redis/quorum and makes no
- * election decisions itself. DESIGN.md describes the directories.
+ * election decisions itself. ../DESIGN.md describes the directories.
  *
  * A lane (worker thread) has one quorum object per group of servers that decide together: one in single mode,
  * one per shard, or one per cluster slot in use. A lane's state is accessed only on its own loop.
@@ -17,7 +17,6 @@
 #include "store/driver.h"
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/catalog/checkpoint_scan.h"
-#include "store/redis/catalog/counts.h"
 #include "store/redis/conn/conn.h"
 #include "store/redis/metadata/options_cache.h"
 #include "store/redis/metadata/throttle.h"
@@ -25,7 +24,8 @@
 #include "store/redis/quorum/quorum.h"
 #include "store/redis/redis.h"
 #include "store/redis/schema/wire.h"
-#include "store/redis/topology/topology.h"
+#include "store/redis/worker/counts.h"
+#include "store/redis/worker/topology_ops.h"
 
 struct redis_worker;
 struct redis_group;
@@ -153,7 +153,7 @@ struct redis_worker {
     struct loop_message start;
     struct redis_counts tally;
     struct throttle *losers;          /* candidates.c; NULL: they tell of themselves */
-    struct leader_entry *leaders;     /* metadata/leader.c; NULL until the first read */
+    struct leader_entry *leaders;     /* ../metadata/leader.c; NULL until the first read */
     struct options_cache *strategies; /* options.c; NULL: nobody has named any */
     struct redis_scout *scouts;       /* of lane 0 */
     size_t n_scouts;
@@ -254,7 +254,7 @@ static inline struct quorum_now redis_now(const struct redis_worker *worker)
     return (struct quorum_now){loop_now(worker->loop), loop_wall(worker->loop)};
 }
 
-/* --- redis.c --- */
+/* --- ../redis.c --- */
 
 /* What every connection to a server of that node has in common: the caller adds what it is for. */
 struct redis_conn_options redis_conn_options(const struct redis_worker *worker, unsigned node,
@@ -340,7 +340,7 @@ void redirect_recall(struct redis_seat *seat);
 
 void redirect_init(struct redis_seat *seat);
 
-/* --- topology.h --- */
+/* --- topology_ops.h --- */
 
 static inline struct redis_server *worker_server(const struct redis_worker *worker, unsigned node,
                                                  unsigned group)

@@ -1,4 +1,4 @@
-#include "store/redis/catalog/counts.h"
+#include "store/redis/worker/counts.h"
 
 #include <stdlib.h>
 #include <string.h>

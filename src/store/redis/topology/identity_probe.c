@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define SCOUT_MS      INT64_C(30000)
 #define REPLICATED_MS INT64_C(2000) /* a failover does not always close existing connections */

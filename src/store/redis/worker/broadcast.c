@@ -1,4 +1,4 @@
-#include "store/redis/metadata/broadcast.h"
+#include "store/redis/worker/broadcast.h"
 
 #include <stdio.h>
 

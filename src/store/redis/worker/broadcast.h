@@ -1,7 +1,7 @@
 /* Sends one command to every reachable node of a group and collects the replies. Leases do not use this; see store/redis/quorum. */
 #pragma once
 
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 struct broadcast {
     struct redis_group *group;

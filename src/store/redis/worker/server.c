@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
 #include "store/redis/metadata/leader.h"
+#include "store/redis/worker/state.h"
 
 /* The server takes nothing: what is queued waits, and its deadlines pass. */
 #define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)

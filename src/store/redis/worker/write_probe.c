@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "store/redis/internal.h"
+#include "store/redis/worker/state.h"
 
 #define LOOK_MS  INT64_C(10000)
 #define AGAIN_MS INT64_C(1000)

@@ -1,5 +1,5 @@
 /*
- * Maps a lane's groups to servers. static.c uses the configured addresses, and cluster.c follows a Redis
+ * Maps a lane's groups to servers. ../topology/static.c uses the configured addresses, and ../topology/cluster.c follows a Redis
  * Cluster's slot map. A Sentinel URL is a static address that each connection resolves (conn/sentinel.h).
  */
 #pragma once

@@ -1,5 +1,5 @@
-/* A quorum object and the servers that are its nodes: see internal.h. */
-#include "store/redis/internal.h"
+/* A quorum object and the servers that are its nodes: see state.h. */
+#include "store/redis/worker/state.h"
 
 #include "base/mem.h"
 
