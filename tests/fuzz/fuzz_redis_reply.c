@@ -12,14 +12,14 @@ static void remember(const struct resp_value *value)
 {
     static const struct quorum_now now = {{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
     struct arena arena;
-    struct redis_history recall;
+    struct redis_history history;
     struct election_request request = {.op = OP_INFO};
     arena_init(&arena, NULL, 0);
-    redis_history_init(&recall, 1, &arena);
-    (void)!redis_history_take_meta(&recall, 0, value);
-    (void)!redis_history_take_candidates(&recall, value);
-    (void)!redis_history_take_fence(&recall, value, now.wall);
-    redis_history_answer(&recall, now, &request);
+    redis_history_init(&history, 1, &arena);
+    (void)!redis_history_add_meta(&history, 0, value);
+    (void)!redis_history_add_candidates(&history, value);
+    (void)!redis_history_add_fence(&history, value, now.wall);
+    redis_history_fill(&history, now, &request);
     if (request.info.n_events > ELECTION_EVENTS_KEPT ||
         request.info.n_candidates > REDIS_HISTORY_CANDIDATES_MAX) {
         abort();
@@ -30,7 +30,7 @@ static void remember(const struct resp_value *value)
 static void take(const struct quorum_command *command, enum redis_edition edition, unsigned left,
                  const struct resp_value *value)
 {
-    static struct wire_first first;
+    static struct wire_partial first;
     static const struct redis_keys keys = {STR_INIT("p"), REDIS_FLAT, false};
     static const struct wire wire = {&keys, STR_INIT("p/events")};
     struct quorum_reply reply;
@@ -47,7 +47,7 @@ static void take(const struct quorum_command *command, enum redis_edition editio
     }
     remember(value);
     struct redis_address *primary;
-    if (sentinel_take_primary(value, &primary, NULL) == EA_OK) {
+    if (sentinel_read_primary(value, &primary, NULL) == EA_OK) {
         redis_address_free(primary);
     }
     if (value->type == RESP_STRING) {

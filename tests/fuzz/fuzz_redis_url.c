@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct error error = ERROR_NONE;
     char shown[400];
     struct str text = {(const char *)data, size};
-    redis_url_show(text, shown, sizeof shown);
+    redis_url_redact(text, shown, sizeof shown);
     if (redis_url_parse(&url, text, &error) == EA_OK) {
         if (url.n_servers == 0 || url.n_servers > REDIS_SERVERS_MAX ||
             ((url.master_name != NULL ? url.sentinel_password : url.password) != NULL &&

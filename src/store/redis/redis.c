@@ -17,10 +17,10 @@
 #include "store/redis/worker/state.h"
 
 /* At the end undos are still sent: they are waited for so long, in real time. */
-#define CLOSE_PATIENCE_US INT64_C(500000)
-#define STEP_PAUSE_NS     200000
+#define CLOSE_TIMEOUT_US INT64_C(500000)
+#define STEP_PAUSE_NS    200000
 /* The start waits so long for the layout of the keys. Later requests are refused until it is known. */
-#define OPEN_PATIENCE_US INT64_C(1500000)
+#define OPEN_TIMEOUT_US INT64_C(1500000)
 
 static struct redis_store *redis_of(struct store *store)
 {
@@ -45,7 +45,7 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
         .url = &store->urls[node],
         .tls = store->urls[node].tls ? store->tls : NULL,
         .server_name = str_of(store->redis.tls_server_name),
-        .silence_ms = store->redis.operation_timeout_ms,
+        .timeout_ms = store->redis.operation_timeout_ms,
         .cluster = store->redis.mode == REDIS_CLUSTER,
         .old = store->redis.old_servers,
     };
@@ -53,7 +53,7 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
 
 /* --- requests --- */
 
-void redis_refuse(struct election_request *request, enum err err, struct str reason)
+void redis_request_fail(struct election_request *request, enum err err, struct str reason)
 {
     election_request_clear(request, err, reason);
     request->done(request);
@@ -67,11 +67,11 @@ void redis_submit(struct redis_worker *worker, struct election_request *request)
     assert(request->arena != NULL);
     election_request_block(request, BLOCK_NONE, (struct mono){0});
     if (self->closing) {
-        redis_refuse(request, EA_UNAVAILABLE, STR("the store is shutting down"));
+        redis_request_fail(request, EA_UNAVAILABLE, STR("the store is shutting down"));
         return;
     }
     if (!worker->open) {
-        redis_refuse(request, EA_UNAVAILABLE, str_of(health_explain(worker)));
+        redis_request_fail(request, EA_UNAVAILABLE, str_of(health_explain(worker)));
         return;
     }
     if (pubsub_defer(worker, request)) {
@@ -82,7 +82,7 @@ void redis_submit(struct redis_worker *worker, struct election_request *request)
         return;
     }
     if (redis_keys_check_name(&self->keys, request->kind, request->election, &error) != EA_OK) {
-        redis_refuse(request, EA_INVALID, arena_format(request->arena, "%s", error.text));
+        redis_request_fail(request, EA_INVALID, arena_format(request->arena, "%s", error.text));
         return;
     }
     struct redis_group *group = group_of(worker, request->kind, request->election);
@@ -120,18 +120,19 @@ static void heartbeat(struct store *store, unsigned worker, const struct electio
 static void note_candidate(struct store *store, unsigned worker, const struct election_request *campaign)
 {
     struct redis_store *self = redis_of(store);
-    if (!self->closing && self->workers[worker].open && self->workers[worker].losers != NULL) {
+    if (!self->closing && self->workers[worker].open && self->workers[worker].candidate_throttle != NULL) {
         struct redis_group *group = group_of(&self->workers[worker], campaign->kind, campaign->election);
         const struct quorum_names names = {.kind = campaign->kind,
                                            .election = campaign->election,
                                            .candidate = campaign->candidate,
                                            .hash = redis_hash(campaign->kind, campaign->election)};
         redis_candidates_add(group, &names, campaign->priority);
-        group_touch(group);
+        group_schedule_update(group);
     }
 }
 
-static void say(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
+static void publish(struct store *store, unsigned worker, struct str kind, struct str election,
+                    struct str text)
 {
     struct redis_store *self = redis_of(store);
     if (!self->closing && self->workers[worker].open) {
@@ -156,45 +157,50 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 {
     struct redis_store *self = redis_of(store);
     for (unsigned i = 0; i < self->n_workers; i++) {
-        redis_counts_tell(&self->workers[i].tally, row, arg);
+        redis_counts_report(&self->workers[i].counts, row, arg);
     }
 }
 
-static void numbers(struct store *store, uint64_t *out)
+static void report_counters(struct store *store, uint64_t *out)
 {
     struct redis_store *self = CONTAINER_OF(store, struct redis_store, store);
     out[METRICS_ID_claim_retries] = atomic_load_explicit(&self->claims_low, memory_order_relaxed);
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
-    out[METRICS_ID_thin] = atomic_load_explicit(&self->thin, memory_order_relaxed);
+    out[METRICS_ID_thin] = atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
     int64_t now_us = clock_mono(&clock_system).us;
     for (unsigned i = 0; i < self->n_workers; i++) {
-        int64_t left_us = atomic_load_explicit(&self->workers[i].counts_at, memory_order_relaxed) - now_us;
+        int64_t left_us =
+            atomic_load_explicit(&self->workers[i].recovery_ends_us, memory_order_relaxed) - now_us;
         uint64_t left_s = left_us > 0 ? ((uint64_t)left_us + 999999) / 1000000 : 0;
         out[METRICS_ID_store_wait] =
             left_s > out[METRICS_ID_store_wait] ? left_s : out[METRICS_ID_store_wait];
     }
 }
 
-static void nodes(struct store *store, void (*row)(void *arg, const char *node, int state), void *arg)
+static void report_nodes(struct store *store, void (*row)(void *arg, const char *node, int state), void *arg)
 {
     struct redis_store *self = redis_of(store);
     for (size_t i = 0; i < self->n_nodes * self->shards; i++) {
         uv_mutex_lock(&self->lock);
         enum quorum_node_state state = self->health[i].state;
-        bool refuses = self->health[i].refuses;
+        bool rejects_writes = self->health[i].rejects_writes;
         uv_mutex_unlock(&self->lock);
         bool recovering = state == QUORUM_NODE_RECOVERING || state == QUORUM_NODE_CHECKING;
-        row(arg, self->health[i].name, refuses ? 2 : state == QUORUM_NODE_READY ? 0 : recovering ? 1 : 2);
+        row(arg, self->health[i].name,
+            rejects_writes               ? 2
+            : state == QUORUM_NODE_READY ? 0
+            : recovering                 ? 1
+                                         : 2);
     }
 }
 
 static void metrics(struct store *store, const struct store_metrics *out)
 {
     if (out->node != NULL) {
-        nodes(store, out->node, out->arg);
+        report_nodes(store, out->node, out->arg);
     }
     if (out->numbers != NULL) {
-        numbers(store, out->numbers);
+        report_counters(store, out->numbers);
     }
 }
 
@@ -206,31 +212,31 @@ static void reload(struct store *store)
     }
 }
 
-static void watch_message(struct loop *loop, struct loop_message *message)
+static void subscribe_message(struct loop *loop, struct loop_message *message)
 {
-    struct redis_store *self = CONTAINER_OF(message, struct redis_store, watch_message);
+    struct redis_store *self = CONTAINER_OF(message, struct redis_store, subscribe_message);
     bool is_open = self->workers[0].open; /* else it begins when the lane opens */
     if (!self->closing && is_open && self->pubsub == NULL) {
         self->pubsub = pubsub_new(self);
     }
-    atomic_store_explicit(&self->watch_posted, false, memory_order_release);
+    atomic_store_explicit(&self->subscribe_posted, false, memory_order_release);
 }
 
 static void subscribe(struct store *store, unsigned mask)
 {
     struct redis_store *self = redis_of(store);
     if ((mask & STORE_EVENTS) != 0 && self->options.on_event != NULL) {
-        atomic_store_explicit(&self->watched, true, memory_order_release);
+        atomic_store_explicit(&self->events_subscribed, true, memory_order_release);
     }
-    if (!atomic_load_explicit(&self->hears, memory_order_relaxed) &&
-        !atomic_exchange_explicit(&self->hears, true, memory_order_acq_rel)) {
-        atomic_store_explicit(&self->watch_posted, true, memory_order_relaxed);
-        loop_post(self->workers[0].loop, &self->watch_message);
+    if (!atomic_load_explicit(&self->subscription_requested, memory_order_relaxed) &&
+        !atomic_exchange_explicit(&self->subscription_requested, true, memory_order_acq_rel)) {
+        atomic_store_explicit(&self->subscribe_posted, true, memory_order_relaxed);
+        loop_post(self->workers[0].loop, &self->subscribe_message);
     }
 }
 
 /* Before the loops run, and when they have stopped. */
-static void step(struct redis_store *self)
+static void step_loops(struct redis_store *self)
 {
     bool any = false;
     for (unsigned i = 0; i < self->n_workers; i++) {
@@ -267,7 +273,7 @@ static enum err make_tls(struct redis_store *self, struct error *error)
     return identity_new(&self->tls, &files, "redis.tls", error);
 }
 
-static void name_nodes(struct redis_store *self)
+static void init_health(struct redis_store *self)
 {
     for (unsigned i = 0; i < self->n_nodes * self->shards; i++) {
         struct redis_health *health = &self->health[i];
@@ -297,7 +303,7 @@ static enum err configure(struct redis_store *self, struct error *error)
     self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->shards;
     self->prefix = join(redis->prefix, "");
     self->channel = join(redis->prefix, "/events");
-    self->shards_key = join(redis->prefix, "/info/shards");
+    self->shard_position_key = join(redis->prefix, "/info/shards");
     self->keys = (struct redis_keys){str_of(self->prefix), redis->layout, redis->mode == REDIS_CLUSTER};
     self->wire = (struct wire){.keys = &self->keys,
                                .channel = str_of(self->channel),
@@ -308,7 +314,7 @@ static enum err configure(struct redis_store *self, struct error *error)
         redis_slot_tags(self->slot_tags);
         self->keys.slot_tags = self->slot_tags;
     }
-    name_nodes(self);
+    init_health(self);
     return EA_OK;
 }
 
@@ -329,8 +335,9 @@ static void prepare_worker(struct redis_store *self, unsigned index)
     }
     worker->agent = rng_next(&random) | 1; /* not 0 */
     worker->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
-    redis_counts_init(&worker->tally);
-    worker->losers = self->redis.heartbeats ? NULL : mem_zalloc(sizeof *worker->losers);
+    redis_counts_init(&worker->counts);
+    worker->candidate_throttle =
+        self->redis.heartbeats ? NULL : mem_zalloc(sizeof *worker->candidate_throttle);
 }
 
 static void open_worker(struct redis_worker *worker)
@@ -348,30 +355,30 @@ static void start_worker(struct loop *loop, struct loop_message *message)
         if (worker->index == 0) {
             redis_store_id_start(self);
         }
-        if (worker->index == 0 && atomic_load_explicit(&self->hears, memory_order_relaxed) &&
-            !atomic_load_explicit(&self->watch_posted, memory_order_relaxed)) {
+        if (worker->index == 0 && atomic_load_explicit(&self->subscription_requested, memory_order_relaxed) &&
+            !atomic_load_explicit(&self->subscribe_posted, memory_order_relaxed)) {
             self->pubsub = pubsub_new(self);
         }
     }
-    atomic_fetch_sub_explicit(&self->starts, 1, memory_order_release);
+    atomic_fetch_sub_explicit(&self->pending_starts, 1, memory_order_release);
 }
 
 /* A server is told its place, and refuses agents that would put it elsewhere; those that do not know the layout, too. */
-static void name_places(struct redis_store *self)
+static void format_shard_positions(struct redis_store *self)
 {
-    self->shards_texts = mem_zalloc(self->shards * sizeof(char *));
+    self->shard_positions = mem_zalloc(self->shards * sizeof(char *));
     for (unsigned i = 0; i < self->shards; i++) {
         char text[32];
         int n = snprintf(text, sizeof text, self->keys.layout == REDIS_SHARED ? "%u of %u kind" : "%u of %u",
                          i + 1, self->shards);
-        self->shards_texts[i] = mem_dup(text, (size_t)n + 1);
+        self->shard_positions[i] = mem_dup(text, (size_t)n + 1);
     }
 }
 
-void redis_open_workers(struct redis_store *store, enum redis_layout layout)
+void open_workers(struct redis_store *store, enum redis_layout layout)
 {
     store->keys.layout = layout;
-    name_places(store);
+    format_shard_positions(store);
     for (unsigned i = 0; i < store->n_workers; i++) {
         loop_post(store->workers[i].loop, &store->workers[i].start);
     }
@@ -379,12 +386,12 @@ void redis_open_workers(struct redis_store *store, enum redis_layout layout)
 
 static void free_store(struct redis_store *self)
 {
-    for (unsigned i = 0; self->shards_texts != NULL && i < self->shards; i++) {
-        mem_free(self->shards_texts[i]);
+    for (unsigned i = 0; self->shard_positions != NULL && i < self->shards; i++) {
+        mem_free(self->shard_positions[i]);
     }
-    mem_free(self->shards_texts);
+    mem_free(self->shard_positions);
     mem_free(self->slot_tags);
-    mem_free(self->shards_key);
+    mem_free(self->shard_position_key);
     mem_free(self->channel);
     mem_free(self->prefix);
     if (self->tls != NULL) {
@@ -398,7 +405,7 @@ static void free_store(struct redis_store *self)
     mem_free(self);
 }
 
-static void tell_start(const struct redis_store *self)
+static void log_start(const struct redis_store *self)
 {
     static const char *const modes[] = {"single", "sharding", "cluster"};
     log_info("redis", "opened", LOG_TEXT("mode", modes[self->redis.mode]), LOG_UINT("nodes", self->n_nodes),
@@ -432,18 +439,18 @@ static void find_layout(struct redis_store *self)
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {
         self->keys.layout = self->redis.layout;
-        name_places(self);
+        format_shard_positions(self);
         for (unsigned i = 0; i < self->n_workers; i++) {
             open_worker(&self->workers[i]);
         }
         return;
     }
-    struct mono give_up = mono_add_us(clock_mono(&clock_system), OPEN_PATIENCE_US);
-    atomic_store_explicit(&self->starts, self->n_workers, memory_order_relaxed);
+    struct mono deadline = mono_add_us(clock_mono(&clock_system), OPEN_TIMEOUT_US);
+    atomic_store_explicit(&self->pending_starts, self->n_workers, memory_order_relaxed);
     self->layout_probe = layout_probe_new(self);
-    while (atomic_load_explicit(&self->starts, memory_order_relaxed) > 0 &&
-           layout_probe_is_coming(self->layout_probe) && mono_before(clock_mono(&clock_system), give_up)) {
-        step(self);
+    while (atomic_load_explicit(&self->pending_starts, memory_order_relaxed) > 0 &&
+           layout_probe_can_succeed(self->layout_probe) && mono_before(clock_mono(&clock_system), deadline)) {
+        step_loops(self);
     }
 }
 
@@ -457,8 +464,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
     self->redis = *(const struct redis_options *)options->own;
     self->n_workers = options->n_workers;
     self->standby_state.store = self;
-    self->status_message.deliver = health_message;
-    self->watch_message.deliver = watch_message;
+    self->status_message.deliver = health_on_status_message;
+    self->subscribe_message.deliver = subscribe_message;
     int failed = uv_mutex_init(&self->lock);
     if (failed != 0) {
         mem_free(self);
@@ -473,7 +480,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
         free_store(self);
         return err;
     }
-    tell_start(self);
+    log_start(self);
     for (unsigned i = 0; i < self->n_workers; i++) {
         prepare_worker(self, i);
     }
@@ -508,7 +515,8 @@ static bool is_idle(const struct redis_store *self)
 /* Messages are on their way to lanes. */
 static bool is_starting(const struct redis_store *self)
 {
-    return self->shards_texts != NULL && atomic_load_explicit(&self->starts, memory_order_acquire) > 0;
+    return self->shard_positions != NULL &&
+           atomic_load_explicit(&self->pending_starts, memory_order_acquire) > 0;
 }
 
 static bool is_closed(struct redis_store *self)
@@ -526,12 +534,12 @@ static bool is_closed(struct redis_store *self)
             return false;
         }
     }
-    return redis_identity_scouts_are_closed(&self->workers[0]) &&
+    return identity_probes_are_closed(&self->workers[0]) &&
            (self->pubsub == NULL || pubsub_is_closed(self->pubsub)) &&
            (self->layout_probe == NULL || layout_probe_is_closed(self->layout_probe)) && !is_starting(self) &&
-           !atomic_load_explicit(&self->watch_posted, memory_order_acquire) &&
-           catalog_is_quiet(self->catalog) &&
-           atomic_load_explicit(&self->lessons, memory_order_acquire) == 0 &&
+           !atomic_load_explicit(&self->subscribe_posted, memory_order_acquire) &&
+           catalog_is_idle(self->catalog) &&
+           atomic_load_explicit(&self->pending_updates, memory_order_acquire) == 0 &&
            !atomic_load_explicit(&self->status_posted, memory_order_acquire);
 }
 
@@ -542,7 +550,7 @@ static void stop_quorums(struct redis_store *self)
         for (unsigned j = 0; j < self->groups; j++) {
             if (worker->groups[j] != NULL) {
                 quorum_stop(worker->groups[j]->quorum, redis_now(worker));
-                group_touch(worker->groups[j]);
+                group_schedule_update(worker->groups[j]);
             }
         }
     }
@@ -562,10 +570,10 @@ static void close_worker(struct redis_worker *worker)
         server_free(server);
     }
     self->topology->close(worker);
-    redis_counts_fini(&worker->tally);
+    redis_counts_fini(&worker->counts);
     checkpoint_scan_free(worker->checkpoints);
-    mem_free(worker->losers);
-    mem_free(worker->strategies);
+    mem_free(worker->candidate_throttle);
+    mem_free(worker->options_cache);
     leader_metadata_fini(worker);
     mem_free(worker->groups);
 }
@@ -573,7 +581,7 @@ static void close_worker(struct redis_worker *worker)
 static void close_store(struct store *store)
 {
     struct redis_store *self = redis_of(store);
-    struct mono give_up = mono_add_us(clock_mono(&clock_system), CLOSE_PATIENCE_US);
+    struct mono deadline = mono_add_us(clock_mono(&clock_system), CLOSE_TIMEOUT_US);
     uv_mutex_lock(&self->lock);
     self->closing = true;
     uv_mutex_unlock(&self->lock);
@@ -583,8 +591,8 @@ static void close_store(struct store *store)
     }
     redis_store_id_stop(self);
     stop_quorums(self);
-    while (!is_idle(self) && mono_before(clock_mono(&clock_system), give_up)) {
-        step(self);
+    while (!is_idle(self) && mono_before(clock_mono(&clock_system), deadline)) {
+        step_loops(self);
     }
     for (unsigned i = 0; i < self->n_workers; i++) {
         for (struct redis_server *server = worker_next_server(&self->workers[i], NULL); server != NULL;
@@ -596,7 +604,7 @@ static void close_store(struct store *store)
     for (size_t i = 0; i < self->n_nodes; i++) {
         resolver_close(self->resolvers[i]);
     }
-    redis_identity_scouts_close(&self->workers[0]);
+    identity_probes_close(&self->workers[0]);
     if (self->pubsub != NULL) {
         pubsub_close(self->pubsub);
     }
@@ -604,9 +612,9 @@ static void close_store(struct store *store)
         layout_probe_close(self->layout_probe);
     }
     while (!is_closed(self)) {
-        step(self);
+        step_loops(self);
     }
-    step(self); /* what the last callbacks left for the turn's end */
+    step_loops(self); /* what the last callbacks left for the turn's end */
     for (unsigned i = 0; i < self->n_workers; i++) {
         close_worker(&self->workers[i]);
     }
@@ -635,7 +643,7 @@ const struct store_ops store_redis_ops = {
     .standby_state = redis_standby_state,
     .metrics = metrics,
     .reload = reload,
-    .peers = {.publish = say,
+    .peers = {.publish = publish,
               .subscribe = subscribe,
               .heartbeat = heartbeat,
               .note_candidate = note_candidate},

@@ -16,19 +16,19 @@
 #include "base/mem.h"
 #include "store/redis/worker/state.h"
 
-#define SCAN_COUNT 1000
-#define SCAN_SHORT 100            /* where nobody waits: it holds the server up for less */
-#define TICK_MS    INT64_C(5)     /* between the steps of a sweep */
-#define LISTEN_MS  INT64_C(250)   /* for the listeners to connect, before the first scan */
-#define ROUND_MS   INT64_C(30000) /* from round to round, or so many times as long as one took: */
-#define ROUND_REST 20
-#define SELDOM_MS  INT64_C(3600000) /* the same when nobody has asked for so long */
-#define UNUSED_MS  (24 * SELDOM_MS) /* then it forgets all */
-#define SWEEP_MOST 1000
+#define SCAN_COUNT            1000
+#define SCAN_COUNT_BACKGROUND 100            /* where nobody waits: it holds the server up for less */
+#define TICK_MS               INT64_C(5)     /* between the steps of a sweep */
+#define SUBSCRIBE_WAIT_MS     INT64_C(250)   /* for the listeners to connect, before the first scan */
+#define ROUND_MS              INT64_C(30000) /* from round to round, or so many times as long as one took: */
+#define ROUND_PAUSE_FACTOR    20
+#define IDLE_ROUND_MS         INT64_C(3600000)     /* the same when nobody has asked for so long */
+#define UNUSED_MS             (24 * IDLE_ROUND_MS) /* then it forgets all */
+#define SWEEP_BATCH           1000
 
-static const char scan_word[] = "scan";
+static const char scan_command_name[] = "scan";
 
-struct scan {
+struct catalog_scan {
     struct redis_call call;
     struct redis_catalog *catalog;
     struct redis_server *server;
@@ -38,74 +38,74 @@ struct scan {
 struct redis_catalog {
     struct redis_store *store;
     struct redis_worker *worker;
-    struct redis_names roster;
+    struct redis_names names;
     struct loop_message message;
     atomic_bool posted;
-    atomic_int_least64_t knows_us;  /* what was granted before */
-    atomic_int_least64_t wanted_us; /* by the last question */
+    atomic_int_least64_t complete_until_us; /* what was granted before */
+    atomic_int_least64_t requested_us;      /* by the last question */
     atomic_bool full;
     struct loop_timer timer;
-    struct mono first_wanted;
+    struct mono first_requested;
     struct mono began; /* the present round, or the last one */
     struct mono ended;
     bool active;
-    bool due; /* a round: somebody was deaf */
+    bool rescan_due; /* a round: somebody was deaf */
     bool sweeping;
-    struct redis_names_place place;
-    unsigned open; /* scans */
-    struct scan *scans;
+    struct redis_names_cursor sweep_cursor;
+    unsigned pending_scans; /* scans */
+    struct catalog_scan *scans;
 };
 
 /* --- what is known --- */
 
-static struct mono known_of(const struct redis_server *server)
+static struct mono server_complete_until(const struct redis_server *server)
 {
     struct mono unknown = {0};
-    return server == NULL || server->scanned.us == 0 ? unknown : feed_heard(server, server->scanned);
+    return server == NULL || server->scanned.us == 0 ? unknown : feed_complete_until(server, server->scanned);
 }
 
 /* Of the servers of one group: up to when a majority of them knows. */
-static struct mono majority_knows(const struct mono *known, size_t n)
+static struct mono majority_complete_until(const struct mono *until, size_t n)
 {
     struct mono best = {0};
     for (size_t i = 0; i < n; i++) {
-        size_t as_much = 0;
+        size_t at_least = 0;
         for (size_t j = 0; j < n; j++) {
-            as_much += !mono_before(known[j], known[i]);
+            at_least += !mono_before(until[j], until[i]);
         }
-        best = as_much > n / 2 && mono_before(best, known[i]) ? known[i] : best;
+        best = at_least > n / 2 && mono_before(best, until[i]) ? until[i] : best;
     }
     return best;
 }
 
 /* In cluster mode there is a group for each slot; neighbours mostly have the same owners. */
-static void reckon(struct redis_catalog *catalog)
+static void update_completeness(struct redis_catalog *catalog)
 {
     const struct redis_store *store = catalog->store;
     const struct redis_server *owners[REDIS_NODES_MAX] = {NULL};
-    struct mono known[REDIS_NODES_MAX] = {{0}};
+    struct mono until[REDIS_NODES_MAX] = {{0}};
     struct mono all = MONO_NEVER;
     for (unsigned group = 0; group < store->groups && catalog->active; group++) {
-        bool news = group == 0;
+        bool changed = group == 0;
         for (unsigned node = 0; node < store->n_nodes; node++) {
             const struct redis_server *owner = worker_server(catalog->worker, node, group);
             if (owner != owners[node]) {
                 owners[node] = owner;
-                known[node] = known_of(owner);
-                news = true;
+                until[node] = server_complete_until(owner);
+                changed = true;
             }
         }
-        if (news) {
-            all = mono_min(all, majority_knows(known, store->n_nodes));
+        if (changed) {
+            all = mono_min(all, majority_complete_until(until, store->n_nodes));
         }
     }
-    atomic_store_explicit(&catalog->knows_us, catalog->active ? all.us : 0, memory_order_release);
+    atomic_store_explicit(&catalog->complete_until_us, catalog->active ? all.us : 0, memory_order_release);
 }
 
-bool catalog_knows(struct redis_catalog *catalog, struct mono asked)
+bool catalog_is_current(struct redis_catalog *catalog, struct mono requested_at)
 {
-    atomic_store_explicit(&catalog->wanted_us, asked.us, memory_order_relaxed);
-    if (atomic_load_explicit(&catalog->knows_us, memory_order_acquire) >= asked.us) {
+    atomic_store_explicit(&catalog->requested_us, requested_at.us, memory_order_relaxed);
+    if (atomic_load_explicit(&catalog->complete_until_us, memory_order_acquire) >= requested_at.us) {
         return true;
     }
     if (!atomic_exchange_explicit(&catalog->posted, true, memory_order_acq_rel)) {
@@ -121,15 +121,15 @@ const char *catalog_reason(const struct redis_catalog *catalog)
                : "still scanning Redis for elections; retry in a few seconds";
 }
 
-struct redis_names *catalog_roster(struct redis_catalog *catalog)
+struct redis_names *catalog_names(struct redis_catalog *catalog)
 {
-    return &catalog->roster;
+    return &catalog->names;
 }
 
 /* --- a round --- */
 
 /* Not later than that. */
-static void plan(struct redis_catalog *catalog, int64_t ms)
+static void schedule_within(struct redis_catalog *catalog, int64_t ms)
 {
     struct loop *loop = catalog->worker->loop;
     struct mono at = mono_add_ms(loop_now(loop), ms);
@@ -138,44 +138,45 @@ static void plan(struct redis_catalog *catalog, int64_t ms)
     }
 }
 
-static bool is_waited_for(const struct redis_catalog *catalog)
+static bool has_waiting_list(const struct redis_catalog *catalog)
 {
-    return atomic_load_explicit(&catalog->wanted_us, memory_order_relaxed) >
-           atomic_load_explicit(&catalog->knows_us, memory_order_relaxed);
+    return atomic_load_explicit(&catalog->requested_us, memory_order_relaxed) >
+           atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed);
 }
 
-static void add(struct redis_catalog *catalog, struct str kind, struct str election)
+static void add_name(struct redis_catalog *catalog, struct str kind, struct str election)
 {
-    if (!redis_names_add(&catalog->roster, kind, election, clock_mono(loop_clock(catalog->worker->loop))) &&
+    if (!redis_names_add(&catalog->names, kind, election, clock_mono(loop_clock(catalog->worker->loop))) &&
         !atomic_exchange_explicit(&catalog->full, true, memory_order_relaxed)) {
         log_warning("redis", "too many elections to list");
     }
 }
 
-static void scan_over(struct scan *scan, bool whole)
+static void finish_scan(struct catalog_scan *scan, bool complete)
 {
     struct redis_catalog *catalog = scan->catalog;
-    scan->server->scanned = whole ? catalog->began : scan->server->scanned;
+    scan->server->scanned = complete ? catalog->began : scan->server->scanned;
     scan->server = NULL;
-    if (--catalog->open > 0) {
-        reckon(catalog); /* a majority may do */
+    if (--catalog->pending_scans > 0) {
+        update_completeness(catalog); /* a majority may do */
         return;
     }
-    reckon(catalog);
+    update_completeness(catalog);
     catalog->ended = loop_now(catalog->worker->loop);
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /* What this round did not find has ended. */
-    catalog->sweeping = atomic_load_explicit(&catalog->knows_us, memory_order_relaxed) >= catalog->began.us;
-    catalog->place = (struct redis_names_place){.kind_n = 0};
-    plan(catalog, TICK_MS);
+    catalog->sweeping =
+        atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >= catalog->began.us;
+    catalog->sweep_cursor = (struct redis_names_cursor){.kind_n = 0};
+    schedule_within(catalog, TICK_MS);
 }
 
-static void scan_on(struct scan *scan)
+static void scan_on(struct catalog_scan *scan)
 {
     char pattern[REDIS_PATTERN_BYTES_MAX];
     if (!conn_is_ready(&scan->server->conn)) {
-        scan_over(scan, false);
+        finish_scan(scan, false);
         return;
     }
     size_t n = redis_key_write_names_pattern(&scan->catalog->store->keys, pattern);
@@ -187,38 +188,38 @@ static void scan_on(struct scan *scan)
     resp_add(out, STR("MATCH"));
     resp_add(out, (struct str){pattern, n});
     resp_add(out, STR("COUNT"));
-    resp_add_u64(out, is_waited_for(scan->catalog) ? SCAN_COUNT : SCAN_SHORT);
+    resp_add_u64(out, has_waiting_list(scan->catalog) ? SCAN_COUNT : SCAN_COUNT_BACKGROUND);
 }
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct scan *scan = CONTAINER_OF(call, struct scan, call);
+    struct catalog_scan *scan = CONTAINER_OF(call, struct catalog_scan, call);
     struct redis_catalog *catalog = scan->catalog;
     const struct resp_value *items = value->items;
     if (value->type == RESP_ERROR) {
-        char words[REDIS_WORDS_BYTES];
-        redis_error_words(value->str, words);
-        write_probe_refused(scan->server, scan_word, redis_error_of(value->str), words);
-        scan_over(scan, false);
+        char message[REDIS_MESSAGE_BYTES];
+        redis_error_message(value->str, message);
+        write_probe_note_rejected(scan->server, scan_command_name, redis_error_of(value->str), message);
+        finish_scan(scan, false);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY || value->n != 2 || items[0].type != RESP_STRING ||
         items[0].str.n >= sizeof scan->cursor || items[1].type != RESP_ARRAY) {
-        scan_over(scan, false);
+        finish_scan(scan, false);
         return EA_PROTOCOL;
     }
-    write_probe_took(scan->server, scan_word);
+    write_probe_note_accepted(scan->server, scan_command_name);
     for (size_t i = 0; i < items[1].n; i++) {
         struct str kind;
         struct str election;
         if (items[1].items[i].type == RESP_STRING &&
             redis_key_names(&catalog->store->keys, items[1].items[i].str, &kind, &election)) {
-            add(catalog, kind, election);
+            add_name(catalog, kind, election);
         }
     }
     (void)snprintf(scan->cursor, sizeof scan->cursor, "%.*s", STR_ARG(items[0].str));
     if (strcmp(scan->cursor, "0") == 0) {
-        scan_over(scan, true);
+        finish_scan(scan, true);
     } else {
         scan_on(scan);
     }
@@ -227,38 +228,38 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    scan_over(CONTAINER_OF(call, struct scan, call), false);
+    finish_scan(CONTAINER_OF(call, struct catalog_scan, call), false);
 }
 
 /* Whom a round would ask. */
-static bool is_asked(const struct redis_server *server)
+static bool is_scannable(const struct redis_server *server)
 {
     return conn_is_ready(&server->conn) && server->conn.hello.master;
 }
 
-static void begin(struct redis_catalog *catalog)
+static void start_round(struct redis_catalog *catalog)
 {
     size_t n = 0;
     size_t i = 0;
     struct redis_server *server = NULL;
     while ((server = worker_next_server(catalog->worker, server)) != NULL) {
-        n += is_asked(server);
+        n += is_scannable(server);
     }
     catalog->began = clock_mono(loop_clock(catalog->worker->loop));
     catalog->ended = catalog->began;
-    catalog->due = false;
+    catalog->rescan_due = false;
     if (n == 0) {
-        plan(catalog, LISTEN_MS);
+        schedule_within(catalog, SUBSCRIBE_WAIT_MS);
         return;
     }
     catalog->scans = mem_zalloc(n * sizeof *catalog->scans);
-    catalog->open = (unsigned)n;
+    catalog->pending_scans = (unsigned)n;
     while ((server = worker_next_server(catalog->worker, server)) != NULL && i < n) {
-        if (is_asked(server)) {
-            catalog->scans[i] = (struct scan){.call = {.reply = on_reply, .lost = on_lost},
-                                              .catalog = catalog,
-                                              .server = server,
-                                              .cursor = "0"};
+        if (is_scannable(server)) {
+            catalog->scans[i] = (struct catalog_scan){.call = {.reply = on_reply, .lost = on_lost},
+                                                      .catalog = catalog,
+                                                      .server = server,
+                                                      .cursor = "0"};
             scan_on(&catalog->scans[i++]);
         }
     }
@@ -266,7 +267,7 @@ static void begin(struct redis_catalog *catalog)
 
 /* --- when --- */
 
-static void rest(struct redis_catalog *catalog)
+static void deactivate(struct redis_catalog *catalog)
 {
     struct redis_server *server = NULL;
     while ((server = worker_next_server(catalog->worker, server)) != NULL) {
@@ -275,50 +276,52 @@ static void rest(struct redis_catalog *catalog)
     catalog->active = false;
     catalog->sweeping = false;
     atomic_store_explicit(&catalog->full, false, memory_order_relaxed);
-    reckon(catalog);
-    redis_names_clear(&catalog->roster);
+    update_completeness(catalog);
+    redis_names_clear(&catalog->names);
 }
 
-static bool all_hear(const struct redis_catalog *catalog)
+static bool all_subscribed(const struct redis_catalog *catalog)
 {
     const struct redis_server *server = NULL;
     while ((server = worker_next_server(catalog->worker, server)) != NULL) {
-        if (is_asked(server) && !feed_hears(server)) {
+        if (is_scannable(server) && !feed_is_subscribed(server)) {
             return false;
         }
     }
     return true;
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_catalog *catalog = CONTAINER_OF(timer, struct redis_catalog, timer);
     struct mono now = loop_now(loop);
-    struct mono wanted = {atomic_load_explicit(&catalog->wanted_us, memory_order_relaxed)};
+    struct mono requested = {atomic_load_explicit(&catalog->requested_us, memory_order_relaxed)};
     int64_t took_ms = mono_sub(catalog->ended, catalog->began) / 1000;
-    int64_t rest_ms = took_ms * ROUND_REST > ROUND_MS ? took_ms * ROUND_REST : ROUND_MS;
-    rest_ms = mono_sub(now, wanted) > SELDOM_MS * 1000 && rest_ms < SELDOM_MS ? SELDOM_MS : rest_ms;
-    if (catalog->open > 0 || !catalog->active || catalog->store->closing) {
+    int64_t pause_ms = took_ms * ROUND_PAUSE_FACTOR > ROUND_MS ? took_ms * ROUND_PAUSE_FACTOR : ROUND_MS;
+    pause_ms = mono_sub(now, requested) > IDLE_ROUND_MS * 1000 && pause_ms < IDLE_ROUND_MS ? IDLE_ROUND_MS
+                                                                                           : pause_ms;
+    if (catalog->pending_scans > 0 || !catalog->active || catalog->store->closing) {
         return;
     }
     if (catalog->sweeping) {
-        catalog->sweeping = !redis_names_sweep(&catalog->roster, catalog->began, &catalog->place, SWEEP_MOST);
-        plan(catalog, TICK_MS);
-    } else if (mono_sub(now, wanted) > UNUSED_MS * 1000) {
-        rest(catalog);
-    } else if (catalog->began.us == 0 && !all_hear(catalog) &&
-               mono_sub(now, catalog->first_wanted) < LISTEN_MS * 1000) {
-        plan(catalog, 1);
-    } else if (catalog->began.us == 0 || catalog->due || is_waited_for(catalog) ||
-               mono_sub(now, catalog->ended) >= rest_ms * 1000) {
-        begin(catalog);
+        catalog->sweeping =
+            !redis_names_sweep(&catalog->names, catalog->began, &catalog->sweep_cursor, SWEEP_BATCH);
+        schedule_within(catalog, TICK_MS);
+    } else if (mono_sub(now, requested) > UNUSED_MS * 1000) {
+        deactivate(catalog);
+    } else if (catalog->began.us == 0 && !all_subscribed(catalog) &&
+               mono_sub(now, catalog->first_requested) < SUBSCRIBE_WAIT_MS * 1000) {
+        schedule_within(catalog, 1);
+    } else if (catalog->began.us == 0 || catalog->rescan_due || has_waiting_list(catalog) ||
+               mono_sub(now, catalog->ended) >= pause_ms * 1000) {
+        start_round(catalog);
     } else {
-        plan(catalog, rest_ms - mono_sub(now, catalog->ended) / 1000);
+        schedule_within(catalog, pause_ms - mono_sub(now, catalog->ended) / 1000);
     }
 }
 
 /* A list waits: who listens is asked whether it has heard all; where it has not, or cannot, a round is due. */
-static void wanted(struct loop *loop, struct loop_message *message)
+static void on_list_requested(struct loop *loop, struct loop_message *message)
 {
     struct redis_catalog *catalog = CONTAINER_OF(message, struct redis_catalog, message);
     atomic_store_explicit(&catalog->posted, false, memory_order_release);
@@ -328,32 +331,32 @@ static void wanted(struct loop *loop, struct loop_message *message)
     if (!catalog->active) {
         catalog->active = true;
         catalog->began.us = 0;
-        catalog->first_wanted = loop_now(loop);
+        catalog->first_requested = loop_now(loop);
     }
     struct redis_server *server = NULL;
     while ((server = worker_next_server(catalog->worker, server)) != NULL) {
-        if (is_asked(server)) {
-            feed_ask(server);
+        if (is_scannable(server)) {
+            feed_sync(server);
         }
     }
-    plan(catalog, all_hear(catalog) ? LISTEN_MS : 0);
+    schedule_within(catalog, all_subscribed(catalog) ? SUBSCRIBE_WAIT_MS : 0);
 }
 
 /* --- what is heard --- */
 
-void catalog_changed(struct redis_catalog *catalog, bool began_to_hear)
+void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 {
-    reckon(catalog);
-    if (began_to_hear && catalog->active && catalog->began.us != 0) {
-        catalog->due = true; /* what was published before is lost */
-        plan(catalog, LISTEN_MS);
+    update_completeness(catalog);
+    if (subscribed && catalog->active && catalog->began.us != 0) {
+        catalog->rescan_due = true; /* what was published before is lost */
+        schedule_within(catalog, SUBSCRIBE_WAIT_MS);
     }
 }
 
-void catalog_heard(struct redis_catalog *catalog, const struct merge_notice *notice)
+void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice)
 {
     if (catalog->active && notice->action != ACTION_RESIGNED) {
-        add(catalog, notice->kind, notice->election);
+        add_name(catalog, notice->kind, notice->election);
     }
 }
 
@@ -364,16 +367,16 @@ struct redis_catalog *catalog_new(struct redis_store *store)
     struct redis_catalog *catalog = mem_zalloc(sizeof *catalog);
     catalog->store = store;
     catalog->worker = &store->workers[0];
-    catalog->message.deliver = wanted;
-    catalog->timer.fire = fire;
-    if (!redis_names_init(&catalog->roster)) {
+    catalog->message.deliver = on_list_requested;
+    catalog->timer.fire = on_timer;
+    if (!redis_names_init(&catalog->names)) {
         mem_free(catalog);
         return NULL;
     }
     return catalog;
 }
 
-bool catalog_is_quiet(const struct redis_catalog *catalog)
+bool catalog_is_idle(const struct redis_catalog *catalog)
 {
     return !atomic_load_explicit(&catalog->posted, memory_order_acquire);
 }
@@ -382,6 +385,6 @@ void catalog_free(struct redis_catalog *catalog)
 {
     loop_timer_stop(catalog->worker->loop, &catalog->timer);
     mem_free(catalog->scans);
-    redis_names_fini(&catalog->roster);
+    redis_names_fini(&catalog->names);
     mem_free(catalog);
 }

@@ -22,8 +22,8 @@ struct server_scan {
 
 struct checkpoint_scan {
     struct redis_worker *worker;
-    struct buf names;      /* of the last complete scan: KIND/ELECTION and a NUL each, sorted and distinct */
-    struct mono valid_for; /* `names` serves requests that were made until then */
+    struct buf names; /* of the last complete scan: KIND/ELECTION and a NUL each, sorted and distinct */
+    struct mono valid_until; /* `names` serves requests that were made until then */
     bool slow;
 
     struct buf found; /* by the running scan */
@@ -31,7 +31,7 @@ struct checkpoint_scan {
     struct mono retry_at;
     struct server_scan *servers;
     size_t n_servers;
-    size_t running;
+    size_t pending;
 };
 
 static int compare_names(const void *a, const void *b)
@@ -89,7 +89,7 @@ static bool covers_all_groups(const struct checkpoint_scan *scan)
 
 static void release(struct checkpoint_scan *scan)
 {
-    if (--scan->running > 0) {
+    if (--scan->pending > 0) {
         return;
     }
     struct mono now = loop_now(scan->worker->loop);
@@ -97,7 +97,7 @@ static void release(struct checkpoint_scan *scan)
     if (!scan->worker->store->closing && covers_all_groups(scan)) {
         keep_distinct(&scan->found, &scan->names);
         scan->slow = took_ms > SLOW_MS;
-        scan->valid_for = scan->slow ? mono_add_ms(now, REUSE_FACTOR * took_ms) : scan->began;
+        scan->valid_until = scan->slow ? mono_add_ms(now, REUSE_FACTOR * took_ms) : scan->began;
     } else {
         scan->retry_at = mono_add_ms(now, RETRY_MS);
     }
@@ -164,34 +164,36 @@ static void start(struct checkpoint_scan *scan)
     scan->servers = mem_zalloc((n + 1) * sizeof *scan->servers);
     scan->n_servers = 0;
     scan->began = clock_mono(loop_clock(scan->worker->loop));
-    scan->running = 1; /* until all are sent */
+    scan->pending = 1; /* until all are sent */
     while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
             struct server_scan *one = &scan->servers[scan->n_servers++];
             *one = (struct server_scan){
                 .call = {.reply = on_reply, .lost = on_lost}, .scan = scan, .server = server};
-            scan->running++;
+            scan->pending++;
             send_scan(one, STR("0"));
         }
     }
     release(scan);
 }
 
-bool checkpoint_scan_page(struct redis_worker *worker, struct mono asked, struct election_request *request)
+bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
+                          struct election_request *request)
 {
     if (worker->checkpoints == NULL) {
         worker->checkpoints = mem_zalloc(sizeof *worker->checkpoints);
         worker->checkpoints->worker = worker;
-        worker->checkpoints->valid_for.us = INT64_MIN;
+        worker->checkpoints->valid_until.us = INT64_MIN;
     }
     struct checkpoint_scan *scan = worker->checkpoints;
-    if (mono_before(scan->valid_for, request->after.n > 0 ? mono_add_ms(asked, -PAGING_MS) : asked)) {
-        if (scan->running == 0 && !mono_before(loop_now(worker->loop), scan->retry_at)) {
+    if (mono_before(scan->valid_until,
+                    request->after.n > 0 ? mono_add_ms(requested_at, -PAGING_MS) : requested_at)) {
+        if (scan->pending == 0 && !mono_before(loop_now(worker->loop), scan->retry_at)) {
             start(scan);
         }
         /* A scan that outlasts the request's deadline must not fail every list. */
-        if (!scan->slow ||
-            mono_sub(request->deadline, loop_now(worker->loop)) > mono_sub(request->deadline, asked) / 2) {
+        if (!scan->slow || mono_sub(request->deadline, loop_now(worker->loop)) >
+                               mono_sub(request->deadline, requested_at) / 2) {
             return false;
         }
     }

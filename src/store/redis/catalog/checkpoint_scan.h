@@ -11,9 +11,10 @@ struct checkpoint_scan;
 
 /*
  * Sets request->list to the next page of names, without checkpoints or leaders. Returns false while a scan is needed first: it is
- * started, and the caller retries. `asked` is the time of the caller's first attempt.
+ * started, and the caller retries. `requested_at` is the time of the caller's first attempt.
  */
-bool checkpoint_scan_page(struct redis_worker *worker, struct mono asked, struct election_request *request);
+bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
+                          struct election_request *request);
 
 /* After the lane's connections have closed. `scan` may be NULL. */
 void checkpoint_scan_free(struct checkpoint_scan *scan);

@@ -10,11 +10,11 @@ struct redis_feed {
     struct redis_conn conn;
     struct redis_server *server;
     struct redis_call ping;
-    struct mono asked; /* the ping under way */
-    struct mono hears; /* since when; 0: it is deaf */
-    struct mono heard; /* all that was published before */
-    bool pinged;
-    bool again;
+    struct mono ping_sent_at;   /* the ping under way */
+    struct mono subscribed_at;  /* since when; 0: it is deaf */
+    struct mono complete_until; /* all that was published before */
+    bool ping_pending;
+    bool ping_again;
 };
 
 static struct mono now_of(const struct redis_feed *feed)
@@ -32,24 +32,24 @@ static void on_message(struct redis_conn *conn, struct str text)
     const struct redis_feed *feed = conn->options.user;
     struct merge_notice notice;
     if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
-        catalog_heard(catalog_of(feed), &notice);
+        catalog_on_notice(catalog_of(feed), &notice);
     }
 }
 
-static void up(struct redis_conn *conn)
+static void on_up(struct redis_conn *conn)
 {
     struct redis_feed *feed = conn->options.user;
-    feed->hears = now_of(feed);
-    feed->heard.us = 0;
-    catalog_changed(catalog_of(feed), true);
+    feed->subscribed_at = now_of(feed);
+    feed->complete_until.us = 0;
+    catalog_on_feed_changed(catalog_of(feed), true);
 }
 
-static void down(struct redis_conn *conn, const char *reason) /* the server's other connection tells it */
+static void on_down(struct redis_conn *conn, const char *reason) /* the server's other connection tells it */
 {
     struct redis_feed *feed = conn->options.user;
-    if (feed->hears.us != 0) {
-        feed->hears.us = 0;
-        catalog_changed(catalog_of(feed), false);
+    if (feed->subscribed_at.us != 0) {
+        feed->subscribed_at.us = 0;
+        catalog_on_feed_changed(catalog_of(feed), false);
     }
 }
 
@@ -58,10 +58,10 @@ static void ping(struct redis_feed *feed);
 static enum err on_pong(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     struct redis_feed *feed = conn->options.user;
-    feed->pinged = false;
-    feed->heard = feed->asked;
-    catalog_changed(catalog_of(feed), false);
-    if (feed->again) {
+    feed->ping_pending = false;
+    feed->complete_until = feed->ping_sent_at;
+    catalog_on_feed_changed(catalog_of(feed), false);
+    if (feed->ping_again) {
         ping(feed);
     }
     return EA_OK;
@@ -69,17 +69,17 @@ static enum err on_pong(struct redis_conn *conn, struct redis_call *call, const 
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    ((struct redis_feed *)conn->options.user)->pinged = false;
+    ((struct redis_feed *)conn->options.user)->ping_pending = false;
 }
 
 static void ping(struct redis_feed *feed)
 {
-    feed->again = feed->pinged;
-    if (feed->pinged || !conn_is_ready(&feed->conn)) {
+    feed->ping_again = feed->ping_pending;
+    if (feed->ping_pending || !conn_is_ready(&feed->conn)) {
         return;
     }
-    feed->pinged = true;
-    feed->asked = now_of(feed);
+    feed->ping_pending = true;
+    feed->ping_sent_at = now_of(feed);
     feed->ping = (struct redis_call){.replies = 1, .reply = on_pong, .lost = on_lost};
     resp_begin(&feed->conn.output, 1);
     resp_add(&feed->conn.output, STR("PING"));
@@ -87,7 +87,7 @@ static void ping(struct redis_feed *feed)
     conn_flush(&feed->conn);
 }
 
-void feed_ask(struct redis_server *server)
+void feed_sync(struct redis_server *server)
 {
     if (server->feed == NULL) {
         struct redis_feed *feed = mem_zalloc(sizeof *feed);
@@ -96,23 +96,23 @@ void feed_ask(struct redis_server *server)
         server->feed = feed;
         options.channel = str_of(server->worker->store->channel);
         options.message = on_message;
-        options.up = up;
-        options.down = down;
+        options.up = on_up;
+        options.down = on_down;
         options.user = feed;
         conn_init(&feed->conn, &options);
     }
     ping(server->feed);
 }
 
-bool feed_hears(const struct redis_server *server)
+bool feed_is_subscribed(const struct redis_server *server)
 {
-    return server->feed != NULL && server->feed->hears.us != 0;
+    return server->feed != NULL && server->feed->subscribed_at.us != 0;
 }
 
-struct mono feed_heard(const struct redis_server *server, struct mono since)
+struct mono feed_complete_until(const struct redis_server *server, struct mono since)
 {
-    bool whole = feed_hears(server) && !mono_before(since, server->feed->hears);
-    return whole && mono_before(since, server->feed->heard) ? server->feed->heard : since;
+    bool no_gap = feed_is_subscribed(server) && !mono_before(since, server->feed->subscribed_at);
+    return no_gap && mono_before(since, server->feed->complete_until) ? server->feed->complete_until : since;
 }
 
 void feed_close(struct redis_server *server)

@@ -9,10 +9,10 @@
 #include "store/redis/worker/state.h"
 
 #define READS_MAX 256 /* elections asked for at once */
-#define LOOK_MS   1   /* whether the catalog knows enough by now */
+#define POLL_MS   1   /* whether the catalog knows enough by now */
 #define MARGIN_MS 5   /* a timer may be late, the answer may not */
 
-struct read {
+struct list_read {
     struct election_request request;
     struct redis_list *list;
 };
@@ -22,14 +22,14 @@ struct redis_list {
     struct redis_worker *worker;
     struct redis_list *next; /* of those that wait */
     struct loop_timer timer;
-    struct mono asked;
+    struct mono requested_at;
     struct str after; /* the last name that was asked for */
-    unsigned reads_open;
+    unsigned pending_reads;
     enum err err; /* of a read that the quorum could not decide */
     struct str reason;
     struct election_leader *leaders; /* in order; at most page_size + 1 */
     size_t n_leaders;
-    struct read *reads;
+    struct list_read *reads;
     size_t n_reads;
     struct election_request names; /* OP_LIST_CHECKPOINTS: the page of names that is being read */
 };
@@ -38,7 +38,7 @@ static void fail(struct redis_list *list, enum err err, struct str reason)
 {
     struct election_request *request = list->request;
     mem_free(list);
-    redis_refuse(request, err, reason);
+    redis_request_fail(request, err, reason);
 }
 
 static void succeed(struct redis_list *list)
@@ -57,7 +57,7 @@ static void succeed(struct redis_list *list)
 
 static void read_more(struct redis_list *list);
 
-static void take_reads(struct redis_list *list)
+static void collect_leaders(struct redis_list *list)
 {
     struct redis_store *store = list->worker->store;
     for (size_t i = 0; i < list->n_reads; i++) {
@@ -67,9 +67,9 @@ static void take_reads(struct redis_list *list)
                                                                         .leader = read->lease.leader,
                                                                         .token = read->lease.token,
                                                                         .metadata = read->lease.metadata};
-            pubsub_learnt(store, read);
+            pubsub_track_leader(store, read);
         } else if (read->err == EA_NOT_FOUND) {
-            redis_names_drop(catalog_roster(store->catalog), read->kind, read->election, read->start);
+            redis_names_drop(catalog_names(store->catalog), read->kind, read->election, read->start);
         } else if (read->err != EA_OK && list->err == EA_OK) {
             list->err = read->err;
             list->reason = read->reason;
@@ -82,12 +82,12 @@ static void take_reads(struct redis_list *list)
 
 static void read_done(struct election_request *request)
 {
-    struct redis_list *list = ((struct read *)request->user)->list;
+    struct redis_list *list = ((struct list_read *)request->user)->list;
     request->lease.leader = arena_str(list->request->arena, request->lease.leader);
     request->lease.metadata = arena_str(list->request->arena, request->lease.metadata);
     request->reason = arena_str(list->request->arena, request->reason);
-    if (--list->reads_open == 0) {
-        take_reads(list);
+    if (--list->pending_reads == 0) {
+        collect_leaders(list);
     }
 }
 
@@ -100,7 +100,7 @@ static void read_more(struct redis_list *list)
         fail(list, list->err, list->reason);
         return;
     }
-    size_t n = redis_names_page(catalog_roster(list->worker->store->catalog), request->kind, list->after,
+    size_t n = redis_names_page(catalog_names(list->worker->store->catalog), request->kind, list->after,
                                 names, wanted < READS_MAX ? wanted : READS_MAX, request->arena);
     if (n == 0) {
         succeed(list);
@@ -109,9 +109,9 @@ static void read_more(struct redis_list *list)
     list->after = names[n - 1];
     list->reads = mem_zalloc(n * sizeof *list->reads);
     list->n_reads = n;
-    list->reads_open = (unsigned)n + 1; /* one for this function: an answer may come within submit */
+    list->pending_reads = (unsigned)n + 1; /* one for this function: an answer may come within submit */
     for (size_t i = 0; i < n; i++) {
-        struct read *read = &list->reads[i];
+        struct list_read *read = &list->reads[i];
         read->list = list;
         read->request = (struct election_request){
             .op = OP_GET,
@@ -127,16 +127,16 @@ static void read_more(struct redis_list *list)
         redis_options_submit(group_of(list->worker, read->request.kind, read->request.election),
                              &read->request);
     }
-    if (--list->reads_open == 0) {
-        take_reads(list);
+    if (--list->pending_reads == 0) {
+        collect_leaders(list);
     }
 }
 
 /* --- checkpoints --- */
 
-static void look(struct redis_list *list);
+static void advance(struct redis_list *list);
 
-static void take_checkpoints(struct redis_list *list)
+static void collect_checkpoints(struct redis_list *list)
 {
     const struct election_list *names = &list->names.list;
     for (size_t i = 0; i < list->n_reads; i++) {
@@ -156,7 +156,7 @@ static void take_checkpoints(struct redis_list *list)
         fail(list, list->err, list->reason);
     } else if (names->more && list->n_leaders <= list->request->page_size) {
         list->after = checkpoint_page_cursor(&names->leaders[names->n - 1], list->request->arena);
-        look(list);
+        advance(list);
     } else {
         succeed(list);
     }
@@ -166,8 +166,8 @@ static void checkpoint_done(struct election_request *request)
 {
     struct redis_list *list = request->user;
     request->reason = arena_str(request->arena, request->reason);
-    if (--list->reads_open == 0) {
-        take_checkpoints(list);
+    if (--list->pending_reads == 0) {
+        collect_checkpoints(list);
     }
 }
 
@@ -180,12 +180,12 @@ static bool read_checkpoints(struct redis_list *list)
                                             .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
                                             .deadline = request->deadline,
                                             .arena = request->arena};
-    if (!checkpoint_scan_page(list->worker, list->asked, &list->names)) {
+    if (!checkpoint_scan_page(list->worker, list->requested_at, &list->names)) {
         return false;
     }
     list->n_reads = list->names.list.n;
     list->reads = mem_zalloc((list->n_reads + 1) * sizeof *list->reads);
-    list->reads_open = (unsigned)list->n_reads + 1; /* a read may complete within submit */
+    list->pending_reads = (unsigned)list->n_reads + 1; /* a read may complete within submit */
     for (size_t i = 0; i < list->n_reads; i++) {
         list->reads[i].request = (struct election_request){
             .op = OP_GET_CHECKPOINT,
@@ -200,21 +200,21 @@ static bool read_checkpoints(struct redis_list *list)
         };
         redis_submit(list->worker, &list->reads[i].request);
     }
-    if (--list->reads_open == 0) {
-        take_checkpoints(list);
+    if (--list->pending_reads == 0) {
+        collect_checkpoints(list);
     }
     return true;
 }
 
 /* --- names --- */
 
-static void take_kinds(struct redis_list *list)
+static void list_kinds(struct redis_list *list)
 {
     struct election_request *request = list->request;
-    size_t most = (size_t)request->page_size + 1;
-    struct str *names = arena_alloc(request->arena, most * sizeof *names);
-    size_t n = redis_names_kinds(catalog_roster(list->worker->store->catalog), request->after, names, most,
-                                 request->arena);
+    size_t max_kinds = (size_t)request->page_size + 1;
+    struct str *names = arena_alloc(request->arena, max_kinds * sizeof *names);
+    size_t n = redis_names_kinds(catalog_names(list->worker->store->catalog), request->after, names,
+                                 max_kinds, request->arena);
     for (size_t i = 0; i < n; i++) {
         list->leaders[list->n_leaders++] = (struct election_leader){.election = names[i]};
     }
@@ -222,7 +222,7 @@ static void take_kinds(struct redis_list *list)
 }
 
 /* Without a majority of the first group nothing is known soon. */
-static bool may_know(const struct redis_worker *worker)
+static bool has_connected_majority(const struct redis_worker *worker)
 {
     size_t ready = 0;
     size_t n = worker->store->n_nodes;
@@ -233,7 +233,7 @@ static bool may_know(const struct redis_worker *worker)
     return ready > n / 2;
 }
 
-static void look(struct redis_list *list)
+static void advance(struct redis_list *list)
 {
     struct redis_worker *worker = list->worker;
     struct redis_catalog *catalog = worker->store->catalog;
@@ -242,13 +242,13 @@ static void look(struct redis_list *list)
     if (checkpoints && read_checkpoints(list)) {
         return;
     }
-    if (!checkpoints && catalog_knows(catalog, list->asked)) {
+    if (!checkpoints && catalog_is_current(catalog, list->requested_at)) {
         if (list->request->op == OP_KINDS) {
-            take_kinds(list);
+            list_kinds(list);
         } else {
             read_more(list);
         }
-    } else if (!may_know(worker)) {
+    } else if (!has_connected_majority(worker)) {
         fail(list, EA_UNAVAILABLE, STR("cannot list elections: too few Redis nodes are reachable"));
     } else if (!mono_before(loop_now(worker->loop), end)) {
         fail(list, EA_UNAVAILABLE,
@@ -259,11 +259,11 @@ static void look(struct redis_list *list)
         list->next = worker->lists;
         worker->lists = list;
         loop_timer_start(worker->loop, &list->timer,
-                         mono_min(mono_add_ms(loop_now(worker->loop), LOOK_MS), end));
+                         mono_min(mono_add_ms(loop_now(worker->loop), POLL_MS), end));
     }
 }
 
-static void leave_line(struct redis_list *list)
+static void stop_waiting(struct redis_list *list)
 {
     struct redis_list **at = &list->worker->lists;
     while (*at != list) {
@@ -272,11 +272,11 @@ static void leave_line(struct redis_list *list)
     *at = list->next;
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_list *list = CONTAINER_OF(timer, struct redis_list, timer);
-    leave_line(list);
-    look(list);
+    stop_waiting(list);
+    advance(list);
 }
 
 void redis_lists_close(struct redis_worker *worker)
@@ -294,9 +294,9 @@ void redis_list_submit(struct redis_worker *worker, struct election_request *req
     struct redis_list *list = mem_zalloc(sizeof *list);
     list->request = request;
     list->worker = worker;
-    list->asked = clock_mono(loop_clock(worker->loop));
+    list->requested_at = clock_mono(loop_clock(worker->loop));
     list->after = request->after;
-    list->timer.fire = fire;
+    list->timer.fire = on_timer;
     list->leaders = arena_alloc(request->arena, ((size_t)request->page_size + 1) * sizeof list->leaders[0]);
-    look(list);
+    advance(list);
 }

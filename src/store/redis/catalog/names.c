@@ -15,7 +15,7 @@ struct redis_name {
 }; /* its bytes come behind it */
 
 /* What is looked for: it remembers the least entry above it that was passed on the way down. */
-struct search {
+struct successor_search {
     const struct redis_name *key;
     const struct redis_name **next;
 };
@@ -29,9 +29,9 @@ static int by_name(const void *a, const void *b)
 }
 
 /* The first argument is the key. It is never found, so that the way ends where it would stand. */
-static int upwards(const void *key, const void *node)
+static int compare_for_successor(const void *key, const void *node)
 {
-    const struct search *search = key;
+    const struct successor_search *search = key;
     if (by_name(search->key, node) < 0) {
         *search->next = node;
         return -1;
@@ -40,52 +40,53 @@ static int upwards(const void *key, const void *node)
 }
 
 /* With the lock. NULL: it was the last. */
-static const struct redis_name *behind(const struct redis_names *roster, struct str kind, struct str election)
+static const struct redis_name *find_successor(const struct redis_names *names, struct str kind,
+                                               struct str election)
 {
     const struct redis_name key = {.kind = kind, .election = election};
     const struct redis_name *next = NULL;
-    const struct search search = {.key = &key, .next = &next};
-    void *tree = roster->tree;
-    (void)tfind(&search, &tree, upwards);
+    const struct successor_search search = {.key = &key, .next = &next};
+    void *tree = names->tree;
+    (void)tfind(&search, &tree, compare_for_successor);
     return next;
 }
 
 /* With the lock. */
-static void drop(struct redis_names *roster, struct redis_name *entry)
+static void remove_entry(struct redis_names *names, struct redis_name *entry)
 {
-    (void)tdelete(entry, &roster->tree, by_name);
-    roster->n--;
-    roster->bytes -= sizeof *entry + entry->kind.n + entry->election.n + NODE_BYTES;
+    (void)tdelete(entry, &names->tree, by_name);
+    names->n--;
+    names->bytes -= sizeof *entry + entry->kind.n + entry->election.n + NODE_BYTES;
     mem_free(entry);
 }
 
-bool redis_names_init(struct redis_names *roster)
+bool redis_names_init(struct redis_names *names)
 {
-    *roster = (struct redis_names){.tree = NULL};
-    return uv_mutex_init(&roster->lock) == 0;
+    *names = (struct redis_names){.tree = NULL};
+    return uv_mutex_init(&names->lock) == 0;
 }
 
-void redis_names_clear(struct redis_names *roster)
+void redis_names_clear(struct redis_names *names)
 {
-    uv_mutex_lock(&roster->lock);
-    tdestroy(roster->tree, mem_free);
-    roster->tree = NULL;
-    roster->n = 0;
-    roster->bytes = 0;
-    uv_mutex_unlock(&roster->lock);
+    uv_mutex_lock(&names->lock);
+    tdestroy(names->tree, mem_free);
+    names->tree = NULL;
+    names->n = 0;
+    names->bytes = 0;
+    uv_mutex_unlock(&names->lock);
 }
 
-void redis_names_fini(struct redis_names *roster)
+void redis_names_fini(struct redis_names *names)
 {
-    redis_names_clear(roster);
-    uv_mutex_destroy(&roster->lock);
+    redis_names_clear(names);
+    uv_mutex_destroy(&names->lock);
 }
 
 /* With the lock. */
-static struct redis_name *find(const struct redis_names *roster, struct str kind, struct str election)
+static struct redis_name *find(const struct redis_names *names, struct str kind, struct str election)
 {
     const struct redis_name key = {.kind = kind, .election = election};
-    void *tree = roster->tree;
+    void *tree = names->tree;
     void *found = tfind(&key, &tree, by_name);
     return found != NULL ? *(struct redis_name **)found : NULL;
 }
@@ -101,16 +102,16 @@ static struct redis_name *entry_new(struct str kind, struct str election)
     return entry;
 }
 
-bool redis_names_add(struct redis_names *roster, struct str kind, struct str election, struct mono now)
+bool redis_names_add(struct redis_names *names, struct str kind, struct str election, struct mono now)
 {
-    bool there = true;
-    uv_mutex_lock(&roster->lock);
-    struct redis_name *entry = find(roster, kind, election);
-    if (entry == NULL && roster->bytes < BYTES_MAX) {
+    bool present = true;
+    uv_mutex_lock(&names->lock);
+    struct redis_name *entry = find(names, kind, election);
+    if (entry == NULL && names->bytes < BYTES_MAX) {
         entry = entry_new(kind, election);
-        if (tsearch(entry, &roster->tree, by_name) != NULL) {
-            roster->n++;
-            roster->bytes += sizeof *entry + kind.n + election.n + NODE_BYTES;
+        if (tsearch(entry, &names->tree, by_name) != NULL) {
+            names->n++;
+            names->bytes += sizeof *entry + kind.n + election.n + NODE_BYTES;
         } else { /* out of memory */
             mem_free(entry);
             entry = NULL;
@@ -119,73 +120,74 @@ bool redis_names_add(struct redis_names *roster, struct str kind, struct str ele
     if (entry != NULL) {
         entry->seen = now;
     } else {
-        there = false;
+        present = false;
     }
-    uv_mutex_unlock(&roster->lock);
-    return there;
+    uv_mutex_unlock(&names->lock);
+    return present;
 }
 
-void redis_names_drop(struct redis_names *roster, struct str kind, struct str election, struct mono asked)
+void redis_names_drop(struct redis_names *names, struct str kind, struct str election,
+                      struct mono requested_at)
 {
-    uv_mutex_lock(&roster->lock);
-    struct redis_name *entry = find(roster, kind, election);
-    if (entry != NULL && mono_before(entry->seen, asked)) {
-        drop(roster, entry);
+    uv_mutex_lock(&names->lock);
+    struct redis_name *entry = find(names, kind, election);
+    if (entry != NULL && mono_before(entry->seen, requested_at)) {
+        remove_entry(names, entry);
     }
-    uv_mutex_unlock(&roster->lock);
+    uv_mutex_unlock(&names->lock);
 }
 
-bool redis_names_sweep(struct redis_names *roster, struct mono since, struct redis_names_place *place,
-                       size_t most)
+bool redis_names_sweep(struct redis_names *names, struct mono since, struct redis_names_cursor *cursor,
+                       size_t max_names)
 {
-    struct str kind = {place->kind, place->kind_n};
-    struct str election = {place->election, place->election_n};
+    struct str kind = {cursor->kind, cursor->kind_n};
+    struct str election = {cursor->election, cursor->election_n};
     const struct redis_name *entry = NULL;
-    uv_mutex_lock(&roster->lock);
-    for (size_t i = 0; i < most; i++) {
-        entry = behind(roster, kind, election);
+    uv_mutex_lock(&names->lock);
+    for (size_t i = 0; i < max_names; i++) {
+        entry = find_successor(names, kind, election);
         if (entry == NULL) {
             break;
         }
-        place->kind_n = entry->kind.n;
-        place->election_n = entry->election.n;
-        memcpy(place->kind, entry->kind.p, entry->kind.n);
-        memcpy(place->election, entry->election.p, entry->election.n);
-        kind.n = place->kind_n;
-        election.n = place->election_n;
+        cursor->kind_n = entry->kind.n;
+        cursor->election_n = entry->election.n;
+        memcpy(cursor->kind, entry->kind.p, entry->kind.n);
+        memcpy(cursor->election, entry->election.p, entry->election.n);
+        kind.n = cursor->kind_n;
+        election.n = cursor->election_n;
         if (mono_before(entry->seen, since)) {
-            drop(roster, find(roster, kind, election));
+            remove_entry(names, find(names, kind, election));
         }
     }
-    uv_mutex_unlock(&roster->lock);
+    uv_mutex_unlock(&names->lock);
     return entry == NULL;
 }
 
-size_t redis_names_page(struct redis_names *roster, struct str kind, struct str after, struct str *out,
+size_t redis_names_page(struct redis_names *names, struct str kind, struct str after, struct str *out,
                         size_t n, struct arena *arena)
 {
     size_t found = 0;
-    uv_mutex_lock(&roster->lock);
-    const struct redis_name *entry = behind(roster, kind, after);
+    uv_mutex_lock(&names->lock);
+    const struct redis_name *entry = find_successor(names, kind, after);
     while (found < n && entry != NULL && str_eq(entry->kind, kind)) {
         out[found++] = arena_str(arena, entry->election);
-        entry = behind(roster, kind, entry->election);
+        entry = find_successor(names, kind, entry->election);
     }
-    uv_mutex_unlock(&roster->lock);
+    uv_mutex_unlock(&names->lock);
     return found;
 }
 
-size_t redis_names_kinds(struct redis_names *roster, struct str after, struct str *out, size_t n,
+size_t redis_names_kinds(struct redis_names *names, struct str after, struct str *out, size_t n,
                          struct arena *arena)
 {
     static const char last_name[] = "\xff"; /* above every name: they are UTF-8 */
     size_t found = 0;
-    uv_mutex_lock(&roster->lock);
-    const struct redis_name *entry = behind(roster, after, STR(last_name));
+    uv_mutex_lock(&names->lock);
+    const struct redis_name *entry = find_successor(names, after, STR(last_name));
     while (found < n && entry != NULL) {
         out[found++] = arena_str(arena, entry->kind);
-        entry = behind(roster, entry->kind, STR(last_name));
+        entry = find_successor(names, entry->kind, STR(last_name));
     }
-    uv_mutex_unlock(&roster->lock);
+    uv_mutex_unlock(&names->lock);
     return found;
 }

@@ -15,20 +15,20 @@
 #define LOOKUP_SLOW_MS     2000
 #define CONNECT_TIMEOUT_MS 1000
 #define FOLLOW_MS          250 /* how often the resolver is checked for a new primary */
-#define FIRST_ANSWER_MS    2   /* the same, while it waits for its first answers */
+#define FIRST_VOTE_POLL_MS 2   /* the same, while it waits for its first answers */
 #define SENTINEL_POLL_MS   INT64_C(400)
 #define RECHECK_MASTER_MS  INT64_C(10000)
 #define RECHECK_UNFIT_MS   INT64_C(1000) /* it may become one that counts */
-#define KNOWN_MS           INT64_C(100)  /* so old may be what is known when a question depends on it */
+#define INFO_FRESH_MS      INT64_C(100)  /* so old may be what is known when a question depends on it */
 /* A timer that comes later than this says that we were paused, not that the server was silent. */
 #define LATE_MS INT64_C(500)
 
-enum { WAITING, CONNECTING, GREETING, PREPARING, READY, CLOSING, STATES };
+enum { WAITING, CONNECTING, IDENTIFYING, PREPARING, READY, CLOSING, STATES };
 
 static const struct sm_state states[STATES] = {
     [WAITING] = {"waiting", SM_TO(CONNECTING), false},
-    [CONNECTING] = {"connecting", SM_TO(GREETING) | SM_TO(WAITING), false},
-    [GREETING] = {"greeting", SM_TO(PREPARING) | SM_TO(READY) | SM_TO(CLOSING), false},
+    [CONNECTING] = {"connecting", SM_TO(IDENTIFYING) | SM_TO(WAITING), false},
+    [IDENTIFYING] = {"greeting", SM_TO(PREPARING) | SM_TO(READY) | SM_TO(CLOSING), false},
     [PREPARING] = {"preparing", SM_TO(READY) | SM_TO(CLOSING), false},
     [READY] = {"ready", SM_TO(CLOSING), false},
     [CLOSING] = {"closing", SM_TO(WAITING), false},
@@ -37,7 +37,7 @@ static const struct sm_state states[STATES] = {
 static bool is_open(const struct redis_conn *conn)
 {
     unsigned now = sm_now(&conn->sm);
-    return now == GREETING || now == PREPARING || now == READY;
+    return now == IDENTIFYING || now == PREPARING || now == READY;
 }
 
 static bool is_sentinel(const struct redis_conn *conn)
@@ -50,9 +50,9 @@ bool conn_is_ready(const struct redis_conn *conn)
     return sm_now(&conn->sm) == READY;
 }
 
-bool conn_is_coming(const struct redis_conn *conn)
+bool conn_is_first_attempt(const struct redis_conn *conn)
 {
-    return !conn_is_ready(conn) && !conn->over && conn->backoff_ms == BACKOFF_MIN_MS;
+    return !conn_is_ready(conn) && !conn->closed && conn->backoff_ms == BACKOFF_MIN_MS;
 }
 
 static void set_timer(struct redis_conn *conn, int64_t ms)
@@ -63,15 +63,15 @@ static void set_timer(struct redis_conn *conn, int64_t ms)
 
 /* --- the end of a connection --- */
 
-static void wait_for_next(struct redis_conn *conn)
+static void schedule_reconnect(struct redis_conn *conn)
 {
     sm_move(&conn->sm, WAITING);
-    if (conn->over) {
+    if (conn->closed) {
         loop_timer_stop(conn->options.loop, &conn->timer);
         return;
     }
     /* Jitter, so that the loops of all agents do not come back at once. */
-    int64_t ms = conn->options.scout_ms > 0 ? conn->options.scout_ms : conn->backoff_ms;
+    int64_t ms = conn->options.probe_interval_ms > 0 ? conn->options.probe_interval_ms : conn->backoff_ms;
     set_timer(conn, rng_range(loop_rng(conn->options.loop), ms / 2, ms));
     conn->backoff_ms = conn->backoff_ms * 2 < BACKOFF_MAX_MS ? conn->backoff_ms * 2 : BACKOFF_MAX_MS;
 }
@@ -111,7 +111,7 @@ static void report_down(struct redis_conn *conn, const char *reason)
 static void attempt_ended(struct redis_conn *conn, const char *reason)
 {
     report_down(conn, reason);
-    wait_for_next(conn);
+    schedule_reconnect(conn);
 }
 
 static void drop(struct redis_conn *conn, const char *reason)
@@ -133,18 +133,18 @@ static void cancel_attempt(struct redis_conn *conn)
     }
 }
 
-void conn_misfit(struct redis_conn *conn, const char *reason)
+void conn_abort(struct redis_conn *conn, const char *reason)
 {
     drop(conn, reason);
 }
 
-void conn_do_without_expiry(struct redis_conn *conn)
+void conn_use_edition_6(struct redis_conn *conn)
 {
     conn->options.old = true;
     drop(conn, "PEXPIRETIME is denied; using slower scripts instead");
 }
 
-static void hand_back(struct redis_conn *conn)
+static void fail_calls(struct redis_conn *conn)
 {
     while (conn->first != NULL) {
         struct redis_call *call = conn->first;
@@ -170,22 +170,23 @@ static const char *handshake_timeout_text(const struct redis_conn *conn)
 }
 
 /* Why the server, or TLS, ended it, with what may cure that. */
-static void note_end(struct redis_conn *conn, const struct stream *stream, enum err reason)
+static void record_close_reason(struct redis_conn *conn, const struct stream *stream, enum err reason)
 {
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
-    const char *how = reason == EA_CLOSED ? "server closed the connection" : err_text(reason);
+    const char *cause = reason == EA_CLOSED ? "server closed the connection" : err_text(reason);
     if (tls[0] != '\0') {
         conn->permanent = reason == EA_UNAUTHENTICATED;
         (void)snprintf(conn->reason, sizeof conn->reason,
                        "TLS: %s (check redis.tls.ca, redis.tls.server_name and redis.tls.cert)", tls);
-    } else if (sm_now(&conn->sm) == GREETING && is_sentinel(conn)) {
-        (void)snprintf(conn->reason, sizeof conn->reason, "%s during the handshake; %s", how,
+    } else if (sm_now(&conn->sm) == IDENTIFYING && is_sentinel(conn)) {
+        (void)snprintf(conn->reason, sizeof conn->reason, "%s during the handshake; %s", cause,
                        conn->options.tls != NULL ? SENTINEL_PLAIN_HINT : SENTINEL_TLS_HINT);
-    } else if (sm_now(&conn->sm) == GREETING && conn->options.tls == NULL && conn->hello.run_id[0] == '\0') {
+    } else if (sm_now(&conn->sm) == IDENTIFYING && conn->options.tls == NULL &&
+               conn->hello.run_id[0] == '\0') {
         (void)snprintf(conn->reason, sizeof conn->reason,
-                       "%s during the handshake; if it requires TLS, use rediss://", how);
+                       "%s during the handshake; if it requires TLS, use rediss://", cause);
     } else {
-        (void)snprintf(conn->reason, sizeof conn->reason, "%s", how);
+        (void)snprintf(conn->reason, sizeof conn->reason, "%s", cause);
     }
 }
 
@@ -198,13 +199,13 @@ static void on_closed(struct stream *stream, enum err reason)
         uv_mutex_unlock(conn->options.lineage_lock);
     }
     if (is_open(conn)) {
-        note_end(conn, stream, reason);
+        record_close_reason(conn, stream, reason);
         sm_move(&conn->sm, CLOSING);
     }
     conn->stream = NULL;
     buf_clear(&conn->output);
     resp_reader_reset(&conn->reader);
-    hand_back(conn);
+    fail_calls(conn);
     attempt_ended(conn, conn->reason);
 }
 
@@ -223,12 +224,12 @@ static bool stays_on_primary(struct redis_conn *conn, bool observed)
         uv_mutex_lock(conn->options.lineage_lock);
         struct mono now = clock_mono(loop_clock(conn->options.loop));
         if (observed) {
-            lineage_observe(lineage, &conn->server, conn->asked, now);
+            lineage_observe(lineage, &conn->server, conn->info_sent_at, now);
         }
-        enum lineage_verdict verdict = lineage_judge(lineage, conn->server.id, now);
+        enum lineage_status status = lineage_check(lineage, conn->server.id, now);
         uv_mutex_unlock(conn->options.lineage_lock);
-        if (verdict != LINEAGE_CURRENT) {
-            drop(conn, verdict == LINEAGE_SPLIT
+        if (status != LINEAGE_CURRENT) {
+            drop(conn, status == LINEAGE_SPLIT
                            ? REDIS_SPLIT_ERROR
                            : "server is a former primary that a failover has replaced; reconnecting");
         }
@@ -239,7 +240,7 @@ static bool stays_on_primary(struct redis_conn *conn, bool observed)
 /* --- replies --- */
 
 /* ["message", channel, text]: comes unasked, where there is a channel. */
-static bool take_message(struct redis_conn *conn, const struct resp_value *value)
+static bool handle_message(struct redis_conn *conn, const struct resp_value *value)
 {
     if (conn->options.channel.n == 0 || value->type != RESP_ARRAY || value->n != 3 ||
         value->items[0].type != RESP_STRING || !str_eq(value->items[0].str, STR("message"))) {
@@ -251,14 +252,14 @@ static bool take_message(struct redis_conn *conn, const struct resp_value *value
     return true;
 }
 
-static enum err take_reply(struct redis_conn *conn, const struct resp_value *value)
+static enum err handle_reply(struct redis_conn *conn, const struct resp_value *value)
 {
     struct redis_call *call = conn->first;
-    if (take_message(conn, value)) {
+    if (handle_message(conn, value)) {
         return EA_OK;
     }
     if (call == NULL) {
-        conn_misfit(conn, "protocol error: unsolicited reply");
+        conn_abort(conn, "protocol error: unsolicited reply");
         return EA_PROTOCOL;
     }
     if (--call->replies == 0) {
@@ -269,7 +270,7 @@ static enum err take_reply(struct redis_conn *conn, const struct resp_value *val
     }
     enum err err = call->reply(conn, call, value);
     if (err != EA_OK) {
-        conn_misfit(conn, "protocol error: unexpected reply");
+        conn_abort(conn, "protocol error: unexpected reply");
     }
     return err;
 }
@@ -279,17 +280,17 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
     struct redis_conn *conn = stream->user;
     struct error error = ERROR_NONE;
     const struct resp_value *value = NULL;
-    conn->heard = loop_now(conn->options.loop);
+    conn->last_received = loop_now(conn->options.loop);
     enum err err = resp_reader_feed(&conn->reader, bytes, n, &error);
     while (err == EA_OK && is_open(conn)) {
         err = resp_reader_next(&conn->reader, &value, &error);
         if (err != EA_OK || value == NULL) {
             break;
         }
-        err = take_reply(conn, value);
+        err = handle_reply(conn, value);
     }
     if (err != EA_OK) {
-        conn_misfit(conn, error.text); /* unless its end was said already */
+        conn_abort(conn, error.text); /* unless its end was said already */
     }
 }
 
@@ -301,7 +302,7 @@ void conn_sent(struct redis_conn *conn, struct redis_call *call)
 {
     assert(is_open(conn) && call->replies > 0);
     if (conn->first == NULL) {
-        conn->heard = loop_now(conn->options.loop);
+        conn->last_received = loop_now(conn->options.loop);
     }
     call->next = NULL;
     *conn->end = call;
@@ -323,7 +324,7 @@ size_t conn_backlog(const struct redis_conn *conn)
 
 /* --- READY: scripts and silence --- */
 
-static void lost_ours(struct redis_conn *conn, struct redis_call *call)
+static void on_internal_call_lost(struct redis_conn *conn, struct redis_call *call)
 {
     conn->loading_sent = conn->loading_sent && call != &conn->loading;
     conn->ping_sent = conn->ping_sent && call != &conn->ping;
@@ -350,7 +351,7 @@ void conn_load_scripts(struct redis_conn *conn)
     if (!conn_is_ready(conn) || conn->loading_sent) {
         return;
     }
-    conn->loading = (struct redis_call){.reply = loading_reply, .lost = lost_ours};
+    conn->loading = (struct redis_call){.reply = loading_reply, .lost = on_internal_call_lost};
     conn->loading.replies = handshake_write_scripts(conn->edition, &conn->output);
     conn->loading_sent = true;
     conn_sent(conn, &conn->loading);
@@ -361,17 +362,17 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
                               const struct resp_value *value)
 {
     conn->recheck_sent = false;
-    if (handshake_renews(conn, value) && conn->options.renewed != NULL) {
-        conn->options.renewed(conn);
+    if (handshake_update_replication_id(conn, value) && conn->options.replication_changed != NULL) {
+        conn->options.replication_changed(conn);
     }
-    const char *difference = handshake_difference(conn, value);
+    const char *change = handshake_find_change(conn, value);
     struct error error = ERROR_NONE;
-    bool observed = difference == NULL && value->type == RESP_STRING;
+    bool observed = change == NULL && value->type == RESP_STRING;
     if (observed) {
-        handshake_take_replication(conn, value->str);
+        handshake_read_replication(conn, value->str);
     }
-    if (difference != NULL) {
-        drop(conn, difference);
+    if (change != NULL) {
+        drop(conn, change);
     } else if (stays_on_primary(conn, observed) && conn->options.admit != NULL &&
                conn->options.admit(conn, &error) != EA_OK) {
         drop(conn, error.text);
@@ -380,31 +381,31 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
 }
 
 /* Not flushed. False if it is under way, or can't be asked. */
-static bool ask_what_it_is(struct redis_conn *conn)
+static bool send_recheck(struct redis_conn *conn)
 {
     if (!conn_is_ready(conn) || conn->recheck_sent || conn->options.channel.n > 0) {
         return false;
     }
-    conn->recheck = (struct redis_call){.replies = 1, .reply = recheck_reply, .lost = lost_ours};
+    conn->recheck = (struct redis_call){.replies = 1, .reply = recheck_reply, .lost = on_internal_call_lost};
     handshake_write_recheck(&conn->output);
     conn->recheck_sent = true;
     conn->rechecked = loop_now(conn->options.loop);
-    conn->asked = clock_mono(loop_clock(conn->options.loop));
+    conn->info_sent_at = clock_mono(loop_clock(conn->options.loop));
     conn_sent(conn, &conn->recheck);
     return true;
 }
 
 void conn_recheck(struct redis_conn *conn)
 {
-    if (ask_what_it_is(conn)) {
+    if (send_recheck(conn)) {
         conn_flush(conn);
     }
 }
 
 void conn_recheck_first(struct redis_conn *conn)
 {
-    if (mono_sub(loop_now(conn->options.loop), conn->rechecked) >= KNOWN_MS * 1000) {
-        (void)ask_what_it_is(conn);
+    if (mono_sub(loop_now(conn->options.loop), conn->rechecked) >= INFO_FRESH_MS * 1000) {
+        (void)send_recheck(conn);
     }
 }
 
@@ -417,19 +418,19 @@ static void recheck_if_due(struct redis_conn *conn)
     }
 }
 
-static void watch_silence(struct redis_conn *conn)
+static void check_liveness(struct redis_conn *conn)
 {
     struct loop *loop = conn->options.loop;
-    int64_t quiet_ms = mono_sub(loop_now(loop), conn->heard) / 1000;
+    int64_t quiet_ms = mono_sub(loop_now(loop), conn->last_received) / 1000;
     if (!stays_on_primary(conn, false)) {
         return;
     }
-    if (conn->first != NULL && quiet_ms >= conn->options.silence_ms) {
+    if (conn->first != NULL && quiet_ms >= conn->options.timeout_ms) {
         drop(conn, "no response for redis.operation_timeout");
         return;
     }
-    if (conn->first == NULL && quiet_ms >= conn->options.silence_ms && !conn->ping_sent) {
-        conn->ping = (struct redis_call){.replies = 1, .reply = ping_reply, .lost = lost_ours};
+    if (conn->first == NULL && quiet_ms >= conn->options.timeout_ms && !conn->ping_sent) {
+        conn->ping = (struct redis_call){.replies = 1, .reply = ping_reply, .lost = on_internal_call_lost};
         resp_begin(&conn->output, 1);
         resp_add(&conn->output, STR("PING"));
         conn->ping_sent = true;
@@ -437,7 +438,7 @@ static void watch_silence(struct redis_conn *conn)
         conn_flush(conn);
     }
     recheck_if_due(conn);
-    set_timer(conn, conn->options.silence_ms / 8 + 1);
+    set_timer(conn, conn->options.timeout_ms / 8 + 1);
 }
 
 /* --- Sentinels --- */
@@ -450,7 +451,7 @@ static enum err sentinel_reply(struct redis_conn *conn, struct redis_call *call,
     if (call->replies > 0) {
         return EA_OK;
     }
-    if (sentinel_take_primary(value, &primary, &error) != EA_OK) {
+    if (sentinel_read_primary(value, &primary, &error) != EA_OK) {
         conn->permanent = error.code == EA_CONFIG;
         drop(conn, error.text);
         return EA_OK;
@@ -467,15 +468,15 @@ static enum err sentinel_reply(struct redis_conn *conn, struct redis_call *call,
 /* Sends the next query, unless the last one has timed out. */
 static void poll_sentinel(struct redis_conn *conn)
 {
-    if (conn->greeting.replies > 0 && conn_is_ready(conn)) {
+    if (conn->handshake.replies > 0 && conn_is_ready(conn)) {
         drop(conn, SENTINEL_SILENT);
         return;
     }
-    conn->greeting = (struct redis_call){.reply = sentinel_reply, .lost = lost_ours};
-    conn->greeting.replies = sentinel_write_query(conn->options.url, !conn_is_ready(conn), &conn->output);
-    conn_sent(conn, &conn->greeting);
+    conn->handshake = (struct redis_call){.reply = sentinel_reply, .lost = on_internal_call_lost};
+    conn->handshake.replies = sentinel_write_query(conn->options.url, !conn_is_ready(conn), &conn->output);
+    conn_sent(conn, &conn->handshake);
     conn_flush(conn);
-    set_timer(conn, conn->options.silence_ms);
+    set_timer(conn, conn->options.timeout_ms);
 }
 
 /* Abandons the connection, attempt or backoff when the resolver has a new primary. */
@@ -502,17 +503,17 @@ static void become_ready(struct redis_conn *conn)
     conn->backoff_ms = BACKOFF_MIN_MS;
     conn->hello.since = loop_now(conn->options.loop);
     conn->rechecked = conn->hello.since;
-    set_timer(conn, conn->options.silence_ms / 8 + 1);
+    set_timer(conn, conn->options.timeout_ms / 8 + 1);
     conn->options.up(conn);
 }
 
-static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
-                               const struct resp_value *value)
+static enum err handshake_reply(struct redis_conn *conn, struct redis_call *call,
+                                const struct resp_value *value)
 {
     struct error error = ERROR_NONE;
-    bool greeted = sm_now(&conn->sm) == GREETING;
-    enum err err = greeted ? handshake_take_fact(conn, call->replies, value, &error)
-                           : handshake_take_preparation(conn, call->replies, value, &error);
+    bool identified = sm_now(&conn->sm) == IDENTIFYING;
+    enum err err = identified ? handshake_read_hello(conn, call->replies, value, &error)
+                              : handshake_read_preparation(conn, call->replies, value, &error);
     if (err != EA_OK) {
         conn->permanent = err == EA_CONFIG;
         drop(conn, error.text);
@@ -521,13 +522,13 @@ static enum err greeting_reply(struct redis_conn *conn, struct redis_call *call,
     if (call->replies > 0) {
         return EA_OK;
     }
-    if (conn->options.scout_ms > 0) {
+    if (conn->options.probe_interval_ms > 0) {
         (void)stays_on_primary(conn, true);
         (void)!conn->options.admit(conn, &error);
         drop(conn, "identity check complete");
-    } else if (!stays_on_primary(conn, greeted)) {
+    } else if (!stays_on_primary(conn, identified)) {
         return EA_OK;
-    } else if (greeted) {
+    } else if (identified) {
         sm_move(&conn->sm, PREPARING);
         call->replies = handshake_write_preparation(conn, &conn->output);
         conn_sent(conn, call);
@@ -549,19 +550,19 @@ static void on_connected(void *user, struct stream *stream, enum err err, const 
         attempt_ended(conn, error->text);
         return;
     }
-    sm_move(&conn->sm, GREETING);
+    sm_move(&conn->sm, IDENTIFYING);
     conn->stream = stream;
-    conn->asked = clock_mono(loop_clock(conn->options.loop));
+    conn->info_sent_at = clock_mono(loop_clock(conn->options.loop));
     stream_start(stream, &handler, conn);
     if (is_sentinel(conn)) {
         poll_sentinel(conn);
         return;
     }
-    conn->greeting = (struct redis_call){.reply = greeting_reply, .lost = lost_ours};
-    conn->greeting.replies = handshake_write_hello(conn, &conn->output);
-    conn_sent(conn, &conn->greeting);
+    conn->handshake = (struct redis_call){.reply = handshake_reply, .lost = on_internal_call_lost};
+    conn->handshake.replies = handshake_write_hello(conn, &conn->output);
+    conn_sent(conn, &conn->handshake);
     conn_flush(conn);
-    set_timer(conn, conn->options.silence_ms);
+    set_timer(conn, conn->options.timeout_ms);
 }
 
 /* Returns NULL, and schedules another attempt, if the Sentinels have not reported a primary yet. */
@@ -571,7 +572,7 @@ static const struct redis_address *resolve(struct redis_conn *conn)
     redis_address_free(conn->primary);
     conn->primary = resolver_primary(conn->options.resolver, &conn->primary_version, &error);
     if (conn->primary == NULL && error.code == EA_OK) {
-        set_timer(conn, FIRST_ANSWER_MS);
+        set_timer(conn, FIRST_VOTE_POLL_MS);
     } else if (conn->primary == NULL) {
         sm_move(&conn->sm, CONNECTING);
         conn->permanent = error.code == EA_CONFIG;
@@ -607,7 +608,7 @@ static void open_connection(struct redis_conn *conn)
     set_timer(conn, LOOKUP_SLOW_MS);
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_conn *conn = CONTAINER_OF(timer, struct redis_conn, timer);
     bool late = mono_sub(loop_now(loop), conn->timer_at) > LATE_MS * 1000;
@@ -618,12 +619,12 @@ static void fire(struct loop *loop, struct loop_timer *timer)
             report_down(conn, "waiting for the name server (DNS)");
         }
     } else if (is_open(conn) && late) {
-        conn->heard = loop_now(loop); /* its answers may lie in the socket */
+        conn->last_received = loop_now(loop); /* its answers may lie in the socket */
         set_timer(conn, LATE_MS);
     } else if (conn_is_ready(conn) && is_sentinel(conn)) {
         poll_sentinel(conn);
     } else if (conn_is_ready(conn)) {
-        watch_silence(conn);
+        check_liveness(conn);
     } else {
         drop(conn, handshake_timeout_text(conn));
     }
@@ -637,7 +638,7 @@ void conn_init(struct redis_conn *conn, const struct redis_conn_options *options
     conn->options = *options;
     conn->end = &conn->first;
     conn->backoff_ms = BACKOFF_MIN_MS;
-    conn->timer.fire = fire;
+    conn->timer.fire = on_timer;
     sm_init(&conn->sm, states, STATES, WAITING);
     resp_reader_init(&conn->reader);
     set_timer(conn, 0);
@@ -649,7 +650,7 @@ void conn_init(struct redis_conn *conn, const struct redis_conn_options *options
 
 void conn_close(struct redis_conn *conn)
 {
-    conn->over = true;
+    conn->closed = true;
     loop_timer_stop(conn->options.loop, &conn->timer);
     loop_timer_stop(conn->options.loop, &conn->follow_timer);
     cancel_attempt(conn);
@@ -658,7 +659,7 @@ void conn_close(struct redis_conn *conn)
 
 bool conn_is_closed(const struct redis_conn *conn)
 {
-    return conn->over && sm_now(&conn->sm) == WAITING;
+    return conn->closed && sm_now(&conn->sm) == WAITING;
 }
 
 void conn_fini(struct redis_conn *conn)

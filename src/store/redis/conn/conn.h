@@ -42,17 +42,18 @@ struct redis_call {
 struct redis_conn_options {
     struct loop *loop;
     const struct redis_address *address;
-    const struct redis_url *url; /* user, password, database */
-    struct identity *tls;        /* NULL: plain */
-    struct str server_name;      /* TLS; empty: the host */
-    int64_t silence_ms;          /* redis.operation_timeout */
-    bool cluster;                /* what the server must be */
-    bool old;                    /* treat it as one before 7.0 */
-    struct str shards_key;       /* where `shards` is kept, if any */
-    struct str shards;           /* "2 of 3"; another one there is refused */
-    bool looks;                  /* and nothing is written there */
-    struct str channel;          /* listens there, and does nothing else; empty: carries commands */
-    int64_t scout_ms; /* asks who is there, tells `admit`, ends, and comes again after so long; 0: stays */
+    const struct redis_url *url;   /* user, password, database */
+    struct identity *tls;          /* NULL: plain */
+    struct str server_name;        /* TLS; empty: the host */
+    int64_t timeout_ms;            /* redis.operation_timeout */
+    bool cluster;                  /* what the server must be */
+    bool old;                      /* treat it as one before 7.0 */
+    struct str shard_position_key; /* where `shards` is kept, if any */
+    struct str shards;             /* "2 of 3"; another one there is refused */
+    bool read_only;                /* and nothing is written there */
+    struct str channel;            /* listens there, and does nothing else; empty: carries commands */
+    int64_t
+        probe_interval_ms; /* asks who is there, tells `admit`, ends, and comes again after so long; 0: stays */
     /* A message on the channel, valid during the call. */
     void (*message)(struct redis_conn *conn, struct str text);
     /* The server has said who it is, at the greeting and with each look: an error says why it can't be used all the same. NULL:
@@ -68,7 +69,7 @@ struct redis_conn_options {
     /* READY. Commands may be sent. */
     void (*up)(struct redis_conn *conn);
     /* conn->hello has another replication_id, and nothing else is new. NULL: not wanted. */
-    void (*renewed)(struct redis_conn *conn);
+    void (*replication_changed)(struct redis_conn *conn);
     /* It ended, or could not be had; `reason` is printable. All calls were handed back. */
     void (*down)(struct redis_conn *conn, const char *reason);
     void *user;
@@ -81,22 +82,22 @@ struct redis_conn {
     struct connect *connect;
     struct loop_timer timer; /* backoff, then the greeting's end, then silence */
     struct mono timer_at;
-    struct mono heard; /* the last byte, or when the first of the unanswered calls was sent */
+    struct mono last_received; /* the last byte, or when the first of the unanswered calls was sent */
     int64_t backoff_ms;
     struct resp_reader reader;
     struct buf output; /* of this turn */
     struct redis_call *first;
     struct redis_call **end;
-    struct redis_call greeting;
+    struct redis_call handshake;
     struct redis_call loading;
     struct redis_call ping;
     struct redis_call recheck;
-    struct mono rechecked; /* or greeted */
-    struct mono asked;     /* who it is, the last time: not the turn's time, but the very moment */
+    struct mono rechecked;    /* or greeted */
+    struct mono info_sent_at; /* who it is, the last time: not the turn's time, but the very moment */
     bool loading_sent;
     bool ping_sent;
     bool recheck_sent;
-    bool over;
+    bool closed;
     bool permanent; /* retrying cannot fix the failure that `down` reports */
     char reason[sizeof((struct error *)0)->text];
 
@@ -112,7 +113,7 @@ struct redis_conn {
     bool replicated; /* it has or had replicas */
 
     /* The last connection that carried commands, to be killed by the next. */
-    uint64_t greeted_id; /* of this one */
+    uint64_t current_client_id; /* of this one */
     uint64_t client_id;
     char client_run_id[QUORUM_ID_BYTES];
 };
@@ -128,7 +129,7 @@ void conn_fini(struct redis_conn *conn);
 bool conn_is_ready(const struct redis_conn *conn);
 
 /* It has never been READY, and has not failed yet. */
-bool conn_is_coming(const struct redis_conn *conn);
+bool conn_is_first_attempt(const struct redis_conn *conn);
 
 /* Prefixes an error with the peer's role and address, unless the node's name already identifies the peer. */
 void conn_name_peer(const struct redis_conn *conn, struct error *error);
@@ -159,7 +160,7 @@ void conn_recheck_first(struct redis_conn *conn);
 
 /* The server knows PEXPIRETIME and does not let us use it, as where it was upgraded and kept the rights of 6.2: the next
  * connection speaks to it as to one before 7.0. While READY. */
-void conn_do_without_expiry(struct redis_conn *conn);
+void conn_use_edition_6(struct redis_conn *conn);
 
 /* The connection must end: for a reply that does not fit. Counted. */
-void conn_misfit(struct redis_conn *conn, const char *reason);
+void conn_abort(struct redis_conn *conn, const char *reason);

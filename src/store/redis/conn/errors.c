@@ -5,48 +5,48 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WORD(word)  \
-    STR_INIT(word), \
+#define CODE(code)  \
+    STR_INIT(code), \
     {               \
         NULL, 0     \
     }
-#define SAYS(text) {NULL, 0}, STR_INIT(text)
+#define PHRASE(text) {NULL, 0}, STR_INIT(text)
 
-static const struct redis_error failures[] = {
-    {WORD("READONLY"), "server is a replica; use the primary's endpoint or a Sentinel URL", true},
-    {WORD("LOADING"), "server is loading its data; no action is needed", true},
-    {WORD("BUSY"), "a script is blocking the server; stop it with SCRIPT KILL", true},
-    {WORD("MASTERDOWN"), "server is a disconnected replica; use the primary's endpoint or a Sentinel URL",
+static const struct redis_error known_errors[] = {
+    {CODE("READONLY"), "server is a replica; use the primary's endpoint or a Sentinel URL", true},
+    {CODE("LOADING"), "server is loading its data; no action is needed", true},
+    {CODE("BUSY"), "a script is blocking the server; stop it with SCRIPT KILL", true},
+    {CODE("MASTERDOWN"), "server is a disconnected replica; use the primary's endpoint or a Sentinel URL",
      true},
-    {WORD("OOM"), "server is out of memory; raise maxmemory or use a dedicated server", false},
-    {WORD("NOAUTH"), "a password is required; use redis://user:password@host", false},
-    {WORD("WRONGPASS"), "invalid user or password; correct them in redis.urls", false},
-    {WORD("NOPERM"), "denied by the ACL; docs/stores/redis.md lists the required permissions", false},
-    {WORD("NOINFO"), "evictions cannot be detected; set maxmemory-policy to noeviction", false},
-    {WORD("NOSCRIPT"), "the script cache was flushed; reloading the scripts", true},
-    {WORD("TRYAGAIN"), "slot migration in progress; retrying", true},
-    {WORD("ASK"), "slot migration in progress; following the redirect", true},
-    {WORD("MOVED"), "slot moved; following the redirect", true},
-    {WORD("CLUSTERDOWN"), "the cluster does not serve all slots; check CLUSTER INFO", true},
-    {WORD("CROSSSLOT"), "server is part of a Redis Cluster; set redis.mode to cluster", false},
-    {WORD("MISCONF"),
+    {CODE("OOM"), "server is out of memory; raise maxmemory or use a dedicated server", false},
+    {CODE("NOAUTH"), "a password is required; use redis://user:password@host", false},
+    {CODE("WRONGPASS"), "invalid user or password; correct them in redis.urls", false},
+    {CODE("NOPERM"), "denied by the ACL; docs/stores/redis.md lists the required permissions", false},
+    {CODE("NOINFO"), "evictions cannot be detected; set maxmemory-policy to noeviction", false},
+    {CODE("NOSCRIPT"), "the script cache was flushed; reloading the scripts", true},
+    {CODE("TRYAGAIN"), "slot migration in progress; retrying", true},
+    {CODE("ASK"), "slot migration in progress; following the redirect", true},
+    {CODE("MOVED"), "slot moved; following the redirect", true},
+    {CODE("CLUSTERDOWN"), "the cluster does not serve all slots; check CLUSTER INFO", true},
+    {CODE("CROSSSLOT"), "server is part of a Redis Cluster; set redis.mode to cluster", false},
+    {CODE("MISCONF"),
      "server cannot save and rejects writes; check its log, or set stop-writes-on-bgsave-error no", false},
-    {WORD("NOREPLICAS"), "too few replicas are connected; see min-replicas-to-write", false},
-    {WORD("DENIED"), "server is in protected mode; set a password or bind it to a private address", false},
-    {WORD("WRONGTYPE"), "an election key holds other data; use a key_prefix that no other application uses",
+    {CODE("NOREPLICAS"), "too few replicas are connected; see min-replicas-to-write", false},
+    {CODE("DENIED"), "server is in protected mode; set a password or bind it to a private address", false},
+    {CODE("WRONGTYPE"), "an election key holds other data; use a key_prefix that no other application uses",
      true},
-    {SAYS("unknown command"),
+    {PHRASE("unknown command"),
      "Redis 6.2 or later is required; check whether rename-command, the provider or a proxy blocks the "
      "command",
      false},
-    {SAYS("unknown subcommand"),
+    {PHRASE("unknown subcommand"),
      "Redis 6.2 or later is required; check whether the provider or a proxy blocks the command", false},
-    {SAYS("scripting engine"), "Lua scripting is required; load Valkey's module lua", false},
-    {SAYS("after non deterministic commands"), "set lua-replicate-commands yes", false},
+    {PHRASE("scripting engine"), "Lua scripting is required; load Valkey's module lua", false},
+    {PHRASE("after non deterministic commands"), "set lua-replicate-commands yes", false},
     {{NULL, 0}, {NULL, 0}, "see docs/stores/redis.md", false},
 };
 
-static struct str first_word(struct str text)
+static struct str error_code(struct str text)
 {
     size_t n = 0;
     while (n < text.n && ((text.p[n] >= 'A' && text.p[n] <= 'Z') || text.p[n] == '_')) {
@@ -57,7 +57,7 @@ static struct str first_word(struct str text)
 
 /* Before 7.0 what a script's command answered stands inside: "ERR Error running script (...): ...: -OOM ...", and for the
  * script itself "@user_script: 88: -OOM ...\r\n". */
-static struct str inner(struct str error)
+static struct str unwrap_script_error(struct str error)
 {
     if (str_starts(error, STR("ERR ")) || str_starts(error, STR("@user_script: "))) {
         const char *found = memmem(error.p, error.n, ": -", 3);
@@ -69,63 +69,64 @@ static struct str inner(struct str error)
     return error;
 }
 
-static bool has(struct str text, struct str words)
+static bool contains(struct str text, struct str message)
 {
-    return text.n > 0 && memmem(text.p, text.n, words.p, words.n) != NULL;
+    return text.n > 0 && memmem(text.p, text.n, message.p, message.n) != NULL;
 }
 
 /* A right that a script lacks is no NOPERM: "ERR The user executing the script can't run this command ...", and since
  * 7.2 "ERR ACL failure in script: ...". */
-static bool lacks_right(struct str error)
+static bool is_script_acl_error(struct str error)
 {
-    return has(error, STR("user executing the script can't")) ||
+    return contains(error, STR("user executing the script can't")) ||
            str_starts(error, STR("ERR ACL failure in script"));
 }
 
 const struct redis_error *redis_error_of(struct str error)
 {
-    struct str word = lacks_right(error) ? STR("NOPERM") : first_word(inner(error));
-    const struct redis_error *row = failures;
-    while ((row->word.n > 0 && !str_eq(row->word, word)) || (row->says.n > 0 && !has(error, row->says))) {
+    struct str code = is_script_acl_error(error) ? STR("NOPERM") : error_code(unwrap_script_error(error));
+    const struct redis_error *row = known_errors;
+    while ((row->code.n > 0 && !str_eq(row->code, code)) ||
+           (row->phrase.n > 0 && !contains(error, row->phrase))) {
         row++;
     }
     return row;
 }
 
-bool redis_error_is(const struct redis_error *failure, const char *word)
+bool redis_error_is(const struct redis_error *failure, const char *code)
 {
-    return str_eq(failure->word, str_of(word));
+    return str_eq(failure->code, str_of(code));
 }
 
 bool redis_error_is_permanent(const struct redis_error *failure)
 {
-    bool known = failure->word.n > 0 || failure->says.n > 0;
-    return known && !failure->passes && !redis_error_is(failure, "OOM") &&
+    bool known = failure->code.n > 0 || failure->phrase.n > 0;
+    return known && !failure->is_transient && !redis_error_is(failure, "OOM") &&
            !redis_error_is(failure, "MISCONF") && !redis_error_is(failure, "NOREPLICAS");
 }
 
 /* Where what is added begins: "... script: <its SHA-1>, on @user_script:3.", or else the end. */
-static size_t own_words(struct str words)
+static size_t message_length(struct str message)
 {
-    for (size_t i = 0; i < words.n; i++) {
-        struct str rest = {words.p + i, words.n - i};
+    for (size_t i = 0; i < message.n; i++) {
+        struct str rest = {message.p + i, message.n - i};
         bool script = str_starts(rest, STR(" script: ")) && rest.n > 9 &&
                       isxdigit((unsigned char)rest.p[9]) != 0 && isupper((unsigned char)rest.p[9]) == 0;
         if (script || str_starts(rest, STR(", with args"))) {
             return i;
         }
     }
-    return words.n;
+    return message.n;
 }
 
-void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES])
+void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES])
 {
-    struct str words = inner(error);
+    struct str message = unwrap_script_error(error);
     size_t n = 0;
-    if (lacks_right(error)) { /* say it as a command outside of scripts does */
-        n = (size_t)snprintf(out, REDIS_WORDS_BYTES, "NOPERM ");
-        words = str_starts(words, STR("ERR ")) ? (struct str){words.p + 4, words.n - 4} : words;
+    if (is_script_acl_error(error)) { /* say it as a command outside of scripts does */
+        n = (size_t)snprintf(out, REDIS_MESSAGE_BYTES, "NOPERM ");
+        message = str_starts(message, STR("ERR ")) ? (struct str){message.p + 4, message.n - 4} : message;
     }
-    words.n = own_words(words);
-    (void)str_escape(words, out + n, REDIS_WORDS_BYTES - n);
+    message.n = message_length(message);
+    (void)str_escape(message, out + n, REDIS_MESSAGE_BYTES - n);
 }

@@ -10,21 +10,21 @@
     "list each server in redis.urls instead"
 
 struct redis_error {
-    struct str word; /* "READONLY"; empty: it is told by `says` */
+    struct str code; /* "READONLY"; empty: it is told by `phrase` */
     struct str
-        says; /* what stands in the text of an error without a word of its own; both empty in the last row: any other */
-    const char *cure; /* "it is a replica: ..." */
-    bool passes;      /* by itself, or it is about one slot or key: the server is as good as before */
+        phrase; /* what stands in the text of an error without a word of its own; both empty in the last row: any other */
+    const char *advice; /* "it is a replica: ..." */
+    bool is_transient;  /* by itself, or it is about one slot or key: the server is as good as before */
 };
 
 /* The row of an error reply's text, also of one that a script passed on. Never NULL. */
 const struct redis_error *redis_error_of(struct str error);
 
-bool redis_error_is(const struct redis_error *failure, const char *word);
+bool redis_error_is(const struct redis_error *failure, const char *code);
 
 /* True for errors that last until credentials, permissions or the configuration change. */
 bool redis_error_is_permanent(const struct redis_error *failure);
 
 /* The server's own words, printable, without what it adds about scripts and arguments. */
-#define REDIS_WORDS_BYTES 120
-void redis_error_words(struct str error, char out[REDIS_WORDS_BYTES]);
+#define REDIS_MESSAGE_BYTES 120
+void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES]);

@@ -10,13 +10,13 @@
 
 /* --- errors --- */
 
-static enum err refuse(struct error *error, const char *what, const struct resp_value *value)
+static enum err rejection_error(struct error *error, const char *command, const struct resp_value *value)
 {
-    char shown[REDIS_WORDS_BYTES];
+    char shown[REDIS_MESSAGE_BYTES];
     const struct redis_error *failure = redis_error_of(value->str);
-    redis_error_words(value->str, shown);
+    redis_error_message(value->str, shown);
     return error_set(error, redis_error_is_permanent(failure) ? EA_CONFIG : EA_UNAVAILABLE, "%s: %s (%s)",
-                     what, shown, failure->cure);
+                     command, shown, failure->advice);
 }
 
 /* --- hello --- */
@@ -48,18 +48,18 @@ unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
 }
 
 /* A map as a flat array: the client's id is what the next connection kills. */
-static enum err take_hello(struct redis_conn *conn, const struct resp_value *value, struct error *error)
+static enum err read_hello(struct redis_conn *conn, const struct resp_value *value, struct error *error)
 {
     if (value->type == RESP_ERROR) {
-        return refuse(error, "HELLO", value);
+        return rejection_error(error, "HELLO", value);
     }
-    conn->greeted_id = 0;
+    conn->current_client_id = 0;
     for (size_t i = 0; value->type == RESP_ARRAY && i + 1 < value->n; i += 2) {
         if (resp_is_text(&value->items[i]) && str_eq(value->items[i].str, STR("id"))) {
-            (void)resp_to_u64(&value->items[i + 1], &conn->greeted_id);
+            (void)resp_to_u64(&value->items[i + 1], &conn->current_client_id);
         }
     }
-    if (conn->greeted_id == 0) {
+    if (conn->current_client_id == 0) {
         return error_set(
             error, EA_CONFIG,
             "unsupported server: invalid reply to HELLO; use Redis 6.2 or later, Valkey, or another store");
@@ -69,7 +69,7 @@ static enum err take_hello(struct redis_conn *conn, const struct resp_value *val
 
 /* --- INFO --- */
 
-struct str handshake_fact(struct str info, const char *name)
+struct str handshake_info_field(struct str info, const char *name)
 {
     size_t n = strlen(name);
     for (struct str line; str_split(&info, '\n', &line);) {
@@ -93,7 +93,7 @@ static bool is_id(struct str id)
     return true;
 }
 
-static void copy_fact(char *out, size_t cap, struct str value)
+static void copy_field(char *out, size_t cap, struct str value)
 {
     (void)snprintf(out, cap, "%.*s", STR_ARG(value));
 }
@@ -104,9 +104,9 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
     uint64_t minor = 0;
     struct str rest = version;
     struct str part;
-    bool fits = str_split(&rest, '.', &part) && str_to_u64(part, &major) && str_split(&rest, '.', &part) &&
-                str_to_u64(part, &minor);
-    if (!fits) {
+    bool valid = str_split(&rest, '.', &part) && str_to_u64(part, &major) && str_split(&rest, '.', &part) &&
+                 str_to_u64(part, &minor);
+    if (!valid) {
         return error_set_str(error, EA_CONFIG,
                              "unsupported server: INFO has no valid redis_version; use Redis 6.2 or later, "
                              "Valkey, or another store",
@@ -122,7 +122,7 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
     return EA_OK;
 }
 
-static enum err check_kind(const struct redis_conn *conn, struct str mode, struct error *error)
+static enum err check_mode(const struct redis_conn *conn, struct str mode, struct error *error)
 {
     if (str_eq(mode, STR("sentinel"))) {
         return error_set(error, EA_CONFIG, "server is a Sentinel; add ?master_name=NAME to the URL");
@@ -140,15 +140,15 @@ static enum err check_kind(const struct redis_conn *conn, struct str mode, struc
 /* Valkey 8 has renamed it, unless extended-redis-compatibility is set. */
 static struct str mode_of(struct str info)
 {
-    struct str mode = handshake_fact(info, "redis_mode");
-    return mode.n > 0 ? mode : handshake_fact(info, "server_mode");
+    struct str mode = handshake_info_field(info, "redis_mode");
+    return mode.n > 0 ? mode : handshake_info_field(info, "server_mode");
 }
 
-static void take_eviction(struct str info, struct quorum_hello *hello)
+static void read_eviction(struct str info, struct quorum_hello *hello)
 {
-    struct str policy = handshake_fact(info, "maxmemory_policy");
+    struct str policy = handshake_info_field(info, "maxmemory_policy");
     bool can_evict =
-        !str_eq(handshake_fact(info, "maxmemory"), STR("0")) && !str_eq(policy, STR("noeviction"));
+        !str_eq(handshake_info_field(info, "maxmemory"), STR("0")) && !str_eq(policy, STR("noeviction"));
     hello->evicts_volatile = can_evict && str_starts(policy, STR("volatile-"));
     hello->evicts = can_evict && !hello->evicts_volatile;
 }
@@ -156,7 +156,7 @@ static void take_eviction(struct str info, struct quorum_hello *hello)
 /* No other replication's heir: see quorum_hello. */
 static bool is_original(struct str info)
 {
-    struct str former = handshake_fact(info, "master_replid2");
+    struct str former = handshake_info_field(info, "master_replid2");
     size_t zeros = 0;
     while (zeros < former.n && former.p[zeros] == '0') {
         zeros++;
@@ -184,12 +184,12 @@ static bool has_live_replica(struct str info)
     return false;
 }
 
-void handshake_take_replication(struct redis_conn *conn, struct str info)
+void handshake_read_replication(struct redis_conn *conn, struct str info)
 {
-    struct str former = handshake_fact(info, "master_replid2");
+    struct str former = handshake_info_field(info, "master_replid2");
     uint64_t former_id = is_original(info) || former.n == 0 ? 0 : str_hash(former, 0);
     uint64_t uptime_s = 0;
-    (void)!str_to_u64(handshake_fact(info, "uptime_in_seconds"), &uptime_s);
+    (void)!str_to_u64(handshake_info_field(info, "uptime_in_seconds"), &uptime_s);
     conn->server = (struct lineage_server){
         .id = str_hash(str_of(conn->hello.run_id), former_id) | 1,
         .replication_id = str_hash(str_of(conn->hello.replication_id), 0),
@@ -198,24 +198,24 @@ void handshake_take_replication(struct redis_conn *conn, struct str info)
         .recheck = conn_is_ready(conn),
         .uptime_ms = (int64_t)(uptime_s < UINT32_MAX ? uptime_s : UINT32_MAX) * 1000,
     };
-    conn->replicated = former_id != 0 || str_eq(handshake_fact(info, "repl_backlog_active"), STR("1"));
+    conn->replicated = former_id != 0 || str_eq(handshake_info_field(info, "repl_backlog_active"), STR("1"));
 }
 
-static enum err take_info(struct redis_conn *conn, const struct resp_value *value, struct error *error)
+static enum err read_info(struct redis_conn *conn, const struct resp_value *value, struct error *error)
 {
     if (value->type == RESP_ERROR) {
-        return refuse(error, "INFO", value);
+        return rejection_error(error, "INFO", value);
     }
     if (value->type != RESP_STRING) {
         return error_set(
             error, EA_CONFIG,
             "unsupported server: invalid reply to INFO; use Redis 6.2 or later, Valkey, or another store");
     }
-    struct str run_id = handshake_fact(value->str, "run_id");
-    struct str replication_id = handshake_fact(value->str, "master_replid");
-    enum err err = check_version(conn, handshake_fact(value->str, "redis_version"), error);
+    struct str run_id = handshake_info_field(value->str, "run_id");
+    struct str replication_id = handshake_info_field(value->str, "master_replid");
+    enum err err = check_version(conn, handshake_info_field(value->str, "redis_version"), error);
     if (err == EA_OK) {
-        err = check_kind(conn, mode_of(value->str), error);
+        err = check_mode(conn, mode_of(value->str), error);
     }
     if (err == EA_OK && (!is_id(run_id) || !is_id(replication_id))) {
         err = error_set(
@@ -226,12 +226,12 @@ static enum err take_info(struct redis_conn *conn, const struct resp_value *valu
     if (err != EA_OK) {
         return err;
     }
-    copy_fact(conn->hello.run_id, sizeof conn->hello.run_id, run_id);
-    copy_fact(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
-    conn->hello.master = str_eq(handshake_fact(value->str, "role"), STR("master"));
-    take_eviction(value->str, &conn->hello);
+    copy_field(conn->hello.run_id, sizeof conn->hello.run_id, run_id);
+    copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
+    conn->hello.master = str_eq(handshake_info_field(value->str, "role"), STR("master"));
+    read_eviction(value->str, &conn->hello);
     conn->hello.original = is_original(value->str);
-    handshake_take_replication(conn, value->str);
+    handshake_read_replication(conn, value->str);
     return EA_OK;
 }
 
@@ -242,51 +242,51 @@ void handshake_write_recheck(struct buf *out)
     resp_add(out, STR("INFO"));
 }
 
-bool handshake_renews(struct redis_conn *conn, const struct resp_value *value)
+bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_value *value)
 {
     struct str info = value->type == RESP_STRING ? value->str : STR("");
-    struct str id = handshake_fact(info, "master_replid");
-    bool renews = conn->hello.master && str_eq(handshake_fact(info, "role"), STR("master")) && is_id(id) &&
-                  !str_eq(id, str_of(conn->hello.replication_id)) && is_original(info);
-    if (renews) {
-        copy_fact(conn->hello.replication_id, sizeof conn->hello.replication_id, id);
+    struct str id = handshake_info_field(info, "master_replid");
+    bool changed = conn->hello.master && str_eq(handshake_info_field(info, "role"), STR("master")) &&
+                   is_id(id) && !str_eq(id, str_of(conn->hello.replication_id)) && is_original(info);
+    if (changed) {
+        copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, id);
         conn->hello.original = true;
     }
-    return renews;
+    return changed;
 }
 
-const char *handshake_difference(const struct redis_conn *conn, const struct resp_value *value)
+const char *handshake_find_change(const struct redis_conn *conn, const struct resp_value *value)
 {
     if (value->type != RESP_STRING) {
         return NULL;
     }
-    struct str role = handshake_fact(value->str, "role");
-    struct str id = handshake_fact(value->str, "master_replid");
+    struct str role = handshake_info_field(value->str, "role");
+    struct str id = handshake_info_field(value->str, "master_replid");
     bool same_role = role.n == 0 || str_eq(role, STR("master")) == conn->hello.master;
     if (!same_role || (id.n > 0 && !str_eq(id, str_of(conn->hello.replication_id)))) {
         return conn->hello.master ? "primary changed its role or replication ID; reconnecting"
                                   : "replica changed its role or replication ID; reconnecting";
     }
     struct quorum_hello now;
-    take_eviction(value->str, &now);
-    if (handshake_fact(value->str, "maxmemory").n > 0 &&
+    read_eviction(value->str, &now);
+    if (handshake_info_field(value->str, "maxmemory").n > 0 &&
         (now.evicts != conn->hello.evicts || now.evicts_volatile != conn->hello.evicts_volatile)) {
         return "maxmemory-policy changed; reconnecting";
     }
     return NULL;
 }
 
-enum err handshake_take_fact(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                             struct error *error)
+enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const struct resp_value *value,
+                              struct error *error)
 {
     bool selects = conn->options.url->db != 0;
-    if (left == (selects ? 2U : 1U)) {
-        return take_hello(conn, value, error);
+    if (remaining == (selects ? 2U : 1U)) {
+        return read_hello(conn, value, error);
     }
-    if (left == 0) {
-        return take_info(conn, value, error);
+    if (remaining == 0) {
+        return read_info(conn, value, error);
     }
-    return value->type == RESP_ERROR ? refuse(error, "SELECT", value) : EA_OK;
+    return value->type == RESP_ERROR ? rejection_error(error, "SELECT", value) : EA_OK;
 }
 
 /* --- preparation --- */
@@ -303,7 +303,7 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
 }
 
 /* The ids of another process would be those of strangers. */
-static bool kills(const struct redis_conn *conn)
+static bool can_kill_previous(const struct redis_conn *conn)
 {
     return conn->client_id != 0 && strcmp(conn->client_run_id, conn->hello.run_id) == 0;
 }
@@ -311,7 +311,8 @@ static bool kills(const struct redis_conn *conn)
 unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out)
 {
     unsigned replies = 0;
-    if (kills(conn)) { /* optional: a late command can delay an election, but cannot make it unsafe */
+    if (can_kill_previous(
+            conn)) { /* optional: a late command can delay an election, but cannot make it unsafe */
         resp_begin(out, 4);
         resp_add(out, STR("CLIENT"));
         resp_add(out, STR("KILL"));
@@ -326,25 +327,25 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
         return replies + 1;
     }
     if (conn->options.shards.n > 0) {
-        if (conn->hello.master && !conn->options.looks) {
+        if (conn->hello.master && !conn->options.read_only) {
             resp_begin(out, 4);
             resp_add(out, STR("SET"));
-            resp_add(out, conn->options.shards_key);
+            resp_add(out, conn->options.shard_position_key);
             resp_add(out, conn->options.shards);
             resp_add(out, STR("NX"));
             replies++;
         }
         resp_begin(out, 2);
         resp_add(out, STR("GET"));
-        resp_add(out, conn->options.shards_key);
+        resp_add(out, conn->options.shard_position_key);
         replies++;
     }
     return replies + handshake_write_scripts(conn->edition, out);
 }
 
-static bool is_kind(struct str place)
+static bool is_kind_layout(struct str position)
 {
-    return place.n > 5 && str_eq((struct str){place.p + place.n - 5, 5}, STR(" kind"));
+    return position.n > 5 && str_eq((struct str){position.p + position.n - 5, 5}, STR(" kind"));
 }
 
 enum err handshake_layout_error(bool stored_is_kind, struct error *error)
@@ -360,36 +361,37 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
                              struct error *error)
 {
     if (value->type == RESP_ERROR) {
-        return refuse(error, "GET", value);
+        return rejection_error(error, "GET", value);
     }
     if (value->type == RESP_STRING && !str_eq(value->str, conn->options.shards)) {
         char stored[40];
-        bool kind = is_kind(value->str);
-        if (kind != is_kind(conn->options.shards)) {
+        bool kind = is_kind_layout(value->str);
+        if (kind != is_kind_layout(conn->options.shards)) {
             return handshake_layout_error(kind, error);
         }
         (void)str_escape(value->str, stored, sizeof stored);
         return error_set(error, EA_CONFIG,
                          "shard mismatch: server was shard %s and is now configured as %.*s; restore "
                          "redis.urls, or stop every agent for the longest term and delete %.*s",
-                         stored, STR_ARG(conn->options.shards), STR_ARG(conn->options.shards_key));
+                         stored, STR_ARG(conn->options.shards), STR_ARG(conn->options.shard_position_key));
     }
     return EA_OK;
 }
 
-enum err handshake_take_preparation(struct redis_conn *conn, unsigned left, const struct resp_value *value,
-                                    struct error *error)
+enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
+                                    const struct resp_value *value, struct error *error)
 {
     enum err err = EA_OK;
     if (conn->options.channel.n > 0) {
-        err = left == 0 && value->type == RESP_ERROR ? refuse(error, "SUBSCRIBE", value) : EA_OK;
-    } else if (left < REDIS_SCRIPT_COUNT) {
-        err = value->type == RESP_ERROR ? refuse(error, "SCRIPT LOAD", value) : EA_OK;
-    } else if (left == REDIS_SCRIPT_COUNT && conn->options.shards.n > 0) {
+        err =
+            remaining == 0 && value->type == RESP_ERROR ? rejection_error(error, "SUBSCRIBE", value) : EA_OK;
+    } else if (remaining < REDIS_SCRIPT_COUNT) {
+        err = value->type == RESP_ERROR ? rejection_error(error, "SCRIPT LOAD", value) : EA_OK;
+    } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shards.n > 0) {
         err = check_shards(conn, value, error);
     } /* CLIENT KILL may fail, and so may SET: write_probe.c reports a server that rejects writes */
-    if (err == EA_OK && left == 0) {
-        conn->client_id = conn->greeted_id;
+    if (err == EA_OK && remaining == 0) {
+        conn->client_id = conn->current_client_id;
         memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);
     }
     return err;

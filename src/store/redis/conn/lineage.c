@@ -47,7 +47,7 @@ static bool is_former(const struct redis_lineage *lineage, const struct lineage_
     return false;
 }
 
-void lineage_observe(struct redis_lineage *lineage, const struct lineage_server *server, struct mono asked,
+void lineage_observe(struct redis_lineage *lineage, const struct lineage_server *server, struct mono sent_at,
                      struct mono now)
 {
     unsigned index = find(lineage, server->id);
@@ -68,12 +68,12 @@ void lineage_observe(struct redis_lineage *lineage, const struct lineage_server 
     for (unsigned i = 0; i < LINEAGE_SERVERS; i++) {
         lineage->entries[i].rejected |= i != index && outranks(entry, &lineage->entries[i], now);
     }
-    if (accepted_before && (index == lineage->last || !mono_before(lineage->since, asked))) {
+    if (accepted_before && (index == lineage->last || !mono_before(lineage->since, sent_at))) {
         return; /* no change, or a reply that was already in flight when the other server was seen */
     }
     /* A run_id never returns after a restart, so seeing one again proves that both servers are running. */
     if (accepted_before && !lineage->entries[lineage->last].rejected &&
-        mono_sub(now, lineage->since) < LINEAGE_NEAR_MS * 1000) {
+        mono_sub(now, lineage->since) < LINEAGE_OVERLAP_MS * 1000) {
         lineage->split_until = mono_add_ms(now, LINEAGE_SPLIT_MS);
     }
     lineage->last = index;
@@ -88,7 +88,7 @@ void lineage_lost(struct redis_lineage *lineage, uint64_t id)
     }
 }
 
-enum lineage_verdict lineage_judge(const struct redis_lineage *lineage, uint64_t id, struct mono now)
+enum lineage_status lineage_check(const struct redis_lineage *lineage, uint64_t id, struct mono now)
 {
     const struct lineage_entry *entry = &lineage->entries[find(lineage, id)];
     if (mono_before(now, lineage->split_until)) {

@@ -18,10 +18,11 @@
 #define LINEAGE_ALIVE_MS  INT64_C(5000)  /* a server in use is observed every second */
 #define LINEAGE_MOVED_MS  INT64_C(60000) /* no new connection reached a server: the address has moved */
 #define LINEAGE_YOUNG_MS  INT64_C(60000) /* Sentinel demotes a restarted primary after about 10 s */
-#define LINEAGE_NEAR_MS   INT64_C(10000) /* a primary that reappears later may have been a replica meanwhile */
-#define LINEAGE_SPLIT_MS  INT64_C(30000) /* how long an address with independent servers is rejected */
+#define LINEAGE_OVERLAP_MS \
+    INT64_C(10000)                      /* a primary that reappears later may have been a replica meanwhile */
+#define LINEAGE_SPLIT_MS INT64_C(30000) /* how long an address with independent servers is rejected */
 
-enum lineage_verdict { LINEAGE_CURRENT, LINEAGE_FORMER, LINEAGE_SPLIT };
+enum lineage_status { LINEAGE_CURRENT, LINEAGE_FORMER, LINEAGE_SPLIT };
 
 /* From a primary's INFO. IDs are hashes. */
 struct lineage_server {
@@ -50,11 +51,11 @@ struct redis_lineage {
     struct mono split_until;
 };
 
-/* Records the reply to an INFO that was sent at `asked`. */
-void lineage_observe(struct redis_lineage *lineage, const struct lineage_server *server, struct mono asked,
+/* Records the reply to an INFO that was sent at `info_sent_at`. */
+void lineage_observe(struct redis_lineage *lineage, const struct lineage_server *server, struct mono sent_at,
                      struct mono now);
 
 /* The server closed a connection, so it may have crashed. */
 void lineage_lost(struct redis_lineage *lineage, uint64_t id);
 
-enum lineage_verdict lineage_judge(const struct redis_lineage *lineage, uint64_t id, struct mono now);
+enum lineage_status lineage_check(const struct redis_lineage *lineage, uint64_t id, struct mono now);

@@ -40,7 +40,7 @@ static void log_change(const struct redis_resolver *resolver, const struct redis
 static void publish(struct redis_resolver *resolver)
 {
     struct error error = ERROR_NONE;
-    const struct redis_address *winner = sentinel_tally(resolver->votes, resolver->url->n_servers, &error);
+    const struct redis_address *winner = sentinel_majority(resolver->votes, resolver->url->n_servers, &error);
     if (!resolver->quiet) {
         log_change(resolver, winner, &error);
     }
@@ -67,7 +67,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_resolver *resolver = conn->options.user;
     struct sentinel_vote *vote = &resolver->votes[conn - resolver->conns];
-    if (!conn->over) {
+    if (!conn->closed) {
         redis_address_free(vote->primary);
         vote->primary = NULL;
         (void)error_set(&vote->error, conn->permanent ? EA_CONFIG : EA_UNAVAILABLE, "%s", reason);
@@ -94,7 +94,7 @@ struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *u
                                            .url = url,
                                            .tls = url->sentinel_tls ? tls : NULL,
                                            .server_name = server_name,
-                                           .silence_ms = SENTINEL_TIMEOUT_MS,
+                                           .timeout_ms = SENTINEL_TIMEOUT_MS,
                                            .on_primary = on_primary,
                                            .down = on_down,
                                            .user = resolver,

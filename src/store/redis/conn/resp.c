@@ -11,10 +11,10 @@
 /* --- values, made by hiredis' reader through these --- */
 
 /* What no server says that was spoken to in RESP2 (hiredis 1 knows RESP3, too): the reader fails as if out of memory. */
-static void *refuse(const redisReadTask *task)
+static void *reject_type(const redisReadTask *task)
 {
     struct resp_reader *reader = task->privdata;
-    reader->foreign = true;
+    reader->not_resp2 = true;
     return NULL;
 }
 
@@ -35,7 +35,7 @@ static void *allocate(const redisReadTask *task, size_t n)
     return arena_alloc(&reader->arena, n);
 }
 
-static struct resp_value *place(const redisReadTask *task)
+static struct resp_value *value_slot(const redisReadTask *task)
 {
     if (task->parent != NULL) {
         struct resp_value *array = task->parent->obj;
@@ -48,9 +48,9 @@ static struct resp_value *place(const redisReadTask *task)
 static void *create_string(const redisReadTask *task, char *p, size_t n)
 {
     if (!is_resp2(task->type)) {
-        return refuse(task);
+        return reject_type(task);
     }
-    struct resp_value *value = place(task);
+    struct resp_value *value = value_slot(task);
     char *copy = value != NULL ? allocate(task, n) : NULL;
     if (copy == NULL) {
         return NULL;
@@ -71,12 +71,12 @@ typedef size_t elements;
 
 static void *create_double(const redisReadTask *task, double number, char *digits, size_t n)
 {
-    return refuse(task);
+    return reject_type(task);
 }
 
 static void *create_bool(const redisReadTask *task, int value)
 {
-    return refuse(task);
+    return reject_type(task);
 }
 #else
 typedef int elements;
@@ -87,9 +87,9 @@ static void *create_array(const redisReadTask *task, elements n)
     const struct resp_reader *reader = task->privdata;
     if (!is_resp2(task->type) ||
         reader->hiredis->ridx > DEPTH_MAX) { /* newer readers know no bound of their own */
-        return refuse(task);
+        return reject_type(task);
     }
-    struct resp_value *value = place(task);
+    struct resp_value *value = value_slot(task);
     size_t count = (size_t)n;
     if (value == NULL || count > RESP_MEMORY_MAX / sizeof *value) {
         return NULL;
@@ -105,7 +105,7 @@ static void *create_array(const redisReadTask *task, elements n)
 
 static void *create_integer(const redisReadTask *task, long long integer)
 {
-    struct resp_value *value = place(task);
+    struct resp_value *value = value_slot(task);
     if (value != NULL) {
         *value = (struct resp_value){.type = RESP_INTEGER, .integer = integer};
     }
@@ -114,7 +114,7 @@ static void *create_integer(const redisReadTask *task, long long integer)
 
 static void *create_nil(const redisReadTask *task)
 {
-    struct resp_value *value = place(task);
+    struct resp_value *value = value_slot(task);
     if (value != NULL) {
         *value = (struct resp_value){.type = RESP_NIL};
     }
@@ -143,7 +143,7 @@ static redisReplyObjectFunctions functions = {
 static void open_reader(struct resp_reader *reader)
 {
     reader->memory = 0;
-    reader->foreign = false;
+    reader->not_resp2 = false;
     reader->hiredis = redisReaderCreateWithFunctions(&functions);
     if (reader->hiredis != NULL) {
         reader->hiredis->privdata = reader;
@@ -202,7 +202,7 @@ enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **
     }
     *out = NULL;
     if (redisReaderGetReply(reader->hiredis, &reply) != REDIS_OK) {
-        if (reader->foreign) {
+        if (reader->not_resp2) {
             return error_set(error, EA_PROTOCOL, "protocol error: reply is not RESP2");
         }
         if (reader->hiredis->err == REDIS_ERR_OOM) {
@@ -239,30 +239,30 @@ void resp_begin(struct buf *out, size_t n)
     out->n += (size_t)(put_length(p, '*', n) - p);
 }
 
-void resp_add(struct buf *out, struct str word)
+void resp_add(struct buf *out, struct str arg)
 {
-    char *p = buf_reserve(out, LENGTH_BYTES + word.n + 2);
-    char *at = put_length(p, '$', word.n);
-    if (word.n > 0) {
-        memcpy(at, word.p, word.n);
+    char *p = buf_reserve(out, LENGTH_BYTES + arg.n + 2);
+    char *at = put_length(p, '$', arg.n);
+    if (arg.n > 0) {
+        memcpy(at, arg.p, arg.n);
     }
-    at += word.n;
+    at += arg.n;
     *at++ = '\r';
     *at++ = '\n';
     out->n += (size_t)(at - p);
 }
 
-void resp_add_u64(struct buf *out, uint64_t word)
+void resp_add_u64(struct buf *out, uint64_t arg)
 {
     char digits[20];
-    resp_add(out, (struct str){digits, str_from_u64(word, digits)});
+    resp_add(out, (struct str){digits, str_from_u64(arg, digits)});
 }
 
-void resp_add_i64(struct buf *out, int64_t word)
+void resp_add_i64(struct buf *out, int64_t arg)
 {
     char digits[21] = "-";
-    uint64_t magnitude = word < 0 ? 0 - (uint64_t)word : (uint64_t)word;
-    size_t sign = word < 0;
+    uint64_t magnitude = arg < 0 ? 0 - (uint64_t)arg : (uint64_t)arg;
+    size_t sign = arg < 0;
     resp_add(out, (struct str){digits, sign + str_from_u64(magnitude, digits + sign)});
 }
 

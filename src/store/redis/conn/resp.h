@@ -32,8 +32,8 @@ struct redisReader;
 struct resp_reader {
     struct redisReader *hiredis;
     struct arena arena;
-    size_t memory; /* of the present reply's values */
-    bool foreign;  /* it is none of RESP2 */
+    size_t memory;  /* of the present reply's values */
+    bool not_resp2; /* it is none of RESP2 */
     char block[2048] __attribute__((aligned(16)));
 };
 
@@ -57,9 +57,9 @@ enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **
 
 /* A command of `n` words; then so many of the following. */
 void resp_begin(struct buf *out, size_t n);
-void resp_add(struct buf *out, struct str word);
-void resp_add_u64(struct buf *out, uint64_t word);
-void resp_add_i64(struct buf *out, int64_t word);
+void resp_add(struct buf *out, struct str arg);
+void resp_add_u64(struct buf *out, uint64_t arg);
+void resp_add_i64(struct buf *out, int64_t arg);
 
 /* --- values --- */
 

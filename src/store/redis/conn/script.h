@@ -11,30 +11,30 @@
 #include "base/str.h"
 
 /* SCRIPT(NAME, travels with its text) */
-#define REDIS_SCRIPTS(SCRIPT)    \
-    SCRIPT(SET, false)           \
-    SCRIPT(CLAIM, false)         \
-    SCRIPT(LOOK, false)          \
-    SCRIPT(REPAIR, false)        \
-    SCRIPT(UNDO, true)           \
-    SCRIPT(RESIGN, false)        \
-    SCRIPT(HANDOVER, false)      \
-    SCRIPT(RESTORE, true)        \
-    SCRIPT(RESTORE_EXPIRY, true) \
-    SCRIPT(READ, false)          \
-    SCRIPT(TERM, false)          \
-    SCRIPT(NODE, true)           \
-    SCRIPT(PROBE, false)         \
-    SCRIPT(LAYOUT, true)         \
-    SCRIPT(CHECKPOINT, true)     \
-    SCRIPT(METADATA, true)       \
-    SCRIPT(MEMO, true)           \
-    SCRIPT(BEAT, false)          \
-    SCRIPT(OPTIONS, false)       \
-    SCRIPT(STOOD, false)
+#define REDIS_SCRIPTS(SCRIPT)     \
+    SCRIPT(SET, false)            \
+    SCRIPT(CLAIM, false)          \
+    SCRIPT(RENEW, false)          \
+    SCRIPT(REPAIR, false)         \
+    SCRIPT(UNDO, true)            \
+    SCRIPT(RESIGN, false)         \
+    SCRIPT(HANDOVER, false)       \
+    SCRIPT(RESTORE, true)         \
+    SCRIPT(RESTORE_EXPIRY, true)  \
+    SCRIPT(READ, false)           \
+    SCRIPT(TERM, false)           \
+    SCRIPT(NODE, true)            \
+    SCRIPT(PROBE, false)          \
+    SCRIPT(LAYOUT, true)          \
+    SCRIPT(CHECKPOINT, true)      \
+    SCRIPT(METADATA, true)        \
+    SCRIPT(VERSIONED_FIELD, true) \
+    SCRIPT(HEARTBEAT, false)      \
+    SCRIPT(OPTIONS, false)        \
+    SCRIPT(CANDIDATES, false)
 
 enum redis_script_name {
-#define SCRIPT(name, travels) REDIS_SCRIPT_##name,
+#define SCRIPT(name, sent_in_full) REDIS_SCRIPT_##name,
     REDIS_SCRIPTS(SCRIPT)
 #undef SCRIPT
         REDIS_SCRIPT_COUNT
@@ -44,7 +44,7 @@ enum redis_script_name {
 enum redis_edition { REDIS_EDITION_6, REDIS_EDITION_7, REDIS_EDITIONS };
 
 struct redis_script {
-    const char *word;
+    const char *name;
     struct {
         struct str sha;
         struct str text;

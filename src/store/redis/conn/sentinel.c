@@ -22,17 +22,17 @@ unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, st
     return authenticate ? 2 : 1;
 }
 
-enum err sentinel_take_primary(const struct resp_value *value, struct redis_address **primary,
+enum err sentinel_read_primary(const struct resp_value *value, struct redis_address **primary,
                                struct error *error)
 {
     uint64_t port;
     if (value->type == RESP_ERROR) {
-        char words[REDIS_WORDS_BYTES];
+        char message[REDIS_MESSAGE_BYTES];
         const struct redis_error *failure = redis_error_of(value->str);
         bool denied = redis_error_is(failure, "NOAUTH") || redis_error_is(failure, "NOPERM");
-        redis_error_words(value->str, words);
+        redis_error_message(value->str, message);
         return error_set(error, redis_error_is_permanent(failure) ? EA_CONFIG : EA_UNAVAILABLE,
-                         "query failed: %s (%s)", words,
+                         "query failed: %s (%s)", message,
                          denied ? "check the Sentinel user and password before the @ in the URL"
                                 : "a URL with master_name must list Sentinels, usually on port 26379");
     }
@@ -41,7 +41,7 @@ enum err sentinel_take_primary(const struct resp_value *value, struct redis_addr
                          "does not monitor this master_name; list the names with SENTINEL MASTERS");
     }
     if (value->type != RESP_ARRAY || value->n != 2 || value->items[0].type != RESP_STRING ||
-        !resp_to_u64(&value->items[1], &port) || !redis_address_is_good(value->items[0].str, port)) {
+        !resp_to_u64(&value->items[1], &port) || !redis_address_is_valid(value->items[0].str, port)) {
         return error_set(error, EA_UNAVAILABLE, "returned an invalid address for the primary");
     }
     *primary = redis_address_new(value->items[0].str, (uint16_t)port);
@@ -55,15 +55,15 @@ static void list_votes(const struct sentinel_vote *votes, size_t n, struct error
     size_t at = start;
     for (size_t i = 0; i < 2 * n; i++) {
         const struct sentinel_vote *vote = &votes[i % n];
-        size_t room = sizeof error->text - at;
+        size_t capacity = sizeof error->text - at;
         int length = 0;
         if (i < n && vote->primary == NULL) {
-            length = snprintf(error->text + at, room, "; %s", vote->error.text);
+            length = snprintf(error->text + at, capacity, "; %s", vote->error.text);
         } else if (i >= n && vote->primary != NULL) {
-            length = snprintf(error->text + at, room, "; Sentinel %s reports %s", vote->sentinel,
+            length = snprintf(error->text + at, capacity, "; Sentinel %s reports %s", vote->sentinel,
                               vote->primary->text);
         }
-        if ((size_t)length >= room) {
+        if ((size_t)length >= capacity) {
             error->text[at > start ? at : sizeof error->text - 1] = '\0';
             return;
         }
@@ -71,11 +71,12 @@ static void list_votes(const struct sentinel_vote *votes, size_t n, struct error
     }
 }
 
-const struct redis_address *sentinel_tally(const struct sentinel_vote *votes, size_t n, struct error *error)
+const struct redis_address *sentinel_majority(const struct sentinel_vote *votes, size_t n,
+                                              struct error *error)
 {
     const struct redis_address *best = NULL;
-    size_t most = 0;
-    size_t answered = 0;
+    size_t best_votes = 0;
+    size_t replied = 0;
     size_t failed = 0;
     size_t denied = 0;
     for (size_t i = 0; i < n; i++) {
@@ -83,22 +84,22 @@ const struct redis_address *sentinel_tally(const struct sentinel_vote *votes, si
         for (size_t j = 0; j < n; j++) {
             same += redis_address_eq(votes[i].primary, votes[j].primary);
         }
-        best = same > most ? votes[i].primary : best;
-        most = same > most ? same : most;
-        answered += votes[i].primary != NULL;
+        best = same > best_votes ? votes[i].primary : best;
+        best_votes = same > best_votes ? same : best_votes;
+        replied += votes[i].primary != NULL;
         failed += votes[i].error.code != EA_OK;
         denied += votes[i].error.code == EA_CONFIG;
     }
     /* Half is enough because it overlaps every majority that can authorize a failover. */
-    if (2 * most > n || (2 * most == n && failed == most)) {
+    if (2 * best_votes > n || (2 * best_votes == n && failed == best_votes)) {
         return best;
     }
-    if (answered + failed == n) {
+    if (replied + failed == n) {
         enum err err = 2 * denied > n ? EA_CONFIG : EA_UNAVAILABLE;
-        if (answered == 0) {
+        if (replied == 0) {
             (void)error_set(error, err, "no Sentinel is available");
         } else {
-            (void)error_set(error, err, "no Sentinel majority: %zu of %zu agree", most, n);
+            (void)error_set(error, err, "no Sentinel majority: %zu of %zu agree", best_votes, n);
         }
         list_votes(votes, n, error);
     }

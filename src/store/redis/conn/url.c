@@ -14,7 +14,7 @@
 
 /* --- showing --- */
 
-void redis_url_show(struct str text, char *out, size_t cap)
+void redis_url_redact(struct str text, char *out, size_t cap)
 {
     struct buf shown = BUF_EMPTY;
     secret_add_url(&shown, text);
@@ -22,11 +22,11 @@ void redis_url_show(struct str text, char *out, size_t cap)
     buf_fini(&shown);
 }
 
-static enum err fail(struct str text, struct error *error, const char *what)
+static enum err fail(struct str text, struct error *error, const char *problem)
 {
     char shown[SHOWN_BYTES];
-    redis_url_show(text, shown, sizeof shown);
-    return error_set(error, EA_CONFIG, "redis.urls: %s: %s", shown, what);
+    redis_url_redact(text, shown, sizeof shown);
+    return error_set(error, EA_CONFIG, "redis.urls: %s: %s", shown, problem);
 }
 
 /* --- parsing --- */
@@ -58,7 +58,7 @@ static char *decode(struct str s)
 }
 
 /* The length of the head of s without any of these. */
-static size_t head_without(struct str s, const char *stops)
+static size_t prefix_length(struct str s, const char *stops)
 {
     size_t n = 0;
     while (n < s.n && (s.p[n] == '\0' || strchr(stops, s.p[n]) == NULL)) {
@@ -88,10 +88,10 @@ static const char *parse_address(struct redis_address *out, struct str text)
 {
     struct str host;
     int32_t port;
-    const char *wrong = str_split_host(text, &host, &port);
+    const char *problem = str_split_host(text, &host, &port);
     bool brackets = text.n > 0 && text.p[0] == '[';
-    if (wrong != NULL) {
-        return wrong;
+    if (problem != NULL) {
+        return problem;
     }
     if (!is_host(host, brackets)) {
         return host.n == 0 ? "the host is missing" : "the host is not a name or an address";
@@ -112,9 +112,9 @@ static const char *add_server(struct redis_url *url, struct str text)
     if (url->n_servers == REDIS_SERVERS_MAX) {
         return "more than 64 servers";
     }
-    const char *wrong = parse_address(&url->servers[url->n_servers], text);
-    url->n_servers += wrong == NULL;
-    return wrong;
+    const char *problem = parse_address(&url->servers[url->n_servers], text);
+    url->n_servers += problem == NULL;
+    return problem;
 }
 
 static const char *parse_credentials(struct redis_url *url, struct str text)
@@ -148,7 +148,7 @@ static const char *parse_db(struct redis_url *url, struct str path)
 
 /* What other clients take for their pools and timeouts. Here `redis.operation_timeout` is all there is to set, so these
  * have nothing to say; URLs that have them need no change. */
-static bool is_of_other_clients(struct str name)
+static bool is_ignored_parameter(struct str name)
 {
     static const char *const names[] = {
         "dial_timeout",   "read_timeout",      "write_timeout",      "protocol",
@@ -214,30 +214,30 @@ static const char *parse_parameter(struct redis_url *url, struct str name, struc
         *misplaced = "sentinel_tls requires master_name";
         return parse_bool(&url->sentinel_tls, value) ? NULL : "sentinel_tls must be true or false";
     }
-    return is_of_other_clients(name) ? NULL
-                                     : "unknown parameter; use addr, db, master_name, username, password, "
-                                       "sentinel_tls or skip_verify";
+    return is_ignored_parameter(name) ? NULL
+                                      : "unknown parameter; use addr, db, master_name, username, password, "
+                                        "sentinel_tls or skip_verify";
 }
 
 static const char *parse_query(struct redis_url *url, struct str query)
 {
-    const char *wrong = NULL;
+    const char *problem = NULL;
     const char *misplaced = NULL;
     url->sentinel_tls = url->tls;
     set_text(&url->sentinel_user, str_of(url->user));
     set_text(&url->sentinel_password, str_of(url->password));
-    for (struct str part; wrong == NULL && str_split(&query, '&', &part);) {
-        struct str name = {part.p, head_without(part, "=")};
+    for (struct str part; problem == NULL && str_split(&query, '&', &part);) {
+        struct str name = {part.p, prefix_length(part, "=")};
         struct str raw = name.n < part.n ? str_from(part.p + name.n + 1, part.n - name.n - 1) : STR("");
         /* In a literal IPv6 address, % starts the zone. */
         bool literal = str_eq(name, STR("addr")) && str_starts(raw, STR("["));
         char *value = literal ? mem_text(raw) : decode(raw);
-        wrong = value != NULL ? parse_parameter(url, name, str_of(value), &misplaced)
-                              : "invalid percent-escape in a parameter";
+        problem = value != NULL ? parse_parameter(url, name, str_of(value), &misplaced)
+                                : "invalid percent-escape in a parameter";
         free_secret(value);
     }
-    if (wrong != NULL) {
-        return wrong;
+    if (problem != NULL) {
+        return problem;
     }
     if (misplaced != NULL && url->master_name == NULL) {
         return misplaced;
@@ -284,45 +284,45 @@ static const char *parse(struct redis_url *url, struct str text)
         return "the URL must start with redis://, rediss:// or unix://";
     }
     struct str rest = {text.p + scheme.n, text.n - scheme.n};
-    struct str authority = {rest.p, head_without(rest, "/?#")};
+    struct str authority = {rest.p, prefix_length(rest, "/?#")};
     rest = (struct str){rest.p + authority.n, rest.n - authority.n};
-    if (head_without(rest, "@") < rest.n) {
+    if (prefix_length(rest, "@") < rest.n) {
         return "escape / ? # in credentials as %2F %3F %23, and any later @ as %40";
     }
-    if (head_without(rest, "#") < rest.n) {
+    if (prefix_length(rest, "#") < rest.n) {
         return "a # must be written as %23";
     }
     size_t at = credentials_end(authority);
-    const char *wrong = NULL;
+    const char *problem = NULL;
     if (at > 0 || (authority.n > 0 && authority.p[0] == '@')) {
-        wrong = parse_credentials(url, (struct str){authority.p, at});
+        problem = parse_credentials(url, (struct str){authority.p, at});
         authority = (struct str){authority.p + at + 1, authority.n - at - 1};
     }
-    struct str path = {rest.p, head_without(rest, "?")};
-    if (wrong == NULL) {
-        wrong = url->is_unix ? parse_socket(url, authority, path) : add_server(url, authority);
+    struct str path = {rest.p, prefix_length(rest, "?")};
+    if (problem == NULL) {
+        problem = url->is_unix ? parse_socket(url, authority, path) : add_server(url, authority);
     }
-    if (wrong == NULL && !url->is_unix && path.n > 0) {
-        wrong = parse_db(url, (struct str){path.p + 1, path.n - 1});
+    if (problem == NULL && !url->is_unix && path.n > 0) {
+        problem = parse_db(url, (struct str){path.p + 1, path.n - 1});
     }
-    if (wrong == NULL && path.n < rest.n) {
-        wrong = parse_query(url, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
+    if (problem == NULL && path.n < rest.n) {
+        problem = parse_query(url, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
     }
-    if (wrong == NULL && url->master_name != NULL) {
+    if (problem == NULL && url->master_name != NULL) {
         name_node(url);
     }
-    return wrong;
+    return problem;
 }
 
 enum err redis_url_parse(struct redis_url *out, struct str text, struct error *error)
 {
     memset(out, 0, sizeof *out);
-    const char *wrong = parse(out, text);
-    if (wrong == NULL) {
+    const char *problem = parse(out, text);
+    if (problem == NULL) {
         return EA_OK;
     }
     redis_url_fini(out);
-    return fail(text, error, wrong);
+    return fail(text, error, problem);
 }
 
 void redis_url_fini(struct redis_url *url)
@@ -342,7 +342,7 @@ void redis_url_fini(struct redis_url *url)
 
 /* --- addresses that servers name --- */
 
-bool redis_address_is_good(struct str host, uint64_t port)
+bool redis_address_is_valid(struct str host, uint64_t port)
 {
     return host.n > 0 && host.n <= HOST_BYTES_MAX && str_plain(host) == host.n &&
            !str_starts(host, STR("unix:")) && port > 0 && port <= UINT16_MAX;
@@ -392,7 +392,8 @@ static enum err check_mode(const struct redis_url *url, struct str text, enum re
 }
 
 /* One server that counts twice would make a majority of one. The seeds of one cluster may repeat. */
-static const struct redis_address *find_twice(const struct redis_url *urls, size_t n, size_t *a, size_t *b)
+static const struct redis_address *find_duplicate(const struct redis_url *urls, size_t n, size_t *a,
+                                                  size_t *b)
 {
     for (*a = 0; *a < n; ++*a) {
         for (size_t i = 0; i < urls[*a].n_servers; i++) {
@@ -444,10 +445,10 @@ static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mod
                              "redis.urls: set skip_verify on all rediss:// URLs or on none");
         }
     }
-    const struct redis_address *twice = find_twice(urls, n, &a, &b);
-    if (twice != NULL) {
+    const struct redis_address *duplicate = find_duplicate(urls, n, &a, &b);
+    if (duplicate != NULL) {
         return error_set(error, EA_CONFIG, "redis.urls: %s is listed twice, in URL %zu and in URL %zu",
-                         twice->text, a + 1, b + 1);
+                         duplicate->text, a + 1, b + 1);
     }
     return EA_OK;
 }

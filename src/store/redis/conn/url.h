@@ -43,7 +43,7 @@ struct redis_url {
 };
 
 /* One that a server named. */
-bool redis_address_is_good(struct str host, uint64_t port);
+bool redis_address_is_valid(struct str host, uint64_t port);
 struct redis_address *redis_address_new(struct str host, uint16_t port);
 void redis_address_free(struct redis_address *address); /* accepts NULL */
 /* False if either is NULL. */
@@ -72,4 +72,4 @@ bool redis_urls_skip_verify(const struct redis_url *urls, size_t n);
     "skip_verify is set: Redis certificates are not verified, so connections can be intercepted"
 
 /* The URL as it may be shown: no password, no value of an unknown parameter, printable. Terminated. */
-void redis_url_show(struct str text, char *out, size_t cap);
+void redis_url_redact(struct str text, char *out, size_t cap);

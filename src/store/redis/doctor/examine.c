@@ -13,35 +13,36 @@
 #include "store/redis/doctor/sentinels.h"
 #include "store/redis/worker/state.h"
 
-#define TICK_MS     INT64_C(50)
-#define PATIENCE_MS INT64_C(5000) /* for servers that are not there yet */
-#define BETWEEN_MS  INT64_C(1000) /* two looks at a clock: a percent of that is more than a round trip */
+#define TICK_MS    INT64_C(50)
+#define TIMEOUT_MS INT64_C(5000) /* for servers that are not there yet */
+#define CLOCK_INTERVAL_MS \
+    INT64_C(1000) /* two looks at a clock: a percent of that is more than a round trip */
 
-struct visit;
+struct examined_server;
 
 /* A connection that only greets. */
-struct greeter {
-    struct visit *visit;
+struct trial_handshake {
+    struct examined_server *server;
     struct redis_conn conn;
     bool begun;
-    bool over;
-    bool met; /* it got as far as being used */
-    bool feed;
+    bool finished;
+    bool succeeded; /* it got as far as being used */
+    bool subscribes;
 };
 
-struct visit {
+struct examined_server {
     struct redis_examination *examination;
     const struct redis_address *address;
     struct redis_resolver *resolver; /* NULL unless the URL lists Sentinels */
-    struct examined_sentinel *sentinels;
+    struct sentinel_facts *sentinels;
     char primary[sizeof((struct error *)0)->text]; /* the name of the server that they report */
     struct redis_conn conn;
     struct redis_call call;
     unsigned step;
-    bool tried; /* it has failed once */
+    bool failed; /* it has failed once */
     int64_t sent_us;
-    struct greeter greeters[EXAMINE_GREETERS];
-    struct examined *seen;
+    struct trial_handshake trials[EXAMINE_HANDSHAKES];
+    struct server_facts *facts;
 };
 
 struct redis_examination {
@@ -51,384 +52,389 @@ struct redis_examination {
     struct redis_keys keys;
     char *prefix;
     char *channel;
-    char *shards_key;
+    char *shard_position_key;
     uint32_t *slot_tags;
     struct identity *tls;
     struct loop_timer timer;
     struct mono began;
-    struct mono greeted; /* 0: the greeters are not out yet */
+    struct mono trials_began; /* 0: the greeters are not out yet */
     bool closing;
-    char places[REDIS_SERVERS_MAX][32];
+    char shard_positions[REDIS_SERVERS_MAX][32];
     size_t shards;
     size_t n;
-    struct examined *seen; /* of each visit */
-    struct visit visits[];
+    struct server_facts *facts; /* of each visit */
+    struct examined_server servers[];
 };
 
 /* --- questions, one after the other --- */
 
 enum {
-    ASK_INFO,
-    ASK_TIME,
-    ASK_PROBE = ASK_TIME + EXAMINE_TIMES,
-    ASK_LAYOUT,
-    ASK_NODE,
-    ASK_MIN_REPLICAS,
-    ASK_NOTHING,
-    ASK_TIME_AGAIN,
-    ASKED = ASK_TIME_AGAIN + EXAMINE_TIMES
+    STEP_INFO,
+    STEP_TIME,
+    STEP_PROBE = STEP_TIME + EXAMINE_TIMES,
+    STEP_LAYOUT,
+    STEP_NODE,
+    STEP_MIN_REPLICAS,
+    STEP_PAUSE,
+    STEP_TIME_AGAIN,
+    STEP_COUNT = STEP_TIME_AGAIN + EXAMINE_TIMES
 };
 
-static const char *const asked_words[ASK_NOTHING] = {"INFO",    "TIME", "TIME", "TIME",
-                                                     "EVALSHA", "EVAL", "EVAL", "CONFIG GET"};
+static const char *const step_commands[STEP_PAUSE] = {"INFO",    "TIME", "TIME", "TIME",
+                                                      "EVALSHA", "EVAL", "EVAL", "CONFIG GET"};
 
-static bool is_cluster(const struct visit *visit)
+static bool is_cluster(const struct examined_server *server)
 {
-    return visit->examination->options.redis.mode == REDIS_CLUSTER;
+    return server->examination->options.redis.mode == REDIS_CLUSTER;
 }
 
-static int64_t now_us(const struct visit *visit)
+static int64_t now_us(const struct examined_server *server)
 {
-    return clock_mono(loop_clock(visit->examination->options.loop)).us;
+    return clock_mono(loop_clock(server->examination->options.loop)).us;
 }
 
-static void take_time(struct visit *visit, struct examined_time *best, const struct resp_value *value)
+static void read_time(struct examined_server *server, struct clock_sample *best,
+                      const struct resp_value *value)
 {
     uint64_t seconds = 0;
     uint64_t us = 0;
-    int64_t heard_us = now_us(visit);
-    int64_t took_us = heard_us - visit->sent_us;
+    int64_t received_us = now_us(server);
+    int64_t took_us = received_us - server->sent_us;
     if (value->type == RESP_ARRAY && value->n == 2 && resp_to_u64(&value->items[0], &seconds) &&
         resp_to_u64(&value->items[1], &us) && (best->took_us == 0 || took_us < best->took_us)) {
-        *best = (struct examined_time){
+        *best = (struct clock_sample){
             .took_us = took_us > 0 ? took_us : 1,
-            .at_us = visit->sent_us + took_us / 2,
-            .said_us = (int64_t)(seconds * 1000000 + us),
-            .here_us = clock_wall(loop_clock(visit->examination->options.loop)).us - took_us / 2,
+            .at_us = server->sent_us + took_us / 2,
+            .server_us = (int64_t)(seconds * 1000000 + us),
+            .local_us = clock_wall(loop_clock(server->examination->options.loop)).us - took_us / 2,
         };
     }
 }
 
 /* Refused for what does not pass by itself. */
-static void take_error(struct examined *seen, const char *command, struct str error)
+static void record_rejection(struct server_facts *facts, const char *command, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
-    if (!failure->passes) {
-        char words[REDIS_WORDS_BYTES];
-        redis_error_words(error, words);
-        (void)snprintf(seen->refusal, sizeof seen->refusal, "%s: %s (%s)", command, words, failure->cure);
+    if (!failure->is_transient) {
+        char message[REDIS_MESSAGE_BYTES];
+        redis_error_message(error, message);
+        (void)snprintf(facts->rejection, sizeof facts->rejection, "%s: %s (%s)", command, message,
+                       failure->advice);
     }
 }
 
 /* {"ok"}, or the command that was refused, and how. */
-static void take_probe(struct examined *seen, const struct resp_value *value)
+static void read_probe(struct server_facts *facts, const struct resp_value *value)
 {
     char command[24];
     if (value->type == RESP_ARRAY && value->n == 2 && value->items[0].type == RESP_STRING &&
         value->items[1].type == RESP_STRING) {
         if (str_eq(value->items[0].str, STR("PEXPIRETIME"))) {
-            seen->hides_expiry = true;
+            facts->denies_pexpiretime = true;
             return;
         }
         (void)str_escape(value->items[0].str, command, sizeof command);
-        take_error(seen, command, value->items[1].str);
+        record_rejection(facts, command, value->items[1].str);
     }
 }
 
 static const struct quorum_command node_read = {.verb = QUORUM_NODE_READ};
 
-static struct wire wire_of(const struct redis_examination *x)
+static struct wire wire_of(const struct redis_examination *exam)
 {
-    return (struct wire){.keys = &x->keys,
-                         .single = x->n_nodes == 1,
-                         .allow_eviction = x->options.redis.allow_eviction,
+    return (struct wire){.keys = &exam->keys,
+                         .single = exam->n_nodes == 1,
+                         .allow_eviction = exam->options.redis.allow_eviction,
                          .dry = true};
 }
 
-static void take_node(struct visit *visit, const struct resp_value *value)
+static void read_node(struct examined_server *server, const struct resp_value *value)
 {
-    struct examined *seen = visit->seen;
-    struct wire wire = wire_of(visit->examination);
-    struct wire_first first = {0};
+    struct server_facts *facts = server->facts;
+    struct wire wire = wire_of(server->examination);
+    struct wire_partial first = {0};
     struct quorum_reply reply;
     const struct redis_error *failure;
-    if (wire_read(&wire, &node_read, visit->conn.edition, 0, value, &first, &reply, &failure) == EA_OK &&
-        reply.marker.there && seen->hello.master) {
-        seen->recovering = reply.evicted || !quorum_marker_is_of(&reply.marker, seen->hello.run_id, 0);
-        seen->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
+    if (wire_read(&wire, &node_read, server->conn.edition, 0, value, &first, &reply, &failure) == EA_OK &&
+        reply.marker.there && facts->hello.master) {
+        facts->recovering = reply.evicted || !quorum_marker_is_of(&reply.marker, facts->hello.run_id, 0);
+        facts->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
     }
 }
 
-static void ask(struct visit *visit);
+static void send_step(struct examined_server *server);
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    struct examined *seen = visit->seen;
-    unsigned step = visit->step++;
-    if (step == ASK_MIN_REPLICAS) { /* optional: many services block CONFIG */
+    struct examined_server *server = CONTAINER_OF(call, struct examined_server, call);
+    struct server_facts *facts = server->facts;
+    unsigned step = server->step++;
+    if (step == STEP_MIN_REPLICAS) { /* optional: many services block CONFIG */
         (void)(value->type == RESP_ARRAY && value->n == 2 &&
-               resp_to_u64(&value->items[1], &seen->min_replicas));
+               resp_to_u64(&value->items[1], &facts->min_replicas));
     } else if (value->type == RESP_ERROR) {
-        take_error(seen, asked_words[step < ASK_NOTHING ? step : ASK_TIME], value->str);
-    } else if (step == ASK_INFO && value->type == RESP_STRING) {
-        findings_read_info(seen, value->str);
-    } else if (step == ASK_PROBE) {
-        take_probe(seen, value);
-    } else if (step == ASK_LAYOUT && value->type == RESP_STRING) {
-        seen->layout = value->str.n == 0                 ? LAYOUT_NONE
-                       : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
-                                                         : LAYOUT_FLAT;
-    } else if (step == ASK_NODE) {
-        take_node(visit, value);
-    } else if (step > ASK_NOTHING) {
-        take_time(visit, &seen->later, value);
-    } else if (step >= ASK_TIME && step < ASK_PROBE) {
-        take_time(visit, &seen->first, value);
+        record_rejection(facts, step_commands[step < STEP_PAUSE ? step : STEP_TIME], value->str);
+    } else if (step == STEP_INFO && value->type == RESP_STRING) {
+        findings_read_info(facts, value->str);
+    } else if (step == STEP_PROBE) {
+        read_probe(facts, value);
+    } else if (step == STEP_LAYOUT && value->type == RESP_STRING) {
+        facts->layout = value->str.n == 0                 ? LAYOUT_NONE
+                        : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
+                                                          : LAYOUT_FLAT;
+    } else if (step == STEP_NODE) {
+        read_node(server, value);
+    } else if (step > STEP_PAUSE) {
+        read_time(server, &facts->later, value);
+    } else if (step >= STEP_TIME && step < STEP_PROBE) {
+        read_time(server, &facts->first, value);
     }
-    ask(visit);
+    send_step(server);
     return EA_OK;
 }
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call) {} /* `down` follows */
 
-static void ask(struct visit *visit)
+static void send_step(struct examined_server *server)
 {
-    const struct redis_examination *x = visit->examination;
-    struct buf *out = &visit->conn.output;
+    const struct redis_examination *exam = server->examination;
+    struct buf *out = &server->conn.output;
     char key[REDIS_KEY_BYTES_MAX];
-    uint32_t tag = is_cluster(visit) ? x->slot_tags[0] : 0;
-    if (visit->step == ASK_MIN_REPLICAS && !visit->seen->limits_writes) {
-        visit->step++;
+    uint32_t tag = is_cluster(server) ? exam->slot_tags[0] : 0;
+    if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
+        server->step++;
     }
-    if (visit->step == ASK_NOTHING || visit->step >= ASKED) {
+    if (server->step == STEP_PAUSE || server->step >= STEP_COUNT) {
         return;
     }
-    if (visit->step == ASK_INFO) {
+    if (server->step == STEP_INFO) {
         resp_begin(out, 1);
         resp_add(out, STR("INFO"));
-    } else if (visit->step == ASK_PROBE) {
+    } else if (server->step == STEP_PROBE) {
         resp_begin(out, 4);
         resp_add(out, STR("EVALSHA"));
-        resp_add(out, redis_scripts[REDIS_SCRIPT_PROBE].edition[visit->conn.edition].sha);
+        resp_add(out, redis_scripts[REDIS_SCRIPT_PROBE].edition[server->conn.edition].sha);
         resp_add(out, STR("1"));
-        resp_add(out, str_from(key, redis_key_write_probe(&x->keys, tag, key)));
-    } else if (visit->step == ASK_LAYOUT) {
-        resp_begin(out, is_cluster(visit) ? 5 : 6);
+        resp_add(out, str_from(key, redis_key_write_probe(&exam->keys, tag, key)));
+    } else if (server->step == STEP_LAYOUT) {
+        resp_begin(out, is_cluster(server) ? 5 : 6);
         resp_add(out, STR("EVAL"));
-        resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[visit->conn.edition].text);
-        resp_add_u64(out, is_cluster(visit) ? 1 : 2);
-        resp_add(out, str_from(key, redis_key_write_node(&x->keys, tag, key)));
-        if (!is_cluster(visit)) {
-            resp_add(out, str_of(x->shards_key));
+        resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[server->conn.edition].text);
+        resp_add_u64(out, is_cluster(server) ? 1 : 2);
+        resp_add(out, str_from(key, redis_key_write_node(&exam->keys, tag, key)));
+        if (!is_cluster(server)) {
+            resp_add(out, str_of(exam->shard_position_key));
         }
         resp_add(out, STR("")); /* only to know */
-    } else if (visit->step == ASK_MIN_REPLICAS) {
+    } else if (server->step == STEP_MIN_REPLICAS) {
         resp_begin(out, 3);
         resp_add(out, STR("CONFIG"));
         resp_add(out, STR("GET"));
         resp_add(out, STR("min-replicas-to-write"));
-    } else if (visit->step == ASK_NODE) {
-        struct wire wire = wire_of(x);
+    } else if (server->step == STEP_NODE) {
+        struct wire wire = wire_of(exam);
         struct wire_node node;
-        wire_node_init(&node, visit->conn.edition, &visit->conn.hello, tag);
+        wire_node_init(&node, server->conn.edition, &server->conn.hello, tag);
         (void)wire_write(&wire, &node, &node_read, out);
     } else {
         resp_begin(out, 1);
         resp_add(out, STR("TIME"));
     }
-    visit->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    visit->sent_us = now_us(visit);
-    conn_sent(&visit->conn, &visit->call);
-    conn_flush(&visit->conn);
+    server->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
+    server->sent_us = now_us(server);
+    conn_sent(&server->conn, &server->call);
+    conn_flush(&server->conn);
 }
 
 static void on_up(struct redis_conn *conn)
 {
-    struct visit *visit = conn->options.user;
-    visit->seen->hello = conn->hello;
-    visit->seen->answers = true;
+    struct examined_server *server = conn->options.user;
+    server->facts->hello = conn->hello;
+    server->facts->responds = true;
     if (conn->primary != NULL) {
-        (void)snprintf(visit->primary, sizeof visit->primary, "%s", conn->primary->text);
-        visit->seen->name = visit->primary;
+        (void)snprintf(server->primary, sizeof server->primary, "%s", conn->primary->text);
+        server->facts->name = server->primary;
     }
-    visit->step = ASK_INFO;
-    ask(visit);
+    server->step = STEP_INFO;
+    send_step(server);
 }
 
 static void on_down(struct redis_conn *conn, const char *reason)
 {
-    struct visit *visit = conn->options.user;
-    if (!visit->examination->closing) {
-        visit->tried = true;
-        visit->seen->answers = false;
-        (void)snprintf(visit->seen->reason, sizeof visit->seen->reason, "%s", reason);
+    struct examined_server *server = conn->options.user;
+    if (!server->examination->closing) {
+        server->failed = true;
+        server->facts->responds = false;
+        (void)snprintf(server->facts->reason, sizeof server->facts->reason, "%s", reason);
     }
 }
 
 /* --- greeters --- */
 
-static void greeter_up(struct redis_conn *conn)
+static void on_trial_up(struct redis_conn *conn)
 {
-    struct greeter *greeter = conn->options.user;
-    struct examined *seen = greeter->visit->seen;
-    greeter->met = true;
-    greeter->over = true;
+    struct trial_handshake *trial = conn->options.user;
+    struct server_facts *facts = trial->server->facts;
+    trial->succeeded = true;
+    trial->finished = true;
     /* The first connection is still there, and so is whom it has met. */
-    seen->twins |= !is_cluster(greeter->visit) && !greeter->feed && conn_is_ready(&greeter->visit->conn) &&
-                   strcmp(conn->hello.run_id, seen->hello.run_id) != 0;
+    facts->multiple_servers |= !is_cluster(trial->server) && !trial->subscribes &&
+                               conn_is_ready(&trial->server->conn) &&
+                               strcmp(conn->hello.run_id, facts->hello.run_id) != 0;
     conn_close(conn);
 }
 
-static void greeter_down(struct redis_conn *conn, const char *reason)
+static void on_trial_down(struct redis_conn *conn, const char *reason)
 {
-    struct greeter *greeter = conn->options.user;
-    struct examined *seen = greeter->visit->seen;
-    if (!greeter->over) {
-        greeter->over = true;
-        (void)snprintf(greeter->feed ? seen->deaf : seen->misplaced, sizeof seen->deaf, "%s", reason);
+    struct trial_handshake *trial = conn->options.user;
+    struct server_facts *facts = trial->server->facts;
+    if (!trial->finished) {
+        trial->finished = true;
+        (void)snprintf(trial->subscribes ? facts->subscribe_error : facts->handshake_error,
+                       sizeof facts->subscribe_error, "%s", reason);
         conn_close(conn);
     }
 }
 
-static void hear_nothing(struct redis_conn *conn, struct str text) {}
+static void ignore_message(struct redis_conn *conn, struct str text) {}
 
-static struct redis_conn_options options_of(const struct visit *visit)
+static struct redis_conn_options options_of(const struct examined_server *server)
 {
-    const struct redis_examination *x = visit->examination;
-    const struct redis_url *url = &x->urls[visit->seen->node];
+    const struct redis_examination *exam = server->examination;
+    const struct redis_url *url = &exam->urls[server->facts->node];
     return (struct redis_conn_options){
-        .loop = x->options.loop,
-        .address = visit->address,
+        .loop = exam->options.loop,
+        .address = server->address,
         .url = url,
-        .resolver = visit->resolver,
-        .tls = url->tls ? x->tls : NULL,
-        .server_name = str_of(x->options.redis.tls_server_name),
-        .silence_ms = x->options.redis.operation_timeout_ms,
-        .cluster = is_cluster(visit),
-        .looks = true,
+        .resolver = server->resolver,
+        .tls = url->tls ? exam->tls : NULL,
+        .server_name = str_of(exam->options.redis.tls_server_name),
+        .timeout_ms = exam->options.redis.operation_timeout_ms,
+        .cluster = is_cluster(server),
+        .read_only = true,
     };
 }
 
 /* As an agent of the layout that most servers have. */
-static void greet(struct visit *visit)
+static void start_trials(struct examined_server *server)
 {
-    const struct redis_examination *x = visit->examination;
-    for (size_t i = 0; i < EXAMINE_GREETERS; i++) {
-        struct greeter *greeter = &visit->greeters[i];
-        struct redis_conn_options options = options_of(visit);
-        greeter->visit = visit;
-        greeter->begun = true;
-        greeter->feed = i == 0;
-        options.up = greeter_up;
-        options.down = greeter_down;
-        options.user = greeter;
-        if (greeter->feed) {
-            options.channel = str_of(x->channel);
-            options.message = hear_nothing;
-        } else if (!is_cluster(visit)) {
-            options.shards_key = str_of(x->shards_key);
-            options.shards = str_of(x->places[visit->seen->position]);
+    const struct redis_examination *exam = server->examination;
+    for (size_t i = 0; i < EXAMINE_HANDSHAKES; i++) {
+        struct trial_handshake *trial = &server->trials[i];
+        struct redis_conn_options options = options_of(server);
+        trial->server = server;
+        trial->begun = true;
+        trial->subscribes = i == 0;
+        options.up = on_trial_up;
+        options.down = on_trial_down;
+        options.user = trial;
+        if (trial->subscribes) {
+            options.channel = str_of(exam->channel);
+            options.message = ignore_message;
+        } else if (!is_cluster(server)) {
+            options.shard_position_key = str_of(exam->shard_position_key);
+            options.shards = str_of(exam->shard_positions[server->facts->position]);
         }
-        conn_init(&greeter->conn, &options);
+        conn_init(&trial->conn, &options);
     }
 }
 
 /* --- the course of it --- */
 
-static bool first_is_over(const struct redis_examination *x, struct mono now)
+static bool is_first_phase_done(const struct redis_examination *exam, struct mono now)
 {
-    for (size_t i = 0; i < x->n; i++) {
-        const struct visit *visit = &x->visits[i];
-        bool over = visit->seen->answers ? visit->step >= ASK_NOTHING : visit->tried;
-        if (!over && mono_sub(now, x->began) < PATIENCE_MS * 1000) {
+    for (size_t i = 0; i < exam->n; i++) {
+        const struct examined_server *server = &exam->servers[i];
+        bool finished = server->facts->responds ? server->step >= STEP_PAUSE : server->failed;
+        if (!finished && mono_sub(now, exam->began) < TIMEOUT_MS * 1000) {
             return false;
         }
     }
     return true;
 }
 
-static void begin_second(struct redis_examination *x, struct mono now)
+static void begin_second_phase(struct redis_examination *exam, struct mono now)
 {
-    bool kind = findings_layout(x->seen, x->n) == LAYOUT_KIND;
-    x->greeted = now;
-    for (size_t i = 0; i < x->shards; i++) {
-        (void)snprintf(x->places[i], sizeof x->places[i], kind ? "%zu of %zu kind" : "%zu of %zu", i + 1,
-                       x->shards);
+    bool kind = findings_layout(exam->facts, exam->n) == LAYOUT_KIND;
+    exam->trials_began = now;
+    for (size_t i = 0; i < exam->shards; i++) {
+        (void)snprintf(exam->shard_positions[i], sizeof exam->shard_positions[i],
+                       kind ? "%zu of %zu kind" : "%zu of %zu", i + 1, exam->shards);
     }
-    for (size_t i = 0; i < x->n; i++) {
-        if (x->seen[i].answers) {
-            greet(&x->visits[i]);
+    for (size_t i = 0; i < exam->n; i++) {
+        if (exam->facts[i].responds) {
+            start_trials(&exam->servers[i]);
         }
     }
 }
 
-static bool second_is_over(struct redis_examination *x, struct mono now)
+static bool poll_second_phase(struct redis_examination *exam, struct mono now)
 {
-    bool late = mono_sub(now, x->greeted) > PATIENCE_MS * 1000;
-    bool over = true;
-    for (size_t i = 0; i < x->n; i++) {
-        struct visit *visit = &x->visits[i];
-        if (visit->step == ASK_NOTHING && mono_sub(now, x->greeted) >= BETWEEN_MS * 1000 &&
-            conn_is_ready(&visit->conn)) {
-            visit->step++;
-            ask(visit);
+    bool late = mono_sub(now, exam->trials_began) > TIMEOUT_MS * 1000;
+    bool finished = true;
+    for (size_t i = 0; i < exam->n; i++) {
+        struct examined_server *server = &exam->servers[i];
+        if (server->step == STEP_PAUSE && mono_sub(now, exam->trials_began) >= CLOCK_INTERVAL_MS * 1000 &&
+            conn_is_ready(&server->conn)) {
+            server->step++;
+            send_step(server);
         }
-        if (visit->resolver != NULL) {
-            over = sentinels_examine(visit->sentinels, visit->conn.options.url->n_servers, visit->resolver) &&
-                   over;
+        if (server->resolver != NULL) {
+            finished =
+                sentinels_examine(server->sentinels, server->conn.options.url->n_servers, server->resolver) &&
+                finished;
         }
-        over = over && (!visit->seen->answers || visit->step >= ASKED);
-        for (size_t j = 0; j < EXAMINE_GREETERS; j++) {
-            over = over && (visit->greeters[j].over || !visit->greeters[j].begun);
+        finished = finished && (!server->facts->responds || server->step >= STEP_COUNT);
+        for (size_t j = 0; j < EXAMINE_HANDSHAKES; j++) {
+            finished = finished && (server->trials[j].finished || !server->trials[j].begun);
         }
     }
-    return over || late;
+    return finished || late;
 }
 
 /* True: all connections have ended. */
-static bool close_all(struct redis_examination *x)
+static bool close_all(struct redis_examination *exam)
 {
     bool closed = true;
-    x->closing = true;
-    for (size_t i = 0; i < x->n; i++) {
-        struct visit *visit = &x->visits[i];
-        conn_close(&visit->conn);
-        resolver_close(visit->resolver);
-        closed = closed && conn_is_closed(&visit->conn) && resolver_is_closed(visit->resolver);
-        for (size_t j = 0; j < EXAMINE_GREETERS && visit->greeters[j].begun; j++) {
-            visit->greeters[j].over = true;
-            conn_close(&visit->greeters[j].conn);
-            closed = closed && conn_is_closed(&visit->greeters[j].conn);
+    exam->closing = true;
+    for (size_t i = 0; i < exam->n; i++) {
+        struct examined_server *server = &exam->servers[i];
+        conn_close(&server->conn);
+        resolver_close(server->resolver);
+        closed = closed && conn_is_closed(&server->conn) && resolver_is_closed(server->resolver);
+        for (size_t j = 0; j < EXAMINE_HANDSHAKES && server->trials[j].begun; j++) {
+            server->trials[j].finished = true;
+            conn_close(&server->trials[j].conn);
+            closed = closed && conn_is_closed(&server->trials[j].conn);
         }
     }
     return closed;
 }
 
-static void report(const struct redis_examination *x)
+static void report(const struct redis_examination *exam)
 {
-    for (size_t i = 0; i < x->n; i++) {
-        const struct visit *visit = &x->visits[i];
-        if (visit->resolver != NULL) {
-            sentinels_report(visit->sentinels, resolver_votes(visit->resolver), visit->conn.options.url,
-                             &x->options);
+    for (size_t i = 0; i < exam->n; i++) {
+        const struct examined_server *server = &exam->servers[i];
+        if (server->resolver != NULL) {
+            sentinels_report(server->sentinels, resolver_votes(server->resolver), server->conn.options.url,
+                             &exam->options);
         }
     }
-    findings_report(x->seen, x->n, x->shards, &x->options);
+    findings_report(exam->facts, exam->n, exam->shards, &exam->options);
 }
 
 static void tick(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_examination *x = CONTAINER_OF(timer, struct redis_examination, timer);
+    struct redis_examination *exam = CONTAINER_OF(timer, struct redis_examination, timer);
     struct mono now = loop_now(loop);
-    if (!x->closing && x->greeted.us == 0 && first_is_over(x, now)) {
-        begin_second(x, now);
-    } else if (!x->closing && x->greeted.us != 0 && second_is_over(x, now)) {
-        report(x);
-        x->closing = true;
+    if (!exam->closing && exam->trials_began.us == 0 && is_first_phase_done(exam, now)) {
+        begin_second_phase(exam, now);
+    } else if (!exam->closing && exam->trials_began.us != 0 && poll_second_phase(exam, now)) {
+        report(exam);
+        exam->closing = true;
     }
-    if (x->closing && close_all(x)) {
-        x->options.done(x->options.user);
+    if (exam->closing && close_all(exam)) {
+        exam->options.done(exam->options.user);
         return;
     }
     loop_timer_start(loop, timer, mono_add_ms(now, TICK_MS));
@@ -445,30 +451,30 @@ static char *join(const char *a, const char *b)
     return text;
 }
 
-static void open_visits(struct redis_examination *x)
+static void connect_servers(struct redis_examination *exam)
 {
-    for (size_t i = 0; i < x->n; i++) {
-        struct visit *visit = &x->visits[i];
-        visit->examination = x;
-        visit->seen = &x->seen[i];
-        visit->seen->node = i / x->shards;
-        visit->seen->position = i % x->shards;
-        const struct redis_url *url = &x->urls[visit->seen->node];
-        visit->address = &url->servers[visit->seen->position];
-        visit->resolver =
-            resolver_new(x->options.loop, url, x->tls, str_of(x->options.redis.tls_server_name));
-        if (visit->resolver != NULL) {
-            resolver_disable_logging(visit->resolver);
-            visit->sentinels = mem_zalloc(url->n_servers * sizeof *visit->sentinels);
+    for (size_t i = 0; i < exam->n; i++) {
+        struct examined_server *server = &exam->servers[i];
+        server->examination = exam;
+        server->facts = &exam->facts[i];
+        server->facts->node = i / exam->shards;
+        server->facts->position = i % exam->shards;
+        const struct redis_url *url = &exam->urls[server->facts->node];
+        server->address = &url->servers[server->facts->position];
+        server->resolver =
+            resolver_new(exam->options.loop, url, exam->tls, str_of(exam->options.redis.tls_server_name));
+        if (server->resolver != NULL) {
+            resolver_disable_logging(server->resolver);
+            server->sentinels = mem_zalloc(url->n_servers * sizeof *server->sentinels);
         }
-        visit->seen->name = redis_url_name(url, visit->address);
-        visit->seen->sentinel = url->master_name != NULL;
-        visit->seen->skip_verify = url->skip_verify;
-        struct redis_conn_options options = options_of(visit);
+        server->facts->name = redis_url_name(url, server->address);
+        server->facts->sentinel = url->master_name != NULL;
+        server->facts->skip_verify = url->skip_verify;
+        struct redis_conn_options options = options_of(server);
         options.up = on_up;
         options.down = on_down;
-        options.user = visit;
-        conn_init(&visit->conn, &options);
+        options.user = server;
+        conn_init(&server->conn, &options);
     }
 }
 
@@ -496,48 +502,48 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
         return err;
     }
     size_t shards = redis->mode == REDIS_SHARDING ? urls[0].n_servers : 1; /* of a cluster one tells of all */
-    struct redis_examination *x = mem_zalloc(sizeof *x + n * shards * sizeof x->visits[0]);
-    x->options = *options;
-    x->urls = urls;
-    x->n_nodes = n;
-    x->shards = shards;
-    x->n = n * shards;
-    x->seen = mem_zalloc(x->n * sizeof *x->seen);
-    x->prefix = mem_text(str_of(redis->prefix));
-    x->channel = join(redis->prefix, "/events");
-    x->shards_key = join(redis->prefix, "/info/shards");
-    x->slot_tags = mem_zalloc(REDIS_SLOTS * sizeof *x->slot_tags);
-    redis_slot_tags(x->slot_tags);
-    x->keys = (struct redis_keys){.prefix = str_of(x->prefix),
-                                  .layout = REDIS_FLAT,
-                                  .tags = redis->mode == REDIS_CLUSTER,
-                                  .slot_tags = x->slot_tags};
-    x->tls = tls;
-    x->began = loop_now(options->loop);
-    x->timer.fire = tick;
-    open_visits(x);
-    loop_timer_start(options->loop, &x->timer, mono_add_ms(x->began, TICK_MS));
-    *out = x;
+    struct redis_examination *exam = mem_zalloc(sizeof *exam + n * shards * sizeof exam->servers[0]);
+    exam->options = *options;
+    exam->urls = urls;
+    exam->n_nodes = n;
+    exam->shards = shards;
+    exam->n = n * shards;
+    exam->facts = mem_zalloc(exam->n * sizeof *exam->facts);
+    exam->prefix = mem_text(str_of(redis->prefix));
+    exam->channel = join(redis->prefix, "/events");
+    exam->shard_position_key = join(redis->prefix, "/info/shards");
+    exam->slot_tags = mem_zalloc(REDIS_SLOTS * sizeof *exam->slot_tags);
+    redis_slot_tags(exam->slot_tags);
+    exam->keys = (struct redis_keys){.prefix = str_of(exam->prefix),
+                                     .layout = REDIS_FLAT,
+                                     .tags = redis->mode == REDIS_CLUSTER,
+                                     .slot_tags = exam->slot_tags};
+    exam->tls = tls;
+    exam->began = loop_now(options->loop);
+    exam->timer.fire = tick;
+    connect_servers(exam);
+    loop_timer_start(options->loop, &exam->timer, mono_add_ms(exam->began, TICK_MS));
+    *out = exam;
     return EA_OK;
 }
 
-void redis_examination_free(struct redis_examination *x)
+void redis_examination_free(struct redis_examination *exam)
 {
-    for (size_t i = 0; i < x->n; i++) {
-        conn_fini(&x->visits[i].conn);
-        resolver_free(x->visits[i].resolver);
-        mem_free(x->visits[i].sentinels);
-        for (size_t j = 0; j < EXAMINE_GREETERS && x->visits[i].greeters[j].begun; j++) {
-            conn_fini(&x->visits[i].greeters[j].conn);
+    for (size_t i = 0; i < exam->n; i++) {
+        conn_fini(&exam->servers[i].conn);
+        resolver_free(exam->servers[i].resolver);
+        mem_free(exam->servers[i].sentinels);
+        for (size_t j = 0; j < EXAMINE_HANDSHAKES && exam->servers[i].trials[j].begun; j++) {
+            conn_fini(&exam->servers[i].trials[j].conn);
         }
     }
-    redis_urls_fini(x->urls, x->n_nodes);
-    mem_free(x->urls);
-    identity_free(x->tls);
-    mem_free(x->seen);
-    mem_free(x->slot_tags);
-    mem_free(x->shards_key);
-    mem_free(x->channel);
-    mem_free(x->prefix);
-    mem_free(x);
+    redis_urls_fini(exam->urls, exam->n_nodes);
+    mem_free(exam->urls);
+    identity_free(exam->tls);
+    mem_free(exam->facts);
+    mem_free(exam->slot_tags);
+    mem_free(exam->shard_position_key);
+    mem_free(exam->channel);
+    mem_free(exam->prefix);
+    mem_free(exam);
 }

@@ -28,4 +28,4 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
                        struct error *error) EA_MUST_CHECK;
 
 /* After `done`, not inside it. */
-void redis_examination_free(struct redis_examination *x);
+void redis_examination_free(struct redis_examination *exam);

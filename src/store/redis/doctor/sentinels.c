@@ -11,41 +11,41 @@
 
 enum { REPLY_MYID, REPLY_CKQUORUM, REPLY_MASTER, REPLIES }; /* by the number of replies that follow */
 
-static void take_master(struct examined_sentinel *seen, const struct resp_value *fields)
+static void read_master(struct sentinel_facts *facts, const struct resp_value *fields)
 {
     for (size_t i = 0; fields->type == RESP_ARRAY && i + 1 < fields->n; i += 2) {
         struct str name = fields->items[i].str;
         const struct resp_value *value = &fields->items[i + 1];
         if (str_eq(name, STR("flags")) && value->str.n > 0) {
-            seen->primary_down = memmem(value->str.p, value->str.n, "s_down", 6) != NULL;
+            facts->primary_down = memmem(value->str.p, value->str.n, "s_down", 6) != NULL;
         } else if (str_eq(name, STR("down-after-milliseconds"))) {
-            (void)resp_to_u64(value, &seen->down_after_ms);
+            (void)resp_to_u64(value, &facts->down_after_ms);
         } else if (str_eq(name, STR("num-other-sentinels"))) {
-            (void)resp_to_u64(value, &seen->other_sentinels);
+            (void)resp_to_u64(value, &facts->other_sentinels);
         } else if (str_eq(name, STR("num-slaves"))) {
-            (void)resp_to_u64(value, &seen->replicas);
+            (void)resp_to_u64(value, &facts->replicas);
         }
     }
 }
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct examined_sentinel *seen = CONTAINER_OF(call, struct examined_sentinel, call);
+    struct sentinel_facts *facts = CONTAINER_OF(call, struct sentinel_facts, call);
     if (value->type == RESP_ERROR) {
-        struct error *error = str_starts(value->str, STR("NOQUORUM")) ? &seen->no_quorum : &seen->denied;
+        struct error *error = str_starts(value->str, STR("NOQUORUM")) ? &facts->no_quorum : &facts->denied;
         error->code = EA_UNAVAILABLE;
         (void)str_escape(value->str, error->text, sizeof error->text);
     } else if (call->replies == REPLY_MASTER) {
-        take_master(seen, value);
+        read_master(facts, value);
     } else if (call->replies == REPLY_MYID && value->type == RESP_STRING) {
-        seen->id = str_hash(value->str, 0);
+        facts->id = str_hash(value->str, 0);
     }
     return EA_OK;
 }
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    CONTAINER_OF(call, struct examined_sentinel, call)->asked = false;
+    CONTAINER_OF(call, struct sentinel_facts, call)->queried = false;
 }
 
 static void write_command(struct buf *out, const char *subcommand, const char *master_name)
@@ -58,55 +58,55 @@ static void write_command(struct buf *out, const char *subcommand, const char *m
     }
 }
 
-bool sentinels_examine(struct examined_sentinel *seen, size_t n, struct redis_resolver *resolver)
+bool sentinels_examine(struct sentinel_facts *facts, size_t n, struct redis_resolver *resolver)
 {
     bool done = true;
     for (size_t i = 0; i < n; i++) {
         struct redis_conn *conn = resolver_conn(resolver, i);
-        if (!seen[i].asked && conn_is_ready(conn)) {
-            seen[i] = (struct examined_sentinel){
-                .call = {.replies = REPLIES, .reply = on_reply, .lost = on_lost}, .asked = true};
+        if (!facts[i].queried && conn_is_ready(conn)) {
+            facts[i] = (struct sentinel_facts){
+                .call = {.replies = REPLIES, .reply = on_reply, .lost = on_lost}, .queried = true};
             write_command(&conn->output, "MASTER", conn->options.url->master_name);
             write_command(&conn->output, "CKQUORUM", conn->options.url->master_name);
             write_command(&conn->output, "MYID", NULL);
-            conn_sent(conn, &seen[i].call);
+            conn_sent(conn, &facts[i].call);
             conn_flush(conn);
         }
-        done = done &&
-               (seen[i].asked ? seen[i].call.replies == 0 : resolver_votes(resolver)[i].error.code != EA_OK);
+        done = done && (facts[i].queried ? facts[i].call.replies == 0
+                                         : resolver_votes(resolver)[i].error.code != EA_OK);
     }
     return done;
 }
 
-static void report_one(const struct examined_sentinel *seen, const struct sentinel_vote *vote,
+static void report_one(const struct sentinel_facts *facts, const struct sentinel_vote *vote,
                        const struct redis_address *majority, const struct redis_examine_options *options)
 {
     const char *name = vote->sentinel;
     if (vote->primary == NULL) {
-        findings_tell(options, REDIS_WRONG, name, "%s",
+        findings_emit(options, REDIS_WRONG, name, "%s",
                       vote->error.code != EA_OK ? vote->error.text : "no response from the Sentinel");
     } else if (majority != NULL && !redis_address_eq(vote->primary, majority)) {
-        findings_tell(options, REDIS_WRONG, name,
+        findings_emit(options, REDIS_WRONG, name,
                       "Sentinel reports primary %s, but the majority reports %s; correct its `sentinel "
                       "monitor` setting",
                       vote->primary->text, majority->text);
-    } else if (seen->primary_down) {
-        findings_tell(options, REDIS_WRONG, name,
+    } else if (facts->primary_down) {
+        findings_emit(options, REDIS_WRONG, name,
                       "Sentinel reports primary %s as down; if it is running, check the network and "
                       "`sentinel auth-pass`",
                       vote->primary->text);
-    } else if (seen->no_quorum.code != EA_OK) {
-        findings_tell(options, REDIS_WRONG, name, "Sentinel cannot start a failover: %s",
-                      seen->no_quorum.text);
-    } else if (seen->denied.code != EA_OK) {
-        findings_tell(options, REDIS_NOTE, name,
+    } else if (facts->no_quorum.code != EA_OK) {
+        findings_emit(options, REDIS_WRONG, name, "Sentinel cannot start a failover: %s",
+                      facts->no_quorum.text);
+    } else if (facts->denied.code != EA_OK) {
+        findings_emit(options, REDIS_NOTE, name,
                       "Sentinel reports primary %s, but its quorum and timing could not be checked: %s",
-                      vote->primary->text, seen->denied.text);
-    } else if (seen->replicas == 0) {
-        findings_tell(options, REDIS_NOTE, name,
+                      vote->primary->text, facts->denied.text);
+    } else if (facts->replicas == 0) {
+        findings_emit(options, REDIS_NOTE, name,
                       "Sentinel knows no replica of primary %s, so it cannot fail over", vote->primary->text);
     } else {
-        findings_tell(options, REDIS_GOOD, name, "Sentinel reports primary %s and has a quorum",
+        findings_emit(options, REDIS_GOOD, name, "Sentinel reports primary %s and has a quorum",
                       vote->primary->text);
     }
 }
@@ -124,45 +124,45 @@ static void report_timing(uint64_t down_after_ms, const char *name,
                           const struct redis_examine_options *options)
 {
     if (down_after_ms > RECOMMENDED_DOWN_AFTER_MS) {
-        findings_tell(options, REDIS_NOTE, name,
+        findings_emit(options, REDIS_NOTE, name,
                       "down-after-milliseconds is %" PRIu64
                       ": a crash of the primary stops leaders unless their term is at least %" PRIu64
                       " s; set it to %d and use a term of %" PRIu64 " s",
                       down_after_ms, surviving_term_s(down_after_ms), RECOMMENDED_DOWN_AFTER_MS,
                       surviving_term_s(RECOMMENDED_DOWN_AFTER_MS));
     } else if (down_after_ms > 0) {
-        findings_tell(options, REDIS_GOOD, name,
+        findings_emit(options, REDIS_GOOD, name,
                       "down-after-milliseconds is %" PRIu64
                       ": leaders survive a crash of the primary if their term is at least %" PRIu64 " s",
                       down_after_ms, surviving_term_s(down_after_ms));
     }
 }
 
-void sentinels_report(const struct examined_sentinel *seen, const struct sentinel_vote *votes,
+void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_vote *votes,
                       const struct redis_url *url, const struct redis_examine_options *options)
 {
     struct error error = ERROR_NONE;
-    const struct redis_address *majority = sentinel_tally(votes, url->n_servers, &error);
+    const struct redis_address *majority = sentinel_majority(votes, url->n_servers, &error);
     uint64_t down_after_ms = 0;
     uint64_t others = 0;
     for (size_t i = 0; i < url->n_servers; i++) {
         size_t first = 0;
-        while (first < i && (seen[i].id == 0 || seen[first].id != seen[i].id)) {
+        while (first < i && (facts[i].id == 0 || facts[first].id != facts[i].id)) {
             first++;
         }
         if (first < i) {
-            findings_tell(options, REDIS_WRONG, votes[i].sentinel,
+            findings_emit(options, REDIS_WRONG, votes[i].sentinel,
                           "duplicate Sentinel: this is the same process as %s; list each Sentinel once",
                           votes[first].sentinel);
         } else {
-            report_one(&seen[i], &votes[i], majority, options);
+            report_one(&facts[i], &votes[i], majority, options);
         }
         /* With one host down, a failover can depend on the slowest Sentinel. */
-        down_after_ms = seen[i].down_after_ms > down_after_ms ? seen[i].down_after_ms : down_after_ms;
-        others = seen[i].other_sentinels > others ? seen[i].other_sentinels : others;
+        down_after_ms = facts[i].down_after_ms > down_after_ms ? facts[i].down_after_ms : down_after_ms;
+        others = facts[i].other_sentinels > others ? facts[i].other_sentinels : others;
     }
     if (others >= url->n_servers) {
-        findings_tell(
+        findings_emit(
             options, REDIS_NOTE, url->name,
             "the URL lists %zu of %" PRIu64
             " Sentinels; list each with addr=, so that one stale Sentinel cannot choose the primary",

@@ -4,9 +4,9 @@
 #include "store/redis/conn/resolver.h"
 #include "store/redis/doctor/examine.h"
 
-struct examined_sentinel {
+struct sentinel_facts {
     struct redis_call call;
-    bool asked;
+    bool queried;
     struct error denied;    /* a diagnostic command failed */
     struct error no_quorum; /* from SENTINEL CKQUORUM */
     uint64_t id;            /* hash of SENTINEL MYID; 0: unknown */
@@ -18,7 +18,7 @@ struct examined_sentinel {
 };
 
 /* Queries the Sentinels that have connected. Returns true once each has replied or failed. */
-bool sentinels_examine(struct examined_sentinel *seen, size_t n, struct redis_resolver *resolver);
+bool sentinels_examine(struct sentinel_facts *facts, size_t n, struct redis_resolver *resolver);
 
-void sentinels_report(const struct examined_sentinel *seen, const struct sentinel_vote *votes,
+void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_vote *votes,
                       const struct redis_url *url, const struct redis_examine_options *options);

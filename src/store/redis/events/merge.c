@@ -7,33 +7,33 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define PATIENCE_MS   100   /* so long the other nodes' notices are waited for; then the quorum is asked */
-#define UNPROVEN_MS   5000  /* so long a grant that the quorum does not confirm may still be under way */
-#define RETRY_MS      1000  /* the quorum could not say */
-#define BUSY_MS       10    /* too many questions at once */
-#define SOON_MS       1000  /* what ends sooner is asked for when it ends */
-#define TOGETHER_MS   250   /* else up to so much earlier, with others */
-#define KEPT_MS       60000 /* an election without a leader: late doubles are still known as such */
-#define HINTS_MAX     64    /* of one election */
-#define SWEEP_BUCKETS 64    /* per turn */
+#define CONFIRM_WAIT_MS 100   /* so long the other nodes' notices are waited for; then the quorum is asked */
+#define UNCONFIRMED_MS  5000  /* so long a grant that the quorum does not confirm may still be under way */
+#define RETRY_MS        1000  /* the quorum could not say */
+#define BUSY_MS         10    /* too many questions at once */
+#define SOON_MS         1000  /* what ends sooner is asked for when it ends */
+#define BATCH_WINDOW_MS 250   /* else up to so much earlier, with others */
+#define VACANT_KEPT_MS  60000 /* an election without a leader: late doubles are still known as such */
+#define PENDING_MAX     64    /* of one election */
+#define SWEEP_BUCKETS   64    /* per turn */
 
 /* What at least one node has published, and nothing was told of yet. */
-struct hint {
-    struct hint *next;
+struct pending_change {
+    struct pending_change *next;
     enum election_action action;
     uint64_t token;
     struct wall at;
     struct mono seen;
     int32_t term_ms;
     uint16_t nodes; /* who has published it: a bit each */
-    bool sure;      /* the quorum says so */
+    bool confirmed; /* the quorum says so */
     struct str leader;
     struct str previous;
     char bytes[];
 };
 
 /*
- * An election, and what was told of it last: a start (`led`) or an end of `token`.
+ * An election, and what was told of it last: a start (`has_leader`) or an end of `token`.
  *
  *     unknown ──any──► led ◄──start── vacant ──a minute──► (freed)
  *                       └────end────────►
@@ -42,18 +42,18 @@ struct merge_item {
     struct map_node node;
     struct wheel_entry timer;
     bool known;
-    bool led;
-    bool asked;
+    bool has_leader;
+    bool reading;
     uint64_t token;
     uint64_t resigned; /* token of a resignation that was dropped before it was confirmed */
     char *leader;      /* of that tenure */
     uint8_t leader_bytes;
     struct mono expires;
     struct wall expires_at;
-    struct mono ask_at;    /* not before; MONO_NEVER: nothing to ask for */
-    struct mono forget_at; /* vacant */
-    struct hint *hints;    /* in order */
-    unsigned n_hints;
+    struct mono read_at;            /* not before; MONO_NEVER: nothing to ask for */
+    struct mono forget_at;          /* vacant */
+    struct pending_change *pending; /* in order */
+    unsigned n_pending;
     struct str kind;
     struct str election;
     char bytes[];
@@ -113,15 +113,15 @@ static struct str leader_of(const struct merge_item *item)
     return (struct str){item->leader, item->leader_bytes};
 }
 
-static uint64_t hash_of(const struct merge *news, struct str kind, struct str election)
+static uint64_t hash_of(const struct merge *merge, struct str kind, struct str election)
 {
-    return str_hash(election, str_hash(kind, news->seed));
+    return str_hash(election, str_hash(kind, merge->seed));
 }
 
-static struct merge_item *find(const struct merge *news, struct str kind, struct str election)
+static struct merge_item *find(const struct merge *merge, struct str kind, struct str election)
 {
-    uint64_t hash = hash_of(news, kind, election);
-    for (struct map_node *n = map_first(&news->items, hash); n != NULL; n = map_next(n, hash)) {
+    uint64_t hash = hash_of(merge, kind, election);
+    for (struct map_node *n = map_first(&merge->items, hash); n != NULL; n = map_next(n, hash)) {
         struct merge_item *item = CONTAINER_OF(n, struct merge_item, node);
         if (str_eq(item->election, election) && str_eq(item->kind, kind)) {
             return item;
@@ -130,22 +130,22 @@ static struct merge_item *find(const struct merge *news, struct str kind, struct
     return NULL;
 }
 
-static struct merge_item *find_or_add(struct merge *news, struct str kind, struct str election)
+static struct merge_item *find_or_add(struct merge *merge, struct str kind, struct str election)
 {
-    struct merge_item *item = find(news, kind, election);
+    struct merge_item *item = find(merge, kind, election);
     if (item != NULL) {
         return item;
     }
-    if (news->items.nodes >= MERGE_ELECTIONS_MAX) {
-        news->dropped++;
+    if (merge->items.nodes >= MERGE_ELECTIONS_MAX) {
+        merge->dropped++;
         return NULL;
     }
     item = mem_zalloc(sizeof *item + kind.n + election.n);
     char *at = item->bytes;
     item->kind = (struct str){put(&at, kind), kind.n};
     item->election = (struct str){put(&at, election), election.n};
-    item->ask_at = MONO_NEVER;
-    map_add(&news->items, &item->node, hash_of(news, kind, election));
+    item->read_at = MONO_NEVER;
+    map_add(&merge->items, &item->node, hash_of(merge, kind, election));
     return item;
 }
 
@@ -159,19 +159,19 @@ static void set_leader(struct merge_item *item, struct str leader)
 
 static void drop_first(struct merge_item *item)
 {
-    struct hint *hint = item->hints;
-    item->hints = hint->next;
-    item->n_hints--;
-    mem_free(hint);
+    struct pending_change *change = item->pending;
+    item->pending = change->next;
+    item->n_pending--;
+    mem_free(change);
 }
 
-static void free_item(struct merge *news, struct merge_item *item)
+static void free_item(struct merge *merge, struct merge_item *item)
 {
-    while (item->hints != NULL) {
+    while (item->pending != NULL) {
         drop_first(item);
     }
-    wheel_stop(&news->wheel, &item->timer);
-    map_remove(&news->items, &item->node);
+    wheel_stop(&merge->wheel, &item->timer);
+    map_remove(&merge->items, &item->node);
     mem_free(item->leader);
     mem_free(item);
 }
@@ -182,15 +182,15 @@ static bool is_end(enum election_action action)
 }
 
 /* The order of an election's changes. A failed claim can share its token with another candidate's; those keep their arrival order. */
-static int order(const struct merge_notice *notice, const struct hint *hint)
+static int order(const struct merge_notice *notice, const struct pending_change *change)
 {
-    if (notice->token != hint->token) {
-        return notice->token < hint->token ? -1 : 1;
+    if (notice->token != change->token) {
+        return notice->token < change->token ? -1 : 1;
     }
-    if (is_end(notice->action) != is_end(hint->action)) {
+    if (is_end(notice->action) != is_end(change->action)) {
         return is_end(notice->action) ? 1 : -1;
     }
-    return str_eq(notice->leader, hint->leader) ? 0 : 1;
+    return str_eq(notice->leader, change->leader) ? 0 : 1;
 }
 
 /* Whether this token was reported with another leader. A majority can accept a claim that then times out and is undone. */
@@ -205,13 +205,13 @@ static bool is_stale(const struct merge_item *item, uint64_t token, bool end)
     if (!item->known || token > item->token) {
         return false;
     }
-    return token < item->token || !end || !item->led;
+    return token < item->token || !end || !item->has_leader;
 }
 
-static void add_hint(struct merge_item *item, struct mono now, unsigned node,
-                     const struct merge_notice *notice)
+static void add_pending(struct merge_item *item, struct mono now, unsigned node,
+                        const struct merge_notice *notice)
 {
-    struct hint **at = &item->hints;
+    struct pending_change **at = &item->pending;
     while (*at != NULL && order(notice, *at) > 0) {
         at = &(*at)->next;
     }
@@ -219,35 +219,35 @@ static void add_hint(struct merge_item *item, struct mono now, unsigned node,
         (*at)->nodes |= (uint16_t)(1U << node);
         return;
     }
-    struct hint *hint = mem_zalloc(sizeof *hint + notice->leader.n + notice->previous.n);
-    char *bytes = hint->bytes;
-    hint->next = *at;
-    hint->action = notice->action;
-    hint->token = notice->token;
-    hint->at = notice->at;
-    hint->seen = now;
-    hint->term_ms = notice->term_ms;
-    hint->nodes = (uint16_t)(1U << node);
-    hint->leader = (struct str){put(&bytes, notice->leader), notice->leader.n};
-    hint->previous = (struct str){put(&bytes, notice->previous), notice->previous.n};
-    *at = hint;
-    item->n_hints++;
+    struct pending_change *change = mem_zalloc(sizeof *change + notice->leader.n + notice->previous.n);
+    char *bytes = change->bytes;
+    change->next = *at;
+    change->action = notice->action;
+    change->token = notice->token;
+    change->at = notice->at;
+    change->seen = now;
+    change->term_ms = notice->term_ms;
+    change->nodes = (uint16_t)(1U << node);
+    change->leader = (struct str){put(&bytes, notice->leader), notice->leader.n};
+    change->previous = (struct str){put(&bytes, notice->previous), notice->previous.n};
+    *at = change;
+    item->n_pending++;
 }
 
 /* --- telling --- */
 
-static void tell(struct merge *news, const struct merge_item *item, enum election_action action,
-                 struct str leader, struct str previous, uint64_t token, struct wall at)
+static void emit_event(struct merge *merge, const struct merge_item *item, enum election_action action,
+                       struct str leader, struct str previous, uint64_t token, struct wall at)
 {
-    news->hooks.event(news->hooks.arg, &(struct election_event){
-                                           .at = at,
-                                           .action = action,
-                                           .kind = item->kind,
-                                           .election = item->election,
-                                           .leader = leader,
-                                           .previous = previous,
-                                           .token = token,
-                                       });
+    merge->hooks.event(merge->hooks.arg, &(struct election_event){
+                                             .at = at,
+                                             .action = action,
+                                             .kind = item->kind,
+                                             .election = item->election,
+                                             .leader = leader,
+                                             .previous = previous,
+                                             .token = token,
+                                         });
 }
 
 static struct wall earlier(struct wall a, struct wall b)
@@ -255,55 +255,57 @@ static struct wall earlier(struct wall a, struct wall b)
     return a.us < b.us ? a : b;
 }
 
-static void end(struct merge *news, struct merge_item *item, enum election_action action, struct wall at)
+static void end_lease(struct merge *merge, struct merge_item *item, enum election_action action,
+                      struct wall at)
 {
-    item->led = false;
-    tell(news, item, item->resigned == item->token ? ACTION_RESIGNED : action, leader_of(item),
-         (struct str){NULL, 0}, item->token, at);
+    item->has_leader = false;
+    emit_event(merge, item, item->resigned == item->token ? ACTION_RESIGNED : action, leader_of(item),
+               (struct str){NULL, 0}, item->token, at);
 }
 
 /* A tenure begins that was told of; nothing is known to have ended the one before. */
-static void end_for_next(struct merge *news, struct merge_item *item, struct str next, struct wall at)
+static void end_lease_before(struct merge *merge, struct merge_item *item, struct str next, struct wall at)
 {
-    bool starts_over = str_eq(next, leader_of(item)) && at.us < item->expires_at.us;
-    end(news, item, starts_over ? ACTION_RESIGNED : ACTION_EXPIRED,
-        starts_over ? at : earlier(at, item->expires_at));
+    bool is_same_leader_again = str_eq(next, leader_of(item)) && at.us < item->expires_at.us;
+    end_lease(merge, item, is_same_leader_again ? ACTION_RESIGNED : ACTION_EXPIRED,
+              is_same_leader_again ? at : earlier(at, item->expires_at));
 }
 
-static void begin(struct merge *news, struct merge_item *item, enum election_action action, struct str leader,
-                  struct str previous, uint64_t token, struct wall at)
+static void begin_lease(struct merge *merge, struct merge_item *item, enum election_action action,
+                        struct str leader, struct str previous, uint64_t token, struct wall at)
 {
-    bool moves = action == ACTION_HANDED_OVER && (item->led || (!item->known && previous.n > 0));
-    if (item->led && !moves) {
-        end_for_next(news, item, leader, at);
+    bool is_handover = action == ACTION_HANDED_OVER && (item->has_leader || (!item->known && previous.n > 0));
+    if (item->has_leader && !is_handover) {
+        end_lease_before(merge, item, leader, at);
     }
     if (item->known) {
         previous = leader_of(item);
     }
-    tell(news, item, moves ? ACTION_HANDED_OVER : ACTION_ELECTED, leader, previous, token, at);
+    emit_event(merge, item, is_handover ? ACTION_HANDED_OVER : ACTION_ELECTED, leader, previous, token, at);
     set_leader(item, leader);
     item->known = true;
-    item->led = true;
+    item->has_leader = true;
     item->token = token;
 }
 
-static void apply(struct merge *news, struct merge_item *item, const struct hint *hint, struct mono now)
+static void apply(struct merge *merge, struct merge_item *item, const struct pending_change *change,
+                  struct mono now)
 {
-    if (!is_end(hint->action)) {
-        begin(news, item, hint->action, hint->leader, hint->previous, hint->token, hint->at);
-        item->expires = mono_add_ms(now, hint->term_ms);
-        item->expires_at.us = hint->at.us + (int64_t)hint->term_ms * 1000;
+    if (!is_end(change->action)) {
+        begin_lease(merge, item, change->action, change->leader, change->previous, change->token, change->at);
+        item->expires = mono_add_ms(now, change->term_ms);
+        item->expires_at.us = change->at.us + (int64_t)change->term_ms * 1000;
         return;
     }
-    if (!item->known || hint->token > item->token) { /* its start was never heard of */
-        if (item->led) {
-            end_for_next(news, item, hint->leader, hint->at);
+    if (!item->known || change->token > item->token) { /* its start was never heard of */
+        if (item->has_leader) {
+            end_lease_before(merge, item, change->leader, change->at);
         }
-        set_leader(item, hint->leader);
+        set_leader(item, change->leader);
         item->known = true;
-        item->token = hint->token;
+        item->token = change->token;
     }
-    end(news, item, ACTION_RESIGNED, hint->at);
+    end_lease(merge, item, ACTION_RESIGNED, change->at);
 }
 
 /* --- deciding --- */
@@ -314,203 +316,206 @@ static unsigned popcount(unsigned bits)
 }
 
 /* Who has published something later will not publish this any more. */
-static bool can_be_confirmed(const struct merge *news, const struct hint *hint)
+static bool can_be_confirmed(const struct merge *merge, const struct pending_change *change)
 {
     unsigned passed = 0;
-    for (const struct hint *later = hint->next; later != NULL; later = later->next) {
+    for (const struct pending_change *later = change->next; later != NULL; later = later->next) {
         passed |= later->nodes;
     }
-    return news->nodes - popcount(passed & ~(unsigned)hint->nodes) >= news->quorum;
+    return merge->nodes - popcount(passed & ~(unsigned)change->nodes) >= merge->quorum;
 }
 
 /* Nearly every tenure has been extended long before it should end. So many are asked for at one moment, a little early, which
  * costs little; one that nobody has extended is asked for again when it ends. */
-static struct mono ask_about_end(const struct merge_item *item, struct mono now)
+static struct mono expiry_check_time(const struct merge_item *item, struct mono now)
 {
     bool soon = mono_before(item->expires, mono_add_ms(now, SOON_MS));
-    return mono_add_us(item->expires, soon ? 0 : -(item->expires.us % (TOGETHER_MS * INT64_C(1000))));
+    return mono_add_us(item->expires, soon ? 0 : -(item->expires.us % (BATCH_WINDOW_MS * INT64_C(1000))));
 }
 
-static void schedule(struct merge *news, struct merge_item *item, struct mono now)
+static void schedule(struct merge *merge, struct merge_item *item, struct mono now)
 {
-    struct mono at = item->ask_at;
-    if (item->led) {
-        at = mono_min(at, ask_about_end(item, now));
+    struct mono at = item->read_at;
+    if (item->has_leader) {
+        at = mono_min(at, expiry_check_time(item, now));
     }
-    if (item->hints != NULL) {
-        at = mono_min(at, mono_add_ms(item->hints->seen, PATIENCE_MS));
+    if (item->pending != NULL) {
+        at = mono_min(at, mono_add_ms(item->pending->seen, CONFIRM_WAIT_MS));
     }
-    if (item->ask_at.us != MONO_NEVER.us) { /* it is not to be asked before */
-        at = item->ask_at;
+    if (item->read_at.us != MONO_NEVER.us) { /* it is not to be asked before */
+        at = item->read_at;
     }
     if (at.us == MONO_NEVER.us) {
-        item->forget_at = mono_add_ms(now, KEPT_MS);
+        item->forget_at = mono_add_ms(now, VACANT_KEPT_MS);
         at = item->forget_at;
     }
-    wheel_start(&news->wheel, &item->timer, item->asked ? MONO_NEVER : at);
+    wheel_start(&merge->wheel, &item->timer, item->reading ? MONO_NEVER : at);
 }
 
-static void report_lag(const struct merge *news, const struct merge_item *item)
+static void report_lag(const struct merge *merge, const struct merge_item *item)
 {
-    if (news->hooks.lagged != NULL) {
-        news->hooks.lagged(news->hooks.arg, item->kind, item->election);
+    if (merge->hooks.lagged != NULL) {
+        merge->hooks.lagged(merge->hooks.arg, item->kind, item->election);
     }
 }
 
 /* After a stall, one node's whole backlog is read before another node can confirm any of it. */
-static void overflow(const struct merge *news, struct merge_item *item, const struct hint *dropped)
+static void overflow(const struct merge *merge, struct merge_item *item, const struct pending_change *dropped)
 {
     if (is_end(dropped->action) && dropped->token == item->token) {
         item->resigned = dropped->token;
     }
-    report_lag(news, item);
+    report_lag(merge, item);
 }
 
 /* Tells what is certain by now. */
-static void settle(struct merge *news, struct merge_item *item, struct mono now)
+static void emit_confirmed(struct merge *merge, struct merge_item *item, struct mono now)
 {
-    while (item->hints != NULL) {
-        struct hint *hint = item->hints;
-        bool stale = is_stale(item, hint->token, is_end(hint->action));
-        if (!stale && (hint->sure || popcount(hint->nodes) >= news->quorum)) {
-            apply(news, item, hint, now);
-        } else if (!stale && can_be_confirmed(news, hint)) {
-            if (item->n_hints <= HINTS_MAX) {
+    while (item->pending != NULL) {
+        struct pending_change *change = item->pending;
+        bool stale = is_stale(item, change->token, is_end(change->action));
+        if (!stale && (change->confirmed || popcount(change->nodes) >= merge->quorum)) {
+            apply(merge, item, change, now);
+        } else if (!stale && can_be_confirmed(merge, change)) {
+            if (item->n_pending <= PENDING_MAX) {
                 break;
             }
-            overflow(news, item, hint);
+            overflow(merge, item, change);
         }
         drop_first(item);
     }
-    schedule(news, item, now);
+    schedule(merge, item, now);
 }
 
-void merge_heard(struct merge *news, struct merge_now now, unsigned node, const struct merge_notice *notice)
+void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
+                     const struct merge_notice *notice)
 {
-    assert(node < news->nodes);
-    struct merge_item *item = find_or_add(news, notice->kind, notice->election);
+    assert(node < merge->nodes);
+    struct merge_item *item = find_or_add(merge, notice->kind, notice->election);
     if (item != NULL && contradicts(item, notice->token, notice->leader)) {
-        item->ask_at = mono_min(item->ask_at, mono_add_ms(now.mono, PATIENCE_MS));
-        schedule(news, item, now.mono);
+        item->read_at = mono_min(item->read_at, mono_add_ms(now.mono, CONFIRM_WAIT_MS));
+        schedule(merge, item, now.mono);
     } else if (item != NULL && !is_stale(item, notice->token, is_end(notice->action))) {
-        add_hint(item, now.mono, node, notice);
-        settle(news, item, now.mono);
+        add_pending(item, now.mono, node, notice);
+        emit_confirmed(merge, item, now.mono);
     }
 }
 
 /* --- what the quorum says --- */
 
 /* The hints in the light of who leads now (0: nobody). */
-static void judge_hints(struct merge_item *item, struct merge_now now, uint64_t token, struct str leader)
+static void reconcile_pending(struct merge_item *item, struct merge_now now, uint64_t token,
+                              struct str leader)
 {
-    struct hint **at = &item->hints;
+    struct pending_change **at = &item->pending;
     while (*at != NULL) {
-        struct hint *hint = *at;
-        bool end_of_ours = is_end(hint->action) && item->known && hint->token == item->token;
-        bool old = mono_sub(now.mono, hint->seen) >= UNPROVEN_MS * INT64_C(1000);
-        bool failed = hint->token == token && !str_eq(hint->leader, leader);
-        bool gone = (token != 0 && hint->token < token && !end_of_ours) || old || failed;
-        hint->sure = hint->sure || (!is_end(hint->action) && hint->token == token && !failed) ||
-                     (end_of_ours && hint->token != token);
-        if (gone && !hint->sure) {
-            *at = hint->next;
-            item->n_hints--;
-            mem_free(hint);
+        struct pending_change *change = *at;
+        bool ends_known_lease = is_end(change->action) && item->known && change->token == item->token;
+        bool old = mono_sub(now.mono, change->seen) >= UNCONFIRMED_MS * INT64_C(1000);
+        bool failed = change->token == token && !str_eq(change->leader, leader);
+        bool obsolete = (token != 0 && change->token < token && !ends_known_lease) || old || failed;
+        change->confirmed = change->confirmed ||
+                            (!is_end(change->action) && change->token == token && !failed) ||
+                            (ends_known_lease && change->token != token);
+        if (obsolete && !change->confirmed) {
+            *at = change->next;
+            item->n_pending--;
+            mem_free(change);
         } else {
-            at = &hint->next;
+            at = &change->next;
         }
     }
 }
 
-static void set_expiry(struct merge_item *item, struct merge_now now, const struct merge_present *present)
+static void set_expiry(struct merge_item *item, struct merge_now now, const struct merge_lease *lease)
 {
-    item->expires = present->expires.us != 0 ? present->expires : mono_add_ms(now.mono, RETRY_MS);
+    item->expires = lease->expires.us != 0 ? lease->expires : mono_add_ms(now.mono, RETRY_MS);
     item->expires_at.us = now.wall.us + mono_sub(item->expires, now.mono);
 }
 
 /* True if it could be used. */
-static bool take_led(struct merge *news, struct merge_item *item, struct merge_now now,
-                     const struct merge_present *present)
+static bool apply_leader(struct merge *merge, struct merge_item *item, struct merge_now now,
+                         const struct merge_lease *lease)
 {
-    if (present->token ==
-        0) { /* a foreign agent's, or a tenure that stands on too few nodes at this moment */
-        if (item->led && !str_eq(present->leader, leader_of(item))) {
-            end(news, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
+    if (lease->token == 0) { /* a foreign agent's, or a tenure that stands on too few nodes at this moment */
+        if (item->has_leader && !str_eq(lease->leader, leader_of(item))) {
+            end_lease(merge, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
         }
         return false;
     }
-    judge_hints(item, now, present->token, present->leader);
-    settle(news, item, now.mono);
-    if (present->token < item->token) { /* older than what was told since */
+    reconcile_pending(item, now, lease->token, lease->leader);
+    emit_confirmed(merge, item, now.mono);
+    if (lease->token < item->token) { /* older than what was told since */
         return false;
     }
-    bool is_news = item->known && (present->token > item->token || !item->led);
-    if (contradicts(item, present->token, present->leader)) {
-        set_leader(item, present->leader);
-        item->led = true;
-        report_lag(news, item); /* observers would discard a second start of this token */
-    } else if (is_news) {
-        begin(news, item, ACTION_ELECTED, present->leader, (struct str){NULL, 0}, present->token, now.wall);
+    bool is_new_lease = item->known && (lease->token > item->token || !item->has_leader);
+    if (contradicts(item, lease->token, lease->leader)) {
+        set_leader(item, lease->leader);
+        item->has_leader = true;
+        report_lag(merge, item); /* observers would discard a second start of this token */
+    } else if (is_new_lease) {
+        begin_lease(merge, item, ACTION_ELECTED, lease->leader, (struct str){NULL, 0}, lease->token,
+                    now.wall);
     } else if (!item->known) {
-        set_leader(item, present->leader);
+        set_leader(item, lease->leader);
         item->known = true;
-        item->led = true;
-        item->token = present->token;
+        item->has_leader = true;
+        item->token = lease->token;
     }
-    set_expiry(item, now, present);
+    set_expiry(item, now, lease);
     return true;
 }
 
-static void take_nobody(struct merge *news, struct merge_item *item, struct merge_now now)
+static void apply_vacancy(struct merge *merge, struct merge_item *item, struct merge_now now)
 {
-    judge_hints(item, now, 0, STR(""));
-    settle(news, item, now.mono);
-    if (item->led) {
-        end(news, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
+    reconcile_pending(item, now, 0, STR(""));
+    emit_confirmed(merge, item, now.mono);
+    if (item->has_leader) {
+        end_lease(merge, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
     }
 }
 
-void merge_answered(struct merge *news, struct merge_now now, struct merge_item *item,
-                    const struct merge_present *present)
+void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item *item,
+                   const struct merge_lease *lease)
 {
-    assert(item->asked);
-    item->asked = false;
-    item->ask_at = MONO_NEVER;
+    assert(item->reading);
+    item->reading = false;
+    item->read_at = MONO_NEVER;
     bool decided = false;
-    if (present->answer == MERGE_LED) {
-        decided = take_led(news, item, now, present);
-    } else if (present->answer == MERGE_NOBODY) {
-        take_nobody(news, item, now);
+    if (lease->result == MERGE_LED) {
+        decided = apply_leader(merge, item, now, lease);
+    } else if (lease->result == MERGE_VACANT) {
+        apply_vacancy(merge, item, now);
         decided = true;
     }
-    if (!decided || item->hints != NULL) {
-        item->ask_at = mono_add_ms(now.mono, RETRY_MS);
+    if (!decided || item->pending != NULL) {
+        item->read_at = mono_add_ms(now.mono, RETRY_MS);
     }
-    schedule(news, item, now.mono);
+    schedule(merge, item, now.mono);
 }
 
-void merge_learnt(struct merge *news, struct merge_now now, struct str kind, struct str election,
-                  const struct merge_present *present)
+void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
+                 const struct merge_lease *lease)
 {
-    if (present->answer != MERGE_LED || present->token == 0) {
+    if (lease->result != MERGE_LED || lease->token == 0) {
         return;
     }
-    struct merge_item *item = find_or_add(news, kind, election);
-    if (item != NULL && !item->asked && (!item->known || present->token >= item->token)) {
-        (void)take_led(news, item, now, present);
-        schedule(news, item, now.mono);
+    struct merge_item *item = find_or_add(merge, kind, election);
+    if (item != NULL && !item->reading && (!item->known || lease->token >= item->token)) {
+        (void)apply_leader(merge, item, now, lease);
+        schedule(merge, item, now.mono);
     }
 }
 
 /* --- time --- */
 
 /* Nothing is in doubt but whether it was extended, and it was: through this agent. */
-static bool runs_on(const struct merge *news, struct merge_item *item, struct merge_now now)
+static bool was_renewed_locally(const struct merge *merge, struct merge_item *item, struct merge_now now)
 {
-    if (!item->led || item->hints != NULL || item->ask_at.us != MONO_NEVER.us) {
+    if (!item->has_leader || item->pending != NULL || item->read_at.us != MONO_NEVER.us) {
         return false;
     }
-    struct mono until = news->hooks.runs(news->hooks.arg, item->kind, item->election, item->token);
+    struct mono until = merge->hooks.valid_until(merge->hooks.arg, item->kind, item->election, item->token);
     if (!mono_before(now.mono, until)) {
         return false;
     }
@@ -519,78 +524,78 @@ static bool runs_on(const struct merge *news, struct merge_item *item, struct me
     return true;
 }
 
-static void on_item(struct merge *news, struct merge_item *item, struct merge_now now)
+static void on_item_timer(struct merge *merge, struct merge_item *item, struct merge_now now)
 {
-    bool vacant = !item->led && item->hints == NULL && item->ask_at.us == MONO_NEVER.us;
+    bool vacant = !item->has_leader && item->pending == NULL && item->read_at.us == MONO_NEVER.us;
     if (vacant) {
-        free_item(news, item);
+        free_item(merge, item);
         return;
     }
-    if (runs_on(news, item, now)) {
-        schedule(news, item, now.mono);
+    if (was_renewed_locally(merge, item, now)) {
+        schedule(merge, item, now.mono);
         return;
     }
-    item->asked = true;
-    if (!news->hooks.ask(news->hooks.arg, item, item->kind, item->election)) {
-        item->asked = false;
-        item->ask_at = mono_add_ms(now.mono, BUSY_MS);
+    item->reading = true;
+    if (!merge->hooks.read(merge->hooks.arg, item, item->kind, item->election)) {
+        item->reading = false;
+        item->read_at = mono_add_ms(now.mono, BUSY_MS);
     }
-    schedule(news, item, now.mono);
+    schedule(merge, item, now.mono);
 }
 
-static void ask_soon(struct map_node *node, void *arg)
+static void schedule_read(struct map_node *node, void *arg)
 {
     struct merge_item *item = CONTAINER_OF(node, struct merge_item, node);
-    struct merge *news = arg;
-    if (!item->asked) {
-        item->ask_at = news->sweep_at;
-        wheel_start(&news->wheel, &item->timer, item->ask_at);
+    struct merge *merge = arg;
+    if (!item->reading) {
+        item->read_at = merge->sweep_at;
+        wheel_start(&merge->wheel, &item->timer, item->read_at);
     }
 }
 
-void merge_listening(struct merge *news, struct merge_now now)
+void merge_on_subscribed(struct merge *merge, struct merge_now now)
 {
-    news->sweep_cursor = 0;
-    wheel_start(&news->wheel, &news->sweep, now.mono);
+    merge->sweep_cursor = 0;
+    wheel_start(&merge->wheel, &merge->sweep, now.mono);
 }
 
-static void sweep(struct merge *news, struct merge_now now)
+static void sweep(struct merge *merge, struct merge_now now)
 {
-    news->sweep_at = now.mono;
+    merge->sweep_at = now.mono;
     for (unsigned i = 0; i < SWEEP_BUCKETS; i++) {
-        news->sweep_cursor = map_scan(&news->items, news->sweep_cursor, ask_soon, news);
-        if (news->sweep_cursor == 0) {
+        merge->sweep_cursor = map_scan(&merge->items, merge->sweep_cursor, schedule_read, merge);
+        if (merge->sweep_cursor == 0) {
             return;
         }
     }
-    wheel_start(&news->wheel, &news->sweep, mono_add_ms(now.mono, 1));
+    wheel_start(&merge->wheel, &merge->sweep, mono_add_ms(now.mono, 1));
 }
 
-void merge_timer(struct merge *news, struct merge_now now)
+void merge_timer(struct merge *merge, struct merge_now now)
 {
     struct wheel_entry *entry;
-    while ((entry = wheel_pop(&news->wheel, now.mono)) != NULL) {
-        if (entry == &news->sweep) {
-            sweep(news, now);
+    while ((entry = wheel_pop(&merge->wheel, now.mono)) != NULL) {
+        if (entry == &merge->sweep) {
+            sweep(merge, now);
         } else {
-            on_item(news, CONTAINER_OF(entry, struct merge_item, timer), now);
+            on_item_timer(merge, CONTAINER_OF(entry, struct merge_item, timer), now);
         }
     }
 }
 
-struct mono merge_next(const struct merge *news)
+struct mono merge_next(const struct merge *merge)
 {
-    return wheel_next(&news->wheel);
+    return wheel_next(&merge->wheel);
 }
 
 /* --- life --- */
 
-void merge_init(struct merge *news, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
+void merge_init(struct merge *merge, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
                 struct mono now)
 {
-    *news = (struct merge){.nodes = nodes, .quorum = nodes / 2 + 1, .seed = seed, .hooks = *hooks};
-    map_init(&news->items);
-    wheel_init(&news->wheel, now);
+    *merge = (struct merge){.nodes = nodes, .quorum = nodes / 2 + 1, .seed = seed, .hooks = *hooks};
+    map_init(&merge->items);
+    wheel_init(&merge->wheel, now);
 }
 
 static void free_visited(struct map_node *node, void *arg)
@@ -598,11 +603,11 @@ static void free_visited(struct map_node *node, void *arg)
     free_item(arg, CONTAINER_OF(node, struct merge_item, node));
 }
 
-void merge_fini(struct merge *news)
+void merge_fini(struct merge *merge)
 {
     uint64_t cursor = 0;
-    while (news->items.nodes > 0) {
-        cursor = map_scan(&news->items, cursor, free_visited, news);
+    while (merge->items.nodes > 0) {
+        cursor = map_scan(&merge->items, cursor, free_visited, merge);
     }
-    map_fini(&news->items);
+    map_fini(&merge->items);
 }

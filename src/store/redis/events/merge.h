@@ -36,10 +36,10 @@ struct merge_notice {
 bool merge_notice_read(struct str text, struct merge_notice *out);
 
 /* What the quorum says. */
-enum merge_answer { MERGE_LED, MERGE_NOBODY, MERGE_UNDECIDED };
+enum merge_result { MERGE_LED, MERGE_VACANT, MERGE_UNDECIDED };
 
-struct merge_present {
-    enum merge_answer answer;
+struct merge_lease {
+    enum merge_result result;
     struct str leader;
     uint64_t token;      /* 0: not known, or a foreign agent's */
     struct mono expires; /* 0: not known */
@@ -55,10 +55,10 @@ struct merge_item;
 struct merge_hooks {
     /* Slices are valid during the call. */
     void (*event)(void *arg, const struct election_event *event);
-    /* Asks the quorum who leads; merge_answered() follows, perhaps within the call. False: not now. */
-    bool (*ask)(void *arg, struct merge_item *item, struct str kind, struct str election);
+    /* Asks the quorum who leads; merge_on_read() follows, perhaps within the call. False: not now. */
+    bool (*read)(void *arg, struct merge_item *item, struct str kind, struct str election);
     /* Until when this tenure runs for certain, without asking anybody; 0: that is not known. */
-    struct mono (*runs)(void *arg, struct str kind, struct str election, uint64_t token);
+    struct mono (*valid_until)(void *arg, struct str kind, struct str election, uint64_t token);
     void *arg;
     /* Changes of this election were dropped. NULL: not wanted. */
     void (*lagged)(void *arg, struct str kind, struct str election);
@@ -77,21 +77,22 @@ struct merge {
     uint64_t dropped; /* notices of elections over the bound */
 };
 
-void merge_init(struct merge *news, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
+void merge_init(struct merge *merge, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
                 struct mono now);
-void merge_fini(struct merge *news);
+void merge_fini(struct merge *merge);
 
-void merge_heard(struct merge *news, struct merge_now now, unsigned node, const struct merge_notice *notice);
+void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
+                     const struct merge_notice *notice);
 
 /* Somebody learnt who leads, and will want to know how it goes on. Tells nothing that is not news. */
-void merge_learnt(struct merge *news, struct merge_now now, struct str kind, struct str election,
-                  const struct merge_present *present);
+void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
+                 const struct merge_lease *lease);
 
-void merge_answered(struct merge *news, struct merge_now now, struct merge_item *item,
-                    const struct merge_present *present);
+void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item *item,
+                   const struct merge_lease *lease);
 
 /* A node is listened to (again): what it published meanwhile is lost. */
-void merge_listening(struct merge *news, struct merge_now now);
+void merge_on_subscribed(struct merge *merge, struct merge_now now);
 
-void merge_timer(struct merge *news, struct merge_now now);
-struct mono merge_next(const struct merge *news); /* MONO_NEVER: no timer */
+void merge_timer(struct merge *merge, struct merge_now now);
+struct mono merge_next(const struct merge *merge); /* MONO_NEVER: no timer */

@@ -12,235 +12,236 @@
 #include "store/redis/metadata/leader.h"
 #include "store/redis/worker/state.h"
 
-#define QUESTIONS_MAX 256 /* to the quorum at once */
-#define DEFER_MAX_MS  1000
+#define READS_MAX    256 /* to the quorum at once */
+#define DEFER_MAX_MS 1000
 
-struct listener {
-    struct redis_pubsub *listen;
+struct node_subscription {
+    struct redis_pubsub *pubsub;
     struct redis_conn conn;
     unsigned node;
-    size_t address; /* cluster: which of the seeds */
-    bool deaf;      /* was told */
+    size_t address;   /* cluster: which of the seeds */
+    bool loss_logged; /* was told */
 };
 
-struct question {
+struct lease_read {
     struct election_request request;
-    struct redis_pubsub *listen;
+    struct redis_pubsub *pubsub;
     struct merge_item *item;
 };
 
 struct redis_pubsub {
     struct redis_store *store;
     struct redis_worker *worker;
-    struct merge news;
+    struct merge merge;
     struct loop_timer timer;
-    struct loop_task settle;
-    struct slab questions;
-    unsigned n_questions;
-    bool told_dropped;
-    size_t n_listeners;
-    struct listener listeners[];
+    struct loop_task update;
+    struct slab reads;
+    unsigned n_reads;
+    bool overflow_logged;
+    size_t n_subscriptions;
+    struct node_subscription subscriptions[];
 };
 
-static struct merge_now merge_now_of(const struct redis_pubsub *listen)
+static struct merge_now merge_now_of(const struct redis_pubsub *pubsub)
 {
-    return (struct merge_now){loop_now(listen->worker->loop), loop_wall(listen->worker->loop)};
+    return (struct merge_now){loop_now(pubsub->worker->loop), loop_wall(pubsub->worker->loop)};
 }
 
-static void touch(struct redis_pubsub *listen)
+static void schedule_update(struct redis_pubsub *pubsub)
 {
-    loop_at_end(listen->worker->loop, LOOP_STAGE_STORE, &listen->settle);
+    loop_at_end(pubsub->worker->loop, LOOP_STAGE_STORE, &pubsub->update);
 }
 
-static void settle(struct loop *loop, struct loop_task *task)
+static void update_timer(struct loop *loop, struct loop_task *task)
 {
-    struct redis_pubsub *listen = CONTAINER_OF(task, struct redis_pubsub, settle);
-    loop_timer_start(loop, &listen->timer, merge_next(&listen->news)); /* MONO_NEVER stops it */
-    if (listen->news.dropped > 0 && !listen->told_dropped) {
-        listen->told_dropped = true;
+    struct redis_pubsub *pubsub = CONTAINER_OF(task, struct redis_pubsub, update);
+    loop_timer_start(loop, &pubsub->timer, merge_next(&pubsub->merge)); /* MONO_NEVER stops it */
+    if (pubsub->merge.dropped > 0 && !pubsub->overflow_logged) {
+        pubsub->overflow_logged = true;
         log_warning("redis", "too many elections to track; some leader changes will not be reported",
                     LOG_UINT("followed", MERGE_ELECTIONS_MAX));
     }
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_pubsub *listen = CONTAINER_OF(timer, struct redis_pubsub, timer);
-    merge_timer(&listen->news, merge_now_of(listen));
-    touch(listen);
+    struct redis_pubsub *pubsub = CONTAINER_OF(timer, struct redis_pubsub, timer);
+    merge_timer(&pubsub->merge, merge_now_of(pubsub));
+    schedule_update(pubsub);
 }
 
 /* --- the news' hooks --- */
 
 static void on_event(void *arg, const struct election_event *event)
 {
-    const struct redis_pubsub *listen = arg;
-    const struct store_options *options = &listen->store->options;
-    if (!listen->store->closing) {
+    const struct redis_pubsub *pubsub = arg;
+    const struct store_options *options = &pubsub->store->options;
+    if (!pubsub->store->closing) {
         struct election_event full = *event;
         if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
-            full.metadata = leader_metadata_cached(listen->worker, event);
+            full.metadata = leader_metadata_cached(pubsub->worker, event);
         }
-        options->on_event(options->user, listen->worker->index, &full);
+        options->on_event(options->user, pubsub->worker->index, &full);
     }
 }
 
 static void on_lagged(void *arg, struct str kind, struct str election)
 {
-    const struct redis_pubsub *listen = arg;
-    const struct store_options *options = &listen->store->options;
-    if (!listen->store->closing && options->on_lagged != NULL) {
+    const struct redis_pubsub *pubsub = arg;
+    const struct store_options *options = &pubsub->store->options;
+    if (!pubsub->store->closing && options->on_lagged != NULL) {
         options->on_lagged(options->user, kind, election);
     }
 }
 
-static void answered(struct election_request *request)
+static void finish_read(struct election_request *request)
 {
-    struct question *question = request->user;
-    struct redis_pubsub *listen = question->listen;
-    struct merge_present present = {
-        .answer = request->err == EA_OK          ? MERGE_LED
-                  : request->err == EA_NOT_FOUND ? MERGE_NOBODY
+    struct lease_read *read = request->user;
+    struct redis_pubsub *pubsub = read->pubsub;
+    struct merge_lease lease = {
+        .result = request->err == EA_OK          ? MERGE_LED
+                  : request->err == EA_NOT_FOUND ? MERGE_VACANT
                                                  : MERGE_UNDECIDED,
         .leader = request->lease.leader,
         .token = request->lease.token,
         .expires = request->lease.expires,
     };
-    merge_answered(&listen->news, merge_now_of(listen), question->item, &present);
-    listen->n_questions--;
-    slab_free(&listen->questions, question);
-    touch(listen);
+    merge_on_read(&pubsub->merge, merge_now_of(pubsub), read->item, &lease);
+    pubsub->n_reads--;
+    slab_free(&pubsub->reads, read);
+    schedule_update(pubsub);
 }
 
 /* The read can reveal a leader whose announcement was missed. */
 static void on_read(struct election_request *request)
 {
-    const struct question *question = request->user;
-    leader_metadata_fill(question->listen->worker, request, INT64_MAX, answered);
+    const struct lease_read *read = request->user;
+    leader_metadata_fill(read->pubsub->worker, request, INT64_MAX, finish_read);
 }
 
-static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct str election)
+static bool start_read(void *arg, struct merge_item *item, struct str kind, struct str election)
 {
-    struct redis_pubsub *listen = arg;
-    struct redis_worker *worker = listen->worker;
+    struct redis_pubsub *pubsub = arg;
+    struct redis_worker *worker = pubsub->worker;
     struct redis_group *group = group_of(worker, kind, election);
-    if (listen->n_questions == QUESTIONS_MAX || listen->store->closing || !group->is_up) {
+    if (pubsub->n_reads == READS_MAX || pubsub->store->closing || !group->is_up) {
         return false;
     }
-    struct question *question = slab_alloc(&listen->questions);
-    *question = (struct question){.listen = listen, .item = item};
-    question->request = (struct election_request){
+    struct lease_read *read = slab_alloc(&pubsub->reads);
+    *read = (struct lease_read){.pubsub = pubsub, .item = item};
+    read->request = (struct election_request){
         .op = OP_GET, /* of which many travel together */
         .kind = kind,
         .election = election,
         .start = loop_now(worker->loop),
-        .deadline = mono_add_ms(loop_now(worker->loop), listen->store->redis.operation_timeout_ms),
+        .deadline = mono_add_ms(loop_now(worker->loop), pubsub->store->redis.operation_timeout_ms),
         .done = on_read,
-        .user = question,
+        .user = read,
         .worker = worker->index,
     };
-    listen->n_questions++;
-    group_submit(group, &question->request);
+    pubsub->n_reads++;
+    group_submit(group, &read->request);
     return true;
 }
 
-static struct mono on_runs(void *arg, struct str kind, struct str election, uint64_t token)
+static struct mono lease_valid_until(void *arg, struct str kind, struct str election, uint64_t token)
 {
-    const struct redis_pubsub *listen = arg;
-    return quorum_runs(group_of(listen->worker, kind, election)->quorum, kind, election, token);
+    const struct redis_pubsub *pubsub = arg;
+    return quorum_runs(group_of(pubsub->worker, kind, election)->quorum, kind, election, token);
 }
 
 /* --- the connections --- */
 
 static void on_message(struct redis_conn *conn, struct str text)
 {
-    struct listener *listener = conn->options.user;
-    struct redis_pubsub *listen = listener->listen;
+    struct node_subscription *subscription = conn->options.user;
+    struct redis_pubsub *pubsub = subscription->pubsub;
     struct merge_notice notice;
     if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
-        if (atomic_load_explicit(&listen->store->watched, memory_order_relaxed)) {
-            merge_heard(&listen->news, merge_now_of(listen), listener->node, &notice);
-            touch(listen);
+        if (atomic_load_explicit(&pubsub->store->events_subscribed, memory_order_relaxed)) {
+            merge_on_notice(&pubsub->merge, merge_now_of(pubsub), subscription->node, &notice);
+            schedule_update(pubsub);
         }
-    } else if (!leader_metadata_receive(listen->worker, text) && listen->store->options.on_message != NULL &&
-               !listen->store->closing) {
-        listen->store->options.on_message(listen->store->options.user, text);
+    } else if (!leader_metadata_receive(pubsub->worker, text) && pubsub->store->options.on_message != NULL &&
+               !pubsub->store->closing) {
+        pubsub->store->options.on_message(pubsub->store->options.user, text);
     }
 }
 
 /* Requests stop waiting once a majority of every shard is subscribed, or every server has been tried. */
-static void note_progress(struct redis_pubsub *listen)
+static void note_progress(struct redis_pubsub *pubsub)
 {
     size_t missing = 0;
     size_t untried = 0;
-    for (size_t i = 0; i < listen->n_listeners; i++) {
-        bool ready = conn_is_ready(&listen->listeners[i].conn);
+    for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
+        bool ready = conn_is_ready(&pubsub->subscriptions[i].conn);
         missing += !ready;
-        untried += !ready && !listen->listeners[i].deaf;
+        untried += !ready && !pubsub->subscriptions[i].loss_logged;
     }
-    if (untried == 0 || missing <= listen->store->n_nodes / 2) {
-        atomic_store_explicit(&listen->store->subscribed, true, memory_order_release);
+    if (untried == 0 || missing <= pubsub->store->n_nodes / 2) {
+        atomic_store_explicit(&pubsub->store->subscribed, true, memory_order_release);
     }
 }
 
 /* Called when a subscription comes up: whether a majority's notices could have been missed until now. */
-static bool ends_gap(const struct listener *listener)
+static bool ends_gap(const struct node_subscription *subscription)
 {
-    const struct redis_pubsub *listen = listener->listen;
+    const struct redis_pubsub *pubsub = subscription->pubsub;
     size_t missing = 1;
-    for (size_t i = 0; i < listen->n_listeners; i++) {
-        missing += &listen->listeners[i] != listener && !conn_is_ready(&listen->listeners[i].conn);
+    for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
+        missing +=
+            &pubsub->subscriptions[i] != subscription && !conn_is_ready(&pubsub->subscriptions[i].conn);
     }
-    return atomic_load(&listen->store->subscribed) && missing > listen->store->n_nodes / 2;
+    return atomic_load(&pubsub->store->subscribed) && missing > pubsub->store->n_nodes / 2;
 }
 
-static void up(struct redis_conn *conn)
+static void on_up(struct redis_conn *conn)
 {
-    struct listener *listener = conn->options.user;
-    if (listener->deaf) {
-        listener->deaf = false;
+    struct node_subscription *subscription = conn->options.user;
+    if (subscription->loss_logged) {
+        subscription->loss_logged = false;
         log_info("redis", "Redis subscription restored",
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)));
     }
-    if (ends_gap(listener)) { /* the merge rechecks only the elections that it knows */
-        on_lagged(listener->listen, STR(""), STR(""));
+    if (ends_gap(subscription)) { /* the merge rechecks only the elections that it knows */
+        on_lagged(subscription->pubsub, STR(""), STR(""));
     }
-    note_progress(listener->listen);
-    merge_listening(&listener->listen->news, merge_now_of(listener->listen));
-    touch(listener->listen);
+    note_progress(subscription->pubsub);
+    merge_on_subscribed(&subscription->pubsub->merge, merge_now_of(subscription->pubsub));
+    schedule_update(subscription->pubsub);
 }
 
-static void down(struct redis_conn *conn, const char *reason)
+static void on_down(struct redis_conn *conn, const char *reason)
 {
-    struct listener *listener = conn->options.user;
-    struct redis_store *store = listener->listen->store;
-    if (!listener->deaf && !store->closing) {
-        listener->deaf = true;
+    struct node_subscription *subscription = conn->options.user;
+    struct redis_store *store = subscription->pubsub->store;
+    if (!subscription->loss_logged && !store->closing) {
+        subscription->loss_logged = true;
         log_info("redis", "Redis subscription lost; leader changes will be detected with a delay",
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)),
                  LOG_TEXT("why", reason));
     }
-    note_progress(listener->listen);
+    note_progress(subscription->pubsub);
     if (store->redis.mode == REDIS_CLUSTER) { /* any server of it will do */
-        const struct redis_url *url = &store->urls[listener->node];
-        listener->address = (listener->address + 1) % url->n_servers;
-        conn->options.address = &url->servers[listener->address];
+        const struct redis_url *url = &store->urls[subscription->node];
+        subscription->address = (subscription->address + 1) % url->n_servers;
+        conn->options.address = &url->servers[subscription->address];
     }
 }
 
-static void open_listener(struct redis_pubsub *listen, size_t index, unsigned node, unsigned position)
+static void open_subscription(struct redis_pubsub *pubsub, size_t index, unsigned node, unsigned position)
 {
-    struct redis_store *store = listen->store;
-    struct listener *listener = &listen->listeners[index];
-    *listener = (struct listener){.listen = listen, .node = node};
+    struct redis_store *store = pubsub->store;
+    struct node_subscription *subscription = &pubsub->subscriptions[index];
+    *subscription = (struct node_subscription){.pubsub = pubsub, .node = node};
     struct redis_conn_options options =
-        redis_conn_options(listen->worker, node, &store->urls[node].servers[position]);
+        redis_conn_options(pubsub->worker, node, &store->urls[node].servers[position]);
     options.channel = str_of(store->channel);
     options.message = on_message;
-    options.up = up;
-    options.down = down;
-    options.user = listener;
-    conn_init(&listener->conn, &options);
+    options.up = on_up;
+    options.down = on_down;
+    options.user = subscription;
+    conn_init(&subscription->conn, &options);
 }
 
 /* --- requests that wait for the subscription --- */
@@ -270,7 +271,7 @@ static void poll_deferred(struct loop *loop, struct loop_timer *timer)
 bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
 {
     struct mono now = loop_now(worker->loop);
-    bool subscribing = atomic_load_explicit(&worker->store->watched, memory_order_relaxed) &&
+    bool subscribing = atomic_load_explicit(&worker->store->events_subscribed, memory_order_relaxed) &&
                        !atomic_load_explicit(&worker->store->subscribed, memory_order_acquire);
     if ((!subscribing && worker->deferred == NULL) || request->op == OP_RENEW ||
         !mono_before(now, request->deadline)) {
@@ -295,45 +296,48 @@ bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
 struct redis_pubsub *pubsub_new(struct redis_store *store)
 {
     size_t n = store->n_nodes * store->shards;
-    struct redis_pubsub *listen = mem_zalloc(sizeof *listen + n * sizeof listen->listeners[0]);
+    struct redis_pubsub *pubsub = mem_zalloc(sizeof *pubsub + n * sizeof pubsub->subscriptions[0]);
     struct redis_worker *worker = &store->workers[0];
-    listen->store = store;
-    listen->worker = worker;
-    listen->n_listeners = n;
-    listen->timer.fire = fire;
-    listen->settle.run = settle;
-    slab_init(&listen->questions, sizeof(struct question), QUESTIONS_MAX);
-    const struct merge_hooks hooks = {
-        .event = on_event, .ask = on_ask, .runs = on_runs, .lagged = on_lagged, .arg = listen};
-    merge_init(&listen->news, (unsigned)store->n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
+    pubsub->store = store;
+    pubsub->worker = worker;
+    pubsub->n_subscriptions = n;
+    pubsub->timer.fire = on_timer;
+    pubsub->update.run = update_timer;
+    slab_init(&pubsub->reads, sizeof(struct lease_read), READS_MAX);
+    const struct merge_hooks hooks = {.event = on_event,
+                                      .read = start_read,
+                                      .valid_until = lease_valid_until,
+                                      .lagged = on_lagged,
+                                      .arg = pubsub};
+    merge_init(&pubsub->merge, (unsigned)store->n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
                loop_now(worker->loop));
     for (unsigned i = 0; i < n; i++) {
-        open_listener(listen, i, i / store->shards, i % store->shards);
+        open_subscription(pubsub, i, i / store->shards, i % store->shards);
     }
-    return listen;
+    return pubsub;
 }
 
 /* --- what other lanes learn --- */
 
-struct lesson {
+struct leader_update {
     struct loop_message message;
     struct redis_store *store;
-    struct merge_present present;
+    struct merge_lease lease;
     struct str kind;
     struct str election;
     char bytes[];
 };
 
-static void learn(struct loop *loop, struct loop_message *message)
+static void on_leader_update(struct loop *loop, struct loop_message *message)
 {
-    struct lesson *lesson = CONTAINER_OF(message, struct lesson, message);
-    struct redis_pubsub *listen = lesson->store->pubsub;
-    if (listen != NULL && !lesson->store->closing) {
-        merge_learnt(&listen->news, merge_now_of(listen), lesson->kind, lesson->election, &lesson->present);
-        touch(listen);
+    struct leader_update *update = CONTAINER_OF(message, struct leader_update, message);
+    struct redis_pubsub *pubsub = update->store->pubsub;
+    if (pubsub != NULL && !update->store->closing) {
+        merge_track(&pubsub->merge, merge_now_of(pubsub), update->kind, update->election, &update->lease);
+        schedule_update(pubsub);
     }
-    atomic_fetch_sub_explicit(&lesson->store->lessons, 1, memory_order_release);
-    mem_free(lesson);
+    atomic_fetch_sub_explicit(&update->store->pending_updates, 1, memory_order_release);
+    mem_free(update);
 }
 
 static struct str put(char **at, struct str s)
@@ -344,50 +348,49 @@ static struct str put(char **at, struct str s)
     return out;
 }
 
-void pubsub_learnt(struct redis_store *store, const struct election_request *request)
+void pubsub_track_leader(struct redis_store *store, const struct election_request *request)
 {
-    const struct election_lease *tenure = &request->lease;
-    if (!atomic_load_explicit(&store->watched, memory_order_relaxed) || tenure->leader.n == 0) {
+    const struct election_lease *lease = &request->lease;
+    if (!atomic_load_explicit(&store->events_subscribed, memory_order_relaxed) || lease->leader.n == 0) {
         return;
     }
-    struct lesson *lesson =
-        mem_alloc(sizeof *lesson + request->kind.n + request->election.n + tenure->leader.n);
-    char *at = lesson->bytes;
-    *lesson = (struct lesson){.message.deliver = learn, .store = store};
-    lesson->kind = put(&at, request->kind);
-    lesson->election = put(&at, request->election);
-    lesson->present =
-        (struct merge_present){MERGE_LED, put(&at, tenure->leader), tenure->token, tenure->expires};
-    atomic_fetch_add_explicit(&store->lessons, 1, memory_order_relaxed);
-    loop_post(store->workers[0].loop, &lesson->message);
+    struct leader_update *update =
+        mem_alloc(sizeof *update + request->kind.n + request->election.n + lease->leader.n);
+    char *at = update->bytes;
+    *update = (struct leader_update){.message.deliver = on_leader_update, .store = store};
+    update->kind = put(&at, request->kind);
+    update->election = put(&at, request->election);
+    update->lease = (struct merge_lease){MERGE_LED, put(&at, lease->leader), lease->token, lease->expires};
+    atomic_fetch_add_explicit(&store->pending_updates, 1, memory_order_relaxed);
+    loop_post(store->workers[0].loop, &update->message);
 }
 
-void pubsub_close(struct redis_pubsub *listen)
+void pubsub_close(struct redis_pubsub *pubsub)
 {
-    for (size_t i = 0; i < listen->n_listeners; i++) {
-        conn_close(&listen->listeners[i].conn);
+    for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
+        conn_close(&pubsub->subscriptions[i].conn);
     }
 }
 
-bool pubsub_is_closed(const struct redis_pubsub *listen)
+bool pubsub_is_closed(const struct redis_pubsub *pubsub)
 {
-    for (size_t i = 0; i < listen->n_listeners; i++) {
-        if (!conn_is_closed(&listen->listeners[i].conn)) {
+    for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
+        if (!conn_is_closed(&pubsub->subscriptions[i].conn)) {
             return false;
         }
     }
     return true;
 }
 
-void pubsub_free(struct redis_pubsub *listen)
+void pubsub_free(struct redis_pubsub *pubsub)
 {
-    loop_timer_stop(listen->worker->loop, &listen->timer);
-    for (size_t i = 0; i < listen->n_listeners; i++) {
-        conn_fini(&listen->listeners[i].conn);
+    loop_timer_stop(pubsub->worker->loop, &pubsub->timer);
+    for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
+        conn_fini(&pubsub->subscriptions[i].conn);
     }
-    merge_fini(&listen->news);
-    slab_fini(&listen->questions);
-    mem_free(listen);
+    merge_fini(&pubsub->merge);
+    slab_fini(&pubsub->reads);
+    mem_free(pubsub);
 }
 
 /* --- messages to other agents --- */
@@ -395,7 +398,7 @@ void pubsub_free(struct redis_pubsub *listen)
 void pubsub_publish(struct redis_group *group, struct str text)
 {
     for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
-        struct buf *out = server_send(group->seats[i].server);
+        struct buf *out = server_send(group->members[i].server);
         if (out == NULL) {
             continue;
         }

@@ -26,12 +26,12 @@ struct redis_history {
     unsigned nodes;
     unsigned quorum;
     struct arena *arena;
-    bool any; /* some node remembers something */
+    bool has_data; /* some node remembers something */
     /* Of the last tenure that began. */
     struct wall elected_at;
     int32_t term_ms;
     int32_t priority;
-    struct kept_strategy kept;              /* the election's options */
+    struct stored_options options;          /* the election's options */
     struct wall ended_at[QUORUM_NODES_MAX]; /* the last lease's end there, by our clock */
     unsigned n_ended;
     uint64_t oldest[QUORUM_NODES_MAX]; /* the first token that a node remembers; UINT64_MAX: none */
@@ -42,17 +42,17 @@ struct redis_history {
 };
 
 /* The arena holds everything, and the answer. */
-void redis_history_init(struct redis_history *recall, unsigned nodes, struct arena *arena);
+void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena);
 
 /* Replies of a node: HGETALL of the meta, ZREVRANGE ... WITHSCORES of the candidates (REDIS_HISTORY_CANDIDATES_MAX), PTTL of
  * the fence. An error reply is nothing remembered; EA_PROTOCOL: it does not fit the question. */
-enum err redis_history_take_meta(struct redis_history *recall, unsigned node,
-                                 const struct resp_value *value) EA_MUST_CHECK;
-enum err redis_history_take_candidates(struct redis_history *recall,
-                                       const struct resp_value *value) EA_MUST_CHECK;
-enum err redis_history_take_fence(struct redis_history *recall, const struct resp_value *value,
-                                  struct wall now) EA_MUST_CHECK;
+enum err redis_history_add_meta(struct redis_history *history, unsigned node,
+                                const struct resp_value *value) EA_MUST_CHECK;
+enum err redis_history_add_candidates(struct redis_history *history,
+                                      const struct resp_value *value) EA_MUST_CHECK;
+enum err redis_history_add_fence(struct redis_history *history, const struct resp_value *value,
+                                 struct wall now) EA_MUST_CHECK;
 
 /* Fills tenure (beyond leader, token and expires, which the quorum told) and info of the request. */
-void redis_history_answer(struct redis_history *recall, struct quorum_now now,
-                          struct election_request *request);
+void redis_history_fill(struct redis_history *history, struct quorum_now now,
+                        struct election_request *request);

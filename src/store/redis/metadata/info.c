@@ -6,8 +6,8 @@
 #include "store/redis/metadata/history.h"
 #include "store/redis/worker/state.h"
 
-#define ASK_MS          1000 /* for what is only shown */
-#define HOLDOFF_READ_MS 500
+#define HISTORY_TIMEOUT_MS 1000 /* for what is only shown */
+#define HOLDOFF_READ_MS    500
 
 struct info;
 
@@ -24,7 +24,7 @@ struct info {
     struct loop_timer timer;
     unsigned open; /* questions without an answer; the last one frees */
     bool answered;
-    struct redis_history recall;
+    struct redis_history history;
     struct question questions[];
 };
 
@@ -59,17 +59,17 @@ static void finish(struct info *info)
     if (!info->answered) {
         info->answered = true;
         loop_timer_stop(info->group->worker->loop, &info->timer);
-        if (info->inner.err == EA_OK || (info->inner.err == EA_NOT_FOUND && info->recall.any)) {
+        if (info->inner.err == EA_OK || (info->inner.err == EA_NOT_FOUND && info->history.has_data)) {
             outer->err = EA_OK;
             outer->lease = info->inner.lease;
-            redis_options_hear(info->group->worker, redis_hash(outer->kind, outer->election),
-                               &info->recall.kept);
-            redis_history_answer(&info->recall, redis_now(info->group->worker), outer);
-            pubsub_learnt(info->group->worker->store, outer);
+            redis_options_remember(info->group->worker, redis_hash(outer->kind, outer->election),
+                                   &info->history.options);
+            redis_history_fill(&info->history, redis_now(info->group->worker), outer);
+            pubsub_track_leader(info->group->worker->store, outer);
         } else {
             election_request_clear(outer, info->inner.err, info->inner.reason);
             /* Candidates may wait for the end of a hold-off. The history is omitted, because its last lease may still be running. */
-            redis_history_answer(&info->recall, redis_now(info->group->worker), outer);
+            redis_history_fill(&info->history, redis_now(info->group->worker), outer);
             outer->info.n_events = 0;
         }
         if (outer->lease.leader.n == 0) {
@@ -103,11 +103,11 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     enum err err = EA_OK;
     bool wanted = !info->answered; /* else the arena is gone */
     if (wanted && call->replies == 2) {
-        err = redis_history_take_meta(&info->recall, question->node, value);
+        err = redis_history_add_meta(&info->history, question->node, value);
     } else if (wanted && call->replies == 1) {
-        err = redis_history_take_candidates(&info->recall, value);
+        err = redis_history_add_candidates(&info->history, value);
     } else if (wanted) {
-        err = redis_history_take_fence(&info->recall, value, loop_wall(info->group->worker->loop));
+        err = redis_history_add_fence(&info->history, value, loop_wall(info->group->worker->loop));
     }
     if (call->replies == 0) {
         question_over(question);
@@ -161,7 +161,7 @@ static void decided(struct election_request *inner)
     inner->lease.metadata = keep(info, inner->lease.metadata);
     if (inner->err == EA_OK || inner->err == EA_NOT_FOUND || is_holding_off(group)) {
         for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
-            struct redis_server *server = group->seats[i].server;
+            struct redis_server *server = group->members[i].server;
             if (server != NULL && conn_is_ready(&server->conn)) {
                 ask(info, i, server);
             }
@@ -173,7 +173,7 @@ static void decided(struct election_request *inner)
     }
     info->timer.fire = on_timer;
     loop_timer_start(loop, &info->timer,
-                     mono_min(mono_add_ms(loop_now(loop), ASK_MS), info->outer->deadline));
+                     mono_min(mono_add_ms(loop_now(loop), HISTORY_TIMEOUT_MS), info->outer->deadline));
 }
 
 void redis_info_submit(struct redis_group *group, struct election_request *request)
@@ -190,6 +190,6 @@ void redis_info_submit(struct redis_group *group, struct election_request *reque
     }
     info->outer = request;
     info->group = group;
-    redis_history_init(&info->recall, (unsigned)nodes, request->arena);
+    redis_history_init(&info->history, (unsigned)nodes, request->arena);
     redis_options_submit(group, &info->inner);
 }

@@ -19,7 +19,7 @@ struct leader_entry {
     uint64_t lease; /* lease_id() */
     struct mono at;
     bool fetched; /* false: only announced, so the options are unknown */
-    struct kept_strategy options;
+    struct stored_options options;
     char *text;
 };
 
@@ -79,7 +79,7 @@ static char *copy_text(struct str text)
     return memcpy(mem_zalloc(text.n + 1), text.p, text.n);
 }
 
-static bool take_number(struct str *rest, uint64_t *out)
+static bool read_number(struct str *rest, uint64_t *out)
 {
     struct str digits;
     return str_split(rest, ' ', &digits) && str_to_u64(digits, out);
@@ -128,7 +128,7 @@ bool leader_metadata_receive(struct redis_worker *worker, struct str message)
     }
     struct str rest = str_from(message.p + strlen(ANNOUNCEMENT), message.n - strlen(ANNOUNCEMENT));
     struct leader_entry entry = {.at = loop_now(worker->loop)};
-    if (take_number(&rest, &entry.hash) && take_number(&rest, &entry.lease)) {
+    if (read_number(&rest, &entry.hash) && read_number(&rest, &entry.lease)) {
         entry.text = copy_text(rest);
         put(worker, &entry);
     }
@@ -139,7 +139,7 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
 {
     const struct quorum_names *names = command->names;
     const struct redis_keys *keys = &server->worker->store->keys;
-    char tenure[REDIS_KEY_BYTES_MAX];
+    char grant[REDIS_KEY_BYTES_MAX];
     char meta[REDIS_KEY_BYTES_MAX];
     char token[24];
     if (begins_lease(command) || command->verb == QUORUM_LOOK) {
@@ -147,7 +147,7 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
             STR("EVAL"),
             broadcast_script(REDIS_SCRIPT_METADATA),
             STR("2"),
-            {tenure, redis_key_write(keys, REDIS_KEY_TENURE, names->kind, names->election, tenure)},
+            {grant, redis_key_write(keys, REDIS_KEY_GRANT, names->kind, names->election, grant)},
             {meta, redis_key_write(keys, REDIS_KEY_META, names->kind, names->election, meta)},
             names->candidate,
             {token, str_from_u64(begins_lease(command) ? command->token : 0, token)},
@@ -159,7 +159,7 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
 
 /* --- reading --- */
 
-struct fetch {
+struct leader_fetch {
     struct redis_worker *worker;
     struct election_request *request;
     void (*done)(struct election_request *request);
@@ -170,25 +170,25 @@ struct fetch {
 static void apply(struct redis_worker *worker, struct election_request *request,
                   const struct leader_entry *entry)
 {
-    redis_options_hear(worker, entry->hash, &entry->options);
-    request->lease.options = redis_options_of(worker, request->kind, request->election);
+    redis_options_remember(worker, entry->hash, &entry->options);
+    request->lease.options = redis_options_cached(worker, request->kind, request->election);
     request->lease.metadata = text_of(entry);
 }
 
 static void on_reply(void *user, const struct resp_value *value)
 {
-    struct leader_entry *entry = &((struct fetch *)user)->entry;
-    struct kept_strategy options;
+    struct leader_entry *entry = &((struct leader_fetch *)user)->entry;
+    struct stored_options options;
     uint64_t token;
     struct str leader;
     if (value->type != RESP_ARRAY || value->n != 2) {
         return;
     }
-    if (value->items[0].type == RESP_STRING && kept_strategy_read(value->items[0].str, &options)) {
-        kept_strategy_merge(&entry->options, &options);
+    if (value->items[0].type == RESP_STRING && stored_options_read(value->items[0].str, &options)) {
+        stored_options_merge(&entry->options, &options);
     }
     struct str text = value->items[1].type == RESP_STRING ? value->items[1].str : STR("");
-    if (entry->text == NULL && take_number(&text, &token) && str_split(&text, '\t', &leader) &&
+    if (entry->text == NULL && read_number(&text, &token) && str_split(&text, '\t', &leader) &&
         lease_id(leader, token) == entry->lease) {
         entry->text = copy_text(text);
     }
@@ -196,7 +196,7 @@ static void on_reply(void *user, const struct resp_value *value)
 
 static void on_fetched(void *user, const char *failure)
 {
-    struct fetch *fetch = user;
+    struct leader_fetch *fetch = user;
     apply(fetch->worker, fetch->request, &fetch->entry);
     fetch->entry.fetched = failure == NULL;
     put(fetch->worker, &fetch->entry);
@@ -207,26 +207,26 @@ static void on_fetched(void *user, const char *failure)
 void leader_metadata_fill(struct redis_worker *worker, struct election_request *request, int64_t max_age_ms,
                           void (*done)(struct election_request *request))
 {
-    struct election_lease *tenure = &request->lease;
-    if (request->err != EA_OK || tenure->leader.n == 0 || tenure->token == 0) {
+    struct election_lease *lease = &request->lease;
+    if (request->err != EA_OK || lease->leader.n == 0 || lease->token == 0) {
         done(request);
         return;
     }
     struct mono now = loop_now(worker->loop);
     uint64_t hash = redis_hash(request->kind, request->election);
-    uint64_t lease = lease_id(tenure->leader, tenure->token);
-    const struct leader_entry *entry = find(worker, hash, lease);
+    uint64_t id = lease_id(lease->leader, lease->token);
+    const struct leader_entry *entry = find(worker, hash, id);
     if (entry != NULL && entry->fetched && mono_sub(now, entry->at) / 1000 < max_age_ms) {
         apply(worker, request, entry);
         done(request);
         return;
     }
-    struct fetch *fetch = mem_zalloc(sizeof *fetch + tenure->leader.n);
+    struct leader_fetch *fetch = mem_zalloc(sizeof *fetch + lease->leader.n);
     fetch->worker = worker;
     fetch->request = request;
     fetch->done = done;
-    fetch->entry = (struct leader_entry){.hash = hash, .lease = lease, .at = now, .fetched = true};
-    tenure->leader.p = memcpy(fetch->leader, tenure->leader.p, tenure->leader.n);
+    fetch->entry = (struct leader_entry){.hash = hash, .lease = id, .at = now, .fetched = true};
+    lease->leader.p = memcpy(fetch->leader, lease->leader.p, lease->leader.n);
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
     const struct str command[] = {STR("HMGET"), {key, n}, STR("options"), STR("metadata")};

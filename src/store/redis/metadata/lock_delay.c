@@ -152,7 +152,7 @@ void redis_lock_delay_campaign(struct redis_worker *worker, struct election_requ
     lock->user = request->user;
     lock->options = request->options;
     lock->until = (struct mono){0};
-    struct election_options known = redis_options_of(worker, request->kind, request->election);
+    struct election_options known = redis_options_cached(worker, request->kind, request->election);
     learn(lock, &known);
     if (lock->options.lock_delay_ms > 0) {
         ask(lock, OP_INFO, on_looked);

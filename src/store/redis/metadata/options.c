@@ -18,37 +18,38 @@ struct tell {
 };
 
 /* Made when the first election has options. */
-static struct options_cache *known_of(struct redis_worker *worker)
+static struct options_cache *cache_of(struct redis_worker *worker)
 {
-    if (worker->strategies == NULL) {
-        worker->strategies = mem_zalloc(sizeof *worker->strategies);
+    if (worker->options_cache == NULL) {
+        worker->options_cache = mem_zalloc(sizeof *worker->options_cache);
     }
-    return worker->strategies;
+    return worker->options_cache;
 }
 
-void redis_options_hear(struct redis_worker *worker, uint64_t hash, const struct kept_strategy *kept)
+void redis_options_remember(struct redis_worker *worker, uint64_t hash, const struct stored_options *stored)
 {
-    if (kept->since != 0) {
-        options_cache_hear(known_of(worker), hash, kept, loop_now(worker->loop));
-    }
-}
-
-void redis_options_take(struct redis_worker *worker, const struct quorum_names *names,
-                        const struct resp_value *text)
-{
-    struct kept_strategy kept;
-    if (text->type == RESP_STRING && kept_strategy_read(text->str, &kept)) {
-        redis_options_hear(worker, redis_hash(names->kind, names->election), &kept);
+    if (stored->since != 0) {
+        options_cache_put(cache_of(worker), hash, stored, loop_now(worker->loop));
     }
 }
 
-struct election_options redis_options_of(const struct redis_worker *worker, struct str kind,
-                                         struct str election)
+void redis_options_on_reply(struct redis_worker *worker, const struct quorum_names *names,
+                            const struct resp_value *text)
 {
-    if (worker->strategies == NULL) {
+    struct stored_options stored;
+    if (text->type == RESP_STRING && stored_options_read(text->str, &stored)) {
+        redis_options_remember(worker, redis_hash(names->kind, names->election), &stored);
+    }
+}
+
+struct election_options redis_options_cached(const struct redis_worker *worker, struct str kind,
+                                             struct str election)
+{
+    if (worker->options_cache == NULL) {
         return (struct election_options){0};
     }
-    return options_cache_find(worker->strategies, redis_hash(kind, election), loop_now(worker->loop)).options;
+    return options_cache_find(worker->options_cache, redis_hash(kind, election), loop_now(worker->loop))
+        .options;
 }
 
 /* --- telling the nodes --- */
@@ -56,9 +57,9 @@ struct election_options redis_options_of(const struct redis_worker *worker, stru
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     struct tell *tell = CONTAINER_OF(call, struct tell, call);
-    struct kept_strategy kept;
-    if (value->type == RESP_STRING && kept_strategy_read(value->str, &kept)) {
-        redis_options_hear(tell->worker, tell->hash, &kept);
+    struct stored_options stored;
+    if (value->type == RESP_STRING && stored_options_read(value->str, &stored)) {
+        redis_options_remember(tell->worker, tell->hash, &stored);
     } else if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
         conn_load_scripts(conn);
     }
@@ -94,20 +95,20 @@ static void tell_nodes(struct redis_group *group, const struct election_request 
     uint64_t hash = redis_hash(request->kind, request->election);
     char key[REDIS_KEY_BYTES_MAX];
     char text[OPTIONS_CACHE_TEXT_BYTES];
-    if (!options_cache_tell(known_of(worker), hash, now)) {
+    if (!options_cache_should_send(cache_of(worker), hash, now)) {
         return;
     }
-    struct kept_strategy kept = options_cache_find(worker->strategies, hash, now);
-    bool known = election_options_are_set(&kept.options);
+    struct stored_options stored = options_cache_find(worker->options_cache, hash, now);
+    bool known = election_options_are_set(&stored.options);
     if (!known) {
         int64_t wall_us = loop_wall(worker->loop).us;
-        kept = (struct kept_strategy){wall_us > 0 ? (uint64_t)wall_us : 1, request->options};
+        stored = (struct stored_options){wall_us > 0 ? (uint64_t)wall_us : 1, request->options};
     }
     size_t key_bytes =
         redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
-    size_t text_bytes = kept_strategy_write(&kept, text);
+    size_t text_bytes = stored_options_write(&stored, text);
     for (unsigned i = 0; i < worker->store->n_nodes; i++) {
-        struct redis_server *server = group->seats[i].server;
+        struct redis_server *server = group->members[i].server;
         if (server != NULL && conn_is_ready(&server->conn)) {
             tell(server, (struct str){key, key_bytes}, (struct str){text, text_bytes}, known, hash);
         }
@@ -126,11 +127,11 @@ static void decided(struct election_request *request)
     memcpy(&request->user, &request->scratch[SCRATCH_USER], sizeof request->user);
     bool reads = request->op == OP_GET || request->op == OP_INFO;
     if (request->err == EA_OK && !reads) {
-        redis_counts_led(&worker->tally, redis_hash(request->kind, request->election), request->kind,
+        redis_counts_put(&worker->counts, redis_hash(request->kind, request->election), request->kind,
                          mono_add_ms(loop_now(worker->loop), request->term_ms));
     }
     if (request->err == EA_OK && request->lease.leader.n > 0) {
-        request->lease.options = redis_options_of(worker, request->kind, request->election);
+        request->lease.options = redis_options_cached(worker, request->kind, request->election);
     }
     /* A new lease comes with its options, and a plain renewal stays one round trip. */
     bool lost = request->op == OP_CAMPAIGN && !request->elected;

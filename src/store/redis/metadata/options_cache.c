@@ -2,77 +2,78 @@
 
 #include <string.h>
 
-void kept_strategy_merge(struct kept_strategy *kept, const struct kept_strategy *other)
+void stored_options_merge(struct stored_options *stored, const struct stored_options *other)
 {
-    if (other->since != 0 && (kept->since == 0 || other->since < kept->since)) {
-        *kept = *other;
+    if (other->since != 0 && (stored->since == 0 || other->since < stored->since)) {
+        *stored = *other;
     }
 }
 
-size_t kept_strategy_write(const struct kept_strategy *kept, char out[OPTIONS_CACHE_TEXT_BYTES])
+size_t stored_options_write(const struct stored_options *stored, char out[OPTIONS_CACHE_TEXT_BYTES])
 {
-    size_t n = str_from_u64(kept->since, out);
+    size_t n = str_from_u64(stored->since, out);
     out[n++] = ' ';
-    return n + election_options_format(&kept->options, out + n);
+    return n + election_options_format(&stored->options, out + n);
 }
 
-bool kept_strategy_read(struct str text, struct kept_strategy *out)
+bool stored_options_read(struct str text, struct stored_options *out)
 {
     struct str digits;
-    struct kept_strategy kept = {.since = 0};
-    if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &kept.since) || kept.since == 0 ||
-        !(str_eq(text, STR("0 0 0")) || election_options_parse(text, &kept.options))) {
+    struct stored_options stored = {.since = 0};
+    if (!str_split(&text, ' ', &digits) || !str_to_u64(digits, &stored.since) || stored.since == 0 ||
+        !(str_eq(text, STR("0 0 0")) || election_options_parse(text, &stored.options))) {
         return false;
     }
-    *out = kept;
+    *out = stored;
     return true;
 }
 
-static bool is_fresh(const struct options_cache_mark *mark, struct mono now)
+static bool is_fresh(const struct options_cache_entry *entry, struct mono now)
 {
-    return mono_before(now, mono_add_ms(mark->heard, OPTIONS_CACHE_KNOWN_MS));
+    return mono_before(now, mono_add_ms(entry->updated_at, OPTIONS_CACHE_TTL_MS));
 }
 
 /* Of two places its own, or the one that was heard of longer ago. */
-static const struct options_cache_mark *look(const struct options_cache *known, uint64_t hash)
+static const struct options_cache_entry *find_slot(const struct options_cache *cache, uint64_t hash)
 {
-    const struct options_cache_mark *a = &known->marks[hash % OPTIONS_CACHE_MARKS];
-    const struct options_cache_mark *b = &known->marks[(hash >> 32) % OPTIONS_CACHE_MARKS];
+    const struct options_cache_entry *a = &cache->entries[hash % OPTIONS_CACHE_ENTRIES];
+    const struct options_cache_entry *b = &cache->entries[(hash >> 32) % OPTIONS_CACHE_ENTRIES];
     if (a->hash == hash || b->hash == hash) {
         return a->hash == hash ? a : b;
     }
-    return mono_before(a->heard, b->heard) ? a : b;
+    return mono_before(a->updated_at, b->updated_at) ? a : b;
 }
 
-static struct options_cache_mark *mark_of(struct options_cache *known, uint64_t hash, struct mono now)
+static struct options_cache_entry *entry_of(struct options_cache *cache, uint64_t hash, struct mono now)
 {
-    struct options_cache_mark *mark = &known->marks[look(known, hash) - known->marks];
-    if (mark->hash != hash || !is_fresh(mark, now)) {
-        *mark = (struct options_cache_mark){.hash = hash};
+    struct options_cache_entry *entry = &cache->entries[find_slot(cache, hash) - cache->entries];
+    if (entry->hash != hash || !is_fresh(entry, now)) {
+        *entry = (struct options_cache_entry){.hash = hash};
     }
-    mark->heard = now;
-    return mark;
+    entry->updated_at = now;
+    return entry;
 }
 
-void options_cache_hear(struct options_cache *known, uint64_t hash, const struct kept_strategy *kept,
-                        struct mono now)
+void options_cache_put(struct options_cache *cache, uint64_t hash, const struct stored_options *stored,
+                       struct mono now)
 {
-    kept_strategy_merge(&mark_of(known, hash, now)->kept, kept);
+    stored_options_merge(&entry_of(cache, hash, now)->stored, stored);
 }
 
-struct kept_strategy options_cache_find(const struct options_cache *known, uint64_t hash, struct mono now)
+struct stored_options options_cache_find(const struct options_cache *cache, uint64_t hash, struct mono now)
 {
-    const struct options_cache_mark *mark = look(known, hash);
-    return mark->hash == hash && is_fresh(mark, now) ? mark->kept : (struct kept_strategy){.since = 0};
+    const struct options_cache_entry *entry = find_slot(cache, hash);
+    return entry->hash == hash && is_fresh(entry, now) ? entry->stored : (struct stored_options){.since = 0};
 }
 
-bool options_cache_tell(struct options_cache *known, uint64_t hash, struct mono now)
+bool options_cache_should_send(struct options_cache *cache, uint64_t hash, struct mono now)
 {
-    struct options_cache_mark *mark = mark_of(known, hash, now);
-    bool cleared = mark->kept.since != 0 && !election_options_are_set(&mark->kept.options);
-    if (!cleared && mark->told.us != 0 && mono_before(now, mono_add_ms(mark->told, OPTIONS_CACHE_AGAIN_MS))) {
+    struct options_cache_entry *entry = entry_of(cache, hash, now);
+    bool cleared = entry->stored.since != 0 && !election_options_are_set(&entry->stored.options);
+    if (!cleared && entry->sent_at.us != 0 &&
+        mono_before(now, mono_add_ms(entry->sent_at, OPTIONS_CACHE_RESEND_MS))) {
         return false;
     }
-    mark->told = now;
+    entry->sent_at = now;
     return true;
 }

@@ -16,33 +16,33 @@
 /* A random step up to this size keeps concurrent writes from getting the same version. */
 #define STEP_MAX 100000
 
-struct checkpoint {
+struct stored_checkpoint {
     uint64_t token; /* at least that of the writer's lease; 0: none is stored */
     uint64_t sequence;
     struct str text;
 };
 
 /* Lives in the request's arena. */
-struct operation {
+struct register_operation {
     struct election_request *request;
     struct election_request lease;
     struct redis_group *group;
     struct str key;
     struct str leader;
-    struct checkpoint checkpoint;
-    struct kept_strategy options;
+    struct stored_checkpoint checkpoint;
+    struct stored_options options;
 };
 
 static void on_reply(void *user, const struct resp_value *value)
 {
-    struct operation *op = user;
-    struct kept_strategy options;
-    struct checkpoint found = {.text = value->type == RESP_STRING ? value->str : STR("")};
+    struct register_operation *op = user;
+    struct stored_options options;
+    struct stored_checkpoint found = {.text = value->type == RESP_STRING ? value->str : STR("")};
     struct str token;
     struct str sequence;
     if (op->request->op == OP_SET_OPTIONS) {
-        if (kept_strategy_read(found.text, &options)) {
-            kept_strategy_merge(&op->options, &options);
+        if (stored_options_read(found.text, &options)) {
+            stored_options_merge(&op->options, &options);
         }
     } else if (str_split(&found.text, ' ', &token) && str_to_u64(token, &found.token) &&
                str_split(&found.text, ' ', &sequence) && str_to_u64(sequence, &found.sequence) &&
@@ -56,13 +56,13 @@ static void on_reply(void *user, const struct resp_value *value)
 
 static void finish(void *user, const char *failure)
 {
-    const struct operation *op = user;
+    const struct register_operation *op = user;
     struct election_request *request = op->request;
     if (failure != NULL) {
-        redis_refuse(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(failure)));
+        redis_request_fail(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(failure)));
         return;
     }
-    redis_options_hear(op->group->worker, redis_hash(request->kind, request->election), &op->options);
+    redis_options_remember(op->group->worker, redis_hash(request->kind, request->election), &op->options);
     bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.token == 0;
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.text;
@@ -72,32 +72,33 @@ static void finish(void *user, const char *failure)
     request->done(request);
 }
 
-static void write_register(struct operation *op, const struct str *command, size_t n)
+static void write_register(struct register_operation *op, const struct str *command, size_t n)
 {
     broadcast_send(&(struct broadcast){op->group, op->request->deadline, 0, on_reply, finish, op}, command,
                    n);
 }
 
-static uint64_t random_step(const struct operation *op)
+static uint64_t random_step(const struct register_operation *op)
 {
     return 1 + rng_below(loop_rng(op->group->worker->loop), STEP_MAX);
 }
 
-static void write_checkpoint(struct operation *op)
+static void write_checkpoint(struct register_operation *op)
 {
     const struct election_request *request = op->request;
-    struct checkpoint *checkpoint = &op->checkpoint;
-    char tenure[REDIS_KEY_BYTES_MAX];
+    struct stored_checkpoint *checkpoint = &op->checkpoint;
+    char grant[REDIS_KEY_BYTES_MAX];
     struct str command[7] = {STR("EVAL"), broadcast_script(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
     size_t n = 4;
     if (request->op == OP_SET_CHECKPOINT) {
         /* The stored token is higher than the lease's if a host with a wrong clock wrote it and the fence has expired since. */
         uint64_t token =
             op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
-        *checkpoint = (struct checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
+        *checkpoint =
+            (struct stored_checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
         command[2] = STR("2");
-        command[n++] = str_from(tenure, redis_key_write(&op->group->worker->store->keys, REDIS_KEY_TENURE,
-                                                        request->kind, request->election, tenure));
+        command[n++] = str_from(grant, redis_key_write(&op->group->worker->store->keys, REDIS_KEY_GRANT,
+                                                       request->kind, request->election, grant));
     }
     command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
                                 checkpoint->sequence, STR_ARG(checkpoint->text));
@@ -107,7 +108,7 @@ static void write_checkpoint(struct operation *op)
     write_register(op, command, n);
 }
 
-static void write_options(struct operation *op)
+static void write_options(struct register_operation *op)
 {
     char text[OPTIONS_CACHE_TEXT_BYTES];
     struct loop *loop = op->group->worker->loop;
@@ -118,7 +119,7 @@ static void write_options(struct operation *op)
         return;
     }
     since -= since > UINT32_MAX ? random_step(op) : 1;
-    size_t n = kept_strategy_write(&(struct kept_strategy){since, op->request->options}, text);
+    size_t n = stored_options_write(&(struct stored_options){since, op->request->options}, text);
     const struct str command[] = {
         STR("EVAL"), broadcast_script(REDIS_SCRIPT_OPTIONS), STR("1"), op->key, {text, n}, STR("1")};
     write_register(op, command, ARRAY_LENGTH(command));
@@ -126,9 +127,9 @@ static void write_options(struct operation *op)
 
 static void on_register_read(void *user, const char *failure)
 {
-    struct operation *op = user;
+    struct register_operation *op = user;
     const struct election_request *request = op->request;
-    struct checkpoint *checkpoint = &op->checkpoint;
+    struct stored_checkpoint *checkpoint = &op->checkpoint;
     if (failure != NULL || (request->op == OP_GET_CHECKPOINT && checkpoint->token == 0)) {
         finish(op, failure);
     } else if (request->op == OP_SET_OPTIONS) {
@@ -140,11 +141,11 @@ static void on_register_read(void *user, const char *failure)
 
 static void on_lease_read(struct election_request *lease)
 {
-    struct operation *op = lease->user;
+    struct register_operation *op = lease->user;
     struct election_request *request = op->request;
     bool must_lead = request->op == OP_SET_CHECKPOINT;
     if (lease->err != EA_OK && (must_lead || lease->err != EA_NOT_FOUND)) {
-        redis_refuse(request, lease->err, lease->reason);
+        redis_request_fail(request, lease->err, lease->reason);
     } else if (must_lead && (!str_eq(lease->lease.leader, request->candidate) ||
                              (request->token != 0 && request->token != lease->lease.token))) {
         election_request_clear(request, EA_HELD, STR(""));
@@ -162,7 +163,7 @@ static void on_lease_read(struct election_request *lease)
 
 void redis_register_submit(struct redis_group *group, struct election_request *request)
 {
-    struct operation *op = arena_zalloc(request->arena, sizeof *op);
+    struct register_operation *op = arena_zalloc(request->arena, sizeof *op);
     char *key = arena_alloc(request->arena, REDIS_KEY_BYTES_MAX);
     enum redis_key which = request->op == OP_SET_OPTIONS ? REDIS_KEY_META : REDIS_KEY_CHECKPOINT;
     op->key = str_from(

@@ -89,7 +89,7 @@ static void ask(struct redis_standby_state *self, struct redis_standby_state_cal
     struct buf *out = server_call(server, &one->call);
     resp_begin(out, 7);
     resp_add(out, STR("EVAL"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_MEMO].edition[server->conn.edition].text);
+    resp_add(out, redis_scripts[REDIS_SCRIPT_VERSIONED_FIELD].edition[server->conn.edition].text);
     resp_add(out, STR("1"));
     resp_add(out, (struct str){key, n});
     resp_add(out, str_of(self->field != NULL ? self->field : field));

@@ -52,7 +52,7 @@ static void check_other_prefix(struct redis_store *store)
         return;
     }
     const struct str command[] = {STR("GET"),
-                                  {key, redis_key_write(&keys, REDIS_KEY_TENURE, kind, election, key)}};
+                                  {key, redis_key_write(&keys, REDIS_KEY_GRANT, kind, election, key)}};
     broadcast_send(&(struct broadcast){.group = group_of(worker, kind, election),
                                        .deadline = mono_add_ms(loop_now(worker->loop), SOON_MS),
                                        .reply = on_other_lease,
@@ -82,21 +82,21 @@ static void publish(struct redis_store *store, struct str text)
     }
 }
 
-static void on_exchanged(struct standby_state_request *standby_state)
+static void on_exchanged(struct standby_state_request *request)
 {
-    struct redis_store *store = standby_state->user;
+    struct redis_store *store = request->user;
     struct redis_store_id *id = &store->id;
     if (store->closing) {
         return;
     }
-    if (standby_state->err != EA_OK) {
+    if (request->err != EA_OK) {
         schedule(store, store->workers[0].was_up ? SOON_MS : CONNECT_MS);
     } else if (id->replicas.version == 0 && !store->options.read_only) {
         id->replicas.version = (uint64_t)(VERSION_MAX - loop_wall(store->workers[0].loop).us);
         store_id_generate(id->replicas.text);
         schedule(store, 0);
     } else {
-        publish(store, str_of(standby_state->text));
+        publish(store, str_of(request->text));
         check_other_prefix(store);
         schedule(store, id->confirmations == 0 ? SOON_MS : REFRESH_MS);
     }

@@ -1,10 +1,10 @@
 #include "store/redis/metadata/throttle.h"
 
 /* Its own mark, or the one that it may overwrite: the older of two. */
-static struct throttle_mark *mark_of(struct throttle *throttle, uint64_t hash)
+static struct throttle_entry *entry_of(struct throttle *throttle, uint64_t hash)
 {
-    struct throttle_mark *a = &throttle->marks[hash % THROTTLE_MARKS];
-    struct throttle_mark *b = &throttle->marks[(hash >> 32) % THROTTLE_MARKS];
+    struct throttle_entry *a = &throttle->entries[hash % THROTTLE_ENTRIES];
+    struct throttle_entry *b = &throttle->entries[(hash >> 32) % THROTTLE_ENTRIES];
     if (a->hash == hash || b->hash == hash) {
         return a->hash == hash ? a : b;
     }
@@ -13,8 +13,8 @@ static struct throttle_mark *mark_of(struct throttle *throttle, uint64_t hash)
 
 bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now)
 {
-    struct throttle_mark *mark = mark_of(throttle, hash);
-    if (mark->hash == hash && mono_before(now, mono_add_ms(mark->at, THROTTLE_AGAIN_MS))) {
+    struct throttle_entry *entry = entry_of(throttle, hash);
+    if (entry->hash == hash && mono_before(now, mono_add_ms(entry->at, THROTTLE_INTERVAL_MS))) {
         return false;
     }
     struct mono free_at = mono_before(throttle->free_at, now) ? now : throttle->free_at;
@@ -22,6 +22,6 @@ bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now)
         return false; /* and not remembered: its turn may come with its next campaign */
     }
     throttle->free_at = mono_add_us(free_at, THROTTLE_GAP_US);
-    *mark = (struct throttle_mark){hash, now};
+    *entry = (struct throttle_entry){hash, now};
     return true;
 }

@@ -9,6 +9,9 @@ import pathlib
 import re
 import sys
 
+# Scripts whose constant in conn/script.h is not the file's name.
+CONSTANTS = {"look": "renew", "beat": "heartbeat", "memo": "versioned_field", "stood": "candidates"}
+
 
 def squeeze(text):
     lines = (line.strip() for line in text.splitlines())
@@ -40,7 +43,7 @@ def main():
     rows = []
     for word, texts in assemble(names).items():
         editions = (f'{{STR_INIT("{hashlib.sha1(text.encode()).hexdigest()}"), STR_INIT(\n        {literal(text)})}}' for text in texts)
-        rows.append(f'    [REDIS_SCRIPT_{word.upper()}] = {{"{word}", {{{", ".join(editions)}}}}},\n')
+        rows.append(f'    [REDIS_SCRIPT_{CONSTANTS.get(word, word).upper()}] = {{"{word}", {{{", ".join(editions)}}}}},\n')
     pathlib.Path(output).write_text(
         '#include "store/redis/conn/script.h"\n\nconst struct redis_script redis_scripts[REDIS_SCRIPT_COUNT] = {\n' + "".join(rows) + "};\n")
 

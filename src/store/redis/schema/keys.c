@@ -8,14 +8,14 @@
 
 #define SEPARATOR '/'
 
-static const struct str words[] = {
-#define KEY(name, word) STR_INIT(word),
+static const struct str segments[] = {
+#define KEY(name, segment) STR_INIT(segment),
     REDIS_KEYS(KEY)
 #undef KEY
 };
 
 static const struct str reserved[] = {
-#define KEY(name, word) STR_INIT(word "/"),
+#define KEY(name, segment) STR_INIT(segment "/"),
     REDIS_KEYS(KEY)
 #undef KEY
         STR_INIT("info/"),
@@ -45,7 +45,7 @@ static bool has_tag(const struct redis_keys *keys)
     return keys->tags && keys->layout != REDIS_SHARED;
 }
 
-static bool stands_bare(const struct redis_keys *keys, struct str kind)
+static bool has_short_lease_key(const struct redis_keys *keys, struct str kind)
 {
     return keys->layout == REDIS_FLAT && str_eq(kind, STR(KIND_DEFAULT));
 }
@@ -55,7 +55,7 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
 {
     /* In cluster mode the brace keeps them apart, but the rule is the same in every mode, so that a
      * deployment can move. */
-    for (size_t i = 0; stands_bare(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
+    for (size_t i = 0; has_short_lease_key(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
         if (str_starts(election, reserved[i])) {
             return error_set(error, EA_INVALID,
                              "election: names of the default kind must not begin with the reserved prefix "
@@ -106,8 +106,8 @@ static char *put_head(const struct redis_keys *keys, enum redis_key which, struc
 {
     out = put(out, keys->prefix);
     *out++ = SEPARATOR;
-    if (which != REDIS_KEY_LEASE || !stands_bare(keys, kind)) {
-        out = put(out, words[which]);
+    if (which != REDIS_KEY_LEASE || !has_short_lease_key(keys, kind)) {
+        out = put(out, segments[which]);
         *out++ = SEPARATOR;
         out = put(out, kind);
         *out++ = SEPARATOR;
@@ -116,13 +116,13 @@ static char *put_head(const struct redis_keys *keys, enum redis_key which, struc
 }
 
 /* p/tenure/{TAG}/KIND/NAME: in the slot of a lease that has no tag. */
-static size_t write_beside(const struct redis_keys *keys, enum redis_key which, struct str kind,
-                           struct str election, char *out)
+static size_t write_with_slot_tag(const struct redis_keys *keys, enum redis_key which, struct str kind,
+                                  struct str election, char *out)
 {
     uint32_t tag = keys->slot_tags[redis_slot_of(keys, kind, election)];
     char *end = put(out, keys->prefix);
     *end++ = SEPARATOR;
-    end = put(end, words[which]);
+    end = put(end, segments[which]);
     *end++ = SEPARATOR;
     end = put_tag(end, tag);
     *end++ = SEPARATOR;
@@ -135,15 +135,15 @@ size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, stru
                        struct str election, char *out)
 {
     if (which != REDIS_KEY_LEASE && keys->tags && !has_tag(keys)) {
-        return write_beside(keys, which, kind, election, out);
+        return write_with_slot_tag(keys, which, kind, election, out);
     }
     char *end = put_name(keys, election, put_head(keys, which, kind, out));
     return (size_t)(end - out);
 }
 
-static size_t write_info(const struct redis_keys *keys, struct str word, uint32_t tag, char *out)
+static size_t write_info(const struct redis_keys *keys, struct str segment, uint32_t tag, char *out)
 {
-    char *end = put(put(put(out, keys->prefix), STR("/info/")), word);
+    char *end = put(put(put(out, keys->prefix), STR("/info/")), segment);
     if (keys->tags) {
         *end++ = SEPARATOR;
         end = put_tag(end, tag);
@@ -164,7 +164,7 @@ size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *
 /* --- finding --- */
 
 /* As it is, for SCAN MATCH. */
-static char *put_plain(char *out, struct str s)
+static char *put_glob_escaped(char *out, struct str s)
 {
     for (size_t i = 0; i < s.n; i++) {
         if (strchr("*?[]^\\", s.p[i]) != NULL) {
@@ -177,11 +177,11 @@ static char *put_plain(char *out, struct str s)
 
 size_t redis_key_write_any(const struct redis_keys *keys, char *out)
 {
-    return (size_t)(put(put_plain(out, keys->prefix), STR("/*")) - out);
+    return (size_t)(put(put_glob_escaped(out, keys->prefix), STR("/*")) - out);
 }
 
 /* In cluster mode the name stands in braces. */
-static bool take_tags(const struct redis_keys *keys, struct str *election)
+static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 {
     if (!has_tag(keys)) {
         return true;
@@ -197,40 +197,41 @@ static bool take_tags(const struct redis_keys *keys, struct str *election)
  * their tenures. "lease/..." and "tenure/..." are the only words that begin so. */
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
 {
-    bool bare = stands_bare(keys, STR(KIND_DEFAULT));
-    return (size_t)(put(put_plain(out, keys->prefix), bare ? STR("/[lt]e*") : STR("/lease/*")) - out);
+    bool short_keys = has_short_lease_key(keys, STR(KIND_DEFAULT));
+    return (size_t)(put(put_glob_escaped(out, keys->prefix), short_keys ? STR("/[lt]e*") : STR("/lease/*")) -
+                    out);
 }
 
 /* Takes "WORD/" off. */
-static bool skip(struct str *rest, struct str word)
+static bool skip_segment(struct str *rest, struct str segment)
 {
-    bool there = rest->n > word.n && str_starts(*rest, word) && rest->p[word.n] == SEPARATOR;
-    size_t n = there ? word.n + 1 : 0;
+    bool present = rest->n > segment.n && str_starts(*rest, segment) && rest->p[segment.n] == SEPARATOR;
+    size_t n = present ? segment.n + 1 : 0;
     *rest = (struct str){rest->p + n, rest->n - n};
-    return there;
+    return present;
 }
 
 bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election)
 {
     struct str rest = key;
     struct error ignored;
-    if (!skip(&rest, keys->prefix)) {
+    if (!skip_segment(&rest, keys->prefix)) {
         return false;
     }
-    bool by_tenure = skip(&rest, words[REDIS_KEY_TENURE]);
-    if ((!by_tenure && !skip(&rest, words[REDIS_KEY_LEASE])) || !str_split(&rest, SEPARATOR, kind) ||
-        rest.p == NULL || name_check_kind(*kind, &ignored) != EA_OK ||
-        stands_bare(keys, *kind) != by_tenure) {
+    bool is_grant_key = skip_segment(&rest, segments[REDIS_KEY_GRANT]);
+    if ((!is_grant_key && !skip_segment(&rest, segments[REDIS_KEY_LEASE])) ||
+        !str_split(&rest, SEPARATOR, kind) || rest.p == NULL || name_check_kind(*kind, &ignored) != EA_OK ||
+        has_short_lease_key(keys, *kind) != is_grant_key) {
         return false;
     }
     *election = rest;
-    return take_tags(keys, election) && name_check("election", *election, &ignored) == EA_OK &&
+    return strip_hash_tag(keys, election) && name_check("election", *election, &ignored) == EA_OK &&
            redis_keys_check_name(keys, *kind, *election, &ignored) == EA_OK;
 }
 
 size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *out)
 {
-    char *end = put(put(put_plain(out, keys->prefix), STR("/")), words[REDIS_KEY_CHECKPOINT]);
+    char *end = put(put(put_glob_escaped(out, keys->prefix), STR("/")), segments[REDIS_KEY_CHECKPOINT]);
     return (size_t)(put(end, STR("/*")) - out);
 }
 
@@ -239,10 +240,10 @@ bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, s
 {
     struct str slot_tag;
     *election = key;
-    return skip(election, keys->prefix) && skip(election, words[REDIS_KEY_CHECKPOINT]) &&
+    return skip_segment(election, keys->prefix) && skip_segment(election, segments[REDIS_KEY_CHECKPOINT]) &&
            (!keys->tags || has_tag(keys) || str_split(election, SEPARATOR, &slot_tag)) &&
            str_split(election, SEPARATOR, kind) && name_check_kind(*kind, NULL) == EA_OK &&
-           take_tags(keys, election) && name_check("election", *election, NULL) == EA_OK &&
+           strip_hash_tag(keys, election) && name_check("election", *election, NULL) == EA_OK &&
            redis_keys_check_name(keys, *kind, *election, NULL) == EA_OK;
 }
 

@@ -31,14 +31,14 @@
 /* KEY(NAME, word) */
 #define REDIS_KEYS(KEY)                \
     KEY(LEASE, "lease")                \
-    KEY(TENURE, "tenure")              \
+    KEY(GRANT, "tenure")               \
     KEY(FENCE, "fence")                \
     KEY(CHECKPOINT, "info/checkpoint") \
     KEY(META, "meta")                  \
     KEY(CANDIDATES, "candidates")
 
 enum redis_key {
-#define KEY(name, word) REDIS_KEY_##name,
+#define KEY(name, segment) REDIS_KEY_##name,
     REDIS_KEYS(KEY)
 #undef KEY
         REDIS_KEY_COUNT

@@ -10,8 +10,8 @@
 #include "base/str.h"
 
 /* What a server says. */
-enum layout_word {
-    LAYOUT_UNHEARD,
+enum layout_value {
+    LAYOUT_UNKNOWN,
     LAYOUT_NONE, /* it remembers nothing of ours */
     LAYOUT_FLAT,
     LAYOUT_KIND, /* REDIS_SHARED */
@@ -19,21 +19,21 @@ enum layout_word {
 
 enum layout_step {
     LAYOUT_WAIT,
-    LAYOUT_EXPLORE, /* the deployment is fresh: find out whether other agents' leases are there */
-    LAYOUT_WRITE,   /* `word` on `node`, unless it has one by now */
-    LAYOUT_SETTLED, /* `word` */
+    LAYOUT_SCAN,    /* the deployment is fresh: find out whether other agents' leases are there */
+    LAYOUT_WRITE,   /* `layout` on `node`, unless it has one by now */
+    LAYOUT_DECIDED, /* `layout` */
 };
 
-struct layout_verdict {
+struct layout_decision {
     enum layout_step step;
-    enum layout_word word;
+    enum layout_value layout;
     unsigned node;
 };
 
-/* `words`: of the n nodes. `patient`: who has not been heard will not be for a while. `fresh`: what a fresh deployment gets,
- * LAYOUT_UNHEARD until that is known. */
-struct layout_verdict layout_judge(const enum layout_word *words, unsigned n, bool patient,
-                                   enum layout_word fresh);
+/* `values`: of the n nodes. `timed_out`: who has not been heard will not be for a while. `fresh`: what a fresh deployment gets,
+ * LAYOUT_UNKNOWN until that is known. */
+struct layout_decision layout_decide(const enum layout_value *values, unsigned n, bool timed_out,
+                                     enum layout_value fresh);
 
 /* Whether a key, without the prefix and its slash, is what another election agent leaves: a lease with its kind, or the agent's
  * state. Of a deployment without anything of ours. */

@@ -14,7 +14,7 @@
 #include "store/redis/schema/keys.h"
 
 /* Elections in one call of a script, which blocks its server meanwhile; in one MGET. */
-#define WIRE_LOOKS_MAX    50
+#define WIRE_RENEWALS_MAX 50
 #define WIRE_CLAIMS_MAX   20
 #define WIRE_READS_MAX    128
 #define WIRE_MARKER_BYTES 128
@@ -50,45 +50,45 @@ unsigned wire_write(const struct wire *wire, const struct wire_node *node,
 size_t wire_batch_max(const struct quorum_command *command);
 
 /* Many of one verb as one call; returns the number of replies. The last has an item for each, see wire_read_item(); of reads
- * there are the remaining times before it, one a reply, which are for wire_keep_left(). */
+ * there are the remaining times before it, one a reply, which are for wire_add_ttl(). */
 unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *const *commands, size_t n, struct buf *out);
 
 /*
- * A reply to a command, `left` more follow: what is known is kept until the last one tells the rest. An error reply is
+ * A reply to a command, `remaining` more follow: what is known is kept until the last one tells the rest. An error reply is
  * QUORUM_FAILED with its row in *failure. What does not fit the command is EA_PROTOCOL.
  */
-struct wire_first {
+struct wire_partial {
     bool there;
     enum quorum_answer answer;
     const struct redis_error *failure;
     char name[NAME_BYTES_MAX];
     size_t n;
-    size_t n_left; /* remaining times */
+    size_t n_ttls; /* remaining times */
     int64_t left_ms[WIRE_READS_MAX];
     struct quorum_election *elections; /* of NODE_SCAN: grows as needed, ends with wire_fini() */
     size_t elections_max;
 };
 
-void wire_fini(struct wire_first *first);
+void wire_fini(struct wire_partial *partial);
 
-void wire_keep_left(struct wire_first *first, const struct resp_value *value);
+void wire_add_ttl(struct wire_partial *partial, const struct resp_value *value);
 
 /* The call is over, or the connection. */
-static inline void wire_forget(struct wire_first *first)
+static inline void wire_partial_reset(struct wire_partial *partial)
 {
-    first->there = false;
-    first->n_left = 0;
+    partial->there = false;
+    partial->n_ttls = 0;
 }
 
 enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
-                   unsigned left, const struct resp_value *value, struct wire_first *first,
+                   unsigned remaining, const struct resp_value *value, struct wire_partial *partial,
                    struct quorum_reply *reply, const struct redis_error **failure) EA_MUST_CHECK;
 
-/* The item of the reply to a batch of n of this verb; `asked` is the owner of the one who asked for it. EA_PROTOCOL if it
+/* The item of the reply to a batch of n of this verb; `requester` is the owner of the one who asked for it. EA_PROTOCOL if it
  * has not n. */
-enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const struct resp_value *value,
-                        size_t i, size_t n, const struct wire_first *first, struct quorum_reply *reply,
+enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, const struct resp_value *value,
+                        size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,
                         const struct redis_error **failure) EA_MUST_CHECK;
 
 /* The text forms. */

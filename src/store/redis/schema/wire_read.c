@@ -9,8 +9,8 @@
 
 /* --- pieces --- */
 
-static enum err failed(const struct resp_value *value, struct quorum_reply *reply,
-                       const struct redis_error **failure)
+static enum err read_error(const struct resp_value *value, struct quorum_reply *reply,
+                           const struct redis_error **failure)
 {
     reply->answer = QUORUM_FAILED;
     *failure = redis_error_of(value->str);
@@ -18,7 +18,7 @@ static enum err failed(const struct resp_value *value, struct quorum_reply *repl
 }
 
 /* A lease that holds what can be no candidate: its node can't tell who leads. */
-static enum err not_a_name(struct quorum_reply *reply, const struct redis_error **failure)
+static enum err reject_invalid_name(struct quorum_reply *reply, const struct redis_error **failure)
 {
     reply->answer = QUORUM_FAILED;
     *failure = redis_error_of(STR("WRONGTYPE"));
@@ -40,9 +40,9 @@ static uint64_t number_of(const struct resp_value *value)
 }
 
 /* "<token> <owner> <name>[\n...]": the token, if it is `name`'s; else 0. */
-static uint64_t token_of(const struct resp_value *tenure, struct str name)
+static uint64_t token_of(const struct resp_value *grant, struct str name)
 {
-    struct str rest = tenure->type == RESP_STRING ? tenure->str : (struct str){NULL, 0};
+    struct str rest = grant->type == RESP_STRING ? grant->str : (struct str){NULL, 0};
     struct str line;
     struct str token;
     struct str owner;
@@ -57,13 +57,13 @@ static uint64_t token_of(const struct resp_value *tenure, struct str name)
 /* --- the words of scripts --- */
 
 /* What scripts answer with, and how many items that has. */
-struct word {
-    struct str word;
+struct script_status {
+    struct str text;
     enum quorum_answer answer;
     size_t n; /* items with the word */
 };
 
-static const struct word words[] = {
+static const struct script_status statuses[] = {
     {STR_INIT("no"), QUORUM_NO, 1},       {STR_INIT("changed"), QUORUM_CHANGED, 1},
     {STR_INIT("low"), QUORUM_LOW, 2},     {STR_INIT("missing"), QUORUM_MISSING, 2},
     {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_BARE, 2},
@@ -72,7 +72,7 @@ static const struct word words[] = {
 };
 
 /* One that has nothing to follow may come without an array. */
-static const struct word *word_of(const struct resp_value *value)
+static const struct script_status *status_of(const struct resp_value *value)
 {
     bool alone = value->type == RESP_STRING;
     const struct resp_value *first = value->type == RESP_ARRAY && value->n > 0 ? &value->items[0] : value;
@@ -80,30 +80,30 @@ static const struct word *word_of(const struct resp_value *value)
     if (first->type != RESP_STRING) {
         return NULL;
     }
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (str_eq(first->str, words[i].word)) {
-            return n >= words[i].n ? &words[i] : NULL;
+    for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
+        if (str_eq(first->str, statuses[i].text)) {
+            return n >= statuses[i].n ? &statuses[i] : NULL;
         }
     }
     return NULL;
 }
 
-void wire_keep_left(struct wire_first *first, const struct resp_value *value)
+void wire_add_ttl(struct wire_partial *partial, const struct resp_value *value)
 {
     bool known = value->type == RESP_INTEGER && value->integer >= 0; /* else it has gone, or never ends */
-    if (first->n_left < WIRE_READS_MAX) {
-        first->left_ms[first->n_left++] = known ? value->integer : -1;
+    if (partial->n_ttls < WIRE_READS_MAX) {
+        partial->left_ms[partial->n_ttls++] = known ? value->integer : -1;
     }
 }
 
-static int64_t left_of(const struct wire_first *first, size_t i)
+static int64_t ttl_of(const struct wire_partial *partial, size_t i)
 {
-    return i < first->n_left ? first->left_ms[i] : -1;
+    return i < partial->n_ttls ? partial->left_ms[i] : -1;
 }
 
 /* Name and token behind the word: of OTHER and NO, and of handover's OK. A name may be empty: nobody. */
-static enum err take_name(const struct resp_value *value, struct quorum_reply *reply,
-                          const struct redis_error **failure)
+static enum err read_holder(const struct resp_value *value, struct quorum_reply *reply,
+                            const struct redis_error **failure)
 {
     if (value->n < 3 || value->items[1].type != RESP_STRING) {
         return EA_PROTOCOL;
@@ -111,19 +111,19 @@ static enum err take_name(const struct resp_value *value, struct quorum_reply *r
     reply->name = value->items[1].str;
     reply->token = number_of(&value->items[2]);
     reply->committed = reply->token != 0;
-    return reply->name.n == 0 || is_name(reply->name) ? EA_OK : not_a_name(reply, failure);
+    return reply->name.n == 0 || is_name(reply->name) ? EA_OK : reject_invalid_name(reply, failure);
 }
 
 /* Token and former expiry of a lease that was extended; then, if they are others than the token and the one who asked, fence
  * and owner. It has no word: there are many of them. */
-static bool is_extended(const struct resp_value *value)
+static bool is_renewed(const struct resp_value *value)
 {
     return value->type == RESP_ARRAY && (value->n == 3 || value->n == 5) &&
            value->items[0].type == RESP_INTEGER;
 }
 
-static enum err take_extended(const struct resp_value *value, struct quorum_owner asked,
-                              struct quorum_reply *reply)
+static enum err read_renewed(const struct resp_value *value, struct quorum_owner requester,
+                             struct quorum_reply *reply)
 {
     reply->answer = QUORUM_OK;
     if (!resp_to_u64(&value->items[0], &reply->token) || reply->token == 0 || reply->token >= HLC_LIMIT ||
@@ -131,10 +131,10 @@ static enum err take_extended(const struct resp_value *value, struct quorum_owne
         return EA_PROTOCOL;
     }
     if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
-        reply->replaced = asked; /* unreadable: it matches no earlier version */
+        reply->replaced = requester; /* unreadable: it matches no earlier version */
     }
     reply->fence = reply->token;
-    reply->owner = asked;
+    reply->owner = requester;
     if (value->n == 5) {
         reply->fence = number_of(&value->items[3]);
         bool owned =
@@ -144,8 +144,8 @@ static enum err take_extended(const struct resp_value *value, struct quorum_owne
     return EA_OK;
 }
 
-static enum err take_look(const struct resp_value *value, struct quorum_reply *reply,
-                          const struct redis_error **failure)
+static enum err read_not_renewed(const struct resp_value *value, struct quorum_reply *reply,
+                                 const struct redis_error **failure)
 {
     switch (reply->answer) {
     case QUORUM_OTHER:
@@ -153,7 +153,7 @@ static enum err take_look(const struct resp_value *value, struct quorum_reply *r
             return EA_PROTOCOL;
         }
         reply->fence = number_of(&value->items[4]);
-        return take_name(value, reply, failure);
+        return read_holder(value, reply, failure);
     case QUORUM_MISSING:
     case QUORUM_BARE:
         reply->fence = number_of(&value->items[1]);
@@ -165,16 +165,16 @@ static enum err take_look(const struct resp_value *value, struct quorum_reply *r
     }
 }
 
-static bool take_ms(const struct resp_value *value, int64_t max, int64_t *out)
+static bool read_ms(const struct resp_value *value, int64_t max, int64_t *out)
 {
     return resp_to_i64(value, out) && *out >= 0 && *out <= max;
 }
 
 /* The four additional items from a single node or one that can evict. */
-static enum err take_loss(const struct resp_value *items, struct quorum_reply *reply)
+static enum err read_loss(const struct resp_value *items, struct quorum_reply *reply)
 {
-    if (!take_ms(&items[1], INT32_MAX, &reply->recent_term_ms) ||
-        !take_ms(&items[2], WIRE_TIME_MAX_MS, &reply->synced_ms) || items[3].type != RESP_STRING) {
+    if (!read_ms(&items[1], INT32_MAX, &reply->recent_term_ms) ||
+        !read_ms(&items[2], WIRE_TIME_MAX_MS, &reply->synced_ms) || items[3].type != RESP_STRING) {
         return EA_PROTOCOL;
     }
     reply->evicted = number_of(&items[0]) != 0;
@@ -182,31 +182,31 @@ static enum err take_loss(const struct resp_value *items, struct quorum_reply *r
     return EA_OK;
 }
 
-static enum err take_term(const struct resp_value *value, struct quorum_reply *reply)
+static enum err read_term(const struct resp_value *value, struct quorum_reply *reply)
 {
-    bool valid = value->n == 3 && take_ms(&value->items[1], INT32_MAX, &reply->max_term_ms) &&
+    bool valid = value->n == 3 && read_ms(&value->items[1], INT32_MAX, &reply->max_term_ms) &&
                  resp_to_i64(&value->items[2], &reply->expires_ms);
     return valid ? EA_OK : EA_PROTOCOL;
 }
 
-static enum err take_node(const struct resp_value *value, struct quorum_reply *reply)
+static enum err read_node(const struct resp_value *value, struct quorum_reply *reply)
 {
     if (reply->answer == QUORUM_AMNESIAC) {
         return EA_OK;
     }
     if ((value->n != 6 && value->n != 10) || value->items[1].type != RESP_STRING ||
         !resp_to_u64(&value->items[2], &reply->floor) || !resp_to_u64(&value->items[3], &reply->ceiling) ||
-        !take_ms(&value->items[4], INT32_MAX, &reply->max_term_ms) ||
+        !read_ms(&value->items[4], INT32_MAX, &reply->max_term_ms) ||
         !resp_to_i64(&value->items[5], &reply->node_us)) {
         return EA_PROTOCOL;
     }
     wire_marker_read(value->items[1].str, &reply->marker);
-    return value->n == 10 ? take_loss(&value->items[6], reply) : EA_OK;
+    return value->n == 10 ? read_loss(&value->items[6], reply) : EA_OK;
 }
 
 /* The answers that each script may give. */
 static const uint32_t allowed[QUORUM_VERB_COUNT] = {
-#define A(answer) (UINT32_C(1) << QUORUM_##answer)
+#define A(result) (UINT32_C(1) << QUORUM_##result)
     [QUORUM_CLAIM] = A(OK) | A(NO) | A(CHANGED) | A(LOW) | A(AMNESIAC),
     [QUORUM_LOOK] = A(MISSING) | A(OTHER) | A(BARE) | A(AMNESIAC),
     [QUORUM_REPAIR] = A(OK) | A(LOW) | A(OTHER) | A(AMNESIAC),
@@ -223,7 +223,7 @@ static const uint32_t allowed[QUORUM_VERB_COUNT] = {
 #undef A
 };
 
-static enum err take_exact(const struct resp_value *value, struct quorum_reply *reply,
+static enum err read_exact(const struct resp_value *value, struct quorum_reply *reply,
                            const struct redis_error **failure)
 {
     size_t fences = reply->answer == QUORUM_NAME ? 5 : 1;
@@ -241,48 +241,48 @@ static enum err take_exact(const struct resp_value *value, struct quorum_reply *
     if (!owned || !resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < -1) {
         return EA_PROTOCOL;
     }
-    return take_name(value, reply, failure);
+    return read_holder(value, reply, failure);
 }
 
-static enum err take_script(enum quorum_verb verb, const struct resp_value *value, struct quorum_reply *reply,
-                            const struct redis_error **failure)
+static enum err read_script_reply(enum quorum_verb verb, const struct resp_value *value,
+                                  struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
-        return failed(value, reply, failure);
+        return read_error(value, reply, failure);
     }
-    const struct word *word = word_of(value);
-    if (word == NULL || (allowed[verb] >> word->answer & 1) == 0) {
+    const struct script_status *status = status_of(value);
+    if (status == NULL || (allowed[verb] >> status->answer & 1) == 0) {
         return EA_PROTOCOL;
     }
-    reply->answer = word->answer;
+    reply->answer = status->answer;
     switch (verb) {
     case QUORUM_LOOK:
-        return take_look(value, reply, failure);
+        return read_not_renewed(value, reply, failure);
     case QUORUM_NODE_READ:
     case QUORUM_NODE_MARK:
     case QUORUM_NODE_RAISE:
-        return take_node(value, reply);
+        return read_node(value, reply);
     case QUORUM_TERM:
-        return take_term(value, reply);
+        return read_term(value, reply);
     case QUORUM_READ:
-        return take_exact(value, reply, failure);
+        return read_exact(value, reply, failure);
     case QUORUM_HANDOVER:
-        if (word->answer == QUORUM_OK || word->answer == QUORUM_NO) {
-            return take_name(value, reply, failure);
+        if (status->answer == QUORUM_OK || status->answer == QUORUM_NO) {
+            return read_holder(value, reply, failure);
         }
         break;
     case QUORUM_RESIGN:
-        if (word->answer == QUORUM_NO) {
-            return take_name(value, reply, failure);
+        if (status->answer == QUORUM_NO) {
+            return read_holder(value, reply, failure);
         }
-        if (word->answer == QUORUM_OK) {
+        if (status->answer == QUORUM_OK) {
             return value->n == 2 && resp_to_u64(&value->items[1], &reply->token) ? EA_OK : EA_PROTOCOL;
         }
         break;
     default:
         break;
     }
-    if (word->answer == QUORUM_LOW) {
+    if (status->answer == QUORUM_LOW) {
         reply->fence = number_of(&value->items[1]);
     }
     return EA_OK;
@@ -290,11 +290,11 @@ static enum err take_script(enum quorum_verb verb, const struct resp_value *valu
 
 /* --- plain commands --- */
 
-static enum err take_lease(const struct resp_value *lease, enum quorum_answer nobody,
+static enum err read_lease(const struct resp_value *lease, enum quorum_answer if_absent,
                            struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (lease->type == RESP_NIL) {
-        reply->answer = nobody;
+        reply->answer = if_absent;
         return EA_OK;
     }
     if (lease->type != RESP_STRING) {
@@ -302,20 +302,20 @@ static enum err take_lease(const struct resp_value *lease, enum quorum_answer no
     }
     reply->answer = QUORUM_NAME;
     reply->name = lease->str;
-    return is_name(lease->str) ? EA_OK : not_a_name(reply, failure);
+    return is_name(lease->str) ? EA_OK : reject_invalid_name(reply, failure);
 }
 
 /* [lease, fence, tenure]; of the script for old servers also what is left of the lease. */
-static enum err take_three(const struct resp_value *value, enum quorum_answer nobody,
-                           struct quorum_reply *reply, const struct redis_error **failure)
+static enum err read_lease_fence_grant(const struct resp_value *value, enum quorum_answer if_absent,
+                                       struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
-        return failed(value, reply, failure);
+        return read_error(value, reply, failure);
     }
     if (value->type != RESP_ARRAY || value->n < 3) {
         return EA_PROTOCOL;
     }
-    enum err err = take_lease(&value->items[0], nobody, reply, failure);
+    enum err err = read_lease(&value->items[0], if_absent, reply, failure);
     reply->fence = number_of(&value->items[1]);
     reply->token = reply->answer == QUORUM_NAME ? token_of(&value->items[2], reply->name) : 0;
     if (value->n > 3 && (!resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < 0)) {
@@ -325,33 +325,33 @@ static enum err take_three(const struct resp_value *value, enum quorum_answer no
 }
 
 /* SET's own reply: the old value, or nil when it was set. Kept until the other one comes. */
-static enum err keep_first(const struct resp_value *value, struct wire_first *first)
+static enum err read_set_reply(const struct resp_value *value, struct wire_partial *partial)
 {
     struct quorum_reply reply = {.answer = QUORUM_FAILED};
-    first->there = true;
-    first->failure = NULL;
-    first->n = 0;
-    enum err err = value->type == RESP_ERROR ? failed(value, &reply, &first->failure)
-                                             : take_lease(value, QUORUM_NEW, &reply, &first->failure);
-    first->answer = reply.answer;
+    partial->there = true;
+    partial->failure = NULL;
+    partial->n = 0;
+    enum err err = value->type == RESP_ERROR ? read_error(value, &reply, &partial->failure)
+                                             : read_lease(value, QUORUM_NEW, &reply, &partial->failure);
+    partial->answer = reply.answer;
     if (err == EA_OK && reply.answer == QUORUM_NAME) {
-        memcpy(first->name, reply.name.p, reply.name.n);
-        first->n = reply.name.n;
+        memcpy(partial->name, reply.name.p, reply.name.n);
+        partial->n = reply.name.n;
     }
     return err;
 }
 
 /* [fence, tenure] behind SET. If the SET was executed and this was not, the set still counts. */
-static enum err take_second(const struct resp_value *value, struct wire_first *first,
-                            struct quorum_reply *reply, const struct redis_error **failure)
+static enum err read_fence_and_grant(const struct resp_value *value, struct wire_partial *partial,
+                                     struct quorum_reply *reply, const struct redis_error **failure)
 {
-    if (!first->there) {
+    if (!partial->there) {
         return EA_PROTOCOL;
     }
-    first->there = false;
-    reply->answer = first->answer;
-    *failure = first->failure;
-    reply->name = (struct str){first->name, first->n};
+    partial->there = false;
+    reply->answer = partial->answer;
+    *failure = partial->failure;
+    reply->name = (struct str){partial->name, partial->n};
     if (value->type == RESP_ERROR) {
         *failure = redis_error_of(value->str);
         return EA_OK;
@@ -366,19 +366,20 @@ static enum err take_second(const struct resp_value *value, struct wire_first *f
 
 /* --- a scan --- */
 
-void wire_fini(struct wire_first *first)
+void wire_fini(struct wire_partial *partial)
 {
-    mem_free(first->elections);
-    first->elections = NULL;
-    first->elections_max = 0;
+    mem_free(partial->elections);
+    partial->elections = NULL;
+    partial->elections_max = 0;
 }
 
 /* [cursor, [key...]], or of a slot [key...] alone. */
-static enum err take_scan(const struct wire *wire, const struct resp_value *value, struct wire_first *first,
-                          struct quorum_reply *reply, const struct redis_error **failure)
+static enum err read_scan(const struct wire *wire, const struct resp_value *value,
+                          struct wire_partial *partial, struct quorum_reply *reply,
+                          const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
-        return failed(value, reply, failure);
+        return read_error(value, reply, failure);
     }
     const struct resp_value *found = value;
     if (!wire->keys->tags) {
@@ -393,90 +394,90 @@ static enum err take_scan(const struct wire *wire, const struct resp_value *valu
     if (wire->keys->tags && found->n >= WIRE_SLOT_KEYS_MAX) {
         return EA_OK; /* QUORUM_FAILED: not all of them */
     }
-    if (found->n > first->elections_max) {
-        first->elections = mem_realloc(first->elections, found->n * sizeof first->elections[0]);
-        first->elections_max = found->n;
+    if (found->n > partial->elections_max) {
+        partial->elections = mem_realloc(partial->elections, found->n * sizeof partial->elections[0]);
+        partial->elections_max = found->n;
     }
     for (size_t i = 0; i < found->n; i++) {
-        struct quorum_election *e = &first->elections[reply->n_elections];
-        bool is_one = found->items[i].type == RESP_STRING &&
-                      redis_key_names(wire->keys, found->items[i].str, &e->kind, &e->election);
-        reply->n_elections += is_one ? 1 : 0;
+        struct quorum_election *e = &partial->elections[reply->n_elections];
+        bool is_election = found->items[i].type == RESP_STRING &&
+                           redis_key_names(wire->keys, found->items[i].str, &e->kind, &e->election);
+        reply->n_elections += is_election ? 1 : 0;
     }
-    reply->elections = first->elections;
+    reply->elections = partial->elections;
     reply->answer = QUORUM_OK;
     return EA_OK;
 }
 
 /* --- what a command is answered --- */
 
-static enum err take_last(const struct quorum_command *command, enum redis_edition edition,
-                          const struct resp_value *value, struct wire_first *first,
-                          struct quorum_reply *reply, const struct redis_error **failure)
+static enum err read_last_reply(const struct quorum_command *command, enum redis_edition edition,
+                                const struct resp_value *value, struct wire_partial *partial,
+                                struct quorum_reply *reply, const struct redis_error **failure)
 {
     enum err err;
     switch (command->verb) {
     case QUORUM_SET:
         if (edition == REDIS_EDITION_6) {
-            return take_three(value, QUORUM_NEW, reply, failure);
+            return read_lease_fence_grant(value, QUORUM_NEW, reply, failure);
         }
-        err = take_second(value, first, reply, failure);
+        err = read_fence_and_grant(value, partial, reply, failure);
         break;
     case QUORUM_PEEK:
-        err = take_three(value, QUORUM_NONE, reply, failure);
+        err = read_lease_fence_grant(value, QUORUM_NONE, reply, failure);
         break;
     default:
         return wire_batch_max(command) > 0
-                   ? wire_read_item(command->verb, command->owner, value, 0, 1, first, reply, failure)
-                   : take_script(command->verb, value, reply, failure);
+                   ? wire_read_item(command->verb, command->owner, value, 0, 1, partial, reply, failure)
+                   : read_script_reply(command->verb, value, reply, failure);
     }
-    reply->left_ms = reply->answer == QUORUM_NAME ? left_of(first, 0) : -1;
+    reply->left_ms = reply->answer == QUORUM_NAME ? ttl_of(partial, 0) : -1;
     return err;
 }
 
 enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
-                   unsigned left, const struct resp_value *value, struct wire_first *first,
+                   unsigned remaining, const struct resp_value *value, struct wire_partial *partial,
                    struct quorum_reply *reply, const struct redis_error **failure)
 {
     *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
-    if (left > 0) {
-        if (command->verb == QUORUM_SET && !first->there) {
-            return keep_first(value, first);
+    if (remaining > 0) {
+        if (command->verb == QUORUM_SET && !partial->there) {
+            return read_set_reply(value, partial);
         }
-        wire_keep_left(first, value);
+        wire_add_ttl(partial, value);
         return EA_OK;
     }
     enum err err = command->verb == QUORUM_NODE_SCAN
-                       ? take_scan(wire, value, first, reply, failure)
-                       : take_last(command, edition, value, first, reply, failure);
-    first->n_left = 0;
+                       ? read_scan(wire, value, partial, reply, failure)
+                       : read_last_reply(command, edition, value, partial, reply, failure);
+    partial->n_ttls = 0;
     return err;
 }
 
-enum err wire_read_item(enum quorum_verb verb, struct quorum_owner asked, const struct resp_value *value,
-                        size_t i, size_t n, const struct wire_first *first, struct quorum_reply *reply,
+enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, const struct resp_value *value,
+                        size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,
                         const struct redis_error **failure)
 {
     bool plain = verb == QUORUM_READ; /* two values each: lease, tenure */
     *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
     if (value->type == RESP_ERROR) {
-        return failed(value, reply, failure);
+        return read_error(value, reply, failure);
     }
     if (value->type != RESP_ARRAY || value->n != (plain ? 2 * n : n)) {
         return EA_PROTOCOL;
     }
-    if (verb == QUORUM_LOOK && is_extended(&value->items[i])) {
-        return take_extended(&value->items[i], asked, reply);
+    if (verb == QUORUM_LOOK && is_renewed(&value->items[i])) {
+        return read_renewed(&value->items[i], requester, reply);
     }
     if (!plain) {
-        return take_script(verb, &value->items[i], reply, failure);
+        return read_script_reply(verb, &value->items[i], reply, failure);
     }
-    enum err err = take_lease(&value->items[2 * i], QUORUM_NONE, reply, failure);
+    enum err err = read_lease(&value->items[2 * i], QUORUM_NONE, reply, failure);
     if (reply->answer == QUORUM_NAME) {
         reply->token = token_of(&value->items[2 * i + 1], reply->name);
-        reply->left_ms = left_of(first, i);
+        reply->left_ms = ttl_of(partial, i);
     }
     return err;
 }

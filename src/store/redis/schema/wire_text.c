@@ -17,7 +17,7 @@ size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKE
     return (size_t)n;
 }
 
-static bool take_id(struct str *rest, char out[QUORUM_ID_BYTES])
+static bool read_id(struct str *rest, char out[QUORUM_ID_BYTES])
 {
     struct str part;
     if (!str_split(rest, ' ', &part) || part.n == 0 || part.n >= QUORUM_ID_BYTES ||
@@ -35,11 +35,11 @@ void wire_marker_read(struct str text, struct quorum_marker *marker)
     struct str nonce;
     struct str blank;
     *marker = (struct quorum_marker){.there = text.n > 0};
-    bool fits = take_id(&rest, marker->run_id) && take_id(&rest, marker->replication_id) &&
-                str_split(&rest, ' ', &nonce) && str_to_u64(nonce, &marker->nonce) &&
-                str_split(&rest, ' ', &blank) && (str_eq(blank, STR("0")) || str_eq(blank, STR("1"))) &&
-                rest.p == NULL;
-    if (!fits) {
+    bool valid = read_id(&rest, marker->run_id) && read_id(&rest, marker->replication_id) &&
+                 str_split(&rest, ' ', &nonce) && str_to_u64(nonce, &marker->nonce) &&
+                 str_split(&rest, ' ', &blank) && (str_eq(blank, STR("0")) || str_eq(blank, STR("1"))) &&
+                 rest.p == NULL;
+    if (!valid) {
         *marker = (struct quorum_marker){.there = text.n > 0};
         return;
     }
@@ -54,7 +54,7 @@ size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HO
                             holdoff->start_ms, holdoff->synced_ms, holdoff->term_ms, holdoff->factor);
 }
 
-static bool take_number(struct str *rest, int64_t max, int64_t *out)
+static bool read_number(struct str *rest, int64_t max, int64_t *out)
 {
     struct str part;
     return str_split(rest, ' ', &part) && str_to_i64(part, out) && *out >= 0 && *out <= max;
@@ -65,9 +65,9 @@ struct quorum_holdoff wire_holdoff_read(struct str text)
     struct quorum_holdoff h;
     struct str nonce;
     bool valid = str_split(&text, ' ', &nonce) && str_to_u64(nonce, &h.nonce) &&
-                 take_number(&text, WIRE_TIME_MAX_MS, &h.start_ms) &&
-                 take_number(&text, WIRE_TIME_MAX_MS, &h.synced_ms) &&
-                 take_number(&text, INT32_MAX, &h.term_ms) && take_number(&text, 2, &h.factor) &&
+                 read_number(&text, WIRE_TIME_MAX_MS, &h.start_ms) &&
+                 read_number(&text, WIRE_TIME_MAX_MS, &h.synced_ms) &&
+                 read_number(&text, INT32_MAX, &h.term_ms) && read_number(&text, 2, &h.factor) &&
                  h.factor > 0;
     return valid ? h : (struct quorum_holdoff){0};
 }

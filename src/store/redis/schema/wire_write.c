@@ -42,13 +42,13 @@ static void add_marker(const struct quorum_marker *marker, struct buf *out)
 static void begin_script(const struct wire_node *node, enum redis_script_name name, size_t keys, size_t args,
                          struct buf *out)
 {
-    static const bool travels[] = {
+    static const bool sent_in_full[] = {
 #define SCRIPT(script, with_text) with_text,
         REDIS_SCRIPTS(SCRIPT)
 #undef SCRIPT
     };
     resp_begin(out, 3 + keys + args);
-    if (travels[name]) {
+    if (sent_in_full[name]) {
         resp_add(out, STR("EVAL"));
         resp_add(out, redis_scripts[name].edition[node->edition].text);
     } else {
@@ -60,21 +60,22 @@ static void begin_script(const struct wire_node *node, enum redis_script_name na
 
 /* The script of an election: keys node, lease, tenure, fence; the first argument is the marker. */
 static void begin_election(const struct wire *wire, const struct wire_node *node, enum redis_script_name name,
-                           const struct quorum_command *command, bool display, size_t args, struct buf *out)
+                           const struct quorum_command *command, bool with_history, size_t args,
+                           struct buf *out)
 {
-    begin_script(node, name, display ? 6 : 4, 1 + args, out);
+    begin_script(node, name, with_history ? 6 : 4, 1 + args, out);
     add_node_key(wire, node, out);
     add_key(wire, REDIS_KEY_LEASE, command->names, out);
-    add_key(wire, REDIS_KEY_TENURE, command->names, out);
+    add_key(wire, REDIS_KEY_GRANT, command->names, out);
     add_key(wire, REDIS_KEY_FENCE, command->names, out);
-    if (display) {
+    if (with_history) {
         add_key(wire, REDIS_KEY_META, command->names, out);
         add_key(wire, REDIS_KEY_CANDIDATES, command->names, out);
     }
     resp_add(out, str_of(node->marker));
 }
 
-#define NOTICE_WORDS 6
+#define NOTICE_ARGS 6
 
 static void add_notice(const struct wire *wire, const struct quorum_command *command, struct buf *out)
 {
@@ -90,7 +91,7 @@ static void add_notice(const struct wire *wire, const struct quorum_command *com
 
 /* What is left of the lease: who loses, and who asks, is told for how long the leader leads. Its reply comes before that of the
  * command behind it. Not of one that was redirected: ASKING lets a single command through. */
-static unsigned write_left(const struct wire *wire, const struct quorum_command *command, struct buf *out)
+static unsigned write_pttl(const struct wire *wire, const struct quorum_command *command, struct buf *out)
 {
     if (command->redirects > 0) {
         return 0;
@@ -109,7 +110,7 @@ static unsigned write_set(const struct wire *wire, const struct wire_node *node,
     if (node->edition == REDIS_EDITION_6) {
         begin_script(node, REDIS_SCRIPT_SET, 3, 2, out);
         add_key(wire, REDIS_KEY_LEASE, names, out);
-        add_key(wire, REDIS_KEY_TENURE, names, out);
+        add_key(wire, REDIS_KEY_GRANT, names, out);
         add_key(wire, REDIS_KEY_FENCE, names, out);
         resp_add(out, names->candidate);
         resp_add_i64(out, command->term_ms);
@@ -123,22 +124,22 @@ static unsigned write_set(const struct wire *wire, const struct wire_node *node,
     resp_add_i64(out, command->term_ms);
     resp_add(out, STR("NX"));
     resp_add(out, STR("GET"));
-    unsigned replies = 2 + write_left(wire, command, out);
+    unsigned replies = 2 + write_pttl(wire, command, out);
     resp_begin(out, 3);
     resp_add(out, STR("MGET"));
     add_key(wire, REDIS_KEY_FENCE, names, out);
-    add_key(wire, REDIS_KEY_TENURE, names, out);
+    add_key(wire, REDIS_KEY_GRANT, names, out);
     return replies;
 }
 
 static unsigned write_peek(const struct wire *wire, const struct quorum_command *command, struct buf *out)
 {
-    unsigned replies = 1 + write_left(wire, command, out);
+    unsigned replies = 1 + write_pttl(wire, command, out);
     resp_begin(out, 4);
     resp_add(out, STR("MGET"));
     add_key(wire, REDIS_KEY_LEASE, command->names, out);
     add_key(wire, REDIS_KEY_FENCE, command->names, out);
-    add_key(wire, REDIS_KEY_TENURE, command->names, out);
+    add_key(wire, REDIS_KEY_GRANT, command->names, out);
     return replies;
 }
 
@@ -147,7 +148,7 @@ static unsigned write_peek(const struct wire *wire, const struct quorum_command 
 static void add_lease_keys(const struct wire *wire, const struct quorum_names *names, struct buf *out)
 {
     add_key(wire, REDIS_KEY_LEASE, names, out);
-    add_key(wire, REDIS_KEY_TENURE, names, out);
+    add_key(wire, REDIS_KEY_GRANT, names, out);
     add_key(wire, REDIS_KEY_FENCE, names, out);
 }
 
@@ -156,22 +157,22 @@ static unsigned write_reads(const struct wire *wire, const struct quorum_command
 {
     unsigned replies = 1;
     for (size_t i = 0; i < n; i++) {
-        replies += write_left(wire, commands[i], out);
+        replies += write_pttl(wire, commands[i], out);
     }
     resp_begin(out, 1 + 2 * n);
     resp_add(out, STR("MGET"));
     for (size_t i = 0; i < n; i++) {
         add_key(wire, REDIS_KEY_LEASE, commands[i]->names, out);
-        add_key(wire, REDIS_KEY_TENURE, commands[i]->names, out);
+        add_key(wire, REDIS_KEY_GRANT, commands[i]->names, out);
     }
     return replies;
 }
 
-static void write_looks(const struct wire *wire, const struct wire_node *node,
-                        const struct quorum_command *const *commands, size_t n, struct buf *out)
+static void write_renewals(const struct wire *wire, const struct wire_node *node,
+                           const struct quorum_command *const *commands, size_t n, struct buf *out)
 {
-    char exact[WIRE_LOOKS_MAX];
-    begin_script(node, REDIS_SCRIPT_LOOK, 1 + 3 * n, 1 + 3 * n + (wire->single ? 1 : 0), out);
+    char exact[WIRE_RENEWALS_MAX];
+    begin_script(node, REDIS_SCRIPT_RENEW, 1 + 3 * n, 1 + 3 * n + (wire->single ? 1 : 0), out);
     add_node_key(wire, node, out);
     for (size_t i = 0; i < n; i++) {
         add_lease_keys(wire, commands[i]->names, out);
@@ -191,7 +192,7 @@ static void write_looks(const struct wire *wire, const struct wire_node *node,
 static void write_claims(const struct wire *wire, const struct wire_node *node,
                          const struct quorum_command *const *commands, size_t n, struct buf *out)
 {
-    begin_script(node, REDIS_SCRIPT_CLAIM, 1 + 5 * n, 1 + (6 + NOTICE_WORDS) * n, out);
+    begin_script(node, REDIS_SCRIPT_CLAIM, 1 + 5 * n, 1 + (6 + NOTICE_ARGS) * n, out);
     add_node_key(wire, node, out);
     for (size_t i = 0; i < n; i++) {
         add_lease_keys(wire, commands[i]->names, out);
@@ -216,7 +217,7 @@ size_t wire_batch_max(const struct quorum_command *command)
 {
     switch (command->verb) {
     case QUORUM_LOOK:
-        return WIRE_LOOKS_MAX;
+        return WIRE_RENEWALS_MAX;
     case QUORUM_CLAIM:
         return WIRE_CLAIMS_MAX;
     case QUORUM_READ:
@@ -232,7 +233,7 @@ unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
     assert(n > 0 && n <= wire_batch_max(commands[0]));
     switch (commands[0]->verb) {
     case QUORUM_LOOK:
-        write_looks(wire, node, commands, n, out);
+        write_renewals(wire, node, commands, n, out);
         return 1;
     case QUORUM_CLAIM:
         write_claims(wire, node, commands, n, out);
@@ -272,7 +273,7 @@ static void write_undo(const struct wire *wire, const struct wire_node *node,
 static void write_resign(const struct wire *wire, const struct wire_node *node,
                          const struct quorum_command *command, struct buf *out)
 {
-    begin_election(wire, node, REDIS_SCRIPT_RESIGN, command, true, 4 + NOTICE_WORDS, out);
+    begin_election(wire, node, REDIS_SCRIPT_RESIGN, command, true, 4 + NOTICE_ARGS, out);
     resp_add(out, command->names->candidate);
     resp_add_u64(out, command->token);
     add_owner(command->owner, out);
@@ -283,7 +284,7 @@ static void write_resign(const struct wire *wire, const struct wire_node *node,
 static void write_handover(const struct wire *wire, const struct wire_node *node,
                            const struct quorum_command *command, struct buf *out)
 {
-    begin_election(wire, node, REDIS_SCRIPT_HANDOVER, command, true, 7 + NOTICE_WORDS, out);
+    begin_election(wire, node, REDIS_SCRIPT_HANDOVER, command, true, 7 + NOTICE_ARGS, out);
     resp_add(out, command->names->candidate);
     resp_add_u64(out, command->token);
     add_owner(command->owner, out);

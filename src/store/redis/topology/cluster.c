@@ -10,9 +10,9 @@
 #include "base/mem.h"
 #include "store/redis/topology/cluster.h"
 
-#define REFRESH_MS     INT64_C(10000) /* a failover is noticed by the broken connection; a planned one by MOVED */
-#define REFRESH_MIN_MS INT64_C(100)
-#define STRANGER_MS    INT64_C(15000)
+#define REFRESH_MS       INT64_C(10000) /* a failover is noticed by the broken connection; a planned one by MOVED */
+#define REFRESH_MIN_MS   INT64_C(100)
+#define UNUSED_SERVER_MS INT64_C(15000)
 
 struct redis_cluster {
     struct redis_worker *worker;
@@ -20,11 +20,11 @@ struct redis_cluster {
     struct redis_server *servers; /* seeds first; later ones are added in front */
     struct redis_server **owners; /* by slot; NULL: nobody known */
     struct redis_call call;
-    bool asking;
-    bool known;
-    bool doubted; /* the map of `asked`: another server is asked next */
+    bool refreshing;
+    bool has_map;
+    bool source_suspect; /* the map of `source`: another server is asked next */
     struct loop_timer refresh;
-    struct redis_server *asked; /* last; NULL: none yet, or gone */
+    struct redis_server *source; /* last; NULL: none yet, or gone */
 };
 
 /* --- the map --- */
@@ -44,15 +44,15 @@ static struct redis_server *add_server(struct redis_cluster *cluster, struct str
 {
     struct redis_server *server =
         server_new(cluster->worker, cluster->node, 0, redis_address_new(host, port));
-    server->own_address = true;
+    server->owns_address = true;
     server->next = cluster->servers;
     cluster->servers = server;
     return server;
 }
 
 /* [first, last, [host, port, ...], replicas...]; an empty or missing host is the one that was asked. */
-static bool take_range(struct redis_cluster *cluster, const struct resp_value *range,
-                       struct redis_server **owners)
+static bool apply_range(struct redis_cluster *cluster, const struct resp_value *range,
+                        struct redis_server **owners)
 {
     int64_t first;
     int64_t last;
@@ -68,24 +68,24 @@ static bool take_range(struct redis_cluster *cluster, const struct resp_value *r
     }
     struct str host = master->items[0].type == RESP_STRING ? master->items[0].str : (struct str){NULL, 0};
     if (host.n == 0) {
-        host = str_of(cluster->asked->address->host);
+        host = str_of(cluster->source->address->host);
     }
     if (host.n == 0 || str_plain(host) != host.n) {
         return false;
     }
-    struct redis_server *server = cluster_server(cluster->asked, host, port);
+    struct redis_server *server = cluster_server(cluster->source, host, port);
     for (int64_t slot = first; slot <= last; slot++) {
         owners[slot] = server;
     }
     return true;
 }
 
-static void move_seats(struct redis_cluster *cluster)
+static void assign_members(struct redis_cluster *cluster)
 {
     struct redis_worker *worker = cluster->worker;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
         if (worker->groups[slot] != NULL) {
-            seat_move(&worker->groups[slot]->seats[cluster->node], cluster->owners[slot]);
+            member_move(&worker->groups[slot]->members[cluster->node], cluster->owners[slot]);
         }
     }
 }
@@ -104,12 +104,12 @@ static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_
 
 /* A server that owns nothing, and that no map and no redirection has named for a while, is no part of the cluster
  * any more: its connection is not tried for ever. Seeds stay: configuration names them. */
-static void drop_strangers(struct redis_cluster *cluster)
+static void close_unused_servers(struct redis_cluster *cluster)
 {
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
-        int64_t unwanted_us = mono_sub(loop_now(cluster->worker->loop), server->wanted);
-        if (server->own_address && !server->leaving && server->seats == NULL &&
-            unwanted_us >= STRANGER_MS * 1000 && !owns_a_slot(cluster, server)) {
+        int64_t unused_us = mono_sub(loop_now(cluster->worker->loop), server->named_at);
+        if (server->owns_address && !server->leaving && server->members == NULL &&
+            unused_us >= UNUSED_SERVER_MS * 1000 && !owns_a_slot(cluster, server)) {
             server->leaving = true;
             conn_close(&server->conn);
             feed_close(server);
@@ -117,15 +117,15 @@ static void drop_strangers(struct redis_cluster *cluster)
     }
 }
 
-static void free_left(struct redis_cluster *cluster)
+static void free_closed_servers(struct redis_cluster *cluster)
 {
     struct redis_server **at = &cluster->servers;
     while (*at != NULL) {
         struct redis_server *server = *at;
         if (server->leaving && conn_is_closed(&server->conn) && feed_is_closed(server) &&
-            server->queue.first == NULL && !server->flush.queued && server->seats == NULL) {
+            server->queue.first == NULL && !server->flush.queued && server->members == NULL) {
             *at = server->next;
-            cluster->asked = cluster->asked == server ? NULL : cluster->asked;
+            cluster->source = cluster->source == server ? NULL : cluster->source;
             server_free(server);
         } else {
             at = &server->next;
@@ -134,65 +134,67 @@ static void free_left(struct redis_cluster *cluster)
 }
 
 /* It was taken out of the cluster, or its cluster is not made yet: what others say of it may still hold. */
-static void take_none(struct redis_cluster *cluster)
+static void handle_empty_map(struct redis_cluster *cluster)
 {
-    cluster->doubted = true;
-    if (!cluster->known) {
-        health_node(cluster->asked, QUORUM_NODE_DOWN,
-                    "the cluster has no slots assigned; add this server to the cluster, or list other seeds "
-                    "in redis.urls");
+    cluster->source_suspect = true;
+    if (!cluster->has_map) {
+        health_report_server(
+            cluster->source, QUORUM_NODE_DOWN,
+            "the cluster has no slots assigned; add this server to the cluster, or list other seeds "
+            "in redis.urls");
     }
 }
 
-static const char slots_word[] = "cluster slots";
+static const char slots_command_name[] = "cluster slots";
 
-static enum err take_map(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_slots_reply(struct redis_conn *conn, struct redis_call *call,
+                               const struct resp_value *value)
 {
     struct redis_cluster *cluster = CONTAINER_OF(call, struct redis_cluster, call);
-    cluster->asking = false;
+    cluster->refreshing = false;
     if (value->type == RESP_ERROR) {
-        cluster->doubted = true;
-        char words[REDIS_WORDS_BYTES];
-        redis_error_words(value->str, words);
-        write_probe_refused(cluster->asked, slots_word, redis_error_of(value->str), words);
+        cluster->source_suspect = true;
+        char message[REDIS_MESSAGE_BYTES];
+        redis_error_message(value->str, message);
+        write_probe_note_rejected(cluster->source, slots_command_name, redis_error_of(value->str), message);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY) {
         return EA_PROTOCOL;
     }
-    write_probe_took(cluster->asked, slots_word);
+    write_probe_note_accepted(cluster->source, slots_command_name);
     if (value->n == 0) {
-        take_none(cluster);
+        handle_empty_map(cluster);
         return EA_OK;
     }
     struct redis_server **owners = mem_zalloc(REDIS_SLOTS * sizeof(struct redis_server *));
     for (size_t i = 0; i < value->n; i++) {
-        if (!take_range(cluster, &value->items[i], owners)) {
+        if (!apply_range(cluster, &value->items[i], owners)) {
             mem_free(owners);
             return EA_PROTOCOL;
         }
     }
     mem_free(cluster->owners);
     cluster->owners = owners;
-    cluster->known = true;
-    move_seats(cluster);
-    drop_strangers(cluster);
+    cluster->has_map = true;
+    assign_members(cluster);
+    close_unused_servers(cluster);
     return EA_OK;
 }
 
 static void map_lost(struct redis_conn *conn, struct redis_call *call)
 {
     struct redis_cluster *cluster = CONTAINER_OF(call, struct redis_cluster, call);
-    cluster->asking = false;
+    cluster->refreshing = false;
 }
 
 /* The same one as before, so that servers that see different things (one is cut off from the rest) do not take turns;
  * unless what it says does not serve. */
-static struct redis_server *whom_to_ask(const struct redis_cluster *cluster)
+static struct redis_server *choose_source(const struct redis_cluster *cluster)
 {
-    struct redis_server *first = cluster->asked != NULL ? cluster->asked : cluster->servers;
+    struct redis_server *first = cluster->source != NULL ? cluster->source : cluster->servers;
     struct redis_server *server = first;
-    if (cluster->asked != NULL && cluster->doubted) {
+    if (cluster->source != NULL && cluster->source_suspect) {
         server = first->next != NULL ? first->next : cluster->servers;
     }
     struct redis_server *end = server;
@@ -205,23 +207,23 @@ static struct redis_server *whom_to_ask(const struct redis_cluster *cluster)
     return NULL;
 }
 
-static void ask(struct redis_cluster *cluster)
+static void request_slot_map(struct redis_cluster *cluster)
 {
-    struct redis_server *server = whom_to_ask(cluster);
-    if (server == NULL || cluster->asking || cluster->worker->store->closing) {
+    struct redis_server *server = choose_source(cluster);
+    if (server == NULL || cluster->refreshing || cluster->worker->store->closing) {
         return;
     }
-    cluster->doubted = false;
-    cluster->asking = true;
-    cluster->asked = server;
-    cluster->call = (struct redis_call){.replies = 1, .reply = take_map, .lost = map_lost};
+    cluster->source_suspect = false;
+    cluster->refreshing = true;
+    cluster->source = server;
+    cluster->call = (struct redis_call){.replies = 1, .reply = on_slots_reply, .lost = map_lost};
     struct buf *out = server_call(server, &cluster->call);
     resp_begin(out, 2);
     resp_add(out, STR("CLUSTER"));
     resp_add(out, STR("SLOTS"));
 }
 
-static void plan_refresh(struct redis_cluster *cluster, int64_t ms)
+static void schedule_refresh(struct redis_cluster *cluster, int64_t ms)
 {
     struct loop *loop = cluster->worker->loop;
     loop_timer_start(loop, &cluster->refresh, mono_add_ms(loop_now(loop), ms));
@@ -230,15 +232,15 @@ static void plan_refresh(struct redis_cluster *cluster, int64_t ms)
 static void refresh(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_cluster *cluster = CONTAINER_OF(timer, struct redis_cluster, refresh);
-    bool whole = cluster->known;
-    free_left(cluster);
-    for (unsigned slot = 0; whole && slot < REDIS_SLOTS; slot++) {
-        whole = cluster->owners[slot] != NULL && conn_is_ready(&cluster->owners[slot]->conn);
+    bool complete = cluster->has_map;
+    free_closed_servers(cluster);
+    for (unsigned slot = 0; complete && slot < REDIS_SLOTS; slot++) {
+        complete = cluster->owners[slot] != NULL && conn_is_ready(&cluster->owners[slot]->conn);
     }
-    cluster->doubted = cluster->doubted || !whole;
-    ask(cluster);
-    health_worker(cluster->worker); /* it may have waited for a server that can't be reached */
-    plan_refresh(cluster, whole ? REFRESH_MS : 5 * REFRESH_MIN_MS);
+    cluster->source_suspect = cluster->source_suspect || !complete;
+    request_slot_map(cluster);
+    health_update_worker(cluster->worker); /* it may have waited for a server that can't be reached */
+    schedule_refresh(cluster, complete ? REFRESH_MS : 5 * REFRESH_MIN_MS);
 }
 
 static void on_error(struct redis_server *server, const struct redis_error *error)
@@ -249,11 +251,11 @@ static void on_error(struct redis_server *server, const struct redis_error *erro
     if ((!down && !redis_error_is(error, "MOVED")) || worker->store->closing) {
         return;
     }
-    cluster->doubted = cluster->doubted || (down && cluster->asked == server);
+    cluster->source_suspect = cluster->source_suspect || (down && cluster->source == server);
     conn_recheck(&server->conn); /* it may have become a replica */
     struct mono soon = mono_add_ms(loop_now(worker->loop), REFRESH_MIN_MS);
     if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
-        plan_refresh(cluster, REFRESH_MIN_MS);
+        schedule_refresh(cluster, REFRESH_MIN_MS);
     }
 }
 
@@ -263,14 +265,14 @@ struct redis_server *cluster_server(struct redis_server *server, struct str host
     if (host.n == 0) {
         host = str_of(server->address->host);
     }
-    if (!redis_address_is_good(host, port)) {
+    if (!redis_address_is_valid(host, port)) {
         return NULL;
     }
     struct redis_server *found = find_server(cluster, host, port);
     if (found == NULL) {
         found = add_server(cluster, host, (uint16_t)port);
     }
-    found->wanted = loop_now(cluster->worker->loop);
+    found->named_at = loop_now(cluster->worker->loop);
     return found;
 }
 
@@ -286,19 +288,19 @@ static void on_up(struct redis_server *server)
 {
     struct redis_cluster *cluster = &server->worker->clusters[server->node];
     const struct redis_group *first = server->worker->groups[0];
-    if (!cluster->known) {
-        ask(cluster);
+    if (!cluster->has_map) {
+        request_slot_map(cluster);
     }
-    if (server->seats == NULL && first != NULL && first->seats[server->node].state == QUORUM_NODE_READY) {
-        health_node(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
+    if (server->members == NULL && first != NULL && first->members[server->node].state == QUORUM_NODE_READY) {
+        health_report_server(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
     }
-    health_worker(server->worker);
+    health_update_worker(server->worker);
 }
 
 static bool is_needed(const struct redis_server *server)
 {
     const struct redis_cluster *cluster = &server->worker->clusters[server->node];
-    return !cluster->known || server->seats != NULL || owns_a_slot(cluster, server);
+    return !cluster->has_map || server->members != NULL || owns_a_slot(cluster, server);
 }
 
 static struct redis_server *server_for(const struct redis_worker *worker, unsigned node, unsigned group)
@@ -308,18 +310,18 @@ static struct redis_server *server_for(const struct redis_worker *worker, unsign
 }
 
 /* Some slot will have a quorum once the first connections are established. */
-static bool is_coming(const struct redis_worker *worker)
+static bool has_connecting_majority(const struct redis_worker *worker)
 {
     unsigned n = (unsigned)worker->store->n_nodes;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
         unsigned ready = 0;
-        unsigned coming = 0;
+        unsigned connecting = 0;
         for (unsigned node = 0; node < n; node++) {
             const struct redis_server *owner = worker_server(worker, node, slot);
             ready += owner != NULL && conn_is_ready(&owner->conn);
-            coming += owner != NULL && conn_is_coming(&owner->conn);
+            connecting += owner != NULL && conn_is_first_attempt(&owner->conn);
         }
-        if (ready <= n / 2 && ready + coming > n / 2) {
+        if (ready <= n / 2 && ready + connecting > n / 2) {
             return true;
         }
     }
@@ -329,7 +331,8 @@ static bool is_coming(const struct redis_worker *worker)
 /* Slot 0 involves only one server per cluster, but the first request may be for any slot. */
 static bool is_up(const struct redis_worker *worker)
 {
-    return worker->groups[0] != NULL && worker->groups[0]->is_up && (worker->was_up || !is_coming(worker));
+    return worker->groups[0] != NULL && worker->groups[0]->is_up &&
+           (worker->was_up || !has_connecting_majority(worker));
 }
 
 /* --- life --- */
@@ -348,7 +351,7 @@ static void open_worker(struct redis_worker *worker)
             *end = server_new(worker, i, 0, &store->urls[i].servers[j]);
             end = &(*end)->next;
         }
-        plan_refresh(cluster, 5 * REFRESH_MIN_MS);
+        schedule_refresh(cluster, 5 * REFRESH_MIN_MS);
     }
     worker->groups[0] = group_new(worker, 0); /* shows whether there is a quorum at all */
 }

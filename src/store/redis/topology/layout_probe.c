@@ -11,22 +11,22 @@
 #include "store/redis/schema/layout.h"
 #include "store/redis/worker/state.h"
 
-#define PATIENCE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
-#define RETRY_MS    200
-#define SCAN_COUNT  1000
+#define UNREACHABLE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
+#define RETRY_MS       200
+#define SCAN_COUNT     1000
 
-struct visit {
-    struct redis_layout_probe *survey;
-    struct visit *next;
+struct probed_server {
+    struct redis_layout_probe *probe;
+    struct probed_server *next;
     unsigned node;
     unsigned position;
     const struct redis_address *address;
-    bool own_address;
-    bool keeps_word;
-    bool asked;    /* the call is under way */
-    bool troubled; /* its last answer was an error */
-    bool pauses;   /* until the timer fires */
-    bool explored;
+    bool owns_address;
+    bool stores_layout;
+    bool pending; /* the call is under way */
+    bool failed;  /* its last answer was an error */
+    bool paused;  /* until the timer fires */
+    bool scanned;
     struct redis_conn conn;
     struct redis_call call;
 };
@@ -34,201 +34,204 @@ struct visit {
 struct redis_layout_probe {
     struct redis_store *store;
     struct redis_worker *worker;
-    struct visit *visits;
-    enum layout_word words[REDIS_NODES_MAX];
-    bool exploring;
+    struct probed_server *servers;
+    enum layout_value values[REDIS_NODES_MAX];
+    bool scanning;
     unsigned flat_leases; /* nodes that were initialized by a process with the flat layout */
     bool rejected;
     bool foreign;
-    bool patient;
-    bool over;
+    bool timed_out;
+    bool finished;
     struct loop_timer timer;
-    struct loop_task judge;
+    struct loop_task evaluate;
 };
 
-static void touch(struct redis_layout_probe *survey)
+static void schedule_evaluation(struct redis_layout_probe *probe)
 {
-    loop_at_end(survey->worker->loop, LOOP_STAGE_STORE, &survey->judge);
+    loop_at_end(probe->worker->loop, LOOP_STAGE_STORE, &probe->evaluate);
 }
 
 /* --- visits --- */
 
-static void tell(const struct visit *visit, enum quorum_node_state state, const char *reason)
+static void report_state(const struct probed_server *server, enum quorum_node_state state, const char *reason)
 {
-    health_address(visit->survey->store, visit->node, visit->position, &visit->conn, state, reason);
+    health_report_address(server->probe->store, server->node, server->position, &server->conn, state, reason);
 }
 
-static void tell_refusal(const struct visit *visit, const struct redis_error *failure, const char *words)
+static void report_rejection(const struct probed_server *server, const struct redis_error *failure,
+                             const char *message)
 {
-    health_refusal(visit->survey->store, visit->node, visit->position, &visit->conn, "layout", failure,
-                   words);
+    health_report_rejection(server->probe->store, server->node, server->position, &server->conn, "layout",
+                            failure, message);
 }
 
-static bool is_cluster(const struct redis_layout_probe *survey)
+static bool is_cluster(const struct redis_layout_probe *probe)
 {
-    return survey->store->redis.mode == REDIS_CLUSTER;
+    return probe->store->redis.mode == REDIS_CLUSTER;
 }
 
-static void up(struct redis_conn *conn)
+static void on_up(struct redis_conn *conn)
 {
-    struct visit *visit = conn->options.user;
-    tell(visit, QUORUM_NODE_CHECKING, "connected");
-    touch(visit->survey);
+    struct probed_server *server = conn->options.user;
+    report_state(server, QUORUM_NODE_CHECKING, "connected");
+    schedule_evaluation(server->probe);
 }
 
 /* Any server of a cluster knows who keeps the word. */
-static void try_another(struct visit *visit)
+static void try_next_seed(struct probed_server *server)
 {
-    const struct redis_url *url = &visit->survey->store->urls[visit->node];
-    struct visit *seed = visit->survey->visits;
-    while (seed->node != visit->node || seed->own_address) {
+    const struct redis_url *url = &server->probe->store->urls[server->node];
+    struct probed_server *seed = server->probe->servers;
+    while (seed->node != server->node || seed->owns_address) {
         seed = seed->next;
     }
-    visit->keeps_word = false;
-    seed->keeps_word = true;
-    if (visit == seed) {
+    server->stores_layout = false;
+    seed->stores_layout = true;
+    if (server == seed) {
         seed->address = seed->address + 1 < url->servers + url->n_servers ? seed->address + 1 : url->servers;
         seed->conn.options.address = seed->address;
     }
 }
 
-static void down(struct redis_conn *conn, const char *reason)
+static void on_down(struct redis_conn *conn, const char *reason)
 {
-    struct visit *visit = conn->options.user;
-    if (!visit->survey->over) {
-        tell(visit, QUORUM_NODE_DOWN, reason);
-        if (is_cluster(visit->survey) && visit->keeps_word) {
-            try_another(visit);
+    struct probed_server *server = conn->options.user;
+    if (!server->probe->finished) {
+        report_state(server, QUORUM_NODE_DOWN, reason);
+        if (is_cluster(server->probe) && server->stores_layout) {
+            try_next_seed(server);
         }
-        touch(visit->survey);
+        schedule_evaluation(server->probe);
     }
 }
 
-static struct visit *add_visit(struct redis_layout_probe *survey, unsigned node, unsigned position,
-                               const struct redis_address *address)
+static struct probed_server *add_server(struct redis_layout_probe *probe, unsigned node, unsigned position,
+                                        const struct redis_address *address)
 {
-    struct visit *visit = mem_zalloc(sizeof *visit);
-    visit->survey = survey;
-    visit->node = node;
-    visit->position = position;
-    visit->address = address;
-    visit->next = survey->visits;
-    survey->visits = visit;
-    struct redis_conn_options options = redis_conn_options(survey->worker, node, address);
-    options.up = up;
-    options.down = down;
-    options.user = visit;
-    conn_init(&visit->conn, &options);
-    return visit;
+    struct probed_server *server = mem_zalloc(sizeof *server);
+    server->probe = probe;
+    server->node = node;
+    server->position = position;
+    server->address = address;
+    server->next = probe->servers;
+    probe->servers = server;
+    struct redis_conn_options options = redis_conn_options(probe->worker, node, address);
+    options.up = on_up;
+    options.down = on_down;
+    options.user = server;
+    conn_init(&server->conn, &options);
+    return server;
 }
 
 /* A server that a cluster names; the same one if it is visited already. An empty host is that of the server that answered. */
-static struct visit *visit_member(struct visit *from, struct str host, uint64_t port)
+static struct probed_server *find_or_add_server(struct probed_server *from, struct str host, uint64_t port)
 {
     host = host.n > 0 ? host : str_of(from->address->host);
-    if (!redis_address_is_good(host, port)) {
+    if (!redis_address_is_valid(host, port)) {
         return NULL;
     }
-    for (struct visit *visit = from->survey->visits; visit != NULL; visit = visit->next) {
-        if (visit->node == from->node && visit->address->port == port &&
-            str_eq(str_of(visit->address->host), host)) {
-            return visit;
+    for (struct probed_server *server = from->probe->servers; server != NULL; server = server->next) {
+        if (server->node == from->node && server->address->port == port &&
+            str_eq(str_of(server->address->host), host)) {
+            return server;
         }
     }
-    struct visit *visit = add_visit(from->survey, from->node, 0, redis_address_new(host, (uint16_t)port));
-    visit->own_address = true;
-    return visit;
+    struct probed_server *server =
+        add_server(from->probe, from->node, 0, redis_address_new(host, (uint16_t)port));
+    server->owns_address = true;
+    return server;
 }
 
 /* --- questions --- */
 
 static void lost(struct redis_conn *conn, struct redis_call *call)
 {
-    CONTAINER_OF(call, struct visit, call)->asked = false;
+    CONTAINER_OF(call, struct probed_server, call)->pending = false;
 }
 
-static struct buf *ask(struct visit *visit,
+static struct buf *ask(struct probed_server *server,
                        enum err (*reply)(struct redis_conn *, struct redis_call *, const struct resp_value *))
 {
-    visit->call = (struct redis_call){.replies = 1, .reply = reply, .lost = lost};
-    visit->asked = true;
-    conn_sent(&visit->conn, &visit->call);
-    return &visit->conn.output;
+    server->call = (struct redis_call){.replies = 1, .reply = reply, .lost = lost};
+    server->pending = true;
+    conn_sent(&server->conn, &server->call);
+    return &server->conn.output;
 }
 
 /* The word is kept by another server of the cluster. What else is refused is asked again, since it may pass. */
-static void refused(struct visit *visit, struct str error)
+static void handle_rejection(struct probed_server *server, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
     struct str host;
     uint64_t port;
-    visit->troubled = true;
-    visit->pauses = true;
-    if (is_cluster(visit->survey) && redis_error_is(failure, "MOVED") && redirect_read(error, &host, &port)) {
-        struct visit *keeper = visit_member(visit, host, port);
-        if (keeper != NULL) {
-            visit->keeps_word = false;
-            keeper->keeps_word = true;
+    server->failed = true;
+    server->paused = true;
+    if (is_cluster(server->probe) && redis_error_is(failure, "MOVED") && redirect_read(error, &host, &port)) {
+        struct probed_server *owner = find_or_add_server(server, host, port);
+        if (owner != NULL) {
+            server->stores_layout = false;
+            owner->stores_layout = true;
             return;
         }
     }
-    char words[REDIS_WORDS_BYTES];
-    redis_error_words(error, words);
-    tell_refusal(visit, failure, words);
+    char message[REDIS_MESSAGE_BYTES];
+    redis_error_message(error, message);
+    report_rejection(server, failure, message);
     /* It may have been taken out of its cluster, which the others know. */
-    if (is_cluster(visit->survey) && redis_error_is(failure, "CLUSTERDOWN") &&
-        visit->survey->store->urls[visit->node].n_servers > 1) {
-        conn_misfit(&visit->conn, failure->cure);
+    if (is_cluster(server->probe) && redis_error_is(failure, "CLUSTERDOWN") &&
+        server->probe->store->urls[server->node].n_servers > 1) {
+        conn_abort(&server->conn, failure->advice);
     }
 }
 
-static enum err take_word(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_layout_reply(struct redis_conn *conn, struct redis_call *call,
+                                const struct resp_value *value)
 {
-    struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    struct redis_layout_probe *survey = visit->survey;
-    visit->asked = false;
+    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
+    struct redis_layout_probe *probe = server->probe;
+    server->pending = false;
     if (value->type == RESP_ERROR) {
-        refused(visit, value->str);
+        handle_rejection(server, value->str);
     } else if (value->type != RESP_STRING) {
         return EA_PROTOCOL;
     } else {
-        visit->troubled = false;
-        tell_refusal(visit, NULL, NULL);
-        survey->flat_leases += str_eq(value->str, STR("flat leases"));
-        survey->words[visit->node] = value->str.n == 0                 ? LAYOUT_NONE
-                                     : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
-                                                                       : LAYOUT_FLAT;
+        server->failed = false;
+        report_rejection(server, NULL, NULL);
+        probe->flat_leases += str_eq(value->str, STR("flat leases"));
+        probe->values[server->node] = value->str.n == 0                 ? LAYOUT_NONE
+                                      : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
+                                                                        : LAYOUT_FLAT;
     }
-    touch(survey);
+    schedule_evaluation(probe);
     return EA_OK;
 }
 
-static void ask_word(struct visit *visit, enum layout_word word)
+static void send_layout_script(struct probed_server *server, enum layout_value layout)
 {
-    const struct redis_store *store = visit->survey->store;
-    bool cluster = is_cluster(visit->survey);
+    const struct redis_store *store = server->probe->store;
+    bool cluster = is_cluster(server->probe);
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write_node(&store->keys, cluster ? store->slot_tags[0] : 0, key);
-    struct buf *out = ask(visit, take_word);
+    struct buf *out = ask(server, on_layout_reply);
     resp_begin(out, cluster ? 5 : 6);
     resp_add(out, STR("EVAL"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[visit->conn.edition].text);
+    resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[server->conn.edition].text);
     resp_add_u64(out, cluster ? 1 : 2);
     resp_add(out, (struct str){key, n});
     if (!cluster) {
-        resp_add(out, str_of(store->shards_key));
+        resp_add(out, str_of(store->shard_position_key));
     }
-    resp_add(out, word == LAYOUT_KIND ? STR("kind") : word == LAYOUT_FLAT ? STR("flat") : STR(""));
-    conn_flush(&visit->conn);
+    resp_add(out, layout == LAYOUT_KIND ? STR("kind") : layout == LAYOUT_FLAT ? STR("flat") : STR(""));
+    conn_flush(&server->conn);
 }
 
 static enum err take_keys(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value);
 
-static void scan(struct visit *visit, struct str cursor)
+static void scan(struct probed_server *server, struct str cursor)
 {
     char pattern[REDIS_PATTERN_BYTES_MAX];
-    size_t n = redis_key_write_any(&visit->survey->store->keys, pattern);
-    struct buf *out = ask(visit, take_keys);
+    size_t n = redis_key_write_any(&server->probe->store->keys, pattern);
+    struct buf *out = ask(server, take_keys);
     resp_begin(out, 6);
     resp_add(out, STR("SCAN"));
     resp_add(out, cursor);
@@ -236,18 +239,18 @@ static void scan(struct visit *visit, struct str cursor)
     resp_add(out, (struct str){pattern, n});
     resp_add(out, STR("COUNT"));
     resp_add_u64(out, SCAN_COUNT);
-    conn_flush(&visit->conn);
+    conn_flush(&server->conn);
 }
 
 static enum err take_keys(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    struct redis_layout_probe *survey = visit->survey;
-    size_t prefix = survey->store->keys.prefix.n + 1;
-    visit->asked = false;
-    touch(survey);
+    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
+    struct redis_layout_probe *probe = server->probe;
+    size_t prefix = probe->store->keys.prefix.n + 1;
+    server->pending = false;
+    schedule_evaluation(probe);
     if (value->type == RESP_ERROR) {
-        refused(visit, value->str);
+        handle_rejection(server, value->str);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY || value->n != 2 || value->items[0].type != RESP_STRING ||
@@ -256,22 +259,23 @@ static enum err take_keys(struct redis_conn *conn, struct redis_call *call, cons
     }
     for (size_t i = 0; i < value->items[1].n; i++) {
         struct str key = value->items[1].items[i].str;
-        survey->foreign |= key.n > prefix && layout_is_foreign((struct str){key.p + prefix, key.n - prefix});
+        probe->foreign |= key.n > prefix && layout_is_foreign((struct str){key.p + prefix, key.n - prefix});
     }
-    visit->explored = survey->foreign || str_eq(value->items[0].str, STR("0"));
-    if (!visit->explored) {
-        scan(visit, value->items[0].str);
+    server->scanned = probe->foreign || str_eq(value->items[0].str, STR("0"));
+    if (!server->scanned) {
+        scan(server, value->items[0].str);
     }
     return EA_OK;
 }
 
 /* [first slot, last, [host, port, ...], ...]: every master has a part of the elections. */
-static enum err take_members(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_slots_reply(struct redis_conn *conn, struct redis_call *call,
+                               const struct resp_value *value)
 {
-    struct visit *visit = CONTAINER_OF(call, struct visit, call);
-    visit->asked = false;
+    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
+    server->pending = false;
     if (value->type == RESP_ERROR) {
-        refused(visit, value->str);
+        handle_rejection(server, value->str);
         return EA_OK;
     }
     for (size_t i = 0; value->type == RESP_ARRAY && i < value->n; i++) {
@@ -281,203 +285,204 @@ static enum err take_members(struct redis_conn *conn, struct redis_call *call, c
         if (master != NULL && master->type == RESP_ARRAY && master->n > 1 &&
             resp_to_u64(&master->items[1], &port)) {
             bool named = master->items[0].type == RESP_STRING;
-            (void)visit_member(visit, named ? master->items[0].str : STR(""), port);
+            (void)find_or_add_server(server, named ? master->items[0].str : STR(""), port);
         }
     }
-    scan(visit, STR("0"));
+    scan(server, STR("0"));
     return EA_OK;
 }
 
-static void explore(struct visit *visit)
+static void start_scan(struct probed_server *server)
 {
-    if (is_cluster(visit->survey) && visit->keeps_word) {
-        struct buf *out = ask(visit, take_members);
+    if (is_cluster(server->probe) && server->stores_layout) {
+        struct buf *out = ask(server, on_slots_reply);
         resp_begin(out, 2);
         resp_add(out, STR("CLUSTER"));
         resp_add(out, STR("SLOTS"));
-        conn_flush(&visit->conn);
+        conn_flush(&server->conn);
     } else {
-        scan(visit, STR("0"));
+        scan(server, STR("0"));
     }
 }
 
 /* --- deciding --- */
 
-static void explore_all(struct redis_layout_probe *survey)
+static void scan_all_shards(struct redis_layout_probe *probe)
 {
-    const struct redis_store *store = survey->store;
-    survey->exploring = true;
+    const struct redis_store *store = probe->store;
+    probe->scanning = true;
     for (unsigned i = 0; i < store->n_nodes; i++) {
         for (unsigned j = 1; j < store->shards; j++) {
-            (void)add_visit(survey, i, j, &store->urls[i].servers[j]);
+            (void)add_server(probe, i, j, &store->urls[i].servers[j]);
         }
     }
 }
 
 /* It answers, or may do so in a moment. */
-static bool is_coming(const struct visit *visit)
+static bool may_respond(const struct probed_server *server)
 {
-    bool answers = conn_is_ready(&visit->conn) && !visit->troubled;
-    return answers || conn_is_coming(&visit->conn);
+    bool responds = conn_is_ready(&server->conn) && !server->failed;
+    return responds || conn_is_first_attempt(&server->conn);
 }
 
 /* All that can be reached were searched. */
-static bool is_explored(const struct redis_layout_probe *survey)
+static bool is_scan_complete(const struct redis_layout_probe *probe)
 {
-    for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        if (!visit->explored && (is_coming(visit) || !survey->patient)) {
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (!server->scanned && (may_respond(server) || !probe->timed_out)) {
             return false;
         }
     }
     return true;
 }
 
-static enum layout_word word_of_fresh(const struct redis_layout_probe *survey)
+static enum layout_value layout_for_new_deployment(const struct redis_layout_probe *probe)
 {
-    if (survey->store->redis.layout == REDIS_FLAT) {
+    if (probe->store->redis.layout == REDIS_FLAT) {
         return LAYOUT_FLAT;
     }
-    if (survey->store->redis.layout == REDIS_SHARED || survey->foreign) {
+    if (probe->store->redis.layout == REDIS_SHARED || probe->foreign) {
         return LAYOUT_KIND;
     }
-    return survey->exploring && is_explored(survey) ? LAYOUT_FLAT : LAYOUT_UNHEARD;
+    return probe->scanning && is_scan_complete(probe) ? LAYOUT_FLAT : LAYOUT_UNKNOWN;
 }
 
-static void ask_all(struct redis_layout_probe *survey, const struct layout_verdict *verdict)
+static void send_commands(struct redis_layout_probe *probe, const struct layout_decision *decision)
 {
-    for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        if (visit->asked || visit->pauses || !conn_is_ready(&visit->conn)) {
+    for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (server->pending || server->paused || !conn_is_ready(&server->conn)) {
             continue;
         }
-        bool writes = verdict->step == LAYOUT_WRITE && visit->node == verdict->node;
-        if (visit->keeps_word && (writes || survey->words[visit->node] == LAYOUT_UNHEARD)) {
-            ask_word(visit, writes ? verdict->word : LAYOUT_NONE);
-        } else if (survey->exploring && !visit->explored && !survey->foreign) {
-            explore(visit);
+        bool writes = decision->step == LAYOUT_WRITE && server->node == decision->node;
+        if (server->stores_layout && (writes || probe->values[server->node] == LAYOUT_UNKNOWN)) {
+            send_layout_script(server, writes ? decision->layout : LAYOUT_NONE);
+        } else if (probe->scanning && !server->scanned && !probe->foreign) {
+            start_scan(server);
         }
     }
 }
 
-static void reject(struct redis_layout_probe *survey, bool kind)
+static void reject(struct redis_layout_probe *probe, bool kind)
 {
     struct error error;
     (void)handshake_layout_error(kind, &error);
-    survey->rejected = true;
-    for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        tell(visit, QUORUM_NODE_UNFIT, error.text);
+    probe->rejected = true;
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        report_state(server, QUORUM_NODE_UNFIT, error.text);
     }
 }
 
-static void finish(struct redis_layout_probe *survey, bool kind)
+static void finish(struct redis_layout_probe *probe, bool kind)
 {
-    enum redis_layout wanted = survey->store->redis.layout;
-    survey->over = true;
-    loop_timer_stop(survey->worker->loop, &survey->timer);
-    for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        conn_close(&visit->conn);
+    enum redis_layout wanted = probe->store->redis.layout;
+    probe->finished = true;
+    loop_timer_stop(probe->worker->loop, &probe->timer);
+    for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        conn_close(&server->conn);
     }
     if (kind ? wanted == REDIS_FLAT
-             : wanted == REDIS_SHARED && survey->flat_leases > survey->store->n_nodes / 2) {
-        reject(survey, kind);
+             : wanted == REDIS_SHARED && probe->flat_leases > probe->store->n_nodes / 2) {
+        reject(probe, kind);
         return;
     }
-    if (survey->foreign) {
+    if (probe->foreign) {
         log_info("redis",
                  "another election agent's keys are here; using key layout kind to respect its leases");
     } else {
         log_debug("redis", "key layout detected", LOG_TEXT("layout", kind ? "kind" : "flat"));
     }
-    if (wanted == REDIS_SHARED && !kind && survey->store->redis.mode != REDIS_SINGLE) {
+    if (wanted == REDIS_SHARED && !kind && probe->store->redis.mode != REDIS_SINGLE) {
         log_warning("redis", "this deployment uses an older key layout that other election agents do not "
                              "share in this redis.mode; running both can result in two leaders");
     }
-    redis_open_workers(survey->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
+    open_workers(probe->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
 }
 
-static void judge(struct loop *loop, struct loop_task *task)
+static void evaluate(struct loop *loop, struct loop_task *task)
 {
-    struct redis_layout_probe *survey = CONTAINER_OF(task, struct redis_layout_probe, judge);
-    unsigned n = (unsigned)survey->store->n_nodes;
-    if (survey->over || survey->store->closing) {
+    struct redis_layout_probe *probe = CONTAINER_OF(task, struct redis_layout_probe, evaluate);
+    unsigned n = (unsigned)probe->store->n_nodes;
+    if (probe->finished || probe->store->closing) {
         return;
     }
-    struct layout_verdict verdict = layout_judge(survey->words, n, survey->patient, word_of_fresh(survey));
-    if (verdict.step == LAYOUT_SETTLED) {
-        finish(survey, verdict.word == LAYOUT_KIND);
+    struct layout_decision decision =
+        layout_decide(probe->values, n, probe->timed_out, layout_for_new_deployment(probe));
+    if (decision.step == LAYOUT_DECIDED) {
+        finish(probe, decision.layout == LAYOUT_KIND);
         return;
     }
-    if (verdict.step == LAYOUT_EXPLORE && !survey->exploring) {
-        explore_all(survey);
+    if (decision.step == LAYOUT_SCAN && !probe->scanning) {
+        scan_all_shards(probe);
     }
-    ask_all(survey, &verdict);
+    send_commands(probe, &decision);
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_layout_probe *survey = CONTAINER_OF(timer, struct redis_layout_probe, timer);
-    survey->patient = true;
-    for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        visit->pauses = false;
+    struct redis_layout_probe *probe = CONTAINER_OF(timer, struct redis_layout_probe, timer);
+    probe->timed_out = true;
+    for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        server->paused = false;
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RETRY_MS));
-    touch(survey);
+    schedule_evaluation(probe);
 }
 
 /* --- life --- */
 
 struct redis_layout_probe *layout_probe_new(struct redis_store *store)
 {
-    struct redis_layout_probe *survey = mem_zalloc(sizeof *survey);
+    struct redis_layout_probe *probe = mem_zalloc(sizeof *probe);
     struct loop *loop = store->workers[0].loop;
-    survey->store = store;
-    survey->worker = &store->workers[0];
-    survey->judge.run = judge;
-    survey->timer.fire = fire;
-    loop_timer_start(loop, &survey->timer, mono_add_ms(loop_now(loop), PATIENCE_MS));
+    probe->store = store;
+    probe->worker = &store->workers[0];
+    probe->evaluate.run = evaluate;
+    probe->timer.fire = on_timer;
+    loop_timer_start(loop, &probe->timer, mono_add_ms(loop_now(loop), UNREACHABLE_MS));
     for (unsigned i = 0; i < store->n_nodes; i++) {
-        add_visit(survey, i, 0, &store->urls[i].servers[0])->keeps_word = true;
+        add_server(probe, i, 0, &store->urls[i].servers[0])->stores_layout = true;
     }
-    return survey;
+    return probe;
 }
 
-bool layout_probe_is_coming(const struct redis_layout_probe *survey)
+bool layout_probe_can_succeed(const struct redis_layout_probe *probe)
 {
-    unsigned coming = 0;
-    for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        coming += visit->keeps_word && is_coming(visit) ? 1 : 0;
+    unsigned reachable = 0;
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        reachable += server->stores_layout && may_respond(server) ? 1 : 0;
     }
-    return survey->over ? !survey->rejected : coming > survey->store->n_nodes / 2;
+    return probe->finished ? !probe->rejected : reachable > probe->store->n_nodes / 2;
 }
 
-void layout_probe_close(struct redis_layout_probe *survey)
+void layout_probe_close(struct redis_layout_probe *probe)
 {
-    survey->over = true;
-    loop_timer_stop(survey->worker->loop, &survey->timer);
-    for (struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        conn_close(&visit->conn);
+    probe->finished = true;
+    loop_timer_stop(probe->worker->loop, &probe->timer);
+    for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        conn_close(&server->conn);
     }
 }
 
-bool layout_probe_is_closed(const struct redis_layout_probe *survey)
+bool layout_probe_is_closed(const struct redis_layout_probe *probe)
 {
-    for (const struct visit *visit = survey->visits; visit != NULL; visit = visit->next) {
-        if (!conn_is_closed(&visit->conn)) {
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (!conn_is_closed(&server->conn)) {
             return false;
         }
     }
-    return !survey->judge.queued;
+    return !probe->evaluate.queued;
 }
 
-void layout_probe_free(struct redis_layout_probe *survey)
+void layout_probe_free(struct redis_layout_probe *probe)
 {
-    while (survey->visits != NULL) {
-        struct visit *visit = survey->visits;
-        survey->visits = visit->next;
-        conn_fini(&visit->conn);
-        if (visit->own_address) {
-            redis_address_free((struct redis_address *)visit->address);
+    while (probe->servers != NULL) {
+        struct probed_server *server = probe->servers;
+        probe->servers = server->next;
+        conn_fini(&server->conn);
+        if (server->owns_address) {
+            redis_address_free((struct redis_address *)server->address);
         }
-        mem_free(visit);
+        mem_free(server);
     }
-    mem_free(survey);
+    mem_free(probe);
 }

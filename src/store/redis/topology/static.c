@@ -13,16 +13,16 @@ static void open_worker(struct redis_worker *worker)
         unsigned node = i / store->shards;
         unsigned shard = i % store->shards;
         worker->servers[i] = server_new(worker, node, shard, &store->urls[node].servers[shard]);
-        seat_move(&worker->groups[shard]->seats[node], worker->servers[i]);
+        member_move(&worker->groups[shard]->members[node], worker->servers[i]);
     }
     if (worker->index == 0) {
-        redis_identity_scouts_open(worker);
+        identity_probes_open(worker);
     }
 }
 
 static void close_worker(struct redis_worker *worker)
 {
-    redis_identity_scouts_free(worker);
+    identity_probes_free(worker);
     mem_free(worker->servers);
 }
 

@@ -4,12 +4,12 @@
 
 #include "base/mem.h"
 
-struct node_call {
+struct broadcast_call {
     struct redis_call call;
-    struct round *round;
+    struct broadcast_round *round;
 };
 
-struct round {
+struct broadcast_round {
     struct broadcast broadcast;
     struct loop *loop;
     struct loop_timer timer;
@@ -18,10 +18,10 @@ struct round {
     size_t replies;
     bool finished;
     char cause[160];
-    struct node_call calls[];
+    struct broadcast_call calls[];
 };
 
-static void finish(struct round *round)
+static void finish(struct broadcast_round *round)
 {
     char failure[sizeof round->cause + 128];
     bool majority = round->replies > round->nodes / 2;
@@ -38,10 +38,10 @@ static void finish(struct round *round)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    finish(CONTAINER_OF(timer, struct round, timer));
+    finish(CONTAINER_OF(timer, struct broadcast_round, timer));
 }
 
-static void release(struct round *round)
+static void release(struct broadcast_round *round)
 {
     bool enough = round->replies > round->nodes / 2 && round->broadcast.linger_ms == 0;
     if (!round->finished && (enough || round->pending == 1)) {
@@ -54,7 +54,7 @@ static void release(struct round *round)
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct round *round = CONTAINER_OF(call, struct node_call, call)->round;
+    struct broadcast_round *round = CONTAINER_OF(call, struct broadcast_call, call)->round;
     const struct broadcast *broadcast = &round->broadcast;
     if (value->type == RESP_ERROR) {
         (void)str_escape(value->str, round->cause, sizeof round->cause);
@@ -72,7 +72,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    release(CONTAINER_OF(call, struct node_call, call)->round);
+    release(CONTAINER_OF(call, struct broadcast_call, call)->round);
 }
 
 static void write_command(struct buf *out, const struct str *arguments, size_t n)
@@ -86,7 +86,8 @@ static void write_command(struct buf *out, const struct str *arguments, size_t n
 void broadcast_send(const struct broadcast *broadcast, const struct str *arguments, size_t n)
 {
     const struct redis_worker *worker = broadcast->group->worker;
-    struct round *round = mem_zalloc(sizeof *round + worker->store->n_nodes * sizeof round->calls[0]);
+    struct broadcast_round *round =
+        mem_zalloc(sizeof *round + worker->store->n_nodes * sizeof round->calls[0]);
     round->broadcast = *broadcast;
     round->loop = worker->loop;
     round->nodes = worker->store->n_nodes;
@@ -94,11 +95,12 @@ void broadcast_send(const struct broadcast *broadcast, const struct str *argumen
     round->timer.fire = on_timer;
     loop_timer_start(worker->loop, &round->timer, broadcast->deadline);
     for (size_t node = 0; node < round->nodes && !worker->store->closing; node++) {
-        struct redis_server *server = broadcast->group->seats[node].server;
+        struct redis_server *server = broadcast->group->members[node].server;
         if (server == NULL || !conn_is_ready(&server->conn) || !server->conn.hello.master) {
             continue;
         }
-        round->calls[node] = (struct node_call){{.replies = 1, .reply = on_reply, .lost = on_lost}, round};
+        round->calls[node] =
+            (struct broadcast_call){{.replies = 1, .reply = on_reply, .lost = on_lost}, round};
         round->pending++;
         write_command(server_call(server, &round->calls[node].call), arguments, n);
     }

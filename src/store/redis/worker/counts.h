@@ -24,21 +24,21 @@ struct redis_counts {
         uint64_t elections;
     } kinds[REDIS_COUNTS_KINDS_MAX];
     unsigned n_kinds;
-    struct map led; /* by the hash of kind and election */
+    struct map leases; /* by the hash of kind and election */
     struct slab entries;
     uint64_t cursor; /* of the sweep */
 };
 
-void redis_counts_init(struct redis_counts *tally);
-void redis_counts_fini(struct redis_counts *tally);
+void redis_counts_init(struct redis_counts *counts);
+void redis_counts_fini(struct redis_counts *counts);
 
 /* It is led until then, or by nobody any more. */
-void redis_counts_led(struct redis_counts *tally, uint64_t hash, struct str kind, struct mono until);
-void redis_counts_ended(struct redis_counts *tally, uint64_t hash);
+void redis_counts_put(struct redis_counts *counts, uint64_t hash, struct str kind, struct mono until);
+void redis_counts_remove(struct redis_counts *counts, uint64_t hash);
 
 /* Forgets some of those whose time is over; called now and then. */
-void redis_counts_sweep(struct redis_counts *tally, struct mono now);
+void redis_counts_sweep(struct redis_counts *counts, struct mono now);
 
 /* A row for each kind. */
-void redis_counts_tell(struct redis_counts *tally, void (*row)(void *arg, struct str kind, uint64_t n),
-                       void *arg);
+void redis_counts_report(struct redis_counts *counts, void (*row)(void *arg, struct str kind, uint64_t n),
+                         void *arg);

@@ -4,8 +4,8 @@
 #include "base/mem.h"
 
 /* In cluster mode there may be a quorum for each of 16384 slots, each with few elections. */
-#define CLUSTER_RUNNING 65536
-#define CLUSTER_UNDOS   4096
+#define CLUSTER_KNOWN_LEASES 65536
+#define CLUSTER_UNDOS        4096
 
 /* A slot that nobody uses costs nothing: its quorum is freed, and made anew at its next use. One that still has to bring
  * nodes back is looked at now and then. */
@@ -17,15 +17,15 @@
 static void send_command(void *arg, struct quorum_command *command)
 {
     struct redis_group *group = arg;
-    struct redis_seat *seat = &group->seats[command->node];
-    command->user = seat;
-    if (seat->arriving && command->names != NULL) {
-        redirect_hold(seat, command, 0);
-    } else if (seat->server != NULL && !seat->arriving) {
-        server_queue(seat->server, command);
+    struct redis_member *member = &group->members[command->node];
+    command->user = member;
+    if (member->moving && command->names != NULL) {
+        redirect_hold(member, command, 0);
+    } else if (member->server != NULL && !member->moving) {
+        server_queue(member->server, command);
     } else {
-        queue_put(&group->homeless, command);
-        group_touch(group);
+        queue_put(&group->unrouted, command);
+        group_schedule_update(group);
     }
 }
 
@@ -34,9 +34,9 @@ static void event(void *arg, const struct election_event *event)
     struct redis_group *group = arg;
     const struct store_options *options = &group->worker->store->options;
     if (event->action == ACTION_RESIGNED) {
-        redis_counts_ended(&group->worker->tally, redis_hash(event->kind, event->election));
+        redis_counts_remove(&group->worker->counts, redis_hash(event->kind, event->election));
     }
-    bool watched = atomic_load_explicit(&group->worker->store->watched, memory_order_relaxed);
+    bool watched = atomic_load_explicit(&group->worker->store->events_subscribed, memory_order_relaxed);
     if (options->on_event != NULL && !watched) {
         options->on_event(options->user, group->worker->index, event);
     }
@@ -50,8 +50,8 @@ static void lost(void *arg, const struct quorum_names *names, int32_t priority)
 static void node(void *arg, unsigned index, enum quorum_node_state state, const char *reason)
 {
     struct redis_group *group = arg;
-    group->seats[index].state = state;
-    health_group_node(group, index, state, reason);
+    group->members[index].state = state;
+    health_report_member(group, index, state, reason);
 }
 
 static const char *explain(void *arg)
@@ -62,12 +62,12 @@ static const char *explain(void *arg)
 
 /* --- calls into the quorum --- */
 
-void group_touch(struct redis_group *group)
+void group_schedule_update(struct redis_group *group)
 {
-    loop_at_end(group->worker->loop, LOOP_STAGE_STORE, &group->settle);
+    loop_at_end(group->worker->loop, LOOP_STAGE_STORE, &group->update);
 }
 
-static void use(struct redis_group *group, int64_t term_ms)
+static void mark_used(struct redis_group *group, int64_t term_ms)
 {
     const struct redis_worker *worker = group->worker;
     if (worker->clusters == NULL) {
@@ -87,50 +87,51 @@ static bool is_unused(const struct redis_group *group)
 
 void group_submit(struct redis_group *group, struct election_request *request)
 {
-    use(group, request->term_ms);
+    mark_used(group, request->term_ms);
     quorum_submit(group->quorum, redis_now(group->worker), request);
-    group_touch(group);
+    group_schedule_update(group);
 }
 
-void group_reply(struct redis_seat *seat, struct quorum_command *command, const struct quorum_reply *reply)
+void group_reply(struct redis_member *member, struct quorum_command *command,
+                 const struct quorum_reply *reply)
 {
-    quorum_reply(seat->group->quorum, redis_now(seat->group->worker), command, reply);
-    group_touch(seat->group);
+    quorum_reply(member->group->quorum, redis_now(member->group->worker), command, reply);
+    group_schedule_update(member->group);
 }
 
 bool group_is_new(const struct redis_group *group)
 {
     const struct redis_worker *worker = group->worker;
-    int64_t age_ms = mono_sub(loop_now(worker->loop), group->made_at) / 1000;
+    int64_t age_ms = mono_sub(loop_now(worker->loop), group->created_at) / 1000;
     return !group->was_up && age_ms < worker->store->redis.operation_timeout_ms;
 }
 
 /* What was no news while it was new. */
-static void tell_slow_start(struct redis_group *group)
+static void report_slow_start(struct redis_group *group)
 {
     for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
-        if (group->seats[i].state == QUORUM_NODE_RECOVERING) {
-            health_group_node(group, i, QUORUM_NODE_RECOVERING, quorum_reason_recovering);
+        if (group->members[i].state == QUORUM_NODE_RECOVERING) {
+            health_report_member(group, i, QUORUM_NODE_RECOVERING, quorum_reason_recovering);
         }
     }
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_group *group = CONTAINER_OF(timer, struct redis_group, timer);
     group->timer_at = MONO_NEVER;
     group->fired_at = loop_now(loop);
     quorum_timer(group->quorum, redis_now(group->worker));
     if (group->worker->clusters != NULL && group->index != 0 && !group->was_up && !group_is_new(group)) {
-        tell_slow_start(group);
+        report_slow_start(group);
     }
-    redis_counts_sweep(&group->worker->tally, loop_now(loop));
-    group_touch(group);
+    redis_counts_sweep(&group->worker->counts, loop_now(loop));
+    group_schedule_update(group);
 }
 
-static void drop_homeless(struct redis_group *group)
+static void drop_unrouted(struct redis_group *group)
 {
-    struct quorum_command *command = queue_take(&group->homeless);
+    struct quorum_command *command = queue_take(&group->unrouted);
     while (command != NULL) {
         struct quorum_command *next = command->next;
         group_reply(command->user, command, &(struct quorum_reply){.answer = QUORUM_DROPPED});
@@ -138,15 +139,15 @@ static void drop_homeless(struct redis_group *group)
     }
 }
 
-bool group_forget(struct redis_seat *seat, struct redis_queue *queue)
+bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
 {
     struct quorum_command *command = queue_take(queue);
     bool any = false;
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        if (command->user == seat) {
+        if (command->user == member) {
             any = true;
-            group_reply(seat, command, &(struct quorum_reply){.answer = QUORUM_DROPPED, .left_ms = -1});
+            group_reply(member, command, &(struct quorum_reply){.answer = QUORUM_DROPPED, .left_ms = -1});
         } else {
             queue_put(queue, command);
         }
@@ -157,50 +158,50 @@ bool group_forget(struct redis_seat *seat, struct redis_queue *queue)
 
 /* Nothing is under way or owed, no seat is on its way anywhere; and what a recovering node waits for is known to the
  * group alone. */
-static bool is_at_rest(const struct redis_group *group)
+static bool is_idle(const struct redis_group *group)
 {
-    if (!quorum_idle(group->quorum) || group->homeless.first != NULL) {
+    if (!quorum_idle(group->quorum) || group->unrouted.first != NULL) {
         return false;
     }
     for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
-        const struct redis_seat *seat = &group->seats[i];
-        bool coming = seat->state == QUORUM_NODE_CHECKING || seat->state == QUORUM_NODE_RECOVERING;
-        if (coming || seat->arriving || seat->held.first != NULL) {
+        const struct redis_member *member = &group->members[i];
+        bool joining = member->state == QUORUM_NODE_CHECKING || member->state == QUORUM_NODE_RECOVERING;
+        if (joining || member->moving || member->redirected.first != NULL) {
             return false;
         }
     }
     return true;
 }
 
-static void leave_server(struct redis_seat *seat)
+static void leave_server(struct redis_member *member)
 {
-    struct redis_seat **at = &seat->server->seats;
-    while (*at != seat) {
+    struct redis_member **at = &member->server->members;
+    while (*at != member) {
         at = &(*at)->next;
     }
-    *at = seat->next;
-    seat->server = NULL;
+    *at = member->next;
+    member->server = NULL;
 }
 
 static void retire(struct redis_group *group)
 {
     struct redis_worker *worker = group->worker;
     for (size_t i = 0; i < worker->store->n_nodes; i++) {
-        if (group->seats[i].server != NULL) {
-            leave_server(&group->seats[i]);
+        if (group->members[i].server != NULL) {
+            leave_server(&group->members[i]);
         }
     }
-    worker->groups_waited_for -= group->was_up && !group->is_up;
+    worker->groups_down -= group->was_up && !group->is_up;
     worker->groups[group->index] = NULL;
     group_free(group);
-    health_worker(worker);
+    health_update_worker(worker);
 }
 
-static void plan_timer(struct redis_group *group, bool unused)
+static void schedule_timer(struct redis_group *group, bool unused)
 {
     struct mono next = quorum_next(group->quorum);
-    struct mono rarely = mono_add_ms(group->fired_at, UNUSED_POLL_MS);
-    next = unused && mono_before(next, rarely) ? rarely : next;
+    struct mono slow_poll_at = mono_add_ms(group->fired_at, UNUSED_POLL_MS);
+    next = unused && mono_before(next, slow_poll_at) ? slow_poll_at : next;
     if (next.us != group->timer_at.us) {
         group->timer_at = next;
         loop_timer_start(group->worker->loop, &group->timer, next); /* MONO_NEVER stops it */
@@ -208,141 +209,146 @@ static void plan_timer(struct redis_group *group, bool unused)
 }
 
 /* For the metrics: what has changed since the last turn. An unsigned difference takes away, too. */
-static void tell_counts(struct redis_group *group, uint64_t claims_low, uint64_t undos, uint64_t thin)
+static void publish_counts(struct redis_group *group, uint64_t claims_low, uint64_t undos,
+                           uint64_t under_replicated)
 {
     struct redis_store *store = group->worker->store;
-    if (thin != group->told_thin) {
-        atomic_fetch_add_explicit(&store->thin, thin - group->told_thin, memory_order_relaxed);
-        group->told_thin = thin;
+    if (under_replicated != group->reported_under_replicated) {
+        atomic_fetch_add_explicit(&store->under_replicated,
+                                  under_replicated - group->reported_under_replicated, memory_order_relaxed);
+        group->reported_under_replicated = under_replicated;
     }
-    if (claims_low != group->told_claims_low) {
-        atomic_fetch_add_explicit(&store->claims_low, claims_low - group->told_claims_low,
+    if (claims_low != group->reported_claims_low) {
+        atomic_fetch_add_explicit(&store->claims_low, claims_low - group->reported_claims_low,
                                   memory_order_relaxed);
-        group->told_claims_low = claims_low;
+        group->reported_claims_low = claims_low;
     }
-    if (undos != group->told_undos) {
-        atomic_fetch_add_explicit(&store->undos, undos - group->told_undos, memory_order_relaxed);
-        group->told_undos = undos;
+    if (undos != group->reported_undos) {
+        atomic_fetch_add_explicit(&store->undos, undos - group->reported_undos, memory_order_relaxed);
+        group->reported_undos = undos;
     }
 }
 
 /* The lane tells of the group that takes longest. */
-static void tell_wait(struct redis_group *group, int64_t wait_ms)
+static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 {
     struct redis_worker *worker = group->worker;
     int64_t at = wait_ms > 0 ? loop_now(worker->loop).us + wait_ms * 1000 : 0;
-    if (worker->recovering == group || at > atomic_load_explicit(&worker->counts_at, memory_order_relaxed)) {
-        atomic_store_explicit(&worker->counts_at, at, memory_order_relaxed);
+    if (worker->recovering == group ||
+        at > atomic_load_explicit(&worker->recovery_ends_us, memory_order_relaxed)) {
+        atomic_store_explicit(&worker->recovery_ends_us, at, memory_order_relaxed);
         worker->recovering = at > 0 ? group : NULL;
     }
 }
 
 /* True if a majority can be counted on. Where one is ready and refuses what elections need, requests are told so. */
-static bool weigh(struct redis_group *group, const struct quorum_status *status)
+static bool check_quorum(struct redis_group *group, const struct quorum_status *status)
 {
     struct redis_worker *worker = group->worker;
-    unsigned refusing = 0;
+    unsigned rejecting = 0;
     for (size_t i = 0; i < worker->store->n_nodes; i++) {
-        const struct redis_seat *seat = &group->seats[i];
-        bool serves = seat->state == QUORUM_NODE_READY || status->holding_off;
-        refusing += serves && seat->server != NULL && seat->server->refuses;
+        const struct redis_member *member = &group->members[i];
+        bool serves = member->state == QUORUM_NODE_READY || status->holding_off;
+        rejecting += serves && member->server != NULL && member->server->rejects_writes;
     }
     /* The agent stays ready during a hold-off, so that load balancers still deliver renewals. */
     unsigned serving = status->holding_off ? 1 : status->ready;
-    bool up = serving >= status->quorum + refusing;
+    bool up = serving >= status->quorum + rejecting;
     quorum_set_rejecting(group->quorum, !up && serving >= status->quorum);
     return up;
 }
 
-static void settle(struct loop *loop, struct loop_task *task)
+static void update_group(struct loop *loop, struct loop_task *task)
 {
-    struct redis_group *group = CONTAINER_OF(task, struct redis_group, settle);
+    struct redis_group *group = CONTAINER_OF(task, struct redis_group, update);
     struct quorum_status status;
-    drop_homeless(group);
+    drop_unrouted(group);
     redis_candidates_flush(group);
     bool unused = is_unused(group);
-    if (unused && is_at_rest(group)) {
+    if (unused && is_idle(group)) {
         retire(group);
         return;
     }
-    plan_timer(group, unused);
+    schedule_timer(group, unused);
     quorum_status(group->quorum, &status);
-    tell_counts(group, status.claims_low, status.undos, status.thin);
-    tell_wait(group, status.wait_ms);
-    bool up = weigh(group, &status);
+    publish_counts(group, status.claims_low, status.undos, status.thin);
+    publish_recovery_wait(group, status.wait_ms);
+    bool up = check_quorum(group, &status);
     if (up != group->is_up) {
         group->is_up = up;
-        group->worker->groups_waited_for += !up;
-        group->worker->groups_waited_for -= up && group->was_up;
+        group->worker->groups_down += !up;
+        group->worker->groups_down -= up && group->was_up;
         group->was_up = true;
-        health_worker(group->worker);
+        health_update_worker(group->worker);
     }
 }
 
 /* --- seats --- */
 
-void seat_up(struct redis_seat *seat)
+void member_up(struct redis_member *member)
 {
-    struct redis_group *group = seat->group;
+    struct redis_group *group = member->group;
     const struct redis_store *store = group->worker->store;
-    const struct redis_conn *conn = &seat->server->conn;
-    wire_node_init(&seat->wire, conn->edition, &conn->hello,
+    const struct redis_conn *conn = &member->server->conn;
+    wire_node_init(&member->wire, conn->edition, &conn->hello,
                    store->slot_tags != NULL ? store->slot_tags[group->index] : 0);
-    bool fit = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
-    if (seat->arriving && (!fit || seat->state == QUORUM_NODE_UNFIT)) {
-        seat_down(seat);
+    bool usable = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
+    if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
+        member_down(member);
     }
-    if (seat->arriving) {
-        seat->arriving = false;
-        quorum_node_moved(group->quorum, redis_now(group->worker), seat->node, &conn->hello);
+    if (member->moving) {
+        member->moving = false;
+        quorum_node_moved(group->quorum, redis_now(group->worker), member->node, &conn->hello);
     } else {
-        seat->up = true;
-        quorum_node_up(group->quorum, redis_now(group->worker), seat->node, &conn->hello);
+        member->up = true;
+        quorum_node_up(group->quorum, redis_now(group->worker), member->node, &conn->hello);
     }
-    group_touch(group);
+    group_schedule_update(group);
 }
 
-void seat_renewed(struct redis_seat *seat)
+void member_replication_changed(struct redis_member *member)
 {
-    struct redis_group *group = seat->group;
-    if (seat->up && !seat->arriving) {
-        quorum_node_renewed(group->quorum, redis_now(group->worker), seat->node, &seat->server->conn.hello);
-        group_touch(group);
-    }
-}
-
-void seat_down(struct redis_seat *seat)
-{
-    if (seat->up) {
-        redirect_recall(seat);
-        seat->up = false;
-        seat->arriving = false;
-        quorum_node_down(seat->group->quorum, redis_now(seat->group->worker), seat->node);
-        group_touch(seat->group);
+    struct redis_group *group = member->group;
+    if (member->up && !member->moving) {
+        quorum_node_renewed(group->quorum, redis_now(group->worker), member->node,
+                            &member->server->conn.hello);
+        group_schedule_update(group);
     }
 }
 
-void seat_move(struct redis_seat *seat, struct redis_server *server)
+void member_down(struct redis_member *member)
 {
-    if (seat->server == server) {
+    if (member->up) {
+        redirect_drop_all(member);
+        member->up = false;
+        member->moving = false;
+        quorum_node_down(member->group->quorum, redis_now(member->group->worker), member->node);
+        group_schedule_update(member->group);
+    }
+}
+
+void member_move(struct redis_member *member, struct redis_server *server)
+{
+    if (member->server == server) {
         return;
     }
     if (server == NULL) {
-        seat_down(seat);
+        member_down(member);
     }
-    if (seat->server != NULL) {
-        leave_server(seat);
+    if (member->server != NULL) {
+        leave_server(member);
     }
-    seat->server = server;
+    member->server = server;
     if (server != NULL) {
-        seat->next = server->seats;
-        server->seats = seat;
-        if (seat->up) {                  /* in a moment, and not within an answer of the old server */
+        member->next = server->members;
+        server->members = member;
+        if (member->up) {                /* in a moment, and not within an answer of the old server */
             conn_recheck(&server->conn); /* it may have been a replica until now */
-            seat->arriving = true;
-            loop_timer_start(seat->group->worker->loop, &seat->retry, loop_now(seat->group->worker->loop));
+            member->moving = true;
+            loop_timer_start(member->group->worker->loop, &member->retry,
+                             loop_now(member->group->worker->loop));
         } else if (conn_is_ready(&server->conn)) {
-            seat_up(seat);
+            member_up(member);
         }
     }
 }
@@ -352,18 +358,18 @@ void seat_move(struct redis_seat *seat, struct redis_server *server)
 struct redis_group *group_new(struct redis_worker *worker, unsigned index)
 {
     const struct redis_store *store = worker->store;
-    struct redis_group *group = mem_zalloc(sizeof *group + store->n_nodes * sizeof group->seats[0]);
-    bool small = store->redis.mode == REDIS_CLUSTER;
+    struct redis_group *group = mem_zalloc(sizeof *group + store->n_nodes * sizeof group->members[0]);
+    bool is_cluster = store->redis.mode == REDIS_CLUSTER;
     group->worker = worker;
     group->index = index;
-    group->timer.fire = fire;
+    group->timer.fire = on_timer;
     group->timer_at = MONO_NEVER;
-    group->made_at = loop_now(worker->loop);
-    group->settle.run = settle;
-    queue_init(&group->homeless);
+    group->created_at = loop_now(worker->loop);
+    group->update.run = update_group;
+    queue_init(&group->unrouted);
     for (unsigned i = 0; i < store->n_nodes; i++) {
-        group->seats[i] = (struct redis_seat){.group = group, .node = i};
-        redirect_init(&group->seats[i]);
+        group->members[i] = (struct redis_member){.group = group, .node = i};
+        redirect_init(&group->members[i]);
     }
     struct quorum_options options = {
         .nodes = (unsigned)store->n_nodes,
@@ -374,17 +380,17 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
         .holdoff_ms = store->redis.holdoff_ms,
         .allow_eviction = store->redis.allow_eviction,
         .shared = store->keys.layout != REDIS_FLAT,
-        .running_max = small ? CLUSTER_RUNNING : 0,
-        .undos_max = small ? CLUSTER_UNDOS : 0,
+        .running_max = is_cluster ? CLUSTER_KNOWN_LEASES : 0,
+        .undos_max = is_cluster ? CLUSTER_UNDOS : 0,
         .hooks = {.send = send_command,
                   .event = event,
-                  .lost = worker->losers != NULL ? lost : NULL,
+                  .lost = worker->candidate_throttle != NULL ? lost : NULL,
                   .node = node,
                   .explain = explain,
                   .arg = group},
     };
     group->quorum = quorum_new(&options, redis_now(worker));
-    group_touch(group);
+    group_schedule_update(group);
     return group;
 }
 
@@ -392,13 +398,13 @@ void group_free(struct redis_group *group)
 {
     loop_timer_stop(group->worker->loop, &group->timer);
     for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
-        loop_timer_stop(group->worker->loop, &group->seats[i].retry);
+        loop_timer_stop(group->worker->loop, &group->members[i].retry);
     }
-    tell_counts(group, group->told_claims_low, 0, 0);
-    tell_wait(group, 0);
+    publish_counts(group, group->reported_claims_low, 0, 0);
+    publish_recovery_wait(group, 0);
     quorum_free(group->quorum);
     buf_fini(&group->lost_keys);
-    buf_fini(&group->lost_members);
+    buf_fini(&group->lost_candidates);
     mem_free(group);
 }
 
@@ -414,9 +420,9 @@ struct redis_group *group_of(struct redis_worker *worker, struct str kind, struc
         struct redis_group *group = group_new(worker, slot);
         worker->groups[slot] = group;
         for (unsigned i = 0; i < store->n_nodes; i++) {
-            seat_move(&group->seats[i], worker_server(worker, i, slot));
+            member_move(&group->members[i], worker_server(worker, i, slot));
         }
     }
-    use(worker->groups[slot], 0);
+    mark_used(worker->groups[slot], 0);
     return worker->groups[slot];
 }

@@ -20,16 +20,18 @@ static struct redis_health *health_of(struct redis_store *store, unsigned node, 
 }
 
 /* True if that is news. With the lock. */
-static bool note(struct redis_health *health, enum quorum_node_state state, const char *reason)
+static bool set_state(struct redis_health *health, enum quorum_node_state state, const char *reason)
 {
-    bool news = health->state != state || (state != QUORUM_NODE_READY && strcmp(health->reason, reason) != 0);
+    bool changed =
+        health->state != state || (state != QUORUM_NODE_READY && strcmp(health->reason, reason) != 0);
     health->state = state;
     (void)snprintf(health->reason, sizeof health->reason, "%.*s", (int)sizeof health->reason - 1, reason);
-    return news;
+    return changed;
 }
 
-static void tell(struct redis_store *store, struct redis_health *health, const struct redis_conn *conn,
-                 enum quorum_node_state state, const char *reason, int64_t holdoff_ms)
+static void report_state(struct redis_store *store, struct redis_health *health,
+                         const struct redis_conn *conn, enum quorum_node_state state, const char *reason,
+                         int64_t holdoff_ms)
 {
     const char *name = redis_url_name(conn->options.url, conn->options.address);
     struct error unfit;
@@ -40,18 +42,18 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
     }
     uv_mutex_lock(&store->lock);
     enum quorum_node_state before = health->state;
-    bool news = note(health, state, reason);
+    bool changed = set_state(health, state, reason);
     /* A replica may be promoted. */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
     bool starting = store->workers_started < store->n_workers;
-    bool refuses = health->refuses;
+    bool rejects_writes = health->rejects_writes;
     uv_mutex_unlock(&store->lock);
-    if (!news || store->closing) {
+    if (!changed || store->closing) {
         return;
     }
-    const char *word = quorum_node_state_word(state);
-    if (state == QUORUM_NODE_READY && refuses) {
+    const char *state_name = quorum_node_state_word(state);
+    if (state == QUORUM_NODE_READY && rejects_writes) {
         return; /* what it refuses was told, and that it is ready comes when that is over */
     }
     if (state == QUORUM_NODE_READY) {
@@ -61,95 +63,97 @@ static void tell(struct redis_store *store, struct redis_health *health, const s
         log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
     } else if (holdoff_ms > 0) {
         log_warning("redis", "hold-off in effect; leases can be renewed but not granted",
-                    LOG_TEXT("node", name), LOG_TEXT("state", word),
+                    LOG_TEXT("node", name), LOG_TEXT("state", state_name),
                     LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", reason));
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
         /* Every new deployment begins so, and is over it in a moment: nothing to be alarmed by. */
-        log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", word),
+        log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", state_name),
                  LOG_TEXT("why", reason));
     } else {
         log_warning("redis", "node is excluded from the quorum", LOG_TEXT("node", name),
-                    LOG_TEXT("state", word), LOG_TEXT("why", reason));
+                    LOG_TEXT("state", state_name), LOG_TEXT("why", reason));
     }
 }
 
-void health_address(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, enum quorum_node_state state, const char *reason)
+void health_report_address(struct redis_store *store, unsigned node, unsigned position,
+                           const struct redis_conn *conn, enum quorum_node_state state, const char *reason)
 {
-    tell(store, health_of(store, node, position), conn, state, reason, 0);
+    report_state(store, health_of(store, node, position), conn, state, reason, 0);
 }
 
-void health_node(struct redis_server *server, enum quorum_node_state state, const char *reason)
+void health_report_server(struct redis_server *server, enum quorum_node_state state, const char *reason)
 {
-    health_address(server->worker->store, server->node, server->position, &server->conn, state, reason);
+    health_report_address(server->worker->store, server->node, server->position, &server->conn, state,
+                          reason);
 }
 
-void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
-                       const char *reason)
+void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,
+                          const char *reason)
 {
     struct redis_store *store = group->worker->store;
-    const struct redis_server *server = group->seats[node].server;
+    const struct redis_server *server = group->members[node].server;
     if (state == QUORUM_NODE_DOWN || server == NULL) {
         return; /* told by the connection, which knows why */
     }
-    bool begins = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
-    if (begins && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
+    bool joining = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
+    if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
         return;
     }
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
     struct quorum_status status;
     quorum_status(group->quorum, &status);
-    tell(store, health_of(store, node, position), &server->conn, state, reason,
-         status.holding_off ? status.wait_ms : 0);
+    report_state(store, health_of(store, node, position), &server->conn, state, reason,
+                 status.holding_off ? status.wait_ms : 0);
 }
 
 /* The server's words say what happened, the cure what helps. Of errors without a word of their own each is news. */
-void health_refusal(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, const char *what, const struct redis_error *failure,
-                    const char *words)
+void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
+                             const struct redis_conn *conn, const char *command_name,
+                             const struct redis_error *failure, const char *message)
 {
     struct redis_health *health = health_of(store, node, position);
     const char *name = redis_url_name(conn->options.url, conn->options.address);
     struct error error = ERROR_NONE;
-    struct error trouble = ERROR_NONE;
+    struct error rejection = ERROR_NONE;
     if (failure != NULL) {
-        (void)error_set(&error, EA_UNAVAILABLE, "%s", words[0] != '\0' ? words : failure->word.p);
+        (void)error_set(&error, EA_UNAVAILABLE, "%s", message[0] != '\0' ? message : failure->code.p);
         conn_name_peer(conn, &error);
-        (void)error_set(&trouble, EA_UNAVAILABLE, "%s (%s)", error.text, failure->cure);
+        (void)error_set(&rejection, EA_UNAVAILABLE, "%s (%s)", error.text, failure->advice);
     }
     uv_mutex_lock(&store->lock);
-    bool news = health->failure != failure ||
-                (failure != NULL && failure->word.n == 0 && strcmp(health->trouble, trouble.text) != 0);
+    bool changed = health->failure != failure || (failure != NULL && failure->code.n == 0 &&
+                                                  strcmp(health->rejection, rejection.text) != 0);
     health->failure = failure;
-    memcpy(health->trouble, trouble.text, sizeof health->trouble);
+    memcpy(health->rejection, rejection.text, sizeof health->rejection);
     uv_mutex_unlock(&store->lock);
-    if (!news) {
+    if (!changed) {
         return;
     }
     if (failure != NULL) {
-        log_warning("redis", "node rejects commands", LOG_TEXT("node", name), LOG_TEXT("command", what),
-                    LOG_TEXT("error", error.text), LOG_TEXT("why", failure->cure));
+        log_warning("redis", "node rejects commands", LOG_TEXT("node", name),
+                    LOG_TEXT("command", command_name), LOG_TEXT("error", error.text),
+                    LOG_TEXT("why", failure->advice));
     } else {
         log_info("redis", "node accepts commands again", LOG_TEXT("node", name));
     }
 }
 
-void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
-                    const char *words)
+void health_report_server_rejection(struct redis_server *server, const char *command_name,
+                                    const struct redis_error *failure, const char *message)
 {
-    health_refusal(server->worker->store, server->node, server->position, &server->conn, what, failure,
-                   words);
+    health_report_rejection(server->worker->store, server->node, server->position, &server->conn,
+                            command_name, failure, message);
 }
 
-void health_refuses(struct redis_server *server, bool refuses)
+void health_set_rejects_writes(struct redis_server *server, bool rejects_writes)
 {
     struct redis_store *store = server->worker->store;
     struct redis_health *health = health_of(store, server->node, server->position);
     uv_mutex_lock(&store->lock);
-    bool over = health->refuses && !refuses && health->state == QUORUM_NODE_READY;
-    health->refuses = refuses;
+    bool recovered = health->rejects_writes && !rejects_writes && health->state == QUORUM_NODE_READY;
+    health->rejects_writes = rejects_writes;
     uv_mutex_unlock(&store->lock);
-    if (over && conn_is_ready(&server->conn)) {
+    if (recovered && conn_is_ready(&server->conn)) {
         log_info("redis", "node is ready", LOG_TEXT("node", server_name(server)),
                  LOG_TEXT("was", "refusing"));
     }
@@ -157,7 +161,7 @@ void health_refuses(struct redis_server *server, bool refuses)
 
 /* --- the store --- */
 
-void health_message(struct loop *loop, struct loop_message *message)
+void health_on_status_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *store = CONTAINER_OF(message, struct redis_store, status_message);
     atomic_store_explicit(&store->status_posted, false, memory_order_release);
@@ -166,10 +170,10 @@ void health_message(struct loop *loop, struct loop_message *message)
     }
 }
 
-void health_worker(struct redis_worker *worker)
+void health_update_worker(struct redis_worker *worker)
 {
     struct redis_store *store = worker->store;
-    bool up = worker->groups_waited_for == 0 && store->topology->is_up(worker);
+    bool up = worker->groups_down == 0 && store->topology->is_up(worker);
     if (up == worker->is_up) {
         return;
     }
@@ -186,20 +190,20 @@ void health_worker(struct redis_worker *worker)
     }
 }
 
-static bool counts(const struct redis_health *health)
+static bool is_usable(const struct redis_health *health)
 {
-    return health->state == QUORUM_NODE_READY && !health->refuses;
+    return health->state == QUORUM_NODE_READY && !health->rejects_writes;
 }
 
 /* Returns the number of servers that are not ready. */
 static size_t explain(const struct redis_store *store, char *out, size_t cap)
 {
     size_t n = store->n_nodes * store->shards;
-    size_t bad = 0;
+    size_t not_ready = 0;
     for (size_t i = 0; i < n; i++) {
-        bad += !counts(&store->health[i]);
+        not_ready += !is_usable(&store->health[i]);
     }
-    int at = snprintf(out, cap, "%zu of %zu %s ready, %zu required%s", n - bad, n,
+    int at = snprintf(out, cap, "%zu of %zu %s ready, %zu required%s", n - not_ready, n,
                       store->shards > 1 ? "Redis servers" : "Redis nodes", store->n_nodes / 2 + 1,
                       store->shards > 1 ? " per shard" : "");
     for (size_t i = 0; i < n && at > 0 && (size_t)at < cap; i++) {
@@ -209,13 +213,13 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
             at += snprintf(out + at, cap - (size_t)at, "; %s %s: %s", health->name,
                            quorum_node_state_word(health->state), health->reason);
         }
-        if (connected && !counts(health) && health->failure != NULL && at > 0 && (size_t)at < cap) {
-            const char *joint = health->state == QUORUM_NODE_READY ? health->name : "and it";
+        if (connected && !is_usable(health) && health->failure != NULL && at > 0 && (size_t)at < cap) {
+            const char *subject = health->state == QUORUM_NODE_READY ? health->name : "and it";
             at += snprintf(out + at, cap - (size_t)at, "%s %s rejects commands: %s",
-                           health->state == QUORUM_NODE_READY ? ";" : ",", joint, health->trouble);
+                           health->state == QUORUM_NODE_READY ? ";" : ",", subject, health->rejection);
         }
     }
-    return bad;
+    return not_ready;
 }
 
 const char *health_explain(struct redis_worker *worker)
@@ -240,7 +244,7 @@ static void classify(struct redis_store *store, struct store_status *out)
             const struct redis_health *health = health_of(store, node, shard);
             bool denied = health->failure != NULL && redis_error_is_permanent(health->failure);
             bool joining = health->state == QUORUM_NODE_CHECKING || health->state == QUORUM_NODE_RECOVERING;
-            rejected += health->permanent || (denied && !counts(health));
+            rejected += health->permanent || (denied && !is_usable(health));
             out->readmitting |= store->n_nodes > 1 && joining && health->failure == NULL;
         }
         out->permanent |= out->state != STORE_UP && rejected > store->n_nodes / 2;

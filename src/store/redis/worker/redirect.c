@@ -25,9 +25,9 @@
 
 bool redirect_read(struct str error, struct str *host, uint64_t *port)
 {
-    struct str word;
+    struct str code;
     struct str slot;
-    if (!str_split(&error, ' ', &word) || !str_split(&error, ' ', &slot) || error.p == NULL) {
+    if (!str_split(&error, ' ', &code) || !str_split(&error, ' ', &slot) || error.p == NULL) {
         return false;
     }
     const char *colon = memrchr(error.p, ':', error.n);
@@ -43,72 +43,72 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
 {
     struct str host;
     uint64_t port;
-    bool names = redis_error_is(failure, "MOVED") || redis_error_is(failure, "ASK");
-    return names && server->worker->clusters != NULL && redirect_read(error, &host, &port)
+    bool has_target = redis_error_is(failure, "MOVED") || redis_error_is(failure, "ASK");
+    return has_target && server->worker->clusters != NULL && redirect_read(error, &host, &port)
                ? cluster_server(server, host, port)
                : NULL;
 }
 
 /* --- commands that wait --- */
 
-static bool is_late(const struct redis_seat *seat, const struct quorum_command *command)
+static bool is_expired(const struct redis_member *member, const struct quorum_command *command)
 {
-    return !mono_before(loop_now(seat->group->worker->loop), command->deadline);
+    return !mono_before(loop_now(member->group->worker->loop), command->deadline);
 }
 
-static void wake(struct redis_seat *seat, int64_t ms)
+static void schedule_retry(struct redis_member *member, int64_t ms)
 {
-    struct loop *loop = seat->group->worker->loop;
+    struct loop *loop = member->group->worker->loop;
     struct mono at = mono_add_ms(loop_now(loop), ms);
-    if (!wheel_started(&seat->retry.entry) || mono_before(at, seat->retry.entry.at)) {
-        loop_timer_start(loop, &seat->retry, at);
+    if (!wheel_started(&member->retry.entry) || mono_before(at, member->retry.entry.at)) {
+        loop_timer_start(loop, &member->retry, at);
     }
 }
 
-void redirect_hold(struct redis_seat *seat, struct quorum_command *command, int64_t ms)
+void redirect_hold(struct redis_member *member, struct quorum_command *command, int64_t ms)
 {
-    queue_put(&seat->held, command);
-    wake(seat, ms);
+    queue_put(&member->redirected, command);
+    schedule_retry(member, ms);
 }
 
 /* Nothing was executed. */
-static void refuse(struct redis_seat *seat, struct quorum_command *command)
+static void fail_command(struct redis_member *member, struct quorum_command *command)
 {
-    group_reply(seat, command, &(struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1});
+    group_reply(member, command, &(struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1});
 }
 
 /* The quorum's verdict on where the seat is now. */
-static void release(struct redis_seat *seat)
+static void resend_redirected(struct redis_member *member)
 {
-    bool proven = seat->state == QUORUM_NODE_READY;
-    bool usable = proven || seat->state == QUORUM_NODE_RECOVERING;
-    bool waits = seat->arriving || seat->state == QUORUM_NODE_CHECKING;
-    struct quorum_command *command = queue_take(&seat->held);
+    bool ready = member->state == QUORUM_NODE_READY;
+    bool usable = ready || member->state == QUORUM_NODE_RECOVERING;
+    bool must_wait = member->moving || member->state == QUORUM_NODE_CHECKING;
+    struct quorum_command *command = queue_take(&member->redirected);
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        if (is_late(seat, command)) {
-            refuse(seat, command);
-        } else if (waits) {
-            queue_put(&seat->held, command);
-        } else if (!usable || seat->server == NULL || (command->verb == QUORUM_SET && !proven)) {
-            refuse(seat, command);
+        if (is_expired(member, command)) {
+            fail_command(member, command);
+        } else if (must_wait) {
+            queue_put(&member->redirected, command);
+        } else if (!usable || member->server == NULL || (command->verb == QUORUM_SET && !ready)) {
+            fail_command(member, command);
         } else {
-            server_queue(seat->server, command);
+            server_queue(member->server, command);
         }
         command = next;
     }
-    if (seat->held.first != NULL || seat->arriving) {
-        wake(seat, ARRIVAL_MS);
+    if (member->redirected.first != NULL || member->moving) {
+        schedule_retry(member, ARRIVAL_MS);
     }
 }
 
-static void retry(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct redis_seat *seat = CONTAINER_OF(timer, struct redis_seat, retry);
-    if (seat->arriving && seat->server != NULL && conn_is_ready(&seat->server->conn)) {
-        seat_up(seat);
+    struct redis_member *member = CONTAINER_OF(timer, struct redis_member, retry);
+    if (member->moving && member->server != NULL && conn_is_ready(&member->server->conn)) {
+        member_up(member);
     }
-    release(seat);
+    resend_redirected(member);
 }
 
 /* --- redirections --- */
@@ -116,62 +116,63 @@ static void retry(struct loop *loop, struct loop_timer *timer)
 bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
               struct redis_server *target)
 {
-    struct redis_seat *seat = command->user;
+    struct redis_member *member = command->user;
     bool moved = redis_error_is(failure, "MOVED");
-    bool asks = redis_error_is(failure, "ASK");
+    bool migrating = redis_error_is(failure, "ASK");
     if (server->worker->clusters == NULL || server->worker->store->closing ||
-        !(moved || asks || redis_error_is(failure, "TRYAGAIN"))) {
+        !(moved || migrating || redis_error_is(failure, "TRYAGAIN"))) {
         return false;
     }
-    if (moved && target != NULL && target != server && seat->server == server) {
-        cluster_set_owner(target, seat->group->index);
-        seat_move(seat, target);
+    if (moved && target != NULL && target != server && member->server == server) {
+        cluster_set_owner(target, member->group->index);
+        member_move(member, target);
     }
     /* What is asked about a node is meant for the very server that it was when it was asked. */
-    bool of_node = command->names == NULL;
-    if (++command->redirects > REDIRECTS_MAX || is_late(seat, command) ||
-        (moved && (of_node || seat->server == server))) {
+    bool is_node_command = command->names == NULL;
+    if (++command->redirects > REDIRECTS_MAX || is_expired(member, command) ||
+        (moved && (is_node_command || member->server == server))) {
         return false;
     }
-    if (asks && target != NULL && conn_is_ready(&target->conn)) {
-        server_ask(target, command);
+    if (migrating && target != NULL && conn_is_ready(&target->conn)) {
+        server_send_redirected(target, command);
     } else {
-        redirect_hold(seat, command, moved ? ARRIVAL_MS : RETRY_MS);
+        redirect_hold(member, command, moved ? ARRIVAL_MS : RETRY_MS);
     }
     return true;
 }
 
-static bool drop_held(struct redis_seat *seat)
+static bool drop_redirected(struct redis_member *member)
 {
-    struct quorum_command *command = queue_take(&seat->held);
+    struct quorum_command *command = queue_take(&member->redirected);
     bool any = command != NULL;
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        refuse(seat, command);
+        fail_command(member, command);
         command = next;
     }
     return any;
 }
 
 /* An answer may make the quorum send more, until it knows. */
-void redirect_recall(struct redis_seat *seat)
+void redirect_drop_all(struct redis_member *member)
 {
-    struct redis_worker *worker = seat->group->worker;
+    struct redis_worker *worker = member->group->worker;
     bool any = true;
     while (any) {
-        any = drop_held(seat);
-        any = group_forget(seat, &seat->group->homeless) || any;
+        any = drop_redirected(member);
+        any = group_drop_commands(member, &member->group->unrouted) || any;
         for (struct redis_server *server = worker_next_server(worker, NULL); server != NULL;
              server = worker_next_server(worker, server)) {
-            bool possible = worker->clusters != NULL ? server->node == seat->node : server == seat->server;
-            any = (possible && server_forget(server, seat)) || any;
+            bool possible =
+                worker->clusters != NULL ? server->node == member->node : server == member->server;
+            any = (possible && server_drop_commands(server, member)) || any;
         }
     }
-    loop_timer_stop(worker->loop, &seat->retry);
+    loop_timer_stop(worker->loop, &member->retry);
 }
 
-void redirect_init(struct redis_seat *seat)
+void redirect_init(struct redis_member *member)
 {
-    queue_init(&seat->held);
-    seat->retry.fire = retry;
+    queue_init(&member->redirected);
+    member->retry.fire = on_retry_timer;
 }

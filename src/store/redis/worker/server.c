@@ -18,59 +18,59 @@
 #define RETRY_MS          10
 #define GATHER_US         500
 #define CALLS_KEEP        256
-#define SEEN_WORDS        16
+#define FILTER_LENGTH     16
 #define LOADS_MAX         3 /* somebody may flush them again and again */
 
-enum work_kind { WORK_ONE, WORK_BATCH, WORK_ASKING };
+enum call_kind { CALL_SINGLE, CALL_BATCH, CALL_ASKING };
 
-struct item {
+struct call_item {
     struct quorum_command *command; /* NULL: handed back already */
-    size_t place;                   /* among what was asked; equal reads share one */
+    size_t index;                   /* among what was asked; equal reads share one */
 };
 
-struct work {
+struct server_call {
     struct redis_call call;
     struct redis_server *server;
-    enum work_kind kind;
-    enum quorum_verb verb; /* WORK_BATCH: of all of them */
+    enum call_kind kind;
+    enum quorum_verb verb; /* CALL_BATCH: of all of them */
     enum redis_edition edition;
     struct mono sent;
-    struct work *next;           /* of this turn */
+    struct server_call *next;    /* of this turn */
     struct redis_server *target; /* where the first of two replies sends it */
-    struct item one;
-    struct item *items; /* &one, or a block of the heap */
+    struct call_item one;
+    struct call_item *items; /* &one, or a block of the heap */
     size_t n;
-    size_t places;
+    size_t n_distinct;
 };
 
 /* Which elections have commands behind an open batch. */
-struct seen {
-    uint64_t bits[SEEN_WORDS];
+struct election_filter {
+    uint64_t bits[FILTER_LENGTH];
 };
 
 /* The call that commands of one verb may still join; NULL: none. */
-struct batch {
+struct open_batch {
     enum quorum_verb verb;
-    struct work *open;
-    struct seen behind;
+    struct server_call *open;
+    struct election_filter blocked;
 };
 
 #define BATCHES 3
 
-struct turn {
-    struct work *first;
-    struct work **end;
-    struct batch batches[BATCHES];
+struct send_plan {
+    struct server_call *first;
+    struct server_call **end;
+    struct open_batch batches[BATCHES];
 };
 
 /* --- answers to the quorum --- */
 
-static void hand_back(struct quorum_command *command, enum quorum_answer answer)
+static void complete_unsent(struct quorum_command *command, enum quorum_answer result)
 {
-    group_reply(command->user, command, &(struct quorum_reply){.answer = answer, .left_ms = -1});
+    group_reply(command->user, command, &(struct quorum_reply){.answer = result, .left_ms = -1});
 }
 
-static void free_work(struct work *work)
+static void free_work(struct server_call *work)
 {
     if (work->items != &work->one) {
         mem_free(work->items);
@@ -78,7 +78,7 @@ static void free_work(struct work *work)
     slab_free(&work->server->calls, work);
 }
 
-static void tell_operation(const struct work *work, enum quorum_verb verb, bool ok)
+static void report_operation(const struct server_call *work, enum quorum_verb verb, bool ok)
 {
     const struct redis_worker *worker = work->server->worker;
     const struct store_options *options = &worker->store->options;
@@ -88,24 +88,25 @@ static void tell_operation(const struct work *work, enum quorum_verb verb, bool 
     }
 }
 
-static void look_at_failure(struct redis_server *server, enum quorum_verb verb,
-                            const struct redis_error *failure)
+static void handle_failure(struct redis_server *server, enum quorum_verb verb,
+                           const struct redis_error *failure)
 {
     if (failure == NULL) {
-        write_probe_took(server, quorum_verb_word(verb));
+        write_probe_note_accepted(server, quorum_verb_word(verb));
         return;
     }
     server->worker->store->topology->on_error(server, failure);
     if (redis_error_is(failure, "READONLY") || redis_error_is(failure, "MASTERDOWN")) {
         conn_recheck(&server->conn);
     }
-    bool said = !redis_error_is(failure, "WRONGTYPE"); /* of a lease that holds no name we say it ourselves */
-    write_probe_refused(server, quorum_verb_word(verb), failure, said ? server->words : "");
+    bool has_message =
+        !redis_error_is(failure, "WRONGTYPE"); /* of a lease that holds no name we say it ourselves */
+    write_probe_note_rejected(server, quorum_verb_word(verb), failure, has_message ? server->last_error : "");
 }
 
 /* NOSCRIPT: nothing ran. The scripts are loaded, and behind them the command goes out once more. */
-static bool goes_again(struct redis_server *server, struct quorum_command *command,
-                       const struct redis_error *failure)
+static bool retry_after_noscript(struct redis_server *server, struct quorum_command *command,
+                                 const struct redis_error *failure)
 {
     if (!redis_error_is(failure, "NOSCRIPT") || ++command->redirects > LOADS_MAX ||
         server->worker->store->closing) {
@@ -117,12 +118,12 @@ static bool goes_again(struct redis_server *server, struct quorum_command *comma
 }
 
 /* True if the command was not executed, and is on its way again: here, or where the server sent it. */
-static bool went_on(struct work *work, struct item *item, const struct quorum_reply *reply,
-                    const struct redis_error *failure)
+static bool retry_elsewhere(struct server_call *work, struct call_item *item,
+                            const struct quorum_reply *reply, const struct redis_error *failure)
 {
     struct quorum_command *command = item->command;
     if (command == NULL || failure == NULL || reply->answer != QUORUM_FAILED ||
-        (!goes_again(work->server, command, failure) &&
+        (!retry_after_noscript(work->server, command, failure) &&
          !redirect(work->server, command, failure, work->target))) {
         return false;
     }
@@ -131,13 +132,13 @@ static bool went_on(struct work *work, struct item *item, const struct quorum_re
     return true;
 }
 
-static void answer(struct work *work, struct item *item, const struct quorum_reply *reply)
+static void complete_item(struct server_call *work, struct call_item *item, const struct quorum_reply *reply)
 {
     struct quorum_command *command = item->command;
     item->command = NULL;
     if (command != NULL) {
         if (command->verb == QUORUM_LOOK && reply->answer == QUORUM_OK) {
-            redis_meta_renew(work->server, command);
+            redis_meta_refresh_ttl(work->server, command);
         }
         group_reply(command->user, command, reply);
     }
@@ -146,223 +147,228 @@ static void answer(struct work *work, struct item *item, const struct quorum_rep
 /* --- replies of the server --- */
 
 /* Who begins to lead is told the election's options, if it has any, as the last word of its answer. */
-static void take_options(const struct work *work, const struct quorum_command *command,
-                         const struct resp_value *value)
+static void pass_on_options(const struct server_call *work, const struct quorum_command *command,
+                            const struct resp_value *value)
 {
     size_t n = command != NULL && command->verb == QUORUM_CLAIM      ? 2
                : command != NULL && command->verb == QUORUM_HANDOVER ? 4
                                                                      : 0;
     if (n > 0 && value->type == RESP_ARRAY && value->n == n) {
-        redis_options_take(work->server->worker, command->names, &value->items[n - 1]);
+        redis_options_on_reply(work->server->worker, command->names, &value->items[n - 1]);
     }
 }
 
-static void note_error(struct work *work, const struct resp_value *value)
+static void note_error(struct server_call *work, const struct resp_value *value)
 {
     if (value->type == RESP_ERROR) {
-        redis_error_words(value->str, work->server->words);
+        redis_error_message(value->str, work->server->last_error);
         if (work->target == NULL) {
             work->target = redirect_target(work->server, redis_error_of(value->str), value->str);
         }
     }
 }
 
-static enum err one_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call,
+                                const struct resp_value *value)
 {
-    struct work *work = CONTAINER_OF(call, struct work, call);
+    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
     struct redis_server *server = work->server;
     struct quorum_reply reply;
     const struct redis_error *failure;
-    unsigned left = call->replies;
+    unsigned remaining = call->replies;
     if (work->one.command == NULL) { /* handed back already */
-        if (left == 0) {
-            wire_forget(&server->before);
+        if (remaining == 0) {
+            wire_partial_reset(&server->partial);
             free_work(work);
         }
         return EA_OK;
     }
     enum quorum_verb verb = work->one.command->verb;
     note_error(work, value);
-    enum err err = wire_read(&server->worker->store->wire, work->one.command, work->edition, left, value,
-                             &server->before, &reply, &failure);
+    enum err err = wire_read(&server->worker->store->wire, work->one.command, work->edition, remaining, value,
+                             &server->partial, &reply, &failure);
     if (err != EA_OK) {
         reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* what it did we can't tell */
-    } else if (left == 0 && went_on(work, &work->one, &reply, failure)) {
+    } else if (remaining == 0 && retry_elsewhere(work, &work->one, &reply, failure)) {
         free_work(work);
         return EA_OK;
-    } else if (left == 0) {
-        look_at_failure(server, verb, failure);
-        tell_operation(work, verb, reply.answer != QUORUM_FAILED);
+    } else if (remaining == 0) {
+        handle_failure(server, verb, failure);
+        report_operation(work, verb, reply.answer != QUORUM_FAILED);
     }
-    if (left == 0) { /* else it is still the connection's */
+    if (remaining == 0) { /* else it is still the connection's */
         if (reply.answer == QUORUM_OK) {
-            take_options(work, work->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
+            pass_on_options(work, work->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
-        answer(work, &work->one, &reply);
+        complete_item(work, &work->one, &reply);
         free_work(work);
     }
     return err;
 }
 
-static enum err many_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
+                               const struct resp_value *value)
 {
-    struct work *work = CONTAINER_OF(call, struct work, call);
-    const struct redis_error *trouble = NULL;
+    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
+    const struct redis_error *batch_failure = NULL;
     enum quorum_verb verb = work->verb;
     enum err err = EA_OK;
     note_error(work, value);
     if (call->replies > 0) {
-        wire_keep_left(&work->server->before, value);
+        wire_add_ttl(&work->server->partial, value);
         return EA_OK;
     }
     for (size_t i = 0; i < work->n; i++) {
         struct quorum_reply reply = {.answer = QUORUM_LOST, .left_ms = -1};
         const struct redis_error *failure = NULL;
-        const struct item *item = &work->items[i];
-        struct quorum_owner asked = {0, 0};
+        const struct call_item *item = &work->items[i];
+        struct quorum_owner requester = {0, 0};
         if (item->command != NULL) {
-            asked = item->command->owner;
+            requester = item->command->owner;
         }
-        enum err e = wire_read_item(verb, asked, value, item->place, work->places, &work->server->before,
-                                    &reply, &failure);
+        enum err e = wire_read_item(verb, requester, value, item->index, work->n_distinct,
+                                    &work->server->partial, &reply, &failure);
         if (e != EA_OK) {
             reply.answer = QUORUM_LOST;
             err = e;
         }
-        if (e == EA_OK && went_on(work, &work->items[i], &reply, failure)) {
+        if (e == EA_OK && retry_elsewhere(work, &work->items[i], &reply, failure)) {
             continue;
         }
-        trouble = failure != NULL ? failure : trouble;
+        batch_failure = failure != NULL ? failure : batch_failure;
         if (verb == QUORUM_CLAIM && reply.answer == QUORUM_OK) {
-            take_options(work, item->command, &value->items[item->place]);
+            pass_on_options(work, item->command, &value->items[item->index]);
         }
-        answer(work, &work->items[i], &reply);
+        complete_item(work, &work->items[i], &reply);
     }
-    wire_forget(&work->server->before);
-    look_at_failure(work->server, verb, trouble);
-    tell_operation(work, verb, trouble == NULL && err == EA_OK);
+    wire_partial_reset(&work->server->partial);
+    handle_failure(work->server, verb, batch_failure);
+    report_operation(work, verb, batch_failure == NULL && err == EA_OK);
     free_work(work);
     return err;
 }
 
-static void lost(struct redis_conn *conn, struct redis_call *call)
+static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    struct work *work = CONTAINER_OF(call, struct work, call);
+    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
     for (size_t i = 0; i < work->n; i++) {
-        answer(work, &work->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
+        complete_item(work, &work->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
     }
     free_work(work);
 }
 
 /* --- a turn's commands as calls --- */
 
-static void turn_init(struct turn *turn)
+static void plan_init(struct send_plan *plan)
 {
-    *turn = (struct turn){.batches = {{QUORUM_LOOK}, {QUORUM_CLAIM}, {QUORUM_READ}}};
-    turn->end = &turn->first;
+    *plan = (struct send_plan){.batches = {{QUORUM_LOOK}, {QUORUM_CLAIM}, {QUORUM_READ}}};
+    plan->end = &plan->first;
 }
 
 /* Redirected ones go alone: others' keys must not stand in their way. */
-static bool joins(const struct quorum_command *command)
+static bool may_batch(const struct quorum_command *command)
 {
     return command->redirects == 0;
 }
 
-static void see(struct seen *seen, uint64_t hash)
+static void filter_add(struct election_filter *filter, uint64_t hash)
 {
-    seen->bits[hash / 64 % SEEN_WORDS] |= UINT64_C(1) << (hash % 64);
+    filter->bits[hash / 64 % FILTER_LENGTH] |= UINT64_C(1) << (hash % 64);
 }
 
-static bool was_seen(const struct seen *seen, uint64_t hash)
+static bool filter_contains(const struct election_filter *filter, uint64_t hash)
 {
-    return (seen->bits[hash / 64 % SEEN_WORDS] >> (hash % 64) & 1) != 0;
+    return (filter->bits[hash / 64 % FILTER_LENGTH] >> (hash % 64) & 1) != 0;
 }
 
-static struct work *add_work(struct redis_server *server, struct turn *turn, enum work_kind kind, size_t room)
+static struct server_call *add_work(struct redis_server *server, struct send_plan *plan, enum call_kind kind,
+                                    size_t capacity)
 {
-    struct work *work = slab_alloc(&server->calls);
-    *work = (struct work){.server = server, .kind = kind, .edition = server->conn.edition};
+    struct server_call *work = slab_alloc(&server->calls);
+    *work = (struct server_call){.server = server, .kind = kind, .edition = server->conn.edition};
     work->call.replies = 1;
-    work->call.reply = kind == WORK_BATCH ? many_reply : one_reply;
-    work->call.lost = lost;
-    work->items = room == 1 ? &work->one : mem_alloc(room * sizeof *work->items);
-    *turn->end = work;
-    turn->end = &work->next;
+    work->call.reply = kind == CALL_BATCH ? on_batch_reply : on_single_reply;
+    work->call.lost = on_call_lost;
+    work->items = capacity == 1 ? &work->one : mem_alloc(capacity * sizeof *work->items);
+    *plan->end = work;
+    plan->end = &work->next;
     return work;
 }
 
-static void add_item(struct work *work, struct quorum_command *command, size_t place)
+static void add_item(struct server_call *work, struct quorum_command *command, size_t index)
 {
-    work->items[work->n++] = (struct item){command, place};
-    work->places = place >= work->places ? place + 1 : work->places;
+    work->items[work->n++] = (struct call_item){command, index};
+    work->n_distinct = index >= work->n_distinct ? index + 1 : work->n_distinct;
 }
 
 /* In cluster mode a call must stay in one slot. */
-static bool fits(const struct work *batch, const struct quorum_command *command)
+static bool is_same_slot(const struct server_call *batch, const struct quorum_command *command)
 {
-    const struct redis_seat *seat = command->user;
-    const struct redis_seat *other = batch->items[0].command->user;
-    return seat->group->worker->store->redis.mode != REDIS_CLUSTER || seat == other;
+    const struct redis_member *member = command->user;
+    const struct redis_member *other = batch->items[0].command->user;
+    return member->group->worker->store->redis.mode != REDIS_CLUSTER || member == other;
 }
 
 /* Equal reads are asked once. Looks and claims are not equal: each has an owner. */
-static size_t place_of(const struct work *batch, const struct quorum_command *command)
+static size_t index_in_batch(const struct server_call *batch, const struct quorum_command *command)
 {
     for (size_t i = 0; command->verb == QUORUM_READ && i < batch->n; i++) {
         const struct quorum_names *names = batch->items[i].command->names;
         if (names->hash == command->names->hash && str_eq(names->election, command->names->election) &&
             str_eq(names->kind, command->names->kind)) {
-            return batch->items[i].place;
+            return batch->items[i].index;
         }
     }
-    return batch->places;
+    return batch->n_distinct;
 }
 
 /* What comes later does not pass it: of its election nothing, by joining a call that stands before it; if it is about the
  * node itself, nothing at all. `except`: the call that it has joined. */
-static void close_batches(struct turn *turn, const struct quorum_command *command, const struct batch *except)
+static void block_batches(struct send_plan *plan, const struct quorum_command *command,
+                          const struct open_batch *except)
 {
     for (size_t i = 0; i < BATCHES; i++) {
-        struct batch *batch = &turn->batches[i];
+        struct open_batch *batch = &plan->batches[i];
         if (command->names == NULL) { /* the node itself */
             batch->open = NULL;
         } else if (batch != except) {
-            see(&batch->behind, command->names->hash);
+            filter_add(&batch->blocked, command->names->hash);
         }
     }
 }
 
-static struct batch *batch_of(struct turn *turn, const struct quorum_command *command)
+static struct open_batch *batch_of(struct send_plan *plan, const struct quorum_command *command)
 {
-    struct batch *batch = NULL;
-    for (size_t i = 0; i < BATCHES && joins(command); i++) {
-        if (turn->batches[i].verb == command->verb && wire_batch_max(command) > 0) {
-            batch = &turn->batches[i];
+    struct open_batch *batch = NULL;
+    for (size_t i = 0; i < BATCHES && may_batch(command); i++) {
+        if (plan->batches[i].verb == command->verb && wire_batch_max(command) > 0) {
+            batch = &plan->batches[i];
         }
     }
     return batch;
 }
 
-static void plan(struct redis_server *server, struct turn *turn, struct quorum_command *command)
+static void plan_command(struct redis_server *server, struct send_plan *plan, struct quorum_command *command)
 {
-    struct batch *batch = batch_of(turn, command);
+    struct open_batch *batch = batch_of(plan, command);
     if (batch == NULL) {
-        add_item(add_work(server, turn, WORK_ONE, 1), command, 0);
+        add_item(add_work(server, plan, CALL_SINGLE, 1), command, 0);
     } else {
-        size_t most = wire_batch_max(command);
-        if (batch->open == NULL || batch->open->n == most || was_seen(&batch->behind, command->names->hash) ||
-            !fits(batch->open, command)) {
-            batch->open = add_work(server, turn, WORK_BATCH, most);
+        size_t max_items = wire_batch_max(command);
+        if (batch->open == NULL || batch->open->n == max_items ||
+            filter_contains(&batch->blocked, command->names->hash) || !is_same_slot(batch->open, command)) {
+            batch->open = add_work(server, plan, CALL_BATCH, max_items);
             batch->open->verb = command->verb;
-            memset(&batch->behind, 0, sizeof batch->behind);
+            memset(&batch->blocked, 0, sizeof batch->blocked);
         }
-        add_item(batch->open, command, place_of(batch->open, command));
+        add_item(batch->open, command, index_in_batch(batch->open, command));
     }
-    close_batches(turn, command, batch);
+    block_batches(plan, command, batch);
 }
 
-static void each_with_metadata(const struct work *work, void (*visit)(struct redis_server *server,
-                                                                      const struct quorum_command *command))
+static void each_with_metadata(const struct server_call *work,
+                               void (*visit)(struct redis_server *server,
+                                             const struct quorum_command *command))
 {
     for (size_t i = 0; i < work->n; i++) {
         const struct quorum_command *command = work->items[i].command;
@@ -372,26 +378,26 @@ static void each_with_metadata(const struct work *work, void (*visit)(struct red
     }
 }
 
-static void write_work(struct redis_server *server, struct work *work)
+static void write_work(struct redis_server *server, struct server_call *work)
 {
     const struct wire *wire = &server->worker->store->wire;
     struct buf *out = &server->conn.output;
-    const struct redis_seat *seat = work->items[0].command->user;
+    const struct redis_member *member = work->items[0].command->user;
     const struct quorum_command *commands[WIRE_READS_MAX];
     commands[0] = work->items[0].command;
     for (size_t i = 0; i < work->n; i++) {
         work->items[i].command->sent = true;
-        commands[work->items[i].place] = work->items[i].command;
+        commands[work->items[i].index] = work->items[i].command;
     }
     switch (work->kind) {
-    case WORK_ONE:
-        work->call.replies = wire_write(wire, &seat->wire, commands[0], out);
+    case CALL_SINGLE:
+        work->call.replies = wire_write(wire, &member->wire, commands[0], out);
         break;
-    case WORK_BATCH:
-        work->call.replies = wire_write_batch(wire, &seat->wire, commands, work->places, out);
+    case CALL_BATCH:
+        work->call.replies = wire_write_batch(wire, &member->wire, commands, work->n_distinct, out);
         break;
-    case WORK_ASKING:
-        break; /* written by server_ask() */
+    case CALL_ASKING:
+        break; /* written by server_send_redirected() */
     }
     work->sent = loop_now(server->worker->loop);
     conn_sent(&server->conn, &work->call);
@@ -411,19 +417,19 @@ void server_queue(struct redis_server *server, struct quorum_command *command)
     loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
 }
 
-static bool is_late(const struct redis_server *server, const struct quorum_command *command)
+static bool is_expired(const struct redis_server *server, const struct quorum_command *command)
 {
     return !mono_before(loop_now(server->worker->loop), command->deadline);
 }
 
 /* Hands back what is too late, or all of it; the rest stays in order. */
-static void drop(struct redis_server *server, bool all)
+static void drop_queued(struct redis_server *server, bool all)
 {
     struct quorum_command *command = queue_take(&server->queue);
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        if (all || is_late(server, command)) {
-            hand_back(command, QUORUM_DROPPED);
+        if (all || is_expired(server, command)) {
+            complete_unsent(command, QUORUM_DROPPED);
         } else {
             queue_put(&server->queue, command);
         }
@@ -432,7 +438,7 @@ static void drop(struct redis_server *server, bool all)
 }
 
 /* Its marker is compared with the ids that we know: a server that was a replica for a moment has others. */
-static bool asks_about_node(const struct redis_queue *queue)
+static bool has_node_command(const struct redis_queue *queue)
 {
     const struct quorum_command *command = queue->first;
     while (command != NULL && command->names != NULL) {
@@ -443,19 +449,19 @@ static bool asks_about_node(const struct redis_queue *queue)
 
 static void send_queue(struct redis_server *server)
 {
-    struct turn turn;
-    turn_init(&turn);
-    drop(server, false);
-    if (asks_about_node(&server->queue)) {
+    struct send_plan plan;
+    plan_init(&plan);
+    drop_queued(server, false);
+    if (has_node_command(&server->queue)) {
         conn_recheck_first(&server->conn);
     }
     struct quorum_command *command = queue_take(&server->queue);
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        plan(server, &turn, command);
+        plan_command(server, &plan, command);
         command = next;
     }
-    for (struct work *work = turn.first; work != NULL; work = work->next) {
+    for (struct server_call *work = plan.first; work != NULL; work = work->next) {
         each_with_metadata(work, leader_metadata_announce);
         write_work(server, work);
         each_with_metadata(work, leader_metadata_store);
@@ -478,11 +484,11 @@ static void flush(struct loop *loop, struct loop_task *task)
         return;
     }
     if (!conn_is_ready(&server->conn)) {
-        drop(server, true);
+        drop_queued(server, true);
         return;
     }
     if (conn_backlog(&server->conn) > BACKLOG_MAX_BYTES) {
-        drop(server, false);
+        drop_queued(server, false);
         loop_timer_start(loop, &server->retry, mono_add_ms(loop_now(loop), RETRY_MS));
     } else if (server->queue.first != NULL) {
         send_queue(server);
@@ -490,7 +496,7 @@ static void flush(struct loop *loop, struct loop_task *task)
     conn_flush(&server->conn);
 }
 
-static void retry(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_server *server = CONTAINER_OF(timer, struct redis_server, retry);
     loop_at_end(loop, LOOP_STAGE_STORE, &server->flush);
@@ -498,27 +504,27 @@ static void retry(struct loop *loop, struct loop_timer *timer)
 
 static enum err asking_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    free_work(CONTAINER_OF(call, struct work, call)); /* the command's own reply tells all */
+    free_work(CONTAINER_OF(call, struct server_call, call)); /* the command's own reply tells all */
     return EA_OK;
 }
 
 static void asking_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    free_work(CONTAINER_OF(call, struct work, call));
+    free_work(CONTAINER_OF(call, struct server_call, call));
 }
 
 /* ASKING is for one command: SET's second, which only reads, is refused then, and the set counts all the same. */
-void server_ask(struct redis_server *server, struct quorum_command *command)
+void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {
-    struct turn turn;
-    turn_init(&turn);
-    struct work *asking = add_work(server, &turn, WORK_ASKING, 1);
+    struct send_plan plan;
+    plan_init(&plan);
+    struct server_call *asking = add_work(server, &plan, CALL_ASKING, 1);
     asking->call.reply = asking_reply;
     asking->call.lost = asking_lost;
     resp_begin(&server->conn.output, 1);
     resp_add(&server->conn.output, STR("ASKING"));
     conn_sent(&server->conn, &asking->call);
-    struct work *work = add_work(server, &turn, WORK_ONE, 1);
+    struct server_call *work = add_work(server, &plan, CALL_SINGLE, 1);
     add_item(work, command, 0);
     write_work(server, work);
     loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
@@ -555,22 +561,23 @@ struct buf *server_send(struct redis_server *server)
     return server_call(server, call);
 }
 
-bool server_forget(struct redis_server *server, struct redis_seat *seat)
+bool server_drop_commands(struct redis_server *server, struct redis_member *member)
 {
     bool any = false;
     for (struct redis_call *call = server->conn.first; call != NULL; call = call->next) {
-        if (call->lost != lost) {
+        if (call->lost != on_call_lost) {
             continue;
         }
-        struct work *work = CONTAINER_OF(call, struct work, call);
+        struct server_call *work = CONTAINER_OF(call, struct server_call, call);
         for (size_t i = 0; i < work->n; i++) {
-            if (work->items[i].command != NULL && work->items[i].command->user == seat) {
+            if (work->items[i].command != NULL && work->items[i].command->user == member) {
                 any = true;
-                answer(work, &work->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
+                complete_item(work, &work->items[i],
+                              &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
             }
         }
     }
-    while (group_forget(seat, &server->queue)) {
+    while (group_drop_commands(member, &server->queue)) {
         any = true; /* and what an answer makes the quorum send meanwhile */
     }
     return any;
@@ -578,39 +585,39 @@ bool server_forget(struct redis_server *server, struct redis_seat *seat)
 
 /* --- the connection --- */
 
-static void up(struct redis_conn *conn)
+static void on_up(struct redis_conn *conn)
 {
     struct redis_server *server = conn->options.user;
-    wire_forget(&server->before);
-    write_probe_up(server); /* ahead of the quorum's questions: who refuses is known before it counts */
-    for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
-        if (!seat->arriving) { /* its timer sees to it */
-            seat_up(seat);
+    wire_partial_reset(&server->partial);
+    write_probe_start(server); /* ahead of the quorum's questions: who refuses is known before it counts */
+    for (struct redis_member *member = server->members; member != NULL; member = member->next) {
+        if (!member->moving) { /* its timer sees to it */
+            member_up(member);
         }
     }
     server->worker->store->topology->on_up(server);
 }
 
-static void renewed(struct redis_conn *conn)
+static void on_replication_changed(struct redis_conn *conn)
 {
     const struct redis_server *server = conn->options.user;
-    for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
-        seat_renewed(seat);
+    for (struct redis_member *member = server->members; member != NULL; member = member->next) {
+        member_replication_changed(member);
     }
 }
 
-static void down(struct redis_conn *conn, const char *reason)
+static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_server *server = conn->options.user;
-    write_probe_down(server);
+    write_probe_stop(server);
     while (server->queue.first != NULL) {
-        drop(server, true); /* an answer may make the quorum send more, until it knows */
+        drop_queued(server, true); /* an answer may make the quorum send more, until it knows */
     }
     if (server->worker->store->topology->is_needed(server)) {
-        health_node(server, QUORUM_NODE_DOWN, reason);
+        health_report_server(server, QUORUM_NODE_DOWN, reason);
     }
-    for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
-        seat_down(seat);
+    for (struct redis_member *member = server->members; member != NULL; member = member->next) {
+        member_down(member);
     }
 }
 
@@ -625,17 +632,17 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     server->address = address;
     queue_init(&server->queue);
     server->flush.run = flush;
-    server->retry.fire = retry;
-    slab_init(&server->calls, sizeof(struct work), CALLS_KEEP);
+    server->retry.fire = on_retry_timer;
+    slab_init(&server->calls, sizeof(struct server_call), CALLS_KEEP);
     struct redis_conn_options options = redis_conn_options(worker, node, address);
     options.admit = redis_identity_admit;
-    options.up = up;
-    options.renewed = renewed;
-    options.down = down;
+    options.up = on_up;
+    options.replication_changed = on_replication_changed;
+    options.down = on_down;
     options.user = server;
     if (store->redis.mode != REDIS_CLUSTER) {
-        options.shards_key = str_of(store->shards_key);
-        options.shards = str_of(store->shards_texts[position]);
+        options.shard_position_key = str_of(store->shard_position_key);
+        options.shards = str_of(store->shard_positions[position]);
     }
     conn_init(&server->conn, &options);
     return server;
@@ -648,8 +655,8 @@ void server_free(struct redis_server *server)
     conn_fini(&server->conn);
     feed_free(server);
     slab_fini(&server->calls);
-    wire_fini(&server->before);
-    if (server->own_address) {
+    wire_fini(&server->partial);
+    if (server->owns_address) {
         redis_address_free(server->address);
     }
     mem_free(server);

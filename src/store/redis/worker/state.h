@@ -58,18 +58,18 @@ static inline struct quorum_command *queue_take(struct redis_queue *queue)
 }
 
 /* Where a group's node lives. */
-struct redis_seat {
+struct redis_member {
     struct redis_group *group;
     unsigned node;
     struct redis_server *server; /* NULL: not known (cluster) */
     enum quorum_node_state state;
-    struct redis_seat *next; /* of the same server */
+    struct redis_member *next; /* of the same server */
     struct wire_node wire;
     bool up; /* the quorum was told so */
 
     /* Cluster. */
-    bool arriving;           /* `server` is new, and the quorum does not know yet */
-    struct redis_queue held; /* redirected: they go out again */
+    bool moving;                   /* `server` is new, and the quorum does not know yet */
+    struct redis_queue redirected; /* redirected: they go out again */
     struct loop_timer retry;
 };
 
@@ -81,19 +81,19 @@ struct redis_group {
     struct mono timer_at;
     struct mono fired_at;
     struct mono used_until; /* cluster: see group_of() */
-    struct mono made_at;
-    struct loop_task settle;
+    struct mono created_at;
+    struct loop_task update;
     /* To seats that have no server, or one that the quorum does not know yet. */
-    struct redis_queue homeless;
+    struct redis_queue unrouted;
     bool was_up;
     bool is_up;
-    uint64_t told_claims_low; /* what of its quorum is in the store's counts */
-    uint64_t told_undos;
-    uint64_t told_thin;
+    uint64_t reported_claims_low; /* what of its quorum is in the store's counts */
+    uint64_t reported_undos;
+    uint64_t reported_under_replicated;
     struct buf lost_keys; /* candidates.c: who lost in this turn, as the words of the command to come */
-    struct buf lost_members;
+    struct buf lost_candidates;
     size_t n_lost;
-    struct redis_seat seats[]; /* one per node */
+    struct redis_member members[]; /* one per node */
 };
 
 struct redis_server {
@@ -102,7 +102,7 @@ struct redis_server {
     unsigned position; /* sharding: which shard; cluster: unused */
     struct redis_address *address;
     struct redis_conn conn;
-    struct redis_seat *seats;
+    struct redis_member *members;
     struct redis_server *next; /* cluster: of the same cluster */
 
     struct redis_queue queue; /* not encoded yet */
@@ -110,20 +110,20 @@ struct redis_server {
     struct loop_task flush;
     struct loop_timer retry; /* the server takes nothing: deadlines pass meanwhile */
     struct slab calls;
-    struct wire_first before;      /* what a call's first replies told */
-    char words[REDIS_WORDS_BYTES]; /* of the last error that it answered */
+    struct wire_partial partial;          /* what a call's first replies told */
+    char last_error[REDIS_MESSAGE_BYTES]; /* of the last error that it answered */
     const struct redis_error
-        *trouble; /* write_probe.c: what was told last, and of which command; NULL: nothing */
-    const char *trouble_with;
+        *rejection; /* write_probe.c: what was told last, and of which command; NULL: nothing */
+    const char *rejected_command;
     struct redis_call probe;
     struct loop_timer probe_timer;
     bool probing;
-    bool refuses;            /* what elections need */
-    bool own_address;        /* cluster: made from a slot map */
+    bool rejects_writes;     /* what elections need */
+    bool owns_address;       /* cluster: made from a slot map */
     struct mono scanned;     /* catalog.c: its keys are known as of then; 0: they are not */
     struct redis_feed *feed; /* NULL: none yet */
     bool leaving;            /* cluster: it is no part of that any more */
-    struct mono wanted;      /* cluster: when it was last named */
+    struct mono named_at;    /* cluster: when it was last named */
 };
 
 struct redis_cluster;
@@ -137,12 +137,12 @@ struct redis_worker {
     struct redis_server **servers;  /* single, sharding: [node * shards + shard] */
     struct redis_cluster *clusters; /* cluster: one per node */
     struct redis_group **groups;    /* by shard, or by slot (NULL: not in use) */
-    unsigned groups_waited_for;     /* were up, and are not */
+    unsigned groups_down;           /* were up, and are not */
     bool open;                      /* its servers and groups are there */
     bool was_up;
     bool is_up;
     atomic_int_least64_t
-        counts_at; /* when the last node that recovers will count, in mono's us; 0: none does */
+        recovery_ends_us; /* when the last node that recovers will count, in mono's us; 0: none does */
     const struct redis_group *recovering; /* whose node that is */
     char explanation[STORE_REASON_BYTES]; /* health_explain() */
     struct mono explained_at;
@@ -151,12 +151,12 @@ struct redis_worker {
     struct mono deferred_until;
     struct loop_timer deferred_timer;
     struct loop_message start;
-    struct redis_counts tally;
-    struct throttle *losers;          /* candidates.c; NULL: they tell of themselves */
-    struct leader_entry *leaders;     /* ../metadata/leader.c; NULL until the first read */
-    struct options_cache *strategies; /* options.c; NULL: nobody has named any */
-    struct redis_scout *scouts;       /* of lane 0 */
-    size_t n_scouts;
+    struct redis_counts counts;
+    struct throttle *candidate_throttle;    /* candidates.c; NULL: they tell of themselves */
+    struct leader_entry *leaders;           /* ../metadata/leader.c; NULL until the first read */
+    struct options_cache *options_cache;    /* options.c; NULL: nobody has named any */
+    struct identity_probe *identity_probes; /* of lane 0 */
+    size_t n_identity_probes;
     struct redis_list *lists;            /* that wait for the catalog */
     struct checkpoint_scan *checkpoints; /* NULL until they are listed */
 };
@@ -167,9 +167,9 @@ struct redis_health {
     enum quorum_node_state state;
     char reason[sizeof((struct error *)0)->text];
     const struct redis_error *failure; /* what it refuses commands for, if it does; and in words */
-    char trouble[sizeof((struct error *)0)->text];
-    bool refuses;   /* what elections need */
-    bool permanent; /* it is down for a reason that retrying cannot fix */
+    char rejection[sizeof((struct error *)0)->text];
+    bool rejects_writes; /* what elections need */
+    bool permanent;      /* it is down for a reason that retrying cannot fix */
     struct redis_lineage lineage;
 };
 
@@ -216,8 +216,8 @@ struct redis_store {
     struct wire wire;
     char *prefix;
     char *channel;
-    char *shards_key;
-    char **shards_texts; /* "2 of 3", "2 of 3 kind" */
+    char *shard_position_key;
+    char **shard_positions; /* "2 of 3", "2 of 3 kind" */
     uint32_t *slot_tags;
     struct identity *tls;
     bool closing;
@@ -229,19 +229,19 @@ struct redis_store {
 
     atomic_uint_least64_t claims_low; /* over all lanes: see store_metrics() */
     atomic_uint_least64_t undos;
-    atomic_uint_least64_t thin;
+    atomic_uint_least64_t under_replicated;
 
     struct loop_message status_message; /* to lane 0 */
     atomic_bool status_posted;
-    struct loop_message watch_message; /* to lane 0 */
-    atomic_bool watch_posted;
-    atomic_bool watched;         /* events are told by `listen`, all of them on lane 0 */
-    atomic_bool hears;           /* there is a `listen`, or will be */
+    struct loop_message subscribe_message; /* to lane 0 */
+    atomic_bool subscribe_posted;
+    atomic_bool events_subscribed;      /* events are told by `pubsub`, all of them on lane 0 */
+    atomic_bool subscription_requested; /* there is a `pubsub`, or will be */
     atomic_bool subscribed;      /* the first subscription is established, or was waited for long enough */
-    atomic_uint lessons;         /* on their way to lane 0 */
+    atomic_uint pending_updates; /* on their way to lane 0 */
     struct redis_pubsub *pubsub; /* of lane 0; NULL until it hears */
     struct redis_layout_probe *layout_probe; /* of lane 0; NULL: not needed */
-    atomic_uint starts;                      /* of lanes, on their way */
+    atomic_uint pending_starts;              /* of lanes, on their way */
     struct redis_catalog *catalog;
     struct redis_standby_state standby_state; /* of lane 0 */
     struct redis_store_id id;
@@ -261,10 +261,10 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
                                              const struct redis_address *address);
 
 /* The layout is known: every lane opens, on its own loop. */
-void redis_open_workers(struct redis_store *store, enum redis_layout layout);
+void open_workers(struct redis_store *store, enum redis_layout layout);
 
 /* Answers that nothing could be decided. */
-void redis_refuse(struct election_request *request, enum err err, struct str reason);
+void redis_request_fail(struct election_request *request, enum err err, struct str reason);
 
 /* --- group.c --- */
 
@@ -279,19 +279,20 @@ bool group_is_new(const struct redis_group *group);
 struct redis_group *group_of(struct redis_worker *worker, struct str kind, struct str election);
 
 /* After any call into its quorum: timers and status follow at the end of the turn. */
-void group_touch(struct redis_group *group);
+void group_schedule_update(struct redis_group *group);
 
 void group_submit(struct redis_group *group, struct election_request *request);
-void group_reply(struct redis_seat *seat, struct quorum_command *command, const struct quorum_reply *reply);
+void group_reply(struct redis_member *member, struct quorum_command *command,
+                 const struct quorum_reply *reply);
 
 /* Hands back those of the seat, QUORUM_DROPPED: none was executed. True if there were any. */
-bool group_forget(struct redis_seat *seat, struct redis_queue *queue);
+bool group_drop_commands(struct redis_member *member, struct redis_queue *queue);
 
 /* The seat gets this server (NULL: none). */
-void seat_move(struct redis_seat *seat, struct redis_server *server);
-void seat_up(struct redis_seat *seat);
-void seat_renewed(struct redis_seat *seat); /* see quorum_node_renewed() */
-void seat_down(struct redis_seat *seat);
+void member_move(struct redis_member *member, struct redis_server *server);
+void member_up(struct redis_member *member);
+void member_replication_changed(struct redis_member *member); /* see quorum_node_renewed() */
+void member_down(struct redis_member *member);
 
 /* --- server.c --- */
 
@@ -308,10 +309,10 @@ void server_queue(struct redis_server *server, struct quorum_command *command);
 
 /* Commands of this seat that are queued or under way are handed back, QUORUM_DROPPED or QUORUM_LOST. True if
  * there were any. */
-bool server_forget(struct redis_server *server, struct redis_seat *seat);
+bool server_drop_commands(struct redis_server *server, struct redis_member *member);
 
 /* Cluster: sends ASKING and the command. Only while conn_is_ready(). */
-void server_ask(struct redis_server *server, struct quorum_command *command);
+void server_send_redirected(struct redis_server *server, struct quorum_command *command);
 
 /* A call beside the quorum's: written to the returned output. Only while conn_is_ready(). */
 struct buf *server_call(struct redis_server *server, struct redis_call *call);
@@ -333,12 +334,12 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
               struct redis_server *target);
 
 /* Keeps a command until its seat can be asked again. */
-void redirect_hold(struct redis_seat *seat, struct quorum_command *command, int64_t ms);
+void redirect_hold(struct redis_member *member, struct quorum_command *command, int64_t ms);
 
 /* All commands of the seat, wherever they are, are handed back. */
-void redirect_recall(struct redis_seat *seat);
+void redirect_drop_all(struct redis_member *member);
 
-void redirect_init(struct redis_seat *seat);
+void redirect_init(struct redis_member *member);
 
 /* --- topology_ops.h --- */
 
@@ -378,31 +379,31 @@ void layout_guard_write(struct redis_server *server, const struct quorum_command
 
 struct redis_layout_probe *layout_probe_new(struct redis_store *store);
 /* It is over, or a majority of nodes can be reached or has not failed yet. */
-bool layout_probe_is_coming(const struct redis_layout_probe *survey);
-void layout_probe_close(struct redis_layout_probe *survey);
-bool layout_probe_is_closed(const struct redis_layout_probe *survey);
-void layout_probe_free(struct redis_layout_probe *survey);
+bool layout_probe_can_succeed(const struct redis_layout_probe *probe);
+void layout_probe_close(struct redis_layout_probe *probe);
+bool layout_probe_is_closed(const struct redis_layout_probe *probe);
+void layout_probe_free(struct redis_layout_probe *probe);
 
 /* --- health.c --- */
 
-void health_address(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
+void health_report_address(struct redis_store *store, unsigned node, unsigned position,
+                           const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
 /* NULL: it takes commands. */
-void health_refusal(struct redis_store *store, unsigned node, unsigned position,
-                    const struct redis_conn *conn, const char *what, const struct redis_error *failure,
-                    const char *words);
-void health_node(struct redis_server *server, enum quorum_node_state state, const char *reason);
-void health_group_node(struct redis_group *group, unsigned node, enum quorum_node_state state,
-                       const char *reason);
-/* `what` is refused (a verb; "set"), in the server's words, if it said any. NULL: it is done again. */
-void health_trouble(struct redis_server *server, const char *what, const struct redis_error *failure,
-                    const char *words);
-void health_refuses(struct redis_server *server, bool refuses);
-void health_worker(struct redis_worker *worker);
+void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
+                             const struct redis_conn *conn, const char *command_name,
+                             const struct redis_error *failure, const char *message);
+void health_report_server(struct redis_server *server, enum quorum_node_state state, const char *reason);
+void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,
+                          const char *reason);
+/* `command_name` is refused (a verb; "set"), in the server's words, if it said any. NULL: it is done again. */
+void health_report_server_rejection(struct redis_server *server, const char *command_name,
+                                    const struct redis_error *failure, const char *message);
+void health_set_rejects_writes(struct redis_server *server, bool rejects_writes);
+void health_update_worker(struct redis_worker *worker);
 /* Why there is no quorum, node by node; NULL if all nodes are ready. Valid for this loop iteration. */
 const char *health_explain(struct redis_worker *worker);
 void health_status(struct redis_store *store, struct store_status *out);
-void health_message(struct loop *loop, struct loop_message *message);
+void health_on_status_message(struct loop *loop, struct loop_message *message);
 
 /* --- identity.c --- */
 
@@ -410,30 +411,30 @@ void health_message(struct loop *loop, struct loop_message *message);
 enum err redis_identity_admit(struct redis_conn *conn, struct error *error);
 
 /* The error for a server that is also listed as the node `other`. */
-enum err redis_identity_refuse_same(const char *other, struct error *error);
+enum err redis_error_duplicate_node(const char *other, struct error *error);
 
 /* Not in cluster mode. Closed and freed like connections. */
-void redis_identity_scouts_open(struct redis_worker *worker);
-void redis_identity_scouts_close(struct redis_worker *worker);
-bool redis_identity_scouts_are_closed(const struct redis_worker *worker);
-void redis_identity_scouts_free(struct redis_worker *worker);
+void identity_probes_open(struct redis_worker *worker);
+void identity_probes_close(struct redis_worker *worker);
+bool identity_probes_are_closed(const struct redis_worker *worker);
+void identity_probes_free(struct redis_worker *worker);
 
 /* --- write_probe.c --- */
 
-void write_probe_up(struct redis_server *server);
-void write_probe_down(struct redis_server *server);
-/* A command was refused, or done; `what` is one word in static memory for each kind of them. */
-void write_probe_refused(struct redis_server *server, const char *what, const struct redis_error *failure,
-                         const char *words);
-void write_probe_took(struct redis_server *server, const char *what);
+void write_probe_start(struct redis_server *server);
+void write_probe_stop(struct redis_server *server);
+/* A command was refused, or done; `command_name` is one word in static memory for each kind of them. */
+void write_probe_note_rejected(struct redis_server *server, const char *command_name,
+                               const struct redis_error *failure, const char *message);
+void write_probe_note_accepted(struct redis_server *server, const char *command_name);
 
 /* --- feed.c --- */
 
 /* On lane 0. Begins to hear the server, if nobody does yet; asks it to confirm that all of before was heard. */
-void feed_ask(struct redis_server *server);
-bool feed_hears(const struct redis_server *server);
+void feed_sync(struct redis_server *server);
+bool feed_is_subscribed(const struct redis_server *server);
 /* Up to when all notices are known, if they are without a gap from `since` on; else `since`. */
-struct mono feed_heard(const struct redis_server *server, struct mono since);
+struct mono feed_complete_until(const struct redis_server *server, struct mono since);
 void feed_close(struct redis_server *server);
 bool feed_is_closed(const struct redis_server *server);
 void feed_free(struct redis_server *server);
@@ -441,9 +442,9 @@ void feed_free(struct redis_server *server);
 /* --- pubsub.c --- */
 
 struct redis_pubsub *pubsub_new(struct redis_store *store);
-void pubsub_close(struct redis_pubsub *listen);
-bool pubsub_is_closed(const struct redis_pubsub *listen);
-void pubsub_free(struct redis_pubsub *listen);
+void pubsub_close(struct redis_pubsub *pubsub);
+bool pubsub_is_closed(const struct redis_pubsub *pubsub);
+void pubsub_free(struct redis_pubsub *pubsub);
 
 /* Queues a request while the first subscription is being established. Otherwise an observer could read the state and miss a change that follows it. */
 bool pubsub_defer(struct redis_worker *worker, struct election_request *request);
@@ -451,7 +452,7 @@ bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
 void pubsub_release(struct redis_worker *worker);
 
 /* Any lane was answered who leads: how that goes on is to be told. */
-void pubsub_learnt(struct redis_store *store, const struct election_request *request);
+void pubsub_track_leader(struct redis_store *store, const struct election_request *request);
 
 /* --- candidates.c --- */
 
@@ -460,19 +461,19 @@ void redis_candidates_add(struct redis_group *group, const struct quorum_names *
 void redis_candidates_flush(struct redis_group *group);
 
 /* A tenure was extended on this server. */
-void redis_meta_renew(struct redis_server *server, const struct quorum_command *command);
+void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command);
 
 /* --- options.c --- */
 
 /* As group_submit(), of a request that may name options, or is answered with those of its election. */
 void redis_options_submit(struct redis_group *group, struct election_request *request);
 /* A node told what an election has; the text of a script's answer. */
-void redis_options_hear(struct redis_worker *worker, uint64_t hash, const struct kept_strategy *kept);
-void redis_options_take(struct redis_worker *worker, const struct quorum_names *names,
-                        const struct resp_value *text);
+void redis_options_remember(struct redis_worker *worker, uint64_t hash, const struct stored_options *kept);
+void redis_options_on_reply(struct redis_worker *worker, const struct quorum_names *names,
+                            const struct resp_value *text);
 /* What was heard lately; all 0: nothing. */
-struct election_options redis_options_of(const struct redis_worker *worker, struct str kind,
-                                         struct str election);
+struct election_options redis_options_cached(const struct redis_worker *worker, struct str kind,
+                                             struct str election);
 
 /* --- candidates.c, info.c, list.c --- */
 

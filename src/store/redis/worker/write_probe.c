@@ -9,78 +9,79 @@
 #include "base/mem.h"
 #include "store/redis/worker/state.h"
 
-#define LOOK_MS  INT64_C(10000)
-#define AGAIN_MS INT64_C(1000)
+#define INTERVAL_MS INT64_C(10000)
+#define RETRY_MS    INT64_C(1000)
 
 static struct redis_server *server_of(struct redis_call *probe)
 {
     return CONTAINER_OF(probe, struct redis_server, probe);
 }
 
-static void plan(struct redis_server *server, int64_t ms)
+static void schedule_probe(struct redis_server *server, int64_t ms)
 {
     struct loop *loop = server->worker->loop;
     loop_timer_start(loop, &server->probe_timer, mono_add_ms(loop_now(loop), ms));
 }
 
-static void set_refuses(struct redis_server *server, bool refuses)
+static void set_rejects_writes(struct redis_server *server, bool rejects_writes)
 {
-    if (server->refuses != refuses) {
-        server->refuses = refuses;
-        health_refuses(server, refuses);
-        for (struct redis_seat *seat = server->seats; seat != NULL; seat = seat->next) {
-            group_touch(seat->group);
+    if (server->rejects_writes != rejects_writes) {
+        server->rejects_writes = rejects_writes;
+        health_set_rejects_writes(server, rejects_writes);
+        for (struct redis_member *member = server->members; member != NULL; member = member->next) {
+            group_schedule_update(member->group);
         }
     }
 }
 
 /* --- what commands were answered --- */
 
-void write_probe_refused(struct redis_server *server, const char *what, const struct redis_error *failure,
-                         const char *words)
+void write_probe_note_rejected(struct redis_server *server, const char *command_name,
+                               const struct redis_error *failure, const char *message)
 {
-    if (server->trouble != failure || server->trouble_with != what) {
-        server->trouble = failure;
-        server->trouble_with = what;
-        health_trouble(server, what, failure, words);
+    if (server->rejection != failure || server->rejected_command != command_name) {
+        server->rejection = failure;
+        server->rejected_command = command_name;
+        health_report_server_rejection(server, command_name, failure, message);
     }
-    if (!failure->passes && !server->refuses && !server->probing) {
-        plan(server, 0);
+    if (!failure->is_transient && !server->rejects_writes && !server->probing) {
+        schedule_probe(server, 0);
     }
 }
 
-void write_probe_took(struct redis_server *server, const char *what)
+void write_probe_note_accepted(struct redis_server *server, const char *command_name)
 {
-    if (server->trouble != NULL && server->trouble_with == what) {
-        server->trouble = NULL;
-        health_trouble(server, what, NULL, NULL);
+    if (server->rejection != NULL && server->rejected_command == command_name) {
+        server->rejection = NULL;
+        health_report_server_rejection(server, command_name, NULL, NULL);
     }
 }
 
 /* --- the probe --- */
 
-static const char probe_word[] = "probe";
+static const char probe_command_name[] = "probe";
 
-static void take(struct redis_server *server, struct str command, struct str error)
+static void handle_rejection(struct redis_server *server, struct str command, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
-    if (!failure->passes && server->conn.edition != REDIS_EDITION_6 && str_eq(command, STR("PEXPIRETIME"))) {
-        conn_do_without_expiry(&server->conn);
+    if (!failure->is_transient && server->conn.edition != REDIS_EDITION_6 &&
+        str_eq(command, STR("PEXPIRETIME"))) {
+        conn_use_edition_6(&server->conn);
         return;
     }
     if (redis_error_is(failure, "NOSCRIPT")) {
         conn_load_scripts(&server->conn);
-        plan(server, 0);
+        schedule_probe(server, 0);
         return;
     }
-    if (!failure->passes) {
-        char words[REDIS_WORDS_BYTES];
-        char shown[REDIS_WORDS_BYTES + 24];
-        redis_error_words(error, words);
+    if (!failure->is_transient) {
+        char message[REDIS_MESSAGE_BYTES];
+        char shown[REDIS_MESSAGE_BYTES + 24];
+        redis_error_message(error, message);
         (void)snprintf(shown, sizeof shown, "%.*s: %s", (int)(command.n < 20 ? command.n : 20), command.p,
-                       words);
-        write_probe_refused(server, probe_word, failure, shown);
-        set_refuses(server, true);
+                       message);
+        write_probe_note_rejected(server, probe_command_name, failure, shown);
+        set_rejects_writes(server, true);
     }
 }
 
@@ -88,22 +89,22 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
 {
     struct redis_server *server = server_of(call);
     server->probing = false;
-    plan(server, LOOK_MS);
+    schedule_probe(server, INTERVAL_MS);
     if (value->type == RESP_ERROR) {
-        take(server, STR("EVALSHA"), value->str);
+        handle_rejection(server, STR("EVALSHA"), value->str);
     } else if (value->type != RESP_ARRAY || value->n == 0 || value->items[0].type != RESP_STRING) {
         return EA_PROTOCOL;
     } else if (value->n == 2 && value->items[1].type == RESP_STRING &&
                str_plain(value->items[0].str) == value->items[0].str.n) {
-        take(server, value->items[0].str, value->items[1].str);
+        handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
         /* What was refused besides, if anything, may still be: that tells its own command. */
-        server->trouble_with = server->refuses ? probe_word : server->trouble_with;
-        write_probe_took(server, probe_word);
-        set_refuses(server, false);
+        server->rejected_command = server->rejects_writes ? probe_command_name : server->rejected_command;
+        write_probe_note_accepted(server, probe_command_name);
+        set_rejects_writes(server, false);
     }
-    if (server->refuses) {
-        plan(server, AGAIN_MS);
+    if (server->rejects_writes) {
+        schedule_probe(server, RETRY_MS);
     }
     return EA_OK;
 }
@@ -114,17 +115,17 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
 }
 
 /* In cluster mode the key is one of a slot that the server has. */
-static void ask(struct redis_server *server)
+static void send_probe(struct redis_server *server)
 {
     const struct redis_store *store = server->worker->store;
     char key[REDIS_KEY_BYTES_MAX];
     bool cluster = store->redis.mode == REDIS_CLUSTER;
     if (server->probing || !conn_is_ready(&server->conn) || !server->conn.hello.master ||
-        (cluster && server->seats == NULL)) {
-        plan(server, LOOK_MS);
+        (cluster && server->members == NULL)) {
+        schedule_probe(server, INTERVAL_MS);
         return;
     }
-    uint32_t tag = cluster ? store->slot_tags[server->seats->group->index] : 0;
+    uint32_t tag = cluster ? store->slot_tags[server->members->group->index] : 0;
     size_t n = redis_key_write_probe(&store->keys, tag, key);
     server->probing = true;
     server->probe = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
@@ -136,20 +137,20 @@ static void ask(struct redis_server *server)
     resp_add(out, (struct str){key, n});
 }
 
-static void fire(struct loop *loop, struct loop_timer *timer)
+static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    ask(CONTAINER_OF(timer, struct redis_server, probe_timer));
+    send_probe(CONTAINER_OF(timer, struct redis_server, probe_timer));
 }
 
-void write_probe_up(struct redis_server *server)
+void write_probe_start(struct redis_server *server)
 {
-    server->probe_timer.fire = fire;
-    ask(server);
+    server->probe_timer.fire = on_timer;
+    send_probe(server);
 }
 
-void write_probe_down(struct redis_server *server)
+void write_probe_stop(struct redis_server *server)
 {
     loop_timer_stop(server->worker->loop, &server->probe_timer);
-    server->trouble = NULL;
-    set_refuses(server, false);
+    server->rejection = NULL;
+    set_rejects_writes(server, false);
 }

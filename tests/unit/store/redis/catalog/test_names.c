@@ -90,7 +90,7 @@ static void a_sweep_in_steps_leaves_what_is_younger(void **state)
 {
     struct redis_names roster;
     struct rng rng;
-    struct redis_names_place place = {.kind_n = 0};
+    struct redis_names_cursor place = {.kind_n = 0};
     int64_t seen[1000] = {0};
     size_t left = 0;
     rng_seed(&rng, 11);

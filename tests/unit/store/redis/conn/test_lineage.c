@@ -21,10 +21,10 @@ static struct lineage_server with_replicas(struct lineage_server server)
     return server;
 }
 
-static enum lineage_verdict observe(struct redis_lineage *lineage, struct lineage_server server, int64_t ms)
+static enum lineage_status observe(struct redis_lineage *lineage, struct lineage_server server, int64_t ms)
 {
     lineage_observe(lineage, &server, (struct mono){ms * 1000 - 1}, (struct mono){ms * 1000});
-    return lineage_judge(lineage, server.id, (struct mono){ms * 1000});
+    return lineage_check(lineage, server.id, (struct mono){ms * 1000});
 }
 
 /* In either order, and for longer than any time limit. */

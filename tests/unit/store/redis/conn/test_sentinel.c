@@ -12,7 +12,7 @@ static struct redis_address a = {.text = (char[]){"a:1"}};
 static struct redis_address b = {.text = (char[]){"b:1"}};
 
 /* One letter per Sentinel: a or b for its answer, x if it is down, ! if it rejects the query, ? if it is pending. */
-static const struct redis_address *tally(const char *letters, struct error *error)
+static const struct redis_address *counts(const char *letters, struct error *error)
 {
     struct sentinel_vote votes[REDIS_SERVERS_MAX];
     size_t n = strlen(letters);
@@ -24,7 +24,7 @@ static const struct redis_address *tally(const char *letters, struct error *erro
         }
     }
     *error = ERROR_NONE;
-    return sentinel_tally(votes, n, error);
+    return sentinel_majority(votes, n, error);
 }
 
 static void the_majority_decides(void **state)
@@ -51,7 +51,7 @@ static void the_majority_decides(void **state)
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct error error;
-        assert_ptr_equal(tally(rows[i].votes, &error), rows[i].winner);
+        assert_ptr_equal(counts(rows[i].votes, &error), rows[i].winner);
         assert_int_equal(error.code, rows[i].err);
     }
 }
@@ -59,10 +59,10 @@ static void the_majority_decides(void **state)
 static void the_error_lists_whole_entries(void **state)
 {
     struct error error;
-    assert_null(tally("abx", &error));
+    assert_null(counts("abx", &error));
     assert_string_equal(error.text, "no Sentinel majority: 1 of 3 agree; Sentinel s:1: failed; "
                                     "Sentinel s:1 reports a:1; Sentinel s:1 reports b:1");
-    assert_null(tally("xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", &error));
+    assert_null(counts("xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx", &error));
     assert_true(str_starts(str_of(error.text), STR("no Sentinel is available; ")));
     assert_true(str_ends(str_of(error.text), STR("failed")));
 }

@@ -15,7 +15,7 @@
 static void expect_shown(const char *text, const char *expected)
 {
     char shown[200];
-    redis_url_show(str_of(text), shown, sizeof shown);
+    redis_url_redact(str_of(text), shown, sizeof shown);
     assert_string_equal(shown, expected);
 }
 
@@ -217,7 +217,7 @@ static void any_escaped_data_password_is_parsed_and_masked(void **state)
         assert_string_equal(url.password, password);
         assert_null(url.sentinel_password);
         redis_url_fini(&url);
-        redis_url_show(str_of(text), shown, sizeof shown);
+        redis_url_redact(str_of(text), shown, sizeof shown);
         assert_null(strchr(shown, '%'));
     }
 }

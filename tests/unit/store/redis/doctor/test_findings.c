@@ -26,39 +26,39 @@ static void tell(void *user, enum redis_grade grade, const char *server, const c
 static const struct redis_examine_options options = {.redis = {.prefix = "ela"}, .tell = tell};
 
 /* Three servers that are well. */
-static void well(struct examined seen[3])
+static void well(struct server_facts facts[3])
 {
     static const char *const names[] = {"a", "b", "c"};
-    memset(seen, 0, 3 * sizeof *seen);
+    memset(facts, 0, 3 * sizeof *facts);
     for (size_t i = 0; i < 3; i++) {
-        seen[i] = (struct examined){
-            .node = i, .name = names[i], .answers = true, .layout = LAYOUT_FLAT, .major = 7};
-        seen[i].hello = (struct quorum_hello){.master = true, .original = true};
-        memcpy(seen[i].hello.run_id, names[i], 2);
-        seen[i].first =
-            (struct examined_time){.took_us = 1000, .at_us = S, .said_us = 100 * S, .here_us = 100 * S};
-        seen[i].later =
-            (struct examined_time){.took_us = 1000, .at_us = 3 * S, .said_us = 102 * S, .here_us = 102 * S};
+        facts[i] = (struct server_facts){
+            .node = i, .name = names[i], .responds = true, .layout = LAYOUT_FLAT, .major = 7};
+        facts[i].hello = (struct quorum_hello){.master = true, .original = true};
+        memcpy(facts[i].hello.run_id, names[i], 2);
+        facts[i].first =
+            (struct clock_sample){.took_us = 1000, .at_us = S, .server_us = 100 * S, .local_us = 100 * S};
+        facts[i].later =
+            (struct clock_sample){.took_us = 1000, .at_us = 3 * S, .server_us = 102 * S, .local_us = 102 * S};
     }
     told[0] = '\0';
 }
 
 static void a_clock_may_differ_and_must_run_evenly(void **state)
 {
-    struct examined seen[3];
-    well(seen);
-    seen[0].first.said_us += 30 * S; /* half a minute ahead */
-    seen[0].later.said_us += 30 * S;
-    seen[1].later.said_us += 15000; /* as much as may be the round trips' doing */
-    seen[1].later.took_us += 10000;
-    findings_report(seen, 3, 1, &options);
+    struct server_facts facts[3];
+    well(facts);
+    facts[0].first.server_us += 30 * S; /* half a minute ahead */
+    facts[0].later.server_us += 30 * S;
+    facts[1].later.server_us += 15000; /* as much as may be the round trips' doing */
+    facts[1].later.took_us += 10000;
+    findings_report(facts, 3, 1, &options);
     assert_string_equal(told, "");
-    well(seen);
-    seen[0].first.said_us += 3600 * S;
-    seen[0].later.said_us += 3600 * S;
-    seen[1].later.said_us += 60000; /* 3 % fast */
-    seen[2].later.said_us -= 5 * S; /* stepped back */
-    findings_report(seen, 3, 1, &options);
+    well(facts);
+    facts[0].first.server_us += 3600 * S;
+    facts[0].later.server_us += 3600 * S;
+    facts[1].later.server_us += 60000; /* 3 % fast */
+    facts[2].later.server_us -= 5 * S; /* stepped back */
+    findings_report(facts, 3, 1, &options);
     assert_non_null(strstr(told, "wrong a: server clock is 3600 s ahead of"));
     assert_non_null(strstr(told, "wrong b: server clock jumped or runs fast (+60 ms in 2000 ms)"));
     assert_non_null(strstr(told, "wrong c: server clock jumped or runs slow"));
@@ -67,14 +67,14 @@ static void a_clock_may_differ_and_must_run_evenly(void **state)
 
 static void notes_are_no_illness(void **state)
 {
-    struct examined seen[3];
-    well(seen);
-    seen[0].recovering = true;
-    seen[1].memory = 95;
-    seen[1].memory_max = 100;
-    seen[2].layout = LAYOUT_NONE;
-    seen[2].major = 6;
-    findings_report(seen, 3, 1, &options);
+    struct server_facts facts[3];
+    well(facts);
+    facts[0].recovering = true;
+    facts[1].memory = 95;
+    facts[1].memory_max = 100;
+    facts[2].layout = LAYOUT_NONE;
+    facts[2].major = 6;
+    findings_report(facts, 3, 1, &options);
     assert_null(strstr(told, "wrong"));
     assert_non_null(strstr(told, "note a: recovering"));
     assert_non_null(strstr(told, "note b: memory is 95% full"));
@@ -84,18 +84,18 @@ static void notes_are_no_illness(void **state)
 
 static void one_shard_without_a_majority_is_too_few(void **state)
 {
-    struct examined seen[3];
-    struct examined six[6];
-    well(seen);
+    struct server_facts facts[3];
+    struct server_facts six[6];
+    well(facts);
     for (size_t i = 0; i < 6; i++) {
-        six[i] = seen[i / 2];
+        six[i] = facts[i / 2];
         six[i].position = i % 2;
         (void)snprintf(six[i].hello.run_id, sizeof six[i].hello.run_id, "%zu", i);
     }
-    six[1].answers = false;
+    six[1].responds = false;
     findings_report(six, 6, 2, &options);
     assert_null(strstr(told, "no quorum"));
-    six[3].answers = false;
+    six[3].responds = false;
     findings_report(six, 6, 2, &options);
     assert_non_null(strstr(told, "no quorum"));
 }

@@ -14,7 +14,7 @@
 #define TERM_MS 5000
 
 struct table {
-    struct merge news;
+    struct merge merge;
     struct merge_now now;
     char told[4096]; /* "elected A 5 after B; " */
     struct wall last_at;
@@ -22,7 +22,7 @@ struct table {
     unsigned questions;
     unsigned lags;
     bool busy;
-    uint64_t runs; /* the token of a tenure that was extended here, and until when it is valid */
+    uint64_t valid_until; /* the token of a tenure that was extended here, and until when it is valid */
     struct mono runs_until;
 };
 
@@ -53,7 +53,7 @@ static bool on_ask(void *arg, struct merge_item *item, struct str kind, struct s
 static struct mono on_runs(void *arg, struct str kind, struct str election, uint64_t token)
 {
     const struct table *t = arg;
-    return token == t->runs ? t->runs_until : (struct mono){0};
+    return token == t->valid_until ? t->runs_until : (struct mono){0};
 }
 
 static void on_lagged(void *arg, struct str kind, struct str election)
@@ -66,9 +66,9 @@ static int set_up(void **state)
 {
     struct table *t = mem_zalloc(sizeof *t);
     const struct merge_hooks hooks = {
-        .event = on_event, .ask = on_ask, .runs = on_runs, .lagged = on_lagged, .arg = t};
+        .event = on_event, .read = on_ask, .valid_until = on_runs, .lagged = on_lagged, .arg = t};
     t->now = (struct merge_now){{INT64_C(1000000)}, {INT64_C(1700000000000000)}};
-    merge_init(&t->news, 3, 7, &hooks, t->now.mono);
+    merge_init(&t->merge, 3, 7, &hooks, t->now.mono);
     *state = t;
     return 0;
 }
@@ -76,7 +76,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     struct table *t = *state;
-    merge_fini(&t->news);
+    merge_fini(&t->merge);
     mem_free(t);
     return 0;
 }
@@ -94,7 +94,7 @@ static void heard(struct table *t, unsigned node, enum election_action action, c
         .previous = STR("P"),
         .term_ms = action == ACTION_RESIGNED ? 0 : TERM_MS,
     };
-    merge_heard(&t->news, t->now, node, &notice);
+    merge_on_notice(&t->merge, t->now, node, &notice);
 }
 
 static void heard_by_two(struct table *t, enum election_action action, const char *leader, uint64_t token)
@@ -107,17 +107,17 @@ static void advance_ms(struct table *t, int64_t ms)
 {
     t->now.mono.us += ms * 1000;
     t->now.wall.us += ms * 1000;
-    merge_timer(&t->news, t->now);
+    merge_timer(&t->merge, t->now);
 }
 
-static void answer(struct table *t, enum merge_answer what, const char *leader, uint64_t token,
+static void answer(struct table *t, enum merge_result what, const char *leader, uint64_t token,
                    int64_t left_ms)
 {
     struct merge_item *item = t->asked;
     assert_non_null(item);
     t->asked = NULL;
-    merge_answered(&t->news, t->now, item,
-                   &(struct merge_present){what, str_of(leader), token, mono_add_ms(t->now.mono, left_ms)});
+    merge_on_read(&t->merge, t->now, item,
+                  &(struct merge_lease){what, str_of(leader), token, mono_add_ms(t->now.mono, left_ms)});
 }
 
 static void expect(struct table *t, const char *told)
@@ -205,7 +205,7 @@ static void what_one_node_says_is_asked_for_after_a_moment(void **state)
     expect(t, "elected A 5 after P; ");
     heard(t, 0, ACTION_RESIGNED, "A", 5);
     advance_ms(t, 100);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "resigned A 5; ");
 }
 
@@ -214,10 +214,10 @@ static void a_grant_that_the_quorum_never_confirms_is_told_to_nobody(void **stat
     struct table *t = *state;
     heard(t, 0, ACTION_ELECTED, "A", 5);
     advance_ms(t, 100);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     for (int i = 0; i < 5; i++) {
         advance_ms(t, 1000);
-        answer(t, MERGE_NOBODY, "", 0, 0);
+        answer(t, MERGE_VACANT, "", 0, 0);
     }
     advance_ms(t, 2000);
     assert_null(t->asked);
@@ -247,7 +247,7 @@ static void an_expiry_is_noticed_and_an_extension_is_none(void **state)
     assert_null(t->asked);
     advance_ms(t, 1);
     struct wall ends = t->now.wall;
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "expired A 5; ");
     assert_int_equal(t->last_at.us, ends.us);
 }
@@ -256,13 +256,13 @@ static void a_tenure_that_is_extended_here_is_asked_for_when_that_is_over(void *
 {
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
-    t->runs = 5;
+    t->valid_until = 5;
     t->runs_until = mono_add_ms(t->now.mono, TERM_MS + 3000);
     advance_ms(t, TERM_MS);
     advance_ms(t, 2999);
     assert_int_equal(t->questions, 0);
     advance_ms(t, 1);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
@@ -270,14 +270,14 @@ static void another_tenure_than_the_one_that_is_extended_here_is_asked_for(void 
 {
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
-    t->runs = 7;
+    t->valid_until = 7;
     t->runs_until = mono_add_ms(t->now.mono, 60000);
     advance_ms(t, TERM_MS);
     answer(t, MERGE_LED, "B", 7, 2000);
     expect(t, "elected A 5 after P; expired A 5; elected B 7 after A; ");
     heard(t, 0, ACTION_RESIGNED, "B", 7); /* and so is what somebody has put in doubt */
     advance_ms(t, 100);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "resigned B 7; ");
 }
 
@@ -291,7 +291,7 @@ static void elections_are_asked_for_together_and_once_more_when_they_end(void **
     advance_ms(t, 99);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
     assert_int_equal(t->questions, 2);
 }
@@ -331,20 +331,20 @@ static void when_a_node_is_heard_again_every_election_is_asked_for(void **state)
 {
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
-    merge_listening(&t->news, t->now);
+    merge_on_subscribed(&t->merge, t->now);
     advance_ms(t, 5);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
 static void what_somebody_learnt_is_followed_and_is_no_news(void **state)
 {
     struct table *t = *state;
-    struct merge_present present = {MERGE_LED, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
-    merge_learnt(&t->news, t->now, STR("default"), STR("e"), &present);
+    struct merge_lease lease = {MERGE_LED, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
+    merge_track(&t->merge, t->now, STR("default"), STR("e"), &lease);
     expect(t, "");
     advance_ms(t, 300);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "expired A 5; ");
 }
 
@@ -362,7 +362,7 @@ static void a_quorum_that_cannot_say_is_asked_again(void **state)
     answer(t, MERGE_LED, "A", 0, 0); /* on too few nodes to tell its token */
     expect(t, "elected A 5 after P; ");
     advance_ms(t, 1000);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "expired A 5; ");
 }
 
@@ -382,9 +382,9 @@ static void an_election_without_a_leader_is_forgotten_after_a_minute(void **stat
     heard_by_two(t, ACTION_RESIGNED, "A", 5);
     heard(t, 2, ACTION_ELECTED, "A", 5);
     expect(t, "elected A 5 after P; resigned A 5; ");
-    assert_int_equal(t->news.items.nodes, 1);
+    assert_int_equal(t->merge.items.nodes, 1);
     advance_ms(t, 61000);
-    assert_int_equal(t->news.items.nodes, 0);
+    assert_int_equal(t->merge.items.nodes, 0);
     assert_int_equal(t->questions, 0);
 }
 
@@ -395,7 +395,7 @@ static void hints_of_a_lying_node_are_bounded(void **state)
         heard(t, 0, ACTION_ELECTED, "X", i);
     }
     advance_ms(t, 100);
-    answer(t, MERGE_NOBODY, "", 0, 0);
+    answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "");
 }
 

@@ -19,7 +19,7 @@
 /* Times are seconds before the present. */
 struct desk {
     struct arena arena;
-    struct redis_history recall;
+    struct redis_history history;
     struct election_request request;
     struct resp_value items[FIELDS_MAX];
     size_t n;
@@ -32,7 +32,7 @@ static int set_up(void **state)
     struct desk *desk = mem_zalloc(sizeof *desk);
     arena_init(&desk->arena, NULL, 0);
     desk->request = (struct election_request){.kind = STR("default"), .election = STR("e")};
-    redis_history_init(&desk->recall, 3, &desk->arena);
+    redis_history_init(&desk->history, 3, &desk->arena);
     *state = desk;
     return 0;
 }
@@ -88,7 +88,7 @@ static void say_last(struct desk *desk, int elected_ago, const char *term_ms, co
 static void meta_of(struct desk *desk, unsigned node)
 {
     struct resp_value value = said(desk);
-    assert_int_equal(redis_history_take_meta(&desk->recall, node, &value), EA_OK);
+    assert_int_equal(redis_history_add_meta(&desk->history, node, &value), EA_OK);
 }
 
 static void say_candidate(struct desk *desk, const char *member, int ago)
@@ -102,13 +102,13 @@ static void say_candidate(struct desk *desk, const char *member, int ago)
 static void candidates_of_a_node(struct desk *desk)
 {
     struct resp_value value = said(desk);
-    assert_int_equal(redis_history_take_candidates(&desk->recall, &value), EA_OK);
+    assert_int_equal(redis_history_add_candidates(&desk->history, &value), EA_OK);
 }
 
 static void fence_of_a_node(struct desk *desk, int ended_ago)
 {
     struct resp_value value = {.type = RESP_INTEGER, .integer = WEEK_MS - ended_ago * INT64_C(1000)};
-    assert_int_equal(redis_history_take_fence(&desk->recall, &value, (struct wall){NOW_US}), EA_OK);
+    assert_int_equal(redis_history_add_fence(&desk->history, &value, (struct wall){NOW_US}), EA_OK);
 }
 
 /* --- what is shown --- */
@@ -116,7 +116,7 @@ static void fence_of_a_node(struct desk *desk, int ended_ago)
 static void answer(struct desk *desk)
 {
     size_t n = 0;
-    redis_history_answer(&desk->recall, (struct quorum_now){{SECOND_US * 1000}, {NOW_US}}, &desk->request);
+    redis_history_fill(&desk->history, (struct quorum_now){{SECOND_US * 1000}, {NOW_US}}, &desk->request);
     for (size_t i = 0; i < desk->request.info.n_events; i++) {
         const struct election_event *event = &desk->request.info.events[i];
         assert_true(str_eq(event->kind, STR("default")) && str_eq(event->election, STR("e")));
@@ -161,7 +161,7 @@ static void what_nodes_missed_is_filled_by_the_others_in_the_order_of_tokens(voi
     meta_of(desk, 2);
     answer(desk);
     assert_string_equal(desk->shown, "elected A 10; resigned A 10; elected B 20 after A; resigned B 20; ");
-    assert_true(desk->recall.any);
+    assert_true(desk->history.has_data);
 }
 
 static void what_a_quorum_can_not_have_held_is_left_out(void **state)
@@ -431,30 +431,30 @@ static void a_server_that_answers_with_an_error_remembers_nothing(void **state)
 {
     struct desk *desk = *state;
     struct resp_value error = {.type = RESP_ERROR, .str = STR("WRONGTYPE no")};
-    assert_int_equal(redis_history_take_meta(&desk->recall, 0, &error), EA_OK);
-    assert_int_equal(redis_history_take_candidates(&desk->recall, &error), EA_OK);
-    assert_int_equal(redis_history_take_fence(&desk->recall, &error, (struct wall){NOW_US}), EA_OK);
+    assert_int_equal(redis_history_add_meta(&desk->history, 0, &error), EA_OK);
+    assert_int_equal(redis_history_add_candidates(&desk->history, &error), EA_OK);
+    assert_int_equal(redis_history_add_fence(&desk->history, &error, (struct wall){NOW_US}), EA_OK);
     answer(desk);
-    assert_false(desk->recall.any);
+    assert_false(desk->history.has_data);
 }
 
 static void what_does_not_fit_the_question_is_no_answer(void **state)
 {
     struct desk *desk = *state;
     struct resp_value number = {.type = RESP_INTEGER, .integer = 5};
-    assert_int_equal(redis_history_take_meta(&desk->recall, 0, &number), EA_PROTOCOL);
-    assert_int_equal(redis_history_take_candidates(&desk->recall, &number), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_meta(&desk->history, 0, &number), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_candidates(&desk->history, &number), EA_PROTOCOL);
     say(desk, "field");
     struct resp_value odd = said(desk);
-    assert_int_equal(redis_history_take_meta(&desk->recall, 0, &odd), EA_PROTOCOL);
-    assert_int_equal(redis_history_take_candidates(&desk->recall, &odd), EA_PROTOCOL);
-    assert_int_equal(redis_history_take_fence(&desk->recall, &odd, (struct wall){NOW_US}), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_meta(&desk->history, 0, &odd), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_candidates(&desk->history, &odd), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_fence(&desk->history, &odd, (struct wall){NOW_US}), EA_PROTOCOL);
     desk->items[0] = desk->items[1] = number;
     struct resp_value numbers = {.type = RESP_ARRAY, .items = desk->items, .n = 2};
-    assert_int_equal(redis_history_take_meta(&desk->recall, 0, &numbers), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_meta(&desk->history, 0, &numbers), EA_PROTOCOL);
     struct resp_value many = {
         .type = RESP_ARRAY, .items = NULL, .n = 2 * ((size_t)REDIS_HISTORY_CANDIDATES_MAX + 1)};
-    assert_int_equal(redis_history_take_candidates(&desk->recall, &many), EA_PROTOCOL);
+    assert_int_equal(redis_history_add_candidates(&desk->history, &many), EA_PROTOCOL);
 }
 
 #define HOLDS(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

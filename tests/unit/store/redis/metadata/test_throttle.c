@@ -21,10 +21,10 @@ static void the_same_one_passes_again_after_a_while(void **state)
     struct throttle throttle = {0};
     assert_true(throttle_pass(&throttle, 7, NOW));
     assert_false(throttle_pass(&throttle, 7, NOW));
-    assert_false(throttle_pass(&throttle, 7, mono_add_us(NOW, THROTTLE_AGAIN_MS * INT64_C(1000) - 1)));
-    assert_true(throttle_pass(&throttle, 7, mono_add_ms(NOW, THROTTLE_AGAIN_MS)));
-    assert_false(throttle_pass(&throttle, 7, mono_add_ms(NOW, THROTTLE_AGAIN_MS)));
-    assert_true(throttle_pass(&throttle, hash_of(8), mono_add_ms(NOW, THROTTLE_AGAIN_MS)));
+    assert_false(throttle_pass(&throttle, 7, mono_add_us(NOW, THROTTLE_INTERVAL_MS * INT64_C(1000) - 1)));
+    assert_true(throttle_pass(&throttle, 7, mono_add_ms(NOW, THROTTLE_INTERVAL_MS)));
+    assert_false(throttle_pass(&throttle, 7, mono_add_ms(NOW, THROTTLE_INTERVAL_MS)));
+    assert_true(throttle_pass(&throttle, hash_of(8), mono_add_ms(NOW, THROTTLE_INTERVAL_MS)));
 }
 
 static void a_burst_passes_and_then_one_at_a_time(void **state)
@@ -56,15 +56,15 @@ static void a_steady_stream_of_others_makes_room_and_most_are_remembered(void **
 {
     struct throttle throttle = {0};
     unsigned forgotten = 0;
-    for (uint64_t i = 1; i <= THROTTLE_MARKS / 2; i++) {
+    for (uint64_t i = 1; i <= THROTTLE_ENTRIES / 2; i++) {
         assert_true(throttle_pass(&throttle, hash_of(i), mono_add_us(NOW, (int64_t)i * THROTTLE_GAP_US)));
     }
-    struct mono end = mono_add_us(NOW, THROTTLE_MARKS / 2 * THROTTLE_GAP_US);
-    for (uint64_t i = 1; i <= THROTTLE_MARKS / 2; i++) {
+    struct mono end = mono_add_us(NOW, THROTTLE_ENTRIES / 2 * THROTTLE_GAP_US);
+    for (uint64_t i = 1; i <= THROTTLE_ENTRIES / 2; i++) {
         forgotten +=
             throttle_pass(&throttle, hash_of(i), mono_add_us(end, (int64_t)i * THROTTLE_GAP_US / 1000));
     }
-    assert_in_range(forgotten, 0, THROTTLE_MARKS / 8);
+    assert_in_range(forgotten, 0, THROTTLE_ENTRIES / 8);
 }
 
 int main(void)

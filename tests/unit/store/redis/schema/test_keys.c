@@ -28,7 +28,7 @@ static void keys_lie_where_the_layout_says(void **state)
 {
     expect_key(&flat, REDIS_KEY_LEASE, "default", "job", "ela/job");
     expect_key(&flat, REDIS_KEY_LEASE, "cron", "job", "ela/lease/cron/job");
-    expect_key(&flat, REDIS_KEY_TENURE, "default", "job", "ela/tenure/default/job");
+    expect_key(&flat, REDIS_KEY_GRANT, "default", "job", "ela/tenure/default/job");
     expect_key(&flat, REDIS_KEY_FENCE, "cron", "a/b", "ela/fence/cron/a/b");
     expect_key(&by_kind, REDIS_KEY_LEASE, "default", "job", "ela/lease/default/job");
     expect_key(&by_kind, REDIS_KEY_META, "default", "job", "ela/meta/default/job");
@@ -165,9 +165,9 @@ static void in_the_shared_layout_leases_lie_where_other_agents_look(void **state
         expect_name(&in_cluster, "default", names[i], EA_OK);
     }
     expect_key(&shared, REDIS_KEY_LEASE, "default", "job", "ela/lease/default/job");
-    expect_key(&shared, REDIS_KEY_TENURE, "default", "job", "ela/tenure/default/job");
+    expect_key(&shared, REDIS_KEY_GRANT, "default", "job", "ela/tenure/default/job");
     expect_key(&in_cluster, REDIS_KEY_LEASE, "default", "job", "ela/lease/default/job");
-    expect_key(&in_cluster, REDIS_KEY_TENURE, "default", "{foo}", "ela/tenure/{43681}/default/{foo}");
+    expect_key(&in_cluster, REDIS_KEY_GRANT, "default", "{foo}", "ela/tenure/{43681}/default/{foo}");
     struct str kind;
     struct str found;
     assert_true(redis_key_names(&in_cluster, STR("ela/lease/default/job"), &kind, &found));

@@ -10,60 +10,60 @@
 #include "store/redis/schema/layout.h"
 
 /* One letter a node: a dot: not heard, - nothing, f flat, k kind. */
-static struct layout_verdict judge(const char *words, bool patient, enum layout_word fresh)
+static struct layout_decision judge(const char *values, bool timed_out, enum layout_value fresh)
 {
-    enum layout_word heard[15];
+    enum layout_value heard[15];
     unsigned n = 0;
-    for (; words[n] != '\0'; n++) {
-        heard[n] = words[n] == 'f'   ? LAYOUT_FLAT
-                   : words[n] == 'k' ? LAYOUT_KIND
-                   : words[n] == '-' ? LAYOUT_NONE
-                                     : LAYOUT_UNHEARD;
+    for (; values[n] != '\0'; n++) {
+        heard[n] = values[n] == 'f'   ? LAYOUT_FLAT
+                   : values[n] == 'k' ? LAYOUT_KIND
+                   : values[n] == '-' ? LAYOUT_NONE
+                                      : LAYOUT_UNKNOWN;
     }
-    return layout_judge(heard, n, patient, fresh);
+    return layout_decide(heard, n, timed_out, fresh);
 }
 
-static void expect(const char *words, bool patient, enum layout_step step, enum layout_word word,
+static void expect(const char *values, bool timed_out, enum layout_step step, enum layout_value layout,
                    unsigned node)
 {
-    struct layout_verdict verdict = judge(words, patient, LAYOUT_UNHEARD);
-    assert_int_equal(verdict.step, step);
-    assert_int_equal(verdict.word, word);
-    assert_int_equal(verdict.node, node);
+    struct layout_decision decision = judge(values, timed_out, LAYOUT_UNKNOWN);
+    assert_int_equal(decision.step, step);
+    assert_int_equal(decision.layout, layout);
+    assert_int_equal(decision.node, node);
 }
 
 static void what_a_majority_has_is_the_layout(void **state)
 {
-    expect("f", false, LAYOUT_SETTLED, LAYOUT_FLAT, 0);
-    expect(".ff", false, LAYOUT_SETTLED, LAYOUT_FLAT, 0);
-    expect("k-k", false, LAYOUT_SETTLED, LAYOUT_KIND, 0);
-    expect("fkk", true, LAYOUT_SETTLED, LAYOUT_KIND, 0);
-    expect("fkffk", true, LAYOUT_SETTLED, LAYOUT_FLAT, 0);
+    expect("f", false, LAYOUT_DECIDED, LAYOUT_FLAT, 0);
+    expect(".ff", false, LAYOUT_DECIDED, LAYOUT_FLAT, 0);
+    expect("k-k", false, LAYOUT_DECIDED, LAYOUT_KIND, 0);
+    expect("fkk", true, LAYOUT_DECIDED, LAYOUT_KIND, 0);
+    expect("fkffk", true, LAYOUT_DECIDED, LAYOUT_FLAT, 0);
 }
 
 static void a_server_that_came_back_empty_is_told_what_the_others_have(void **state)
 {
-    expect("-k.", false, LAYOUT_WAIT, LAYOUT_UNHEARD, 0);
+    expect("-k.", false, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0);
     expect("-k.", true, LAYOUT_WRITE, LAYOUT_KIND, 0);
     expect("f--", false, LAYOUT_WRITE, LAYOUT_FLAT, 1);
 }
 
 static void a_minority_decides_nothing(void **state)
 {
-    expect("k..", true, LAYOUT_WAIT, LAYOUT_UNHEARD, 0);
-    expect("..-", true, LAYOUT_WAIT, LAYOUT_UNHEARD, 0);
-    expect("fk.", true, LAYOUT_WAIT, LAYOUT_UNHEARD, 0); /* the third has the say */
+    expect("k..", true, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0);
+    expect("..-", true, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0);
+    expect("fk.", true, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0); /* the third has the say */
 }
 
 static void a_fresh_deployment_is_explored_first(void **state)
 {
-    expect("---", false, LAYOUT_EXPLORE, LAYOUT_UNHEARD, 0);
-    expect("--.", false, LAYOUT_WAIT, LAYOUT_UNHEARD, 0);
-    expect("--.", true, LAYOUT_EXPLORE, LAYOUT_UNHEARD, 0);
-    struct layout_verdict verdict = judge("---", false, LAYOUT_KIND);
-    assert_int_equal(verdict.step, LAYOUT_WRITE);
-    assert_int_equal(verdict.word, LAYOUT_KIND);
-    assert_int_equal(verdict.node, 0);
+    expect("---", false, LAYOUT_SCAN, LAYOUT_UNKNOWN, 0);
+    expect("--.", false, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0);
+    expect("--.", true, LAYOUT_SCAN, LAYOUT_UNKNOWN, 0);
+    struct layout_decision decision = judge("---", false, LAYOUT_KIND);
+    assert_int_equal(decision.step, LAYOUT_WRITE);
+    assert_int_equal(decision.layout, LAYOUT_KIND);
+    assert_int_equal(decision.node, 0);
 }
 
 /* Agents that found different things, each hearing and writing when it likes; while every server answers. */
@@ -73,9 +73,9 @@ static void agents_that_start_together_agree(void **state)
     struct rng rng;
     rng_seed(&rng, 7);
     for (unsigned round = 0; round < 2000; round++) {
-        enum layout_word servers[NODES];
-        enum layout_word views[AGENTS][NODES] = {{LAYOUT_UNHEARD}};
-        enum layout_word settled[AGENTS] = {LAYOUT_UNHEARD};
+        enum layout_value servers[NODES];
+        enum layout_value views[AGENTS][NODES] = {{LAYOUT_UNKNOWN}};
+        enum layout_value settled[AGENTS] = {LAYOUT_UNKNOWN};
         unsigned n = round % 2 == 0 ? 3 : NODES;
         unsigned over = 0;
         for (unsigned i = 0; i < n; i++) {
@@ -84,17 +84,17 @@ static void agents_that_start_together_agree(void **state)
         while (over < AGENTS) {
             unsigned agent = (unsigned)rng_below(&rng, AGENTS);
             unsigned node = (unsigned)rng_below(&rng, n);
-            enum layout_word fresh = agent % 2 == 0 ? LAYOUT_FLAT : LAYOUT_KIND;
-            struct layout_verdict verdict = layout_judge(views[agent], n, false, fresh);
-            if (settled[agent] != LAYOUT_UNHEARD) {
+            enum layout_value fresh = agent % 2 == 0 ? LAYOUT_FLAT : LAYOUT_KIND;
+            struct layout_decision decision = layout_decide(views[agent], n, false, fresh);
+            if (settled[agent] != LAYOUT_UNKNOWN) {
                 continue;
             }
-            if (verdict.step == LAYOUT_SETTLED) {
-                settled[agent] = verdict.word;
+            if (decision.step == LAYOUT_DECIDED) {
+                settled[agent] = decision.layout;
                 over++;
-            } else if (verdict.step == LAYOUT_WRITE) {
-                node = verdict.node;
-                servers[node] = servers[node] == LAYOUT_NONE ? verdict.word : servers[node];
+            } else if (decision.step == LAYOUT_WRITE) {
+                node = decision.node;
+                servers[node] = servers[node] == LAYOUT_NONE ? decision.layout : servers[node];
             }
             views[agent][node] = servers[node];
         }

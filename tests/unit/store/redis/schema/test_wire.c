@@ -31,7 +31,7 @@ static void expect_bytes(struct buf *out, const char *expected)
 static enum err read_as(const struct quorum_command *command, const char *bytes, struct quorum_reply *reply,
                         const struct redis_error **failure)
 {
-    static struct wire_first first;
+    static struct wire_partial first;
     static struct resp_reader reader; /* the last reply's name points into it */
     const struct resp_value *value = NULL;
     bool plain = command->verb == QUORUM_PEEK || (command->verb == QUORUM_READ && !command->exact);
@@ -199,7 +199,7 @@ static void commands_of_one_verb_are_one_call(void **state)
         size_t most;
         size_t words; /* of a call about two elections */
     } rows[] = {
-        {QUORUM_LOOK, WIRE_LOOKS_MAX, 3 + 1 + 2 * 3 + 1 + 2 * 3},
+        {QUORUM_LOOK, WIRE_RENEWALS_MAX, 3 + 1 + 2 * 3 + 1 + 2 * 3},
         {QUORUM_CLAIM, WIRE_CLAIMS_MAX, 3 + 1 + 2 * 5 + 1 + 2 * 12},
         {QUORUM_READ, WIRE_READS_MAX, 2}, /* what is left of each, then an MGET of all */
         {QUORUM_UNDO, 0, 0},
@@ -293,7 +293,7 @@ static void an_item_of_a_batch_is_read_by_its_place(void **state)
 {
     const char bytes[] = "*2\r\n$2\r\nok\r\n*2\r\n$3\r\nlow\r\n$1\r\n9\r\n";
     const struct quorum_owner asked = {1, 2};
-    static const struct wire_first first;
+    static const struct wire_partial first;
     struct resp_reader *reader = mem_zalloc(sizeof *reader);
     const struct resp_value *value = NULL;
     const struct redis_error *failure;
@@ -397,7 +397,7 @@ static void errors_of_servers_say_what_cures_them(void **state)
         assert_int_equal(read_as(&claim, errors[i].bytes, &reply, &failure), EA_OK);
         assert_int_equal(reply.answer, QUORUM_FAILED);
         assert_true(redis_error_is(failure, errors[i].word));
-        assert_true(strlen(failure->cure) > 0);
+        assert_true(strlen(failure->advice) > 0);
     }
 }
 
@@ -414,8 +414,8 @@ static void a_server_is_quoted_without_what_it_adds(void **state)
          "NOPERM ACL failure in script: User ela has no permissions to run the 'time' command"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        char words[REDIS_WORDS_BYTES];
-        redis_error_words(str_of(rows[i][0]), words);
+        char words[REDIS_MESSAGE_BYTES];
+        redis_error_message(str_of(rows[i][0]), words);
         assert_string_equal(words, rows[i][1]);
     }
 }

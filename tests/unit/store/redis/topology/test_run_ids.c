@@ -13,7 +13,7 @@ enum { A = 1, B, C, D, E };
 static bool asked_and_heard(struct redis_lineage *twins, uint64_t id, struct mono asked, struct mono now)
 {
     lineage_observe(twins, &(struct lineage_server){.id = id, .replication_id = id}, asked, now);
-    return lineage_judge(twins, id, now) == LINEAGE_CURRENT;
+    return lineage_check(twins, id, now) == LINEAGE_CURRENT;
 }
 
 /* Asked a millisecond before it answers. */
@@ -65,8 +65,8 @@ static void a_master_that_was_a_replica_meanwhile_is_taken_back(void **state)
     struct redis_lineage twins = {.last = 0};
     assert_true(heard(&twins, A, 1000));
     assert_true(heard(&twins, B, 5000));
-    assert_true(heard(&twins, A, 5000 + LINEAGE_NEAR_MS));
-    assert_true(heard(&twins, A, 6000 + LINEAGE_NEAR_MS));
+    assert_true(heard(&twins, A, 5000 + LINEAGE_OVERLAP_MS));
+    assert_true(heard(&twins, A, 6000 + LINEAGE_OVERLAP_MS));
 }
 
 int main(void)

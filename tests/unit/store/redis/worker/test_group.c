@@ -17,8 +17,8 @@ struct town {
     struct loop *loop;
     struct store *store;
     struct redis_worker *worker;
-    struct redis_group *group; /* of slot 0 */
-    struct redis_seat *seat;   /* its first */
+    struct redis_group *group;   /* of slot 0 */
+    struct redis_member *member; /* its first */
 };
 
 static int set_up(void **state)
@@ -47,7 +47,7 @@ static int set_up(void **state)
     assert_int_equal(store_redis_ops.open(&t->store, &options, &error), EA_OK);
     t->worker = &CONTAINER_OF(t->store, struct redis_store, store)->workers[0];
     t->group = t->worker->groups[0];
-    t->seat = &t->group->seats[0];
+    t->member = &t->group->members[0];
     *state = t;
     return 0;
 }
@@ -84,70 +84,70 @@ static size_t waiting(const struct redis_queue *queue)
     return n;
 }
 
-static void test_a_seat_that_moves_takes_its_questions_along(void **state)
+static void test_a_member_that_moves_takes_its_questions_along(void **state)
 {
     struct town *t = *state;
     struct redis_server *first = server_of(t, 0, 7001, true);
     struct redis_server *second = server_of(t, 0, 7002, true);
-    seat_move(t->seat, first);
-    seat_up(t->seat);
+    member_move(t->member, first);
+    member_up(t->member);
     assert_int_equal(waiting(&first->queue), 1); /* what does it remember? */
-    seat_move(t->seat, second);
-    assert_true(t->seat->arriving);
-    seat_up(t->seat);
-    assert_false(t->seat->arriving);
+    member_move(t->member, second);
+    assert_true(t->member->moving);
+    member_up(t->member);
+    assert_false(t->member->moving);
     /* Its answer is of no interest any more, but it is under way. */
     assert_int_equal(waiting(&first->queue), 1);
-    assert_true(server_forget(first, t->seat));
+    assert_true(server_drop_commands(first, t->member));
     assert_int_equal(waiting(&second->queue), 1);
 }
 
 /* The answer of the first server, which no longer matters, makes the quorum ask anew, where nobody can be asked yet. */
-static void test_a_seat_goes_down_while_it_moves_on_from_where_it_had_just_moved(void **state)
+static void test_a_member_goes_down_while_it_moves_on_from_where_it_had_just_moved(void **state)
 {
     struct town *t = *state;
-    seat_move(t->seat, server_of(t, 0, 7001, true));
-    seat_up(t->seat);
-    seat_move(t->seat, server_of(t, 0, 7002, true));
-    seat_up(t->seat);
-    seat_move(t->seat, server_of(t, 0, 7003, false));
-    seat_up(t->seat); /* a replica: first it goes down */
-    assert_false(t->seat->arriving);
-    assert_int_equal(t->seat->state, QUORUM_NODE_UNFIT);
-    seat_down(t->seat);
-    assert_int_equal(t->seat->state, QUORUM_NODE_DOWN);
+    member_move(t->member, server_of(t, 0, 7001, true));
+    member_up(t->member);
+    member_move(t->member, server_of(t, 0, 7002, true));
+    member_up(t->member);
+    member_move(t->member, server_of(t, 0, 7003, false));
+    member_up(t->member); /* a replica: first it goes down */
+    assert_false(t->member->moving);
+    assert_int_equal(t->member->state, QUORUM_NODE_UNFIT);
+    member_down(t->member);
+    assert_int_equal(t->member->state, QUORUM_NODE_DOWN);
     for (struct redis_server *server = worker_next_server(t->worker, NULL); server != NULL;
          server = worker_next_server(t->worker, server)) {
         assert_int_equal(waiting(&server->queue), 0);
     }
-    assert_int_equal(waiting(&t->group->homeless), 0);
+    assert_int_equal(waiting(&t->group->unrouted), 0);
 }
 
-static void test_a_seat_that_loses_its_server_has_nothing_under_way(void **state)
+static void test_a_member_that_loses_its_server_has_nothing_under_way(void **state)
 {
     struct town *t = *state;
     struct redis_server *first = server_of(t, 0, 7001, true);
-    seat_move(t->seat, first);
-    seat_up(t->seat);
-    seat_move(t->seat, NULL);
-    assert_int_equal(t->seat->state, QUORUM_NODE_DOWN);
+    member_move(t->member, first);
+    member_up(t->member);
+    member_move(t->member, NULL);
+    assert_int_equal(t->member->state, QUORUM_NODE_DOWN);
     assert_int_equal(waiting(&first->queue), 0);
-    seat_move(t->seat, first);
-    seat_up(t->seat);
-    assert_int_equal(t->seat->state, QUORUM_NODE_CHECKING);
+    member_move(t->member, first);
+    member_up(t->member);
+    assert_int_equal(t->member->state, QUORUM_NODE_CHECKING);
     assert_int_equal(waiting(&first->queue), 1);
 }
 
 /* The one question that waits for the server: what does it remember? Nothing; and its marker was written. */
-static void answer_that_nothing_is_remembered(struct redis_seat *seat)
+static void answer_that_nothing_is_remembered(struct redis_member *member)
 {
     struct quorum_reply reply = {.answer = QUORUM_OK, .left_ms = -1};
     for (int i = 0; i < 2; i++) {
-        struct quorum_command *command = queue_take(&seat->server->queue);
+        struct quorum_command *command = queue_take(&member->server->queue);
         assert_non_null(command);
         assert_null(command->next);
         reply.marker = command->verb == QUORUM_NODE_MARK ? command->marker : reply.marker;
-        group_reply(seat, command, &reply);
+        group_reply(member, command, &reply);
     }
 }
 
@@ -159,21 +159,21 @@ static void test_what_a_former_owner_refused_is_sent_when_the_new_one_was_looked
     const struct redis_error *moved = redis_error_of(STR("MOVED 0 127.0.0.1:7002"));
     const struct quorum_names names = {STR("default"), STR("job"), STR("alice"), {NULL, 0}, 1};
     struct quorum_command look = {
-        .verb = QUORUM_LOOK, .names = &names, .deadline = MONO_NEVER, .user = t->seat};
-    seat_move(t->seat, first);
-    seat_up(t->seat);
+        .verb = QUORUM_LOOK, .names = &names, .deadline = MONO_NEVER, .user = t->member};
+    member_move(t->member, first);
+    member_up(t->member);
     assert_ptr_equal(redirect_target(first, moved, STR("MOVED 0 127.0.0.1:7002")), second);
     assert_true(redirect(first, &look, moved, second));
-    assert_ptr_equal(t->seat->server, second);
-    seat_up(t->seat);
-    assert_true(server_forget(first, t->seat)); /* the question about the former owner */
-    t->seat->retry.fire(t->loop, &t->seat->retry);
-    assert_int_equal(waiting(&t->seat->held), 1);
-    answer_that_nothing_is_remembered(t->seat);
-    assert_int_equal(t->seat->state, QUORUM_NODE_RECOVERING);
+    assert_ptr_equal(t->member->server, second);
+    member_up(t->member);
+    assert_true(server_drop_commands(first, t->member)); /* the question about the former owner */
+    t->member->retry.fire(t->loop, &t->member->retry);
+    assert_int_equal(waiting(&t->member->redirected), 1);
+    answer_that_nothing_is_remembered(t->member);
+    assert_int_equal(t->member->state, QUORUM_NODE_RECOVERING);
     size_t before = waiting(&second->queue);
-    t->seat->retry.fire(t->loop, &t->seat->retry);
-    assert_int_equal(waiting(&t->seat->held), 0);
+    t->member->retry.fire(t->loop, &t->member->retry);
+    assert_int_equal(waiting(&t->member->redirected), 0);
     assert_int_equal(waiting(&second->queue), before + 1);
     struct quorum_command *command = queue_take(&second->queue);
     for (struct quorum_command *next; command != NULL; command = next) {
@@ -188,10 +188,11 @@ static void test_what_a_former_owner_refused_is_sent_when_the_new_one_was_looked
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_seat_that_moves_takes_its_questions_along, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_seat_goes_down_while_it_moves_on_from_where_it_had_just_moved,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_seat_that_loses_its_server_has_nothing_under_way, set_up,
+        cmocka_unit_test_setup_teardown(test_a_member_that_moves_takes_its_questions_along, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_a_member_goes_down_while_it_moves_on_from_where_it_had_just_moved, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_member_that_loses_its_server_has_nothing_under_way, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(
             test_what_a_former_owner_refused_is_sent_when_the_new_one_was_looked_at, set_up, tear_down),
