@@ -4,9 +4,9 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "elector/contender.h"
+#include "elector/backend.h"
 #include "elector/health.h"
-#include "elector/pages.h"
+#include "elector/http_api.h"
 #include "net/loop.h"
 
 #define RELEASE_US INT64_C(3000000) /* all of a release, at the end */

@@ -5,8 +5,8 @@
 
 #include "base/mem.h"
 #include "metrics/elections.h"
+#include "metrics/internal.h"
 #include "metrics/jobs.h"
-#include "metrics/worker.h"
 
 const char *const metrics_action_names[METRICS_ACTION_COUNT] = {
 #define A(name, label) [METRICS_##name] = (label),

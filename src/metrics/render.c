@@ -10,9 +10,9 @@
 #include "core/shards/name.h"
 #include "metrics/elections.h"
 #include "metrics/family.h"
+#include "metrics/internal.h"
 #include "metrics/jobs.h"
 #include "metrics/process.h"
-#include "metrics/worker.h"
 
 struct page {
     struct metrics *metrics;

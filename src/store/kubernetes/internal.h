@@ -5,15 +5,15 @@
  *   backend.c       reads, writes and the watch
  *   lease_record.c  conversion between Leases and records
  *   name.c          Lease names
- *   check.c         permissions, reachability and the store's status
- *   words.c         messages between agents
+ *   status.c         permissions, reachability and the store's status
+ *   messages.c         messages between agents
  *   candidates.c    messages that list an agent's waiting candidates
  *   standby_state.c          the state shared by agents of one name, and the store ID
  */
 #pragma once
 
 #include "base/mem.h"
-#include "store/kubernetes/words.h"
+#include "store/kubernetes/messages.h"
 #include "store/record/backend.h"
 
 /* Leases are never deleted, so no new election is accepted beyond this number. */
@@ -21,7 +21,7 @@
 
 struct kubernetes;
 
-/* See check.c. */
+/* See status.c. */
 struct check {
     struct kube_lease_call call;
     struct loop_timer again;
@@ -30,7 +30,7 @@ struct check {
     char trouble[sizeof((struct error *)0)->text]; /* what only people can mend; empty: nothing yet */
 };
 
-/* See check.c. */
+/* See status.c. */
 struct probe {
     struct kube_lease_call call;
     struct loop_timer timer;
@@ -99,7 +99,7 @@ void standby_state_see(struct kubernetes *store, const struct kube_lease *lease)
 void standby_state_see_gone(struct kubernetes *store, const struct kube_lease *lease);
 void standby_state_list(struct kubernetes *store, bool begins); /* a list of all Leases; or it has ended */
 
-/* --- check.c --- */
+/* --- status.c --- */
 
 /* Asks at once, and again until it is passed; close ends that. */
 void check_open(struct kubernetes *store);

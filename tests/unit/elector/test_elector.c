@@ -1,6 +1,6 @@
 /*
  * What the contest decides becomes requests, and what the API server says becomes news: the elector on a client that is
- * played here, row by row. The contest itself is tested in test_contest.c, all of it together in tests/kube.
+ * played here, row by row. The contest itself is tested in test_lease_election.c, all of it together in tests/kube.
  */
 #include <setjmp.h>
 #include <signal.h>
@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "elector/elector.h"
 #include "elector/health.h"
-#include "elector/pages.h"
+#include "elector/http_api.h"
 #include "kube/client/internal.h"
 #include "kube/lease.h"
 

@@ -6,8 +6,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "core/names.h"
+#include "elector/backend.h"
 #include "elector/candidacy.h"
-#include "elector/contender.h"
 #include "net/tls/tls.h"
 
 #define CALL_US   INT64_C(3000000) /* an agent answers or refuses in this time */

@@ -11,7 +11,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "elector/pages.h"
+#include "elector/http_api.h"
 #include "memstream.h"
 #include "net/listener.h"
 

@@ -1,5 +1,5 @@
 /*
- * Who stands for the pod: by a Lease in Kubernetes (by_lease.c), or at an election agent (by_agent.c). Loop thread.
+ * Who stands for the pod: by a Lease in Kubernetes (backend_kubernetes.c), or at an election agent (backend_agent.c). Loop thread.
  *
  *     open ──► start ──► stop ──► over() ──► close ──► free, when the loop has run on
  */

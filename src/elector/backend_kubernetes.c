@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "elector/application.h"
-#include "elector/contender.h"
+#include "elector/backend.h"
 #include "elector/routing.h"
 #include "kube/lease.h"
 

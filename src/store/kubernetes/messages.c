@@ -1,4 +1,4 @@
-#include "store/kubernetes/words.h"
+#include "store/kubernetes/messages.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "elector/pages.h"
+#include "elector/http_api.h"
 
 #include <stdatomic.h>
 #include <string.h>
