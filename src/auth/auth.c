@@ -16,9 +16,9 @@
 #define LABEL_BYTES_MAX 64
 #define IDENTITY_BYTES  80
 #define KIND_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-#define KIND_BYTES_MOST 63 /* as in core/names.h */
+#define KIND_LENGTH_MAX 63 /* as in core/names.h */
 
-struct rule {
+struct auth_rule {
     struct map_node node; /* in auth.index */
     bool by_cert;
     unsigned char digest[AUTH_DIGEST_BYTES];
@@ -35,11 +35,11 @@ struct auth {
     atomic_uint references;
     char *text; /* what the rules point to */
     size_t n;
-    struct rule *rules;
+    struct auth_rule *rules;
     struct map index; /* by token digest or certificate name */
 };
 
-static const char *const words[] = {
+static const char *const role_names[] = {
     [AUTH_NOBODY] = "nobody",
     [AUTH_OBSERVER] = "observer",
     [AUTH_CANDIDATE] = "candidate",
@@ -48,7 +48,7 @@ static const char *const words[] = {
 
 const char *auth_role_word(enum auth_role role)
 {
-    return words[role];
+    return role_names[role];
 }
 
 /* --- patterns --- */
@@ -85,7 +85,7 @@ static bool matches(struct str pattern, struct str text, bool ignore_case)
     return p == pattern.n;
 }
 
-static bool fits(struct str pattern, struct str text)
+static bool matches_exact_case(struct str pattern, struct str text)
 {
     return matches(pattern, text, false);
 }
@@ -125,7 +125,7 @@ static uint64_t name_key(struct str name)
 static void build_index(struct auth *auth)
 {
     for (size_t i = 0; i < auth->n; i++) {
-        struct rule *rule = &auth->rules[i];
+        struct auth_rule *rule = &auth->rules[i];
         uint64_t key = WILDCARD_KEY;
         if (!rule->by_cert) {
             key = digest_key(rule->digest);
@@ -138,7 +138,7 @@ static void build_index(struct auth *auth)
 
 /* --- reading --- */
 
-static bool next_word(struct str *rest, struct str *word)
+static bool next_field(struct str *rest, struct str *field)
 {
     size_t from = 0;
     while (from < rest->n && (rest->p[from] == ' ' || rest->p[from] == '\t')) {
@@ -148,12 +148,12 @@ static bool next_word(struct str *rest, struct str *word)
     while (to < rest->n && rest->p[to] != ' ' && rest->p[to] != '\t') {
         to++;
     }
-    *word = str_from(rest->p + from, to - from);
+    *field = str_from(rest->p + from, to - from);
     *rest = str_from(rest->p + to, rest->n - to);
-    return word->n > 0 && word->p[0] != '#';
+    return field->n > 0 && field->p[0] != '#';
 }
 
-static int digit(char c)
+static int hex_value(char c)
 {
     return c >= '0' && c <= '9'   ? c - '0'
            : c >= 'a' && c <= 'f' ? c - 'a' + 10
@@ -161,14 +161,14 @@ static int digit(char c)
                                   : -1;
 }
 
-static bool read_digest(struct str word, unsigned char out[AUTH_DIGEST_BYTES])
+static bool read_digest(struct str field, unsigned char out[AUTH_DIGEST_BYTES])
 {
-    if (word.n != (size_t)2 * AUTH_DIGEST_BYTES) {
+    if (field.n != (size_t)2 * AUTH_DIGEST_BYTES) {
         return false;
     }
     for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {
-        int high = digit(word.p[2 * i]);
-        int low = digit(word.p[2 * i + 1]);
+        int high = hex_value(field.p[2 * i]);
+        int low = hex_value(field.p[2 * i + 1]);
         if (high < 0 || low < 0) {
             return false;
         }
@@ -177,23 +177,23 @@ static bool read_digest(struct str word, unsigned char out[AUTH_DIGEST_BYTES])
     return true;
 }
 
-static const char *read_who(struct rule *rule, struct str word)
+static const char *read_identity(struct auth_rule *rule, struct str field)
 {
-    rule->by_cert = str_starts(word, CERT);
+    rule->by_cert = str_starts(field, CERT);
     if (rule->by_cert) {
-        rule->name = str_from(word.p + CERT.n, word.n - CERT.n);
+        rule->name = str_from(field.p + CERT.n, field.n - CERT.n);
         return rule->name.n > 0 ? NULL : "expected a certificate name after \"cert:\"";
     }
-    return read_digest(word, rule->digest)
+    return read_digest(field, rule->digest)
                ? NULL
                : "expected the SHA-256 of a token (64 hexadecimal digits) or cert:NAME; "
                  "election-agent --new-token generates a token and its line";
 }
 
-static const char *read_role(struct rule *rule, struct str word)
+static const char *read_role(struct auth_rule *rule, struct str field)
 {
     for (enum auth_role role = AUTH_OBSERVER; role <= AUTH_ADMIN; role++) {
-        if (str_eq(word, str_of(words[role]))) {
+        if (str_eq(field, str_of(role_names[role]))) {
             rule->role = role;
             return NULL;
         }
@@ -202,30 +202,30 @@ static const char *read_role(struct rule *rule, struct str word)
 }
 
 /* Words for what is wrong; NULL: nothing. */
-static const char *read_rule(struct rule *rule, struct str who, struct str rest)
+static const char *read_rule(struct auth_rule *rule, struct str identity, struct str rest)
 {
-    struct str word;
-    const char *wrong = read_who(rule, who);
-    if (wrong == NULL) {
-        wrong = read_role(rule, next_word(&rest, &word) ? word : STR(""));
+    struct str field;
+    const char *problem = read_identity(rule, identity);
+    if (problem == NULL) {
+        problem = read_role(rule, next_field(&rest, &field) ? field : STR(""));
     }
-    if (wrong != NULL) {
-        return wrong;
+    if (problem != NULL) {
+        return problem;
     }
-    if (!next_word(&rest, &rule->kind) || str_starts(rule->kind, AS) || str_starts(rule->kind, LABEL)) {
+    if (!next_field(&rest, &rule->kind) || str_starts(rule->kind, AS) || str_starts(rule->kind, LABEL)) {
         return "expected a kind after the role, or * for all kinds";
     }
     rule->election = STR("*");
-    for (unsigned i = 0; next_word(&rest, &word); i++) {
-        if (str_starts(word, AS) && word.n > AS.n && rule->candidate.p == NULL) {
-            rule->candidate = str_from(word.p + AS.n, word.n - AS.n);
-        } else if (str_starts(word, LABEL) && rule->label.p == NULL) {
-            rule->label = str_from(word.p + LABEL.n, word.n - LABEL.n);
+    for (unsigned i = 0; next_field(&rest, &field); i++) {
+        if (str_starts(field, AS) && field.n > AS.n && rule->candidate.p == NULL) {
+            rule->candidate = str_from(field.p + AS.n, field.n - AS.n);
+        } else if (str_starts(field, LABEL) && rule->label.p == NULL) {
+            rule->label = str_from(field.p + LABEL.n, field.n - LABEL.n);
             if (rule->label.n == 0 || rule->label.n > LABEL_BYTES_MAX) {
                 return "expected a label of 1 to 64 bytes, without spaces";
             }
-        } else if (i == 0 && !str_starts(word, AS)) {
-            rule->election = word;
+        } else if (i == 0 && !str_starts(field, AS)) {
+            rule->election = field;
         } else {
             return "expected at most an election pattern, as=CANDIDATE and label=LABEL after the kind";
         }
@@ -237,26 +237,26 @@ static enum err read_all(struct auth *auth, const char *file, struct error *erro
 {
     struct str rest = str_of(auth->text);
     struct str line;
-    size_t room = 0;
+    size_t capacity = 0;
     for (unsigned number = 1; str_split(&rest, '\n', &line); number++) {
-        struct str who;
+        struct str identity;
         if (line.n > 0 && line.p[line.n - 1] == '\r') {
             line.n--;
         }
-        if (!next_word(&line, &who)) {
+        if (!next_field(&line, &identity)) {
             continue;
         }
         if (auth->n == RULES_MAX) {
             return error_set(error, EA_CONFIG, "%s: more than %d rules", file, RULES_MAX);
         }
-        if (auth->n == room) {
-            room = room == 0 ? 16 : 2 * room;
-            auth->rules = mem_realloc(auth->rules, room * sizeof *auth->rules);
+        if (auth->n == capacity) {
+            capacity = capacity == 0 ? 16 : 2 * capacity;
+            auth->rules = mem_realloc(auth->rules, capacity * sizeof *auth->rules);
         }
-        auth->rules[auth->n] = (struct rule){.role = AUTH_NOBODY, .line = number};
-        const char *wrong = read_rule(&auth->rules[auth->n++], who, line);
-        if (wrong != NULL) {
-            return error_set(error, EA_CONFIG, "%s:%u: %s", file, number, wrong);
+        auth->rules[auth->n] = (struct auth_rule){.role = AUTH_NOBODY, .line = number};
+        const char *problem = read_rule(&auth->rules[auth->n++], identity, line);
+        if (problem != NULL) {
+            return error_set(error, EA_CONFIG, "%s:%u: %s", file, number, problem);
         }
     }
     return EA_OK;
@@ -288,7 +288,7 @@ static bool can_match_a_kind(struct str pattern)
     size_t literal = 0;
     for (size_t i = 0; i < pattern.n; i++) {
         if (pattern.p[i] != '*' &&
-            (strchr(KIND_CHARACTERS, pattern.p[i]) == NULL || ++literal > KIND_BYTES_MOST)) {
+            (strchr(KIND_CHARACTERS, pattern.p[i]) == NULL || ++literal > KIND_LENGTH_MAX)) {
             return false;
         }
     }
@@ -299,7 +299,7 @@ void auth_lint(const struct auth *auth, bool bind,
                void (*report)(void *arg, unsigned line, const char *problem), void *arg)
 {
     for (size_t i = 0; i < auth->n; i++) {
-        const struct rule *rule = &auth->rules[i];
+        const struct auth_rule *rule = &auth->rules[i];
         if (!can_match_a_kind(rule->kind)) {
             report(
                 arg, rule->line,
@@ -333,12 +333,12 @@ void auth_release(struct auth *auth)
 
 /* --- judging --- */
 
-static bool may_be(const struct rule *rule, const struct auth_caller *caller, struct str candidate)
+static bool may_use_name(const struct auth_rule *rule, const struct auth_caller *caller, struct str candidate)
 {
     struct str names = caller->names;
     struct str name;
     if (rule->candidate.p != NULL) {
-        return fits(rule->candidate, candidate);
+        return matches_exact_case(rule->candidate, candidate);
     }
     while (names.n > 0 && str_split(&names, '\n', &name)) {
         if (candidate.n > 0 && str_eq(name, candidate)) {
@@ -349,21 +349,21 @@ static bool may_be(const struct rule *rule, const struct auth_caller *caller, st
 }
 
 /* A search for the rule that gives a caller the highest role for a request. */
-struct search {
+struct rule_search {
     const struct auth_caller *caller;
-    const struct auth_wish *wish;
+    const struct auth_wish *action;
     bool bind;
-    bool known;       /* some rule names the caller */
-    bool token_known; /* some rule names its token */
-    bool wrong_name;  /* some rule would allow the request under another candidate name */
+    bool known;         /* some rule names the caller */
+    bool token_known;   /* some rule names its token */
+    bool name_mismatch; /* some rule would allow the request under another candidate name */
     enum auth_role role;
     struct str name;  /* the certificate name that matched; empty if the token did */
     struct str label; /* of the same rule, or else of another rule for this caller */
 };
 
-static void consider(struct search *search, const struct rule *rule, struct str name)
+static void consider(struct rule_search *search, const struct auth_rule *rule, struct str name)
 {
-    const struct auth_wish *wish = search->wish;
+    const struct auth_wish *action = search->action;
     if (!search->known) {
         search->known = true;
         search->name = name;
@@ -371,13 +371,14 @@ static void consider(struct search *search, const struct rule *rule, struct str 
     if (search->label.n == 0) {
         search->label = rule->label;
     }
-    if (rule->role < wish->role || (wish->kind.p != NULL && !fits(rule->kind, wish->kind)) ||
-        (wish->election.p != NULL && !fits(rule->election, wish->election))) {
+    if (rule->role < action->role ||
+        (action->kind.p != NULL && !matches_exact_case(rule->kind, action->kind)) ||
+        (action->election.p != NULL && !matches_exact_case(rule->election, action->election))) {
         return;
     }
-    bool bound = search->bind && rule->role < AUTH_ADMIN && wish->candidate.p != NULL;
-    if (bound && !may_be(rule, search->caller, wish->candidate)) {
-        search->wrong_name = true;
+    bool bound = search->bind && rule->role < AUTH_ADMIN && action->candidate.p != NULL;
+    if (bound && !may_use_name(rule, search->caller, action->candidate)) {
+        search->name_mismatch = true;
     } else if (rule->role > search->role) {
         search->role = rule->role;
         search->label = rule->label.n > 0 ? rule->label : search->label;
@@ -386,10 +387,10 @@ static void consider(struct search *search, const struct rule *rule, struct str 
 }
 
 /* Considers the rules under `key` that match a certificate name or, if `name` is empty, the token. */
-static void search_key(const struct auth *auth, struct search *search, uint64_t key, struct str name)
+static void search_key(const struct auth *auth, struct rule_search *search, uint64_t key, struct str name)
 {
     for (struct map_node *node = map_first(&auth->index, key); node != NULL; node = map_next(node, key)) {
-        const struct rule *rule = CONTAINER_OF(node, struct rule, node);
+        const struct auth_rule *rule = CONTAINER_OF(node, struct auth_rule, node);
         if (rule->by_cert ? name.n > 0 && matches(rule->name, name, is_dns_name(name))
                           : name.n == 0 &&
                                 CRYPTO_memcmp(rule->digest, search->caller->digest, AUTH_DIGEST_BYTES) == 0) {
@@ -398,10 +399,10 @@ static void search_key(const struct auth *auth, struct search *search, uint64_t 
     }
 }
 
-static struct search search_rules(const struct auth *auth, const struct auth_caller *caller,
-                                  const struct auth_wish *wish, bool bind)
+static struct rule_search search_rules(const struct auth *auth, const struct auth_caller *caller,
+                                       const struct auth_wish *action, bool bind)
 {
-    struct search search = {.caller = caller, .wish = wish, .bind = bind};
+    struct rule_search search = {.caller = caller, .action = action, .bind = bind};
     if (caller->has_token) {
         search_key(auth, &search, digest_key(caller->digest), STR(""));
         search.token_known = search.known;
@@ -418,27 +419,27 @@ static struct search search_rules(const struct auth *auth, const struct auth_cal
 bool auth_identify(const struct auth *auth, struct auth_caller *caller)
 {
     const struct auth_wish anything = {.role = AUTH_NOBODY};
-    struct search search = search_rules(auth, caller, &anything, false);
+    struct rule_search search = search_rules(auth, caller, &anything, false);
     caller->has_token = search.token_known;
     return search.known;
 }
 
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
-                             const struct auth_wish *wish, bool bind, enum auth_role *role)
+                             const struct auth_wish *action, bool bind, enum auth_role *role)
 {
-    struct search search = search_rules(auth, caller, wish, bind);
+    struct rule_search search = search_rules(auth, caller, action, bind);
     *role = search.role;
     if (search.role != AUTH_NOBODY) {
         return AUTH_ALLOWED;
     }
-    return search.wrong_name ? AUTH_NOT_AS_THIS : AUTH_NOT_HERE;
+    return search.name_mismatch ? AUTH_NOT_AS_THIS : AUTH_DENIED;
 }
 
-void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *wish,
+void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
                char out[AUTH_SHOWN_BYTES])
 {
     struct str names = caller->names;
-    struct search search = search_rules(auth, caller, wish, false);
+    struct rule_search search = search_rules(auth, caller, action, false);
     struct str name = search.name;
     char identity[IDENTITY_BYTES] = "nobody";
     if (name.n == 0 && caller->has_token) {

@@ -59,19 +59,19 @@ struct auth_wish {
 
 enum auth_verdict {
     AUTH_ALLOWED,
-    AUTH_NOT_HERE,   /* no rule gives the role for this kind and election */
+    AUTH_DENIED,     /* no rule gives the role for this kind and election */
     AUTH_NOT_AS_THIS /* one does, but not under this name */
 };
 
 /* `bind`: a candidate acts under its own name only: that of the rule (as=), else a name of its certificate. Admins act for
  * anybody. *role: what the caller was allowed it as. */
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
-                             const struct auth_wish *wish, bool bind, enum auth_role *role);
+                             const struct auth_wish *action, bool bind, enum auth_role *role);
 
-/* For the log: the identity that gives the caller its highest role for `wish`. That is a name in its
+/* For the log: the identity that gives the caller its highest role for `action`. That is a name in its
  * certificate, or "token" and the first bytes of its digest. If a rule has a label, the form is "LABEL (IDENTITY)". */
 #define AUTH_SHOWN_BYTES 160
-void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *wish,
+void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
                char out[AUTH_SHOWN_BYTES]);
 
 /* A token that nobody has yet, and the line that lets it in. */

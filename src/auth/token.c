@@ -15,7 +15,7 @@
 #define SECRET_BYTES 32
 #define PREFIX       "ea_" /* by which tools that look for secrets in the open know it */
 
-static bool digest_of(struct auth_caller *caller, struct str token)
+static bool set_token_digest(struct auth_caller *caller, struct str token)
 {
     if (token.n == 0 || token.n > TOKEN_BYTES_MAX) {
         return false;
@@ -26,7 +26,7 @@ static bool digest_of(struct auth_caller *caller, struct str token)
 }
 
 /* The password of "Basic BASE64(user:password)" (RFC 7617). */
-static bool take_password(struct auth_caller *caller, struct str encoded)
+static bool read_basic_password(struct auth_caller *caller, struct str encoded)
 {
     unsigned char text[TOKEN_BYTES_MAX];
     size_t padding = 0;
@@ -38,8 +38,9 @@ static bool take_password(struct auth_caller *caller, struct str encoded)
     }
     int n = EVP_DecodeBlock(text, (const unsigned char *)encoded.p, (int)encoded.n);
     const unsigned char *colon = n > 0 ? memchr(text, ':', (size_t)n - padding) : NULL;
-    bool taken = colon != NULL && digest_of(caller, str_from((const char *)colon + 1,
-                                                             (size_t)(text + n - colon) - 1 - padding));
+    bool taken =
+        colon != NULL &&
+        set_token_digest(caller, str_from((const char *)colon + 1, (size_t)(text + n - colon) - 1 - padding));
     OPENSSL_cleanse(text, sizeof text);
     return taken;
 }
@@ -54,9 +55,9 @@ bool auth_take_token(struct auth_caller *caller, struct str authorization)
     struct str scheme = str_from(value.p, (size_t)(space - value.p));
     struct str rest = str_trim(str_from(space, value.n - scheme.n));
     if (str_eq_nocase(scheme, STR("Bearer"))) {
-        return digest_of(caller, rest);
+        return set_token_digest(caller, rest);
     }
-    return str_eq_nocase(scheme, STR("Basic")) && take_password(caller, rest);
+    return str_eq_nocase(scheme, STR("Basic")) && read_basic_password(caller, rest);
 }
 
 enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct str rule, struct error *error)
@@ -72,7 +73,7 @@ enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct 
     for (char *c = token; *c != '\0'; c++) { /* as URLs, shells and headers take it (RFC 4648, 5) */
         *c = *c == '+' ? '-' : *c == '/' ? '_' : *c;
     }
-    (void)digest_of(&caller, str_of(token));
+    (void)set_token_digest(&caller, str_of(token));
     for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {
         buf_format(line, "%02x", caller.digest[i]);
     }

@@ -3,13 +3,13 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#define CALL_US       INT64_C(5000000)
-#define POLL_US       INT64_C(5000000)
-#define UNREADABLE_US INT64_C(60000000) /* between polls while the pod or the permission is missing */
-#define GRACE_US      INT64_C(10000000) /* the kubelet restarts a container immediately after its first crash */
+#define CALL_TIMEOUT_US INT64_C(5000000)
+#define POLL_US         INT64_C(5000000)
+#define UNREADABLE_US   INT64_C(60000000) /* between polls while the pod or the permission is missing */
+#define GRACE_US        INT64_C(10000000) /* the kubelet restarts a container immediately after its first crash */
 
 /* The renew strategy needs no pod, so an unreadable pod must not prevent an election. */
-static void see_unreadable(struct application *a, const struct kube_pod_call *call)
+static void observe_unreadable(struct application *a, const struct kube_pod_call *call)
 {
     a->down = false;
     a->failing_since = MONO_NEVER;
@@ -23,7 +23,7 @@ static void see_unreadable(struct application *a, const struct kube_pod_call *ca
     }
 }
 
-static void see_state(struct application *a, const struct kube_application *state, bool holds)
+static void observe_containers(struct application *a, const struct kube_application *state, bool holds)
 {
     struct mono now = loop_now(a->options.loop);
     bool was_down = a->down;
@@ -43,11 +43,11 @@ static void see_state(struct application *a, const struct kube_application *stat
     }
 }
 
-void application_see(struct application *a, const struct kube_pod_call *call, bool holds)
+void application_observe(struct application *a, const struct kube_pod_call *call, bool holds)
 {
     a->check_at = mono_add_us(loop_now(a->options.loop), POLL_US);
     if (call->err == EA_DENIED || call->err == EA_NOT_FOUND) {
-        see_unreadable(a, call);
+        observe_unreadable(a, call);
     }
     if (call->err != EA_OK) {
         return; /* an outage changes nothing, and the requests for the Lease report it */
@@ -63,7 +63,7 @@ void application_see(struct application *a, const struct kube_pod_call *call, bo
     }
     /* The containers of a terminating pod exit one by one, and the last one may still be working. */
     if (!call->terminating) {
-        see_state(a, &call->application, holds);
+        observe_containers(a, &call->application, holds);
     }
 }
 
@@ -71,7 +71,7 @@ static void on_pod(struct kube_pod_call *call)
 {
     struct application *a = call->user;
     a->polling = false;
-    application_see(a, call, a->holds);
+    application_observe(a, call, a->holds);
     a->options.checked(a->options.user);
 }
 
@@ -79,7 +79,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct application *a = CONTAINER_OF(timer, struct application, timer);
     a->polling = true;
-    a->call = (struct kube_pod_call){.deadline = mono_add_us(loop_now(loop), CALL_US),
+    a->call = (struct kube_pod_call){.deadline = mono_add_us(loop_now(loop), CALL_TIMEOUT_US),
                                      .container = a->options.container,
                                      .done = on_pod,
                                      .user = a};

@@ -41,7 +41,7 @@ void application_init(struct application *application, const struct application_
 void application_fini(struct application *application);
 
 /* Takes a completed read of the pod. If the pod `holds` the Lease, a failure counts only after a grace period. */
-void application_see(struct application *application, const struct kube_pod_call *call, bool holds);
+void application_observe(struct application *application, const struct kube_pod_call *call, bool holds);
 
-/* Starts or stops polling. Call it after application_see() and whenever `holds` may have changed. */
+/* Starts or stops polling. Call it after application_observe() and whenever `holds` may have changed. */
 void application_follow(struct application *application, bool holds);

@@ -1,7 +1,7 @@
 /*
  * Who stands for the pod: by a Lease in Kubernetes (backend_kubernetes.c), or at an election agent (backend_agent.c). Loop thread.
  *
- *     open ──► start ──► stop ──► over() ──► close ──► free, when the loop has run on
+ *     open ──► start ──► stop ──► finished() ──► close ──► free, when the loop has run on
  */
 #pragma once
 
@@ -9,18 +9,18 @@
 #include "elector/options.h"
 #include "net/loop.h"
 
-struct contender;
+struct elector_backend;
 
-struct contender_options {
+struct backend_options {
     struct loop *loop;
     const struct options *options;
-    void (*changed)(void *user); /* what look() tells may have changed */
-    void (*over)(void *user);    /* after stop(): nothing is left to release. Closes it. */
+    void (*changed)(void *user);  /* what get_view() tells may have changed */
+    void (*finished)(void *user); /* after stop(): nothing is left to release. Closes it. */
     void *user;
 };
 
 /* What is true now. */
-struct contender_view {
+struct backend_view {
     const char *leader; /* as the application knows it; empty: nobody */
     bool known;         /* there has been a result */
     bool unsure;        /* nobody can tell now */
@@ -33,19 +33,20 @@ struct contender_view {
     uint64_t written; /* Leases */
 };
 
-struct contender_ops {
-    enum err (*open)(struct contender **out, const struct contender_options *options, struct error *error);
-    void (*start)(struct contender *contender);
-    struct contender_view (*look)(struct contender *contender);
+struct backend_ops {
+    enum err (*open)(struct elector_backend **out, const struct backend_options *options,
+                     struct error *error);
+    void (*start)(struct elector_backend *backend);
+    struct backend_view (*get_view)(struct elector_backend *backend);
     /* Sick: it does not lead, and does not stand. Also before start(). */
-    void (*see_health)(struct contender *contender, bool healthy);
+    void (*set_health)(struct elector_backend *backend, bool healthy);
     /* Time may have passed unseen. */
-    void (*go_on)(struct contender *contender);
+    void (*advance)(struct elector_backend *backend);
     /* Stands no more, and releases what it holds. */
-    void (*stop)(struct contender *contender);
-    void (*close)(struct contender *contender);
-    void (*free)(struct contender *contender); /* closed, or never started */
+    void (*stop)(struct elector_backend *backend);
+    void (*close)(struct elector_backend *backend);
+    void (*free)(struct elector_backend *backend); /* closed, or never started */
 };
 
-extern const struct contender_ops contender_by_lease;
-extern const struct contender_ops contender_by_agent;
+extern const struct backend_ops kubernetes_backend_ops;
+extern const struct backend_ops agent_backend_ops;

@@ -10,14 +10,14 @@
 #include "elector/candidacy.h"
 #include "net/tls/tls.h"
 
-#define CALL_US   INT64_C(3000000) /* an agent answers or refuses in this time */
-#define RESIGN_US INT64_C(1000000)
+#define CALL_TIMEOUT_US   INT64_C(3000000) /* an agent answers or refuses in this time */
+#define RESIGN_TIMEOUT_US INT64_C(1000000)
 
-struct contender {
-    struct contender_options to;
-    struct agent_client *remote;
+struct elector_backend {
+    struct backend_options host;
+    struct agent_client *client;
     struct candidacy candidacy;
-    struct election_request question;
+    struct election_request request;
     struct agent_call call;
     struct agent_watch watch;
     struct loop_timer timer;
@@ -25,40 +25,40 @@ struct contender {
     bool closed;
 };
 
-static void go_on(struct contender *e);
+static void advance(struct elector_backend *self);
 
-static struct mono now_of(const struct contender *e)
+static struct mono now_of(const struct elector_backend *self)
 {
-    return loop_refresh(e->to.loop);
+    return loop_refresh(self->host.loop);
 }
 
 /* --- who leads --- */
 
 static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
-    struct contender *e = watch->user;
-    candidacy_see(&e->candidacy, leader, token, now_of(e));
-    go_on(e);
+    struct elector_backend *self = watch->user;
+    candidacy_observe_state(&self->candidacy, leader, token, now_of(self));
+    advance(self);
 }
 
 static void on_event(struct agent_watch *watch, const struct election_event *event)
 {
-    struct contender *e = watch->user;
+    struct elector_backend *self = watch->user;
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
-        candidacy_see_elected(&e->candidacy, event->leader, event->token, now_of(e));
+        candidacy_observe_elected(&self->candidacy, event->leader, event->token, now_of(self));
     } else {
-        candidacy_see_ended(&e->candidacy, event->token, now_of(e));
+        candidacy_observe_ended(&self->candidacy, event->token, now_of(self));
     }
-    go_on(e);
+    advance(self);
 }
 
 /* Perhaps while a question is being answered: what follows from it comes after that. */
-static void on_deaf(struct agent_watch *watch)
+static void on_disconnected(struct agent_watch *watch)
 {
-    struct contender *e = watch->user;
-    struct mono now = now_of(e);
-    candidacy_is_deaf(&e->candidacy, now);
-    loop_timer_start(e->to.loop, &e->timer, now);
+    struct elector_backend *self = watch->user;
+    struct mono now = now_of(self);
+    candidacy_observe_disconnect(&self->candidacy, now);
+    loop_timer_start(self->host.loop, &self->timer, now);
 }
 
 /* --- questions --- */
@@ -77,95 +77,96 @@ static enum candidacy_outcome outcome_of(const struct agent_call *call)
     }
 }
 
-static void answered(struct agent_call *call)
+static void on_response(struct agent_call *call)
 {
-    struct contender *e = call->user;
-    const struct election_lease *tenure = &call->request->lease;
-    struct candidacy_answer answer = {.outcome = outcome_of(call),
-                                      .leader = tenure->leader,
-                                      .token = tenure->token,
-                                      .left_us = mono_sub(tenure->expires, call->sent)};
-    candidacy_answer(&e->candidacy, &answer, now_of(e));
-    go_on(e);
+    struct elector_backend *self = call->user;
+    const struct election_lease *lease = &call->request->lease;
+    struct candidacy_result result = {.outcome = outcome_of(call),
+                                      .leader = lease->leader,
+                                      .token = lease->token,
+                                      .granted_us = mono_sub(lease->expires, call->sent)};
+    candidacy_complete(&self->candidacy, &result, now_of(self));
+    advance(self);
 }
 
 /* An agent that hangs leaves time to extend, or to resign before the process ends, at another one. */
-static int64_t patience(const struct candidacy *c, enum candidacy_want want)
+static int64_t timeout_us(const struct candidacy *c, enum candidacy_action action)
 {
-    switch (want) {
+    switch (action) {
     case CANDIDACY_CAMPAIGN:
-        return CALL_US + candidacy_patience_us(c);
-    case CANDIDACY_EXTEND:
-        return c->term_us / 3 < CALL_US ? c->term_us / 3 : CALL_US;
+        return CALL_TIMEOUT_US + candidacy_campaign_wait_us(c);
+    case CANDIDACY_RENEW:
+        return c->term_us / 3 < CALL_TIMEOUT_US ? c->term_us / 3 : CALL_TIMEOUT_US;
     case CANDIDACY_RESIGN:
     case CANDIDACY_NOTHING:
         break;
     }
-    return RESIGN_US;
+    return RESIGN_TIMEOUT_US;
 }
 
-static void ask(struct contender *e, enum candidacy_want want)
+static void send_request(struct elector_backend *self, enum candidacy_action action)
 {
     static const enum election_op ops[] = {
-        [CANDIDACY_CAMPAIGN] = OP_CAMPAIGN, [CANDIDACY_EXTEND] = OP_RENEW, [CANDIDACY_RESIGN] = OP_RESIGN};
-    const struct candidacy *c = &e->candidacy;
-    e->question = (struct election_request){.op = ops[want],
-                                            .kind = e->watch.kind,
-                                            .election = e->watch.election,
-                                            .candidate = str_of(c->me),
-                                            .token = c->token,
-                                            .term_ms = (int32_t)(c->term_us / 1000),
-                                            .priority = PRIORITY_DEFAULT,
-                                            .deadline = mono_add_us(now_of(e), patience(c, want))};
-    e->call = (struct agent_call){.request = &e->question,
-                                  .fields.wait_ms = candidacy_patience_us(c) / 1000,
-                                  .done = answered,
-                                  .user = e};
-    agent_client_send(e->remote, &e->call);
+        [CANDIDACY_CAMPAIGN] = OP_CAMPAIGN, [CANDIDACY_RENEW] = OP_RENEW, [CANDIDACY_RESIGN] = OP_RESIGN};
+    const struct candidacy *c = &self->candidacy;
+    self->request = (struct election_request){.op = ops[action],
+                                              .kind = self->watch.kind,
+                                              .election = self->watch.election,
+                                              .candidate = str_of(c->name),
+                                              .token = c->token,
+                                              .term_ms = (int32_t)(c->term_us / 1000),
+                                              .priority = PRIORITY_DEFAULT,
+                                              .deadline = mono_add_us(now_of(self), timeout_us(c, action))};
+    self->call = (struct agent_call){.request = &self->request,
+                                     .fields.wait_ms = candidacy_campaign_wait_us(c) / 1000,
+                                     .done = on_response,
+                                     .user = self};
+    agent_client_send(self->client, &self->call);
 }
 
 /* After every piece of news: calls off what is under way in vain, asks what is to be asked, shows what has changed. */
-static void go_on(struct contender *e)
+static void advance(struct elector_backend *self)
 {
-    if (e->closed || !e->started) {
+    if (self->closed || !self->started) {
         return;
     }
-    struct candidacy *c = &e->candidacy;
-    if (candidacy_regrets(c)) {
-        agent_call_cancel(&e->call);
-        candidacy_answer(
-            c, &(struct candidacy_answer){.outcome = e->call.unsure ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED},
-            now_of(e));
+    struct candidacy *c = &self->candidacy;
+    if (candidacy_should_cancel(c)) {
+        agent_call_cancel(&self->call);
+        candidacy_complete(
+            c,
+            &(struct candidacy_result){.outcome = self->call.unsure ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED},
+            now_of(self));
     }
-    enum candidacy_want want = candidacy_next(c, now_of(e));
-    if (want != CANDIDACY_NOTHING) {
-        ask(e, want);
+    enum candidacy_action action = candidacy_next_action(c, now_of(self));
+    if (action != CANDIDACY_NOTHING) {
+        send_request(self, action);
     }
-    e->to.changed(e->to.user);
-    if (candidacy_is_over(c)) {
-        e->to.over(e->to.user);
+    self->host.changed(self->host.user);
+    if (candidacy_is_finished(c)) {
+        self->host.finished(self->host.user);
         return;
     }
-    loop_timer_start(e->to.loop, &e->timer, candidacy_wake(c, loop_now(e->to.loop)));
+    loop_timer_start(self->host.loop, &self->timer, candidacy_next_wakeup(c, loop_now(self->host.loop)));
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    go_on(CONTAINER_OF(timer, struct contender, timer));
+    advance(CONTAINER_OF(timer, struct elector_backend, timer));
 }
 
 /* --- life --- */
 
-static struct contender_view look(struct contender *e)
+static struct backend_view get_view(struct elector_backend *self)
 {
-    struct candidacy *c = &e->candidacy;
-    candidacy_tick(c, loop_now(e->to.loop));
-    return (struct contender_view){
+    struct candidacy *c = &self->candidacy;
+    candidacy_tick(c, loop_now(self->host.loop));
+    return (struct backend_view){
         .leader = c->leader,
         .known = c->known,
         .unsure = c->unsure,
         .leads = c->leads,
-        .ineligible = c->sick,
+        .ineligible = c->unhealthy,
         .ready = c->known,
         .changes = c->changes,
         .won = c->won,
@@ -173,16 +174,16 @@ static struct contender_view look(struct contender *e)
     };
 }
 
-static void see_health(struct contender *e, bool healthy)
+static void set_health(struct elector_backend *self, bool healthy)
 {
-    candidacy_see_health(&e->candidacy, healthy, now_of(e));
-    go_on(e);
+    candidacy_set_health(&self->candidacy, healthy, now_of(self));
+    advance(self);
 }
 
-static void free_agent(struct contender *e)
+static void free_agent(struct elector_backend *self)
 {
-    agent_client_close(e->remote);
-    mem_free(e);
+    agent_client_close(self->client);
+    mem_free(self);
 }
 
 static const char *optional(const char *value)
@@ -190,7 +191,7 @@ static const char *optional(const char *value)
     return value[0] != '\0' ? value : NULL;
 }
 
-static enum err open_remote(struct contender *e, const struct options *o, struct error *error)
+static enum err open_client(struct elector_backend *self, const struct options *o, struct error *error)
 {
     const struct tls_options tls = {
         .ca_file = optional(o->tls_ca),
@@ -198,7 +199,7 @@ static enum err open_remote(struct contender *e, const struct options *o, struct
         .key_file = optional(o->tls_key),
     };
     const struct http_client_options http = {
-        .loop = e->to.loop,
+        .loop = self->host.loop,
         .servers = str_of(o->agent),
         .name = "elector",
         .tls = &tls,
@@ -206,63 +207,64 @@ static enum err open_remote(struct contender *e, const struct options *o, struct
         .token = str_of(o->bearer),
         .token_file = optional(o->bearer_file),
     };
-    return agent_client_open(&e->remote, &(struct agent_client_options){.http = http}, error);
+    return agent_client_open(&self->client, &(struct agent_client_options){.http = http}, error);
 }
 
-static enum err open_agent(struct contender **out, const struct contender_options *to, struct error *error)
+static enum err open_agent(struct elector_backend **out, const struct backend_options *host,
+                           struct error *error)
 {
-    const struct options *o = to->options;
-    struct contender *e = mem_zalloc(sizeof *e);
-    e->to = *to;
-    e->timer.fire = on_timer;
-    e->watch = (struct agent_watch){
+    const struct options *o = host->options;
+    struct elector_backend *self = mem_zalloc(sizeof *self);
+    self->host = *host;
+    self->timer.fire = on_timer;
+    self->watch = (struct agent_watch){
         .kind = str_of(o->election_namespace[0] != '\0' ? o->election_namespace : "default"),
         .election = str_of(o->election),
         .state = on_state,
         .event = on_event,
-        .deaf = on_deaf,
-        .user = e,
+        .deaf = on_disconnected,
+        .user = self,
     };
-    enum err err = open_remote(e, o, error);
+    enum err err = open_client(self, o, error);
     if (err != EA_OK) {
-        mem_free(e);
+        mem_free(self);
         return error_wrap(error, "--agent");
     }
-    candidacy_init(&e->candidacy, o->pod_name, o->lease_duration, rng_next(loop_rng(to->loop)));
-    *out = e;
+    candidacy_init(&self->candidacy, o->pod_name, o->lease_duration, rng_next(loop_rng(host->loop)));
+    *out = self;
     return EA_OK;
 }
 
-static void start(struct contender *e)
+static void start(struct elector_backend *self)
 {
-    const struct options *o = e->to.options;
+    const struct options *o = self->host.options;
     log_info("elector", "campaigning", LOG_TEXT("election", o->election), LOG_TEXT("pod", o->pod_name),
-             LOG_TEXT("candidate", e->candidacy.me), LOG_TEXT("agent", o->agent));
-    e->started = true;
-    agent_watch_start(e->remote, &e->watch);
-    loop_timer_start(e->to.loop, &e->timer, loop_now(e->to.loop)); /* the first question */
+             LOG_TEXT("candidate", self->candidacy.name), LOG_TEXT("agent", o->agent));
+    self->started = true;
+    agent_watch_start(self->client, &self->watch);
+    loop_timer_start(self->host.loop, &self->timer, loop_now(self->host.loop)); /* the first question */
 }
 
-static void stop(struct contender *e)
+static void stop(struct elector_backend *self)
 {
-    candidacy_stop(&e->candidacy, now_of(e));
-    go_on(e);
+    candidacy_stop(&self->candidacy, now_of(self));
+    advance(self);
 }
 
-static void close_agent(struct contender *e)
+static void close_agent(struct elector_backend *self)
 {
-    e->closed = true;
-    loop_timer_stop(e->to.loop, &e->timer);
-    agent_call_cancel(&e->call);
-    agent_watch_stop(&e->watch);
+    self->closed = true;
+    loop_timer_stop(self->host.loop, &self->timer);
+    agent_call_cancel(&self->call);
+    agent_watch_stop(&self->watch);
 }
 
-const struct contender_ops contender_by_agent = {
+const struct backend_ops agent_backend_ops = {
     .open = open_agent,
     .start = start,
-    .look = look,
-    .see_health = see_health,
-    .go_on = go_on,
+    .get_view = get_view,
+    .set_health = set_health,
+    .advance = advance,
     .stop = stop,
     .close = close_agent,
     .free = free_agent,

@@ -10,23 +10,23 @@
 #include "elector/routing.h"
 #include "kube/lease.h"
 
-#define CALL_US   INT64_C(5000000) /* one question to the API server */
-#define DENIED_US INT64_C(5000000)
-#define SECOND_US INT64_C(1000000)
+#define CALL_TIMEOUT_US INT64_C(5000000) /* one question to the API server */
+#define DENIED_RETRY_US INT64_C(5000000)
+#define SECOND_US       INT64_C(1000000)
 
-struct contender {
-    struct contender_options to;
+struct elector_backend {
+    struct backend_options host;
     const struct options *options;
     struct loop *loop;
-    struct contest contest;
+    struct lease_election election;
     struct kube *kube;
     struct kube_lease_watch *watch;
     struct kube_lease lease; /* the contest's, with what others wrote into it */
     bool listing;            /* the watch lists, */
     bool listed;             /* and has named the Lease */
     struct kube_lease_call call;
-    struct kube_pod_call pod_call; /* ours, or the holder's */
-    enum contest_want want;        /* under way */
+    struct kube_pod_call pod_call;      /* ours, or the holder's */
+    enum lease_election_action pending; /* under way */
     const char *pod_namespace;
     struct application application;
     struct routing *routing; /* NULL without --service */
@@ -35,445 +35,460 @@ struct contender {
     bool stopping;
     bool closed;
     uint64_t written;
-    struct error trouble;     /* the last that was logged */
-    struct error pod_trouble; /* of looking at other pods */
-    uint64_t relisted;        /* contest.turned_back that the watch knows of */
+    struct error logged_error;     /* the last that was logged */
+    struct error logged_pod_error; /* of looking at other pods */
+    uint64_t handled_rollbacks;    /* contest.rollbacks that the watch knows of */
 };
 
 /* --- between the Lease object and the contest's --- */
 
-static struct contest_lease view_of(const struct kube_lease *lease)
+static struct lease_snapshot snapshot_of(const struct kube_lease *lease)
 {
-    struct contest_lease view = {
+    struct lease_snapshot snapshot = {
         .duration_us = lease->duration_s * SECOND_US,
         .transitions = lease->transitions,
         .acquired = lease->acquired,
         .renewed = lease->renewed,
     };
-    static_assert(sizeof view.uid >= KUBE_UID_BYTES && sizeof view.version >= KUBE_VERSION_BYTES &&
-                      sizeof view.holder >= sizeof lease->holder,
+    static_assert(sizeof snapshot.uid >= KUBE_UID_BYTES && sizeof snapshot.version >= KUBE_VERSION_BYTES &&
+                      sizeof snapshot.holder >= sizeof lease->holder,
                   "what the client lets through fits");
     struct str owner = kube_lease_owner(lease);
-    snprintf(view.uid, sizeof view.uid, "%s", lease->uid);
-    snprintf(view.version, sizeof view.version, "%s", lease->version);
-    snprintf(view.holder, sizeof view.holder, "%s", lease->holder);
-    if (owner.n > 0 && owner.n < sizeof view.owner) {
-        memcpy(view.owner, owner.p, owner.n);
+    snprintf(snapshot.uid, sizeof snapshot.uid, "%s", lease->uid);
+    snprintf(snapshot.version, sizeof snapshot.version, "%s", lease->version);
+    snprintf(snapshot.holder, sizeof snapshot.holder, "%s", lease->holder);
+    if (owner.n > 0 && owner.n < sizeof snapshot.owner) {
+        memcpy(snapshot.owner, owner.p, owner.n);
     }
-    return view;
+    return snapshot;
 }
 
 /* Keeps the whole object if the contest took it as the newest. */
-static void keep(struct contender *e, const struct kube_lease *lease)
+static void cache_lease(struct elector_backend *self, const struct kube_lease *lease)
 {
-    if (strcmp(e->contest.lease.uid, lease->uid) == 0 &&
-        strcmp(e->contest.lease.version, lease->version) == 0) {
-        kube_lease_fini(&e->lease);
-        e->lease = (struct kube_lease){.meta = NULL};
-        kube_lease_copy(&e->lease, lease);
+    if (strcmp(self->election.lease.uid, lease->uid) == 0 &&
+        strcmp(self->election.lease.version, lease->version) == 0) {
+        kube_lease_fini(&self->lease);
+        self->lease = (struct kube_lease){.meta = NULL};
+        kube_lease_copy(&self->lease, lease);
     }
 }
 
 /* --- trouble is told once, not at every try --- */
 
-static void tell_trouble(struct contender *e, const struct error *error)
+static void log_failure(struct elector_backend *self, const struct error *error)
 {
-    if (strcmp(e->trouble.text, error->text) != 0) {
+    if (strcmp(self->logged_error.text, error->text) != 0) {
         log_warning("election", "request to API server failed; retrying", LOG_TEXT("why", error->text));
-        e->trouble = *error;
+        self->logged_error = *error;
     }
 }
 
-static void tell_recovery(struct contender *e)
+static void log_recovery(struct elector_backend *self)
 {
-    if (e->trouble.text[0] != '\0') {
+    if (self->logged_error.text[0] != '\0') {
         log_info("election", "API server is available again");
-        e->trouble = ERROR_NONE;
+        self->logged_error = ERROR_NONE;
     }
 }
 
 /* --- acts --- */
 
-static void go_on(struct contender *e);
+static void advance(struct elector_backend *self);
 
-static enum contest_outcome outcome_of(const struct contender *e, enum err err, bool maybe_done)
+static enum lease_election_outcome outcome_of(const struct elector_backend *self, enum err err,
+                                              bool maybe_applied)
 {
     switch (err) {
     case EA_OK:
-        return CONTEST_DONE;
+        return LEASE_ELECTION_DONE;
     case EA_HELD:
-        return maybe_done ? CONTEST_UNKNOWN : CONTEST_CONFLICT;
+        return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_CONFLICT;
     case EA_NOT_FOUND:
         /* Of a create: there is no such namespace. */
-        return e->want == CONTEST_CREATE ? CONTEST_FAILED : CONTEST_MISSING;
+        return self->pending == LEASE_ELECTION_CREATE ? LEASE_ELECTION_FAILED : LEASE_ELECTION_MISSING;
     default:
-        return maybe_done ? CONTEST_UNKNOWN : CONTEST_FAILED;
+        return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_FAILED;
     }
 }
 
 /* A right that is missing is not there a moment later. */
-static void wait_as_told(struct contender *e, enum err err, int64_t retry_after_us)
+static void back_off(struct elector_backend *self, enum err err, int64_t retry_after_us)
 {
-    int64_t us = err == EA_DENIED && retry_after_us == 0 ? DENIED_US : retry_after_us;
-    if (us > 0 && !e->stopping) {
-        contest_wait(&e->contest, us, loop_now(e->loop));
+    int64_t us = err == EA_DENIED && retry_after_us == 0 ? DENIED_RETRY_US : retry_after_us;
+    if (us > 0 && !self->stopping) {
+        lease_election_back_off(&self->election, us, loop_now(self->loop));
     }
 }
 
-static void lease_answered(struct kube_lease_call *call)
+static void on_lease_response(struct kube_lease_call *call)
 {
-    struct contender *e = call->user;
-    enum contest_outcome outcome = outcome_of(e, call->err, call->maybe_done);
-    bool wrote = e->want != CONTEST_READ && outcome == CONTEST_DONE;
-    e->written += wrote;
-    if (outcome == CONTEST_FAILED || outcome == CONTEST_UNKNOWN) {
-        tell_trouble(e, &call->error);
+    struct elector_backend *self = call->user;
+    enum lease_election_outcome outcome = outcome_of(self, call->err, call->maybe_applied);
+    bool wrote = self->pending != LEASE_ELECTION_READ && outcome == LEASE_ELECTION_DONE;
+    self->written += wrote;
+    if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
+        log_failure(self, &call->error);
     } else {
-        tell_recovery(e);
+        log_recovery(self);
     }
-    e->want = CONTEST_NOTHING;
-    struct contest_lease view =
-        call->err == EA_OK ? view_of(&call->lease) : (struct contest_lease){.uid = ""};
-    contest_answer(&e->contest, outcome, &view, loop_refresh(e->loop));
+    self->pending = LEASE_ELECTION_NOTHING;
+    struct lease_snapshot snapshot =
+        call->err == EA_OK ? snapshot_of(&call->lease) : (struct lease_snapshot){.uid = ""};
+    lease_election_complete(&self->election, outcome, &snapshot, loop_refresh(self->loop));
     if (call->err == EA_OK) {
-        keep(e, &call->lease);
+        cache_lease(self, &call->lease);
     }
-    wait_as_told(e, call->err, call->retry_after_us);
-    if (e->relisted != e->contest.turned_back) {
-        e->relisted = e->contest.turned_back;
+    back_off(self, call->err, call->retry_after_us);
+    if (self->handled_rollbacks != self->election.rollbacks) {
+        self->handled_rollbacks = self->election.rollbacks;
         log_warning("election",
                     "API server returned an older resource version; assuming it was restored from a backup");
-        kube_lease_watch_relist(e->watch);
+        kube_lease_watch_relist(self->watch);
     }
-    go_on(e);
+    advance(self);
 }
 
-static void update_eligibility(struct contender *e)
+static void update_eligibility(struct elector_backend *self)
 {
-    contest_see_health(&e->contest, !e->unhealthy && !e->application.down, loop_now(e->loop));
+    lease_election_set_health(&self->election, !self->unhealthy && !self->application.down,
+                              loop_now(self->loop));
 }
 
-static void application_checked(void *user)
+static void on_application_checked(void *user)
 {
     update_eligibility(user);
-    go_on(user);
+    advance(user);
 }
 
-static void pod_answered(struct kube_pod_call *call)
+static void on_pod_response(struct kube_pod_call *call)
 {
-    struct contender *e = call->user;
-    enum contest_outcome outcome = outcome_of(e, call->err, false);
-    bool required = e->options->strategy == CONTEST_OWNER;
-    e->want = CONTEST_NOTHING;
-    if (outcome != CONTEST_FAILED) {
-        tell_recovery(e);
+    struct elector_backend *self = call->user;
+    enum lease_election_outcome outcome = outcome_of(self, call->err, false);
+    bool required = self->options->strategy == CONTEST_OWNER;
+    self->pending = LEASE_ELECTION_NOTHING;
+    if (outcome != LEASE_ELECTION_FAILED) {
+        log_recovery(self);
     } else if (required) {
-        tell_trouble(e, &call->error);
+        log_failure(self, &call->error);
     }
-    if (outcome == CONTEST_DONE || !required) {
+    if (outcome == LEASE_ELECTION_DONE || !required) {
         /* A restarted owner learns from this response that the Lease is its own. */
-        bool holds = outcome == CONTEST_DONE && strcmp(e->contest.lease.owner, call->uid) == 0;
-        application_see(&e->application, call, holds);
-        update_eligibility(e);
+        bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
+        application_observe(&self->application, call, holds);
+        update_eligibility(self);
     }
-    if ((outcome == CONTEST_MISSING && required) || call->terminating) {
+    if ((outcome == LEASE_ELECTION_MISSING && required) || call->terminating) {
         log_info("election", "this pod is terminating or was not found; not campaigning",
-                 LOG_TEXT("pod", e->options->pod_name));
+                 LOG_TEXT("pod", self->options->pod_name));
     }
-    contest_answer_pod(&e->contest, outcome, outcome == CONTEST_DONE && !call->terminating ? call->uid : NULL,
-                       loop_refresh(e->loop));
-    wait_as_told(e, required ? call->err : EA_OK, call->retry_after_us);
-    go_on(e);
+    lease_election_complete_pod(&self->election, outcome,
+                                outcome == LEASE_ELECTION_DONE && !call->terminating ? call->uid : NULL,
+                                loop_refresh(self->loop));
+    back_off(self, required ? call->err : EA_OK, call->retry_after_us);
+    advance(self);
 }
 
-static void holder_answered(struct kube_pod_call *call)
+static void on_holder_response(struct kube_pod_call *call)
 {
-    struct contender *e = call->user;
-    enum contest_outcome outcome = outcome_of(e, call->err, false);
-    struct holder_pod pod = {
-        .uid = call->uid, .over = call->over, .terminating = call->terminating, .grace_us = call->grace_us};
-    bool was_over = holder_is_over(&e->contest.holder, loop_refresh(e->loop));
-    e->want = CONTEST_NOTHING;
-    if (outcome == CONTEST_FAILED && strcmp(e->pod_trouble.text, call->error.text) != 0) {
-        e->pod_trouble = call->error;
+    struct elector_backend *self = call->user;
+    enum lease_election_outcome outcome = outcome_of(self, call->err, false);
+    struct holder_pod pod = {.uid = call->uid,
+                             .terminated = call->terminated,
+                             .terminating = call->terminating,
+                             .grace_us = call->grace_us};
+    bool was_gone = holder_is_gone(&self->election.holder, loop_refresh(self->loop));
+    self->pending = LEASE_ELECTION_NOTHING;
+    if (outcome == LEASE_ELECTION_FAILED && strcmp(self->logged_pod_error.text, call->error.text) != 0) {
+        self->logged_pod_error = call->error;
         log_warning("election", "cannot check whether the leader's pod is alive",
                     LOG_TEXT("why", call->error.text));
     }
-    contest_answer_holder(&e->contest, outcome, &pod, loop_now(e->loop));
-    if (!was_over && holder_is_over(&e->contest.holder, loop_now(e->loop))) {
+    lease_election_complete_holder(&self->election, outcome, &pod, loop_now(self->loop));
+    if (!was_gone && holder_is_gone(&self->election.holder, loop_now(self->loop))) {
         log_info("election", "the leader's pod has terminated; its lease is available",
-                 LOG_TEXT("pod", e->contest.asked));
+                 LOG_TEXT("pod", self->election.polled_holder));
     }
-    go_on(e);
+    advance(self);
 }
 
-static void fill(struct contender *e, struct kube_lease *lease, const struct contest_write *write)
+static void apply_write(struct elector_backend *self, struct kube_lease *lease,
+                        const struct lease_write *write)
 {
-    bool renew = e->options->strategy == CONTEST_RENEW;
+    bool renew = self->options->strategy == CONTEST_RENEW;
     snprintf(lease->holder, sizeof lease->holder, "%s", write->holder);
     lease->acquired = write->acquired;
     lease->renewed = write->renewed;
     lease->transitions = write->transitions;
-    lease->duration_s = renew ? (int32_t)(e->options->lease_duration / SECOND_US) : 0;
+    lease->duration_s = renew ? (int32_t)(self->options->lease_duration / SECOND_US) : 0;
 }
 
-static void create(struct contender *e, const struct contest_write *write)
+static void create_lease(struct elector_backend *self, const struct lease_write *write)
 {
     struct kube_lease lease = {.meta = NULL};
-    snprintf(lease.ns, sizeof lease.ns, "%s", e->options->election_namespace);
-    snprintf(lease.name, sizeof lease.name, "%s", e->options->election);
-    fill(e, &lease, write);
-    if (e->options->strategy == CONTEST_OWNER) {
-        kube_lease_own(&lease, e->options->pod_name, e->contest.pod);
+    snprintf(lease.ns, sizeof lease.ns, "%s", self->options->election_namespace);
+    snprintf(lease.name, sizeof lease.name, "%s", self->options->election);
+    apply_write(self, &lease, write);
+    if (self->options->strategy == CONTEST_OWNER) {
+        kube_lease_set_owner(&lease, self->options->pod_name, self->election.pod);
     }
-    kube_lease_create(e->kube, &e->call, &lease);
+    kube_lease_create(self->kube, &self->call, &lease);
     kube_lease_fini(&lease);
 }
 
-static void update(struct contender *e, const struct contest_write *write)
+static void update_lease(struct elector_backend *self, const struct lease_write *write)
 {
-    assert(strcmp(e->lease.version, e->contest.lease.version) == 0);
+    assert(strcmp(self->lease.version, self->election.lease.version) == 0);
     struct kube_lease lease = {.meta = NULL};
-    kube_lease_copy(&lease, &e->lease);
-    fill(e, &lease, write);
-    bool owner = e->options->strategy == CONTEST_OWNER && write->holder[0] != '\0';
-    kube_lease_own(&lease, owner ? e->options->pod_name : NULL, owner ? e->contest.pod : NULL);
-    kube_lease_update(e->kube, &e->call, &lease);
+    kube_lease_copy(&lease, &self->lease);
+    apply_write(self, &lease, write);
+    bool owner = self->options->strategy == CONTEST_OWNER && write->holder[0] != '\0';
+    kube_lease_set_owner(&lease, owner ? self->options->pod_name : NULL, owner ? self->election.pod : NULL);
+    kube_lease_update(self->kube, &self->call, &lease);
     kube_lease_fini(&lease);
 }
 
 /* One attempt each: when to try again the contest knows better than the client. */
-static void act(struct contender *e)
+static void send_next_request(struct elector_backend *self)
 {
-    struct contest_write write;
-    enum contest_want want = contest_next(&e->contest, &write, loop_now(e->loop), loop_wall(e->loop));
-    if (want == CONTEST_NOTHING) {
+    struct lease_write write;
+    enum lease_election_action action =
+        lease_election_next_action(&self->election, &write, loop_now(self->loop), loop_wall(self->loop));
+    if (action == LEASE_ELECTION_NOTHING) {
         return;
     }
-    struct mono deadline = mono_add_us(loop_now(e->loop), CALL_US);
-    const char *ns = e->options->election_namespace;
-    e->want = want;
-    e->call = (struct kube_lease_call){.deadline = deadline, .once = true, .done = lease_answered, .user = e};
-    switch (want) {
-    case CONTEST_ASK_POD:
-        e->pod_call = (struct kube_pod_call){
-            .deadline = deadline, .container = e->options->container, .done = pod_answered, .user = e};
-        kube_pod_get(e->kube, &e->pod_call, e->pod_namespace, e->options->pod_name);
+    struct mono deadline = mono_add_us(loop_now(self->loop), CALL_TIMEOUT_US);
+    const char *ns = self->options->election_namespace;
+    self->pending = action;
+    self->call = (struct kube_lease_call){
+        .deadline = deadline, .no_retry = true, .done = on_lease_response, .user = self};
+    switch (action) {
+    case LEASE_ELECTION_GET_POD:
+        self->pod_call = (struct kube_pod_call){.deadline = deadline,
+                                                .container = self->options->container,
+                                                .done = on_pod_response,
+                                                .user = self};
+        kube_pod_get(self->kube, &self->pod_call, self->pod_namespace, self->options->pod_name);
         break;
-    case CONTEST_ASK_HOLDER:
-        e->pod_call = (struct kube_pod_call){.deadline = deadline, .done = holder_answered, .user = e};
-        kube_pod_get(e->kube, &e->pod_call, ns, e->contest.asked);
+    case LEASE_ELECTION_GET_HOLDER:
+        self->pod_call =
+            (struct kube_pod_call){.deadline = deadline, .done = on_holder_response, .user = self};
+        kube_pod_get(self->kube, &self->pod_call, ns, self->election.polled_holder);
         break;
-    case CONTEST_READ:
-        kube_lease_get(e->kube, &e->call, ns, e->options->election);
+    case LEASE_ELECTION_READ:
+        kube_lease_get(self->kube, &self->call, ns, self->options->election);
         break;
-    case CONTEST_CREATE:
-        create(e, &write);
+    case LEASE_ELECTION_CREATE:
+        create_lease(self, &write);
         break;
-    case CONTEST_UPDATE:
-        update(e, &write);
+    case LEASE_ELECTION_UPDATE:
+        update_lease(self, &write);
         break;
-    case CONTEST_NOTHING:
+    case LEASE_ELECTION_NOTHING:
         break;
     }
 }
 
 /* After every piece of news: shows it, does what is to be done next, and arms the timer. */
-static void go_on(struct contender *e)
+static void advance(struct elector_backend *self)
 {
-    if (e->closed) {
+    if (self->closed) {
         return;
     }
-    e->to.changed(e->to.user);
-    act(e);
-    application_follow(&e->application, contest_holds(&e->contest));
-    if (e->routing != NULL) {
-        routing_follow(e->routing, contest_leads(&e->contest));
+    self->host.changed(self->host.user);
+    send_next_request(self);
+    application_follow(&self->application, lease_election_holds(&self->election));
+    if (self->routing != NULL) {
+        routing_follow(self->routing, lease_election_leads(&self->election));
     }
-    if (contest_is_over(&e->contest)) {
-        e->to.over(e->to.user);
+    if (lease_election_is_finished(&self->election)) {
+        self->host.finished(self->host.user);
         return;
     }
-    loop_timer_start(e->loop, &e->timer, contest_wake(&e->contest, loop_now(e->loop)));
+    loop_timer_start(self->loop, &self->timer,
+                     lease_election_next_wakeup(&self->election, loop_now(self->loop)));
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    go_on(CONTAINER_OF(timer, struct contender, timer));
+    advance(CONTAINER_OF(timer, struct elector_backend, timer));
 }
 
 /* --- news --- */
 
-static void lease_seen(struct contender *e, const struct kube_lease *lease)
+static void observe_lease(struct elector_backend *self, const struct kube_lease *lease)
 {
-    struct contest_lease view = view_of(lease);
-    e->listed = true;
-    if (contest_see(&e->contest, &view, loop_now(e->loop))) {
-        keep(e, lease);
-    } else if (e->listing) { /* the list knows less than we do, or the API server has forgotten */
-        contest_doubt(&e->contest, loop_now(e->loop));
+    struct lease_snapshot snapshot = snapshot_of(lease);
+    self->listed = true;
+    if (lease_election_observe(&self->election, &snapshot, loop_now(self->loop))) {
+        cache_lease(self, lease);
+    } else if (self->listing) { /* the list knows less than we do, or the API server has forgotten */
+        lease_election_request_read(&self->election, loop_now(self->loop));
     }
 }
 
-static void on_lease(void *user, enum kube_event event, const struct kube_lease *lease)
+static void on_watch_event(void *user, enum kube_event event, const struct kube_lease *lease)
 {
-    struct contender *e = user;
+    struct elector_backend *self = user;
     switch (event) {
     case KUBE_LISTING:
-        e->listed = false;
-        e->listing = true;
+        self->listed = false;
+        self->listing = true;
         break;
     case KUBE_ADDED:
     case KUBE_MODIFIED:
-        lease_seen(e, lease);
+        observe_lease(self, lease);
         break;
     case KUBE_DELETED:
-        contest_see_gone(&e->contest, lease->uid, loop_now(e->loop));
+        lease_election_observe_deleted(&self->election, lease->uid, loop_now(self->loop));
         break;
     case KUBE_SYNCED:
-        tell_recovery(e);
-        e->listing = false;
-        if (!e->listed && e->contest.lease.uid[0] != '\0') {
-            contest_doubt(&e->contest, loop_now(e->loop));
+        log_recovery(self);
+        self->listing = false;
+        if (!self->listed && self->election.lease.uid[0] != '\0') {
+            lease_election_request_read(&self->election, loop_now(self->loop));
         }
         break;
     case KUBE_BROKEN:
-        tell_trouble(e, kube_lease_watch_error(e->watch));
+        log_failure(self, kube_lease_watch_error(self->watch));
         break;
     case KUBE_RESUMED:
-        tell_recovery(e);
+        log_recovery(self);
         break;
     }
-    go_on(e);
+    advance(self);
 }
 
-static void see_health(struct contender *e, bool healthy)
+static void set_health(struct elector_backend *self, bool healthy)
 {
-    e->unhealthy = !healthy;
-    update_eligibility(e);
-    if (e->watch != NULL) {
-        go_on(e);
+    self->unhealthy = !healthy;
+    update_eligibility(self);
+    if (self->watch != NULL) {
+        advance(self);
     }
 }
 
 /* --- life --- */
 
-static struct contender_view look(struct contender *e)
+static struct backend_view get_view(struct elector_backend *self)
 {
-    const struct contest *c = &e->contest;
-    contest_tick(&e->contest, loop_now(e->loop));
-    return (struct contender_view){
+    const struct lease_election *c = &self->election;
+    lease_election_tick(&self->election, loop_now(self->loop));
+    return (struct backend_view){
         .leader = c->leader,
         .known = c->known,
-        .leads = contest_leads(c),
-        .ineligible = c->sick,
-        .ready = c->known && contest_knows_pod(c),
+        .leads = lease_election_leads(c),
+        .ineligible = c->unhealthy,
+        .ready = c->known && lease_election_knows_pod(c),
         .changes = c->changes,
         .won = c->won,
         .lost = c->lost,
-        .written = e->written,
+        .written = self->written,
     };
 }
 
-static enum err open_lease(struct contender **out, const struct contender_options *to, struct error *error)
+static enum err open_backend(struct elector_backend **out, const struct backend_options *host,
+                             struct error *error)
 {
-    struct contender *e = mem_zalloc(sizeof *e);
-    const struct options *o = to->options;
-    e->to = *to;
-    e->options = o;
-    e->loop = to->loop;
-    e->timer.fire = on_timer;
-    contest_init(&e->contest, &(struct contest_settings){.strategy = o->strategy,
-                                                         .candidate = o->pod_name,
-                                                         .duration_us = o->lease_duration,
-                                                         .interval_us = o->lease_duration / 3,
-                                                         .seed = rng_next(loop_rng(e->loop))});
+    struct elector_backend *self = mem_zalloc(sizeof *self);
+    const struct options *o = host->options;
+    self->host = *host;
+    self->options = o;
+    self->loop = host->loop;
+    self->timer.fire = on_timer;
+    lease_election_init(&self->election,
+                        &(struct lease_election_settings){.strategy = o->strategy,
+                                                          .candidate = o->pod_name,
+                                                          .duration_us = o->lease_duration,
+                                                          .interval_us = o->lease_duration / 3,
+                                                          .seed = rng_next(loop_rng(self->loop))});
     struct kube_options kube = {
-        .loop = e->loop,
+        .loop = self->loop,
         .from = o->kubeconfig[0] == '\0' ? KUBE_FROM_POD_OR_FILE : KUBE_FROM_FILE,
         .kubeconfig = o->kubeconfig[0] != '\0' ? o->kubeconfig : NULL,
         .user_agent = "elector",
     };
-    enum err err = kube_open(&e->kube, &kube, error);
+    enum err err = kube_open(&self->kube, &kube, error);
     if (err != EA_OK) {
-        mem_free(e);
+        mem_free(self);
         return err;
     }
     /* With renew, the Lease can be in another namespace than the pod and its service account. */
-    bool own = o->strategy == CONTEST_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(e->kube) != NULL;
-    e->pod_namespace = own ? kube_namespace(e->kube) : o->election_namespace;
-    application_init(&e->application, &(struct application_options){.loop = e->loop,
-                                                                    .kube = e->kube,
-                                                                    .ns = e->pod_namespace,
-                                                                    .pod = o->pod_name,
-                                                                    .container = o->container,
-                                                                    .checked = application_checked,
-                                                                    .user = e});
-    *out = e;
+    bool use_pod_namespace =
+        o->strategy == CONTEST_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;
+    self->pod_namespace = use_pod_namespace ? kube_namespace(self->kube) : o->election_namespace;
+    application_init(&self->application, &(struct application_options){.loop = self->loop,
+                                                                       .kube = self->kube,
+                                                                       .ns = self->pod_namespace,
+                                                                       .pod = o->pod_name,
+                                                                       .container = o->container,
+                                                                       .checked = on_application_checked,
+                                                                       .user = self});
+    *out = self;
     return EA_OK;
 }
 
 static bool leads_now(void *user)
 {
-    struct contender *e = user;
-    contest_tick(&e->contest, loop_refresh(e->loop));
-    return contest_leads(&e->contest);
+    struct elector_backend *self = user;
+    lease_election_tick(&self->election, loop_refresh(self->loop));
+    return lease_election_leads(&self->election);
 }
 
-static void start(struct contender *e)
+static void start(struct elector_backend *self)
 {
-    log_info("elector", "campaigning", LOG_TEXT("election", e->options->election),
-             LOG_TEXT("namespace", e->options->election_namespace), LOG_TEXT("pod", e->options->pod_name),
-             LOG_TEXT("server", kube_server(e->kube)));
-    e->watch = kube_lease_watch_start(e->kube,
-                                      &(struct kube_lease_watch_options){.ns = e->options->election_namespace,
-                                                                         .name = e->options->election,
-                                                                         .on_event = on_lease,
-                                                                         .user = e});
-    if (e->options->service[0] != '\0') {
-        e->routing = routing_new(&(struct routing_options){.kube = e->kube,
-                                                           .ns = e->pod_namespace,
-                                                           .pod = e->options->pod_name,
-                                                           .service = e->options->service,
-                                                           .leads = leads_now,
-                                                           .user = e});
+    log_info("elector", "campaigning", LOG_TEXT("election", self->options->election),
+             LOG_TEXT("namespace", self->options->election_namespace),
+             LOG_TEXT("pod", self->options->pod_name), LOG_TEXT("server", kube_server(self->kube)));
+    self->watch = kube_lease_watch_start(
+        self->kube, &(struct kube_lease_watch_options){.ns = self->options->election_namespace,
+                                                       .name = self->options->election,
+                                                       .on_event = on_watch_event,
+                                                       .user = self});
+    if (self->options->service[0] != '\0') {
+        self->routing = routing_new(&(struct routing_options){.kube = self->kube,
+                                                              .ns = self->pod_namespace,
+                                                              .pod = self->options->pod_name,
+                                                              .service = self->options->service,
+                                                              .leads = leads_now,
+                                                              .user = self});
     }
-    loop_timer_start(e->loop, &e->timer, loop_now(e->loop)); /* the first question */
+    loop_timer_start(self->loop, &self->timer, loop_now(self->loop)); /* the first question */
 }
 
-static void stop(struct contender *e)
+static void stop(struct elector_backend *self)
 {
-    e->stopping = true;
-    contest_stop(&e->contest, loop_now(e->loop));
-    go_on(e);
+    self->stopping = true;
+    lease_election_stop(&self->election, loop_now(self->loop));
+    advance(self);
 }
 
-static void close_lease(struct contender *e)
+static void close_backend(struct elector_backend *self)
 {
-    e->closed = true;
-    loop_timer_stop(e->loop, &e->timer);
-    kube_lease_watch_stop(e->watch);
-    kube_lease_cancel(&e->call);
-    kube_pod_cancel(&e->pod_call);
-    application_fini(&e->application);
-    routing_free(e->routing);
-    e->routing = NULL;
+    self->closed = true;
+    loop_timer_stop(self->loop, &self->timer);
+    kube_lease_watch_stop(self->watch);
+    kube_lease_cancel(&self->call);
+    kube_pod_cancel(&self->pod_call);
+    application_fini(&self->application);
+    routing_free(self->routing);
+    self->routing = NULL;
 }
 
-static void free_lease(struct contender *e)
+static void free_backend(struct elector_backend *self)
 {
-    kube_close(e->kube);
-    kube_lease_fini(&e->lease);
-    mem_free(e);
+    kube_close(self->kube);
+    kube_lease_fini(&self->lease);
+    mem_free(self);
 }
 
-const struct contender_ops contender_by_lease = {
-    .open = open_lease,
+const struct backend_ops kubernetes_backend_ops = {
+    .open = open_backend,
     .start = start,
-    .look = look,
-    .see_health = see_health,
-    .go_on = go_on,
+    .get_view = get_view,
+    .set_health = set_health,
+    .advance = advance,
     .stop = stop,
-    .close = close_lease,
-    .free = free_lease,
+    .close = close_backend,
+    .free = free_backend,
 };

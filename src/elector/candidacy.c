@@ -4,33 +4,32 @@
 #include <stdio.h>
 #include <string.h>
 
-#define VACANT_SHOWN_US INT64_C(1000000)
-#define HEARSAY_US \
+#define VACANCY_DELAY_US INT64_C(1000000)
+#define STALE_AFTER_US \
     INT64_C(15000000) /* for so long what was heard of others is believed; more than a campaign waits */
 #define RETRY_FIRST_US INT64_C(100000)
-#define RETRY_MOST_US  INT64_C(2000000)
+#define RETRY_MAX_US   INT64_C(2000000)
 
 const struct sm_state candidacy_states[CANDIDACY_STATES] = {
-    [CANDIDACY_STANDING] = {"standing",
-                            SM_TO(CANDIDACY_HOLDING) | SM_TO(CANDIDACY_LEAVING) | SM_TO(CANDIDACY_OVER),
-                            false},
-    [CANDIDACY_HOLDING] = {"holding", SM_TO(CANDIDACY_STANDING) | SM_TO(CANDIDACY_LEAVING), false},
-    [CANDIDACY_LEAVING] = {"leaving", SM_TO(CANDIDACY_STANDING), false},
-    [CANDIDACY_OVER] = {"over", 0, true},
+    [CANDIDACY_CAMPAIGNING] =
+        {"standing", SM_TO(CANDIDACY_HOLDING) | SM_TO(CANDIDACY_RESIGNING) | SM_TO(CANDIDACY_STOPPED), false},
+    [CANDIDACY_HOLDING] = {"holding", SM_TO(CANDIDACY_CAMPAIGNING) | SM_TO(CANDIDACY_RESIGNING), false},
+    [CANDIDACY_RESIGNING] = {"leaving", SM_TO(CANDIDACY_CAMPAIGNING), false},
+    [CANDIDACY_STOPPED] = {"over", 0, true},
 };
 
 /* --- names --- */
 
-static void take_new_name(struct candidacy *c)
+static void generate_name(struct candidacy *c)
 {
     size_t n = strlen(c->pod);
-    assert(n + CANDIDACY_ENDING < sizeof c->me);
-    memcpy(c->me, c->pod, n);
-    (void)snprintf(c->me + n, sizeof c->me - n, ".%016llx", (unsigned long long)rng_next(&c->rng));
+    assert(n + CANDIDACY_ENDING < sizeof c->name);
+    memcpy(c->name, c->pod, n);
+    (void)snprintf(c->name + n, sizeof c->name - n, ".%016llx", (unsigned long long)rng_next(&c->rng));
 }
 
 /* The name of a pod, if it is a candidate's whose name was made here. */
-static struct str without_ending(struct str name)
+static struct str strip_suffix(struct str name)
 {
     if (name.n <= CANDIDACY_ENDING || name.p[name.n - CANDIDACY_ENDING] != '.') {
         return name;
@@ -44,11 +43,11 @@ static struct str without_ending(struct str name)
 }
 
 /* As pages show it. Only we are shown by our own name: another process that has it, too, keeps its ending. */
-static struct str shown_name(const struct candidacy *c)
+static struct str reported_name(const struct candidacy *c)
 {
-    struct str name = str_of(c->other);
-    struct str pod = without_ending(name);
-    if (str_eq(name, str_of(c->me)) || str_eq(name, str_of(c->pod))) {
+    struct str name = str_of(c->observed_leader);
+    struct str pod = strip_suffix(name);
+    if (str_eq(name, str_of(c->name)) || str_eq(name, str_of(c->pod))) {
         return STR(
             ""); /* we do not lead, or not yet; and whoever takes the plain name must not be taken for us */
     }
@@ -57,7 +56,7 @@ static struct str shown_name(const struct candidacy *c)
 
 /* --- what is shown --- */
 
-static void show(struct candidacy *c, struct str name)
+static void report_leader(struct candidacy *c, struct str name)
 {
     if (!str_eq(str_of(c->leader), name)) {
         memcpy(c->leader, name.p, name.n);
@@ -67,302 +66,303 @@ static void show(struct candidacy *c, struct str name)
     c->known = c->known || name.n > 0;
 }
 
-static void settle(struct candidacy *c, struct mono now)
+static void update_state(struct candidacy *c, struct mono now)
 {
     bool leads = sm_now(&c->state) == CANDIDACY_HOLDING && mono_before(now, c->valid_until);
-    bool was = c->leads;
-    c->won += leads && !was;
-    c->lost += was && !leads;
+    bool was_leader = c->leads;
+    c->won += leads && !was_leader;
+    c->lost += was_leader && !leads;
     c->leads = leads;
-    c->led = c->led || leads;
-    bool lapsed = sm_now(&c->state) == CANDIDACY_HOLDING && c->led;
-    bool deaf = c->deaf_from.us != MONO_NEVER.us && !mono_before(now, mono_add_us(c->deaf_from, HEARSAY_US));
-    c->unsure = !leads && (lapsed || deaf);
+    c->has_led = c->has_led || leads;
+    bool expired = sm_now(&c->state) == CANDIDACY_HOLDING && c->has_led;
+    bool is_stale = c->disconnected_since.us != MONO_NEVER.us &&
+                    !mono_before(now, mono_add_us(c->disconnected_since, STALE_AFTER_US));
+    c->unsure = !leads && (expired || is_stale);
     if (leads) {
-        show(c, str_of(c->pod));
-    } else if (c->unsure || was) {
-        show(c, STR("")); /* of ourselves nobody may think so a moment longer */
+        report_leader(c, str_of(c->pod));
+    } else if (c->unsure || was_leader) {
+        report_leader(c, STR("")); /* of ourselves nobody may think so a moment longer */
     }
     if (!leads && !c->unsure) {
-        struct str name = shown_name(c);
+        struct str name = reported_name(c);
         if (name.n > 0 || !mono_before(now, c->vacant_from)) {
-            show(c, name);
+            report_leader(c, name);
         }
     }
 }
 
 void candidacy_tick(struct candidacy *c, struct mono now)
 {
-    settle(c, now);
+    update_state(c, now);
 }
 
 /* --- news of others --- */
 
-static void set_other(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
+static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
-    bool fits = leader.n < sizeof c->other && !str_has_control(leader);
+    bool fits = leader.n < sizeof c->observed_leader && !str_has_control(leader);
     leader = fits ? leader : STR("");
-    if (c->other[0] != '\0' && !str_eq(leader, str_of(c->other))) {
-        c->vacant_from = mono_add_us(now, VACANT_SHOWN_US);
+    if (c->observed_leader[0] != '\0' && !str_eq(leader, str_of(c->observed_leader))) {
+        c->vacant_from = mono_add_us(now, VACANCY_DELAY_US);
     }
-    memcpy(c->other, leader.n > 0 ? leader.p : "", leader.n);
-    c->other[leader.n] = '\0';
-    c->other_token = token;
+    memcpy(c->observed_leader, leader.n > 0 ? leader.p : "", leader.n);
+    c->observed_leader[leader.n] = '\0';
+    c->observed_token = token;
 }
 
 /* Others know that our tenure is over, or it only seems so: the agent will say. */
-static void doubt_tenure(struct candidacy *c, struct mono now)
+static void renew_now(struct candidacy *c, struct mono now)
 {
     if (sm_now(&c->state) == CANDIDACY_HOLDING) {
-        c->extend_at = mono_min(c->extend_at, now);
+        c->renew_at = mono_min(c->renew_at, now);
     }
 }
 
-static void hear(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
+static void observe_if_newer(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
-    if (token >= c->other_token && token > c->ended) {
-        set_other(c, leader, token, now);
+    if (token >= c->observed_token && token > c->ended_token) {
+        set_observed_leader(c, leader, token, now);
     }
 }
 
-void candidacy_see(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
+void candidacy_observe_state(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
-    c->deaf_from = MONO_NEVER;
-    c->ended = 0;
-    set_other(c, leader, token, now);
+    c->disconnected_since = MONO_NEVER;
+    c->ended_token = 0;
+    set_observed_leader(c, leader, token, now);
     if (token != c->token) {
-        doubt_tenure(c, now);
+        renew_now(c, now);
     }
-    settle(c, now);
+    update_state(c, now);
 }
 
-void candidacy_see_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
+void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
-    c->deaf_from = MONO_NEVER;
-    hear(c, leader, token, now);
+    c->disconnected_since = MONO_NEVER;
+    observe_if_newer(c, leader, token, now);
     if (token > c->token) {
-        doubt_tenure(c, now);
+        renew_now(c, now);
     }
-    settle(c, now);
+    update_state(c, now);
 }
 
-void candidacy_see_ended(struct candidacy *c, uint64_t token, struct mono now)
+void candidacy_observe_ended(struct candidacy *c, uint64_t token, struct mono now)
 {
-    c->deaf_from = MONO_NEVER;
-    c->ended = token > c->ended ? token : c->ended;
-    if (c->other_token <= c->ended) {
-        set_other(c, STR(""), c->other_token, now);
+    c->disconnected_since = MONO_NEVER;
+    c->ended_token = token > c->ended_token ? token : c->ended_token;
+    if (c->observed_token <= c->ended_token) {
+        set_observed_leader(c, STR(""), c->observed_token, now);
     }
     if (token == c->token) {
-        doubt_tenure(c, now);
+        renew_now(c, now);
     }
-    settle(c, now);
+    update_state(c, now);
 }
 
-void candidacy_is_deaf(struct candidacy *c, struct mono now)
+void candidacy_observe_disconnect(struct candidacy *c, struct mono now)
 {
-    c->deaf_from = mono_min(c->deaf_from, now);
-    settle(c, now);
+    c->disconnected_since = mono_min(c->disconnected_since, now);
+    update_state(c, now);
 }
 
 /* --- our own tenure --- */
 
-static void end_tenure(struct candidacy *c, struct mono now)
+static void end_lease(struct candidacy *c, struct mono now)
 {
-    sm_move(&c->state, CANDIDACY_STANDING);
-    if (str_eq(str_of(c->other), str_of(c->me))) { /* the stream of events has not told yet */
-        c->ended = c->token > c->ended ? c->token : c->ended;
-        set_other(c, STR(""), c->other_token, now);
+    sm_move(&c->state, CANDIDACY_CAMPAIGNING);
+    if (str_eq(str_of(c->observed_leader), str_of(c->name))) { /* the stream of events has not told yet */
+        c->ended_token = c->token > c->ended_token ? c->token : c->ended_token;
+        set_observed_leader(c, STR(""), c->observed_token, now);
     }
     c->token = 0;
-    c->led = false;
-    take_new_name(c);
+    c->has_led = false;
+    generate_name(c);
     if (c->stopped) {
-        sm_move(&c->state, CANDIDACY_OVER);
+        sm_move(&c->state, CANDIDACY_STOPPED);
     }
 }
 
 /* From now on others may lead, whatever we hear of it. */
-static void leave(struct candidacy *c, struct mono now)
+static void begin_resign(struct candidacy *c, struct mono now)
 {
-    sm_move(&c->state, CANDIDACY_LEAVING);
-    c->over_by = mono_add_us(now, c->term_us);
+    sm_move(&c->state, CANDIDACY_RESIGNING);
+    c->resign_deadline = mono_add_us(now, c->term_us);
     c->retry_at = now;
     c->failures = 0;
 }
 
 /* Ends what should not go on. */
-static void withdraw(struct candidacy *c, struct mono now)
+static void withdraw_if_needed(struct candidacy *c, struct mono now)
 {
-    if (!c->sick && !c->stopped) {
+    if (!c->unhealthy && !c->stopped) {
         return;
     }
     if (sm_now(&c->state) == CANDIDACY_HOLDING) {
-        leave(c, now);
-    } else if (sm_now(&c->state) == CANDIDACY_STANDING && c->busy == CANDIDACY_NOTHING && c->stopped) {
-        sm_move(&c->state, CANDIDACY_OVER);
+        begin_resign(c, now);
+    } else if (sm_now(&c->state) == CANDIDACY_CAMPAIGNING && c->pending == CANDIDACY_NOTHING && c->stopped) {
+        sm_move(&c->state, CANDIDACY_STOPPED);
     }
 }
 
-void candidacy_see_health(struct candidacy *c, bool healthy, struct mono now)
+void candidacy_set_health(struct candidacy *c, bool healthy, struct mono now)
 {
-    c->sick = !healthy;
-    withdraw(c, now);
-    settle(c, now);
+    c->unhealthy = !healthy;
+    withdraw_if_needed(c, now);
+    update_state(c, now);
 }
 
 void candidacy_stop(struct candidacy *c, struct mono now)
 {
     c->stopped = true;
-    withdraw(c, now);
-    settle(c, now);
+    withdraw_if_needed(c, now);
+    update_state(c, now);
 }
 
-bool candidacy_regrets(const struct candidacy *c)
+bool candidacy_should_cancel(const struct candidacy *c)
 {
-    return (c->busy == CANDIDACY_CAMPAIGN && (c->sick || c->stopped)) ||
-           (c->busy == CANDIDACY_EXTEND && sm_now(&c->state) != CANDIDACY_HOLDING);
+    return (c->pending == CANDIDACY_CAMPAIGN && (c->unhealthy || c->stopped)) ||
+           (c->pending == CANDIDACY_RENEW && sm_now(&c->state) != CANDIDACY_HOLDING);
 }
 
 /* --- acts --- */
 
-static enum candidacy_want choose(struct candidacy *c, struct mono now)
+static enum candidacy_action choose_action(struct candidacy *c, struct mono now)
 {
-    if (sm_now(&c->state) == CANDIDACY_LEAVING && !mono_before(now, c->over_by)) {
-        end_tenure(c, now);
+    if (sm_now(&c->state) == CANDIDACY_RESIGNING && !mono_before(now, c->resign_deadline)) {
+        end_lease(c, now);
     }
     if (mono_before(now, c->retry_at)) {
         return CANDIDACY_NOTHING;
     }
     switch ((enum candidacy_state)sm_now(&c->state)) {
-    case CANDIDACY_STANDING:
-        return c->sick ? CANDIDACY_NOTHING : CANDIDACY_CAMPAIGN;
+    case CANDIDACY_CAMPAIGNING:
+        return c->unhealthy ? CANDIDACY_NOTHING : CANDIDACY_CAMPAIGN;
     case CANDIDACY_HOLDING:
-        return mono_before(now, c->extend_at) ? CANDIDACY_NOTHING : CANDIDACY_EXTEND;
-    case CANDIDACY_LEAVING:
+        return mono_before(now, c->renew_at) ? CANDIDACY_NOTHING : CANDIDACY_RENEW;
+    case CANDIDACY_RESIGNING:
         return CANDIDACY_RESIGN;
-    case CANDIDACY_OVER:
+    case CANDIDACY_STOPPED:
     case CANDIDACY_STATES:
         break;
     }
     return CANDIDACY_NOTHING;
 }
 
-enum candidacy_want candidacy_next(struct candidacy *c, struct mono now)
+enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now)
 {
-    if (c->busy == CANDIDACY_NOTHING) {
-        c->busy = choose(c, now);
+    if (c->pending == CANDIDACY_NOTHING) {
+        c->pending = choose_action(c, now);
         c->sent = now;
-        settle(c, now);
-        return c->busy;
+        update_state(c, now);
+        return c->pending;
     }
-    settle(c, now);
+    update_state(c, now);
     return CANDIDACY_NOTHING;
 }
 
-static void wait_before_retry(struct candidacy *c, struct mono now)
+static void schedule_retry(struct candidacy *c, struct mono now)
 {
-    int64_t most = c->term_us / 10 < RETRY_MOST_US ? c->term_us / 10 : RETRY_MOST_US;
+    int64_t max_us = c->term_us / 10 < RETRY_MAX_US ? c->term_us / 10 : RETRY_MAX_US;
     int64_t pause = RETRY_FIRST_US << (c->failures < 5 ? c->failures : 5);
     c->failures++;
-    pause = pause < most ? pause : most;
+    pause = pause < max_us ? pause : max_us;
     c->retry_at = mono_add_us(now, pause / 2 + rng_range(&c->rng, 0, pause / 2));
 }
 
 /* What was granted, counted from before it was asked for. */
-static void hold(struct candidacy *c, const struct candidacy_answer *answer)
+static void record_grant(struct candidacy *c, const struct candidacy_result *result)
 {
-    int64_t left = answer->left_us < c->term_us ? answer->left_us : c->term_us;
-    c->valid_until = mono_add_us(c->sent, left);
-    c->extend_at = mono_add_us(c->sent, c->term_us / 3);
-    c->token = answer->token;
+    int64_t granted_us = result->granted_us < c->term_us ? result->granted_us : c->term_us;
+    c->valid_until = mono_add_us(c->sent, granted_us);
+    c->renew_at = mono_add_us(c->sent, c->term_us / 3);
+    c->token = result->token;
     c->failures = 0;
 }
 
-static void campaigned(struct candidacy *c, const struct candidacy_answer *answer, struct mono now)
+static void complete_campaign(struct candidacy *c, const struct candidacy_result *result, struct mono now)
 {
-    switch (answer->outcome) {
+    switch (result->outcome) {
     case CANDIDACY_DONE:
         sm_move(&c->state, CANDIDACY_HOLDING);
-        hold(c, answer);
-        set_other(c, str_of(c->me), answer->token, now);
+        record_grant(c, result);
+        set_observed_leader(c, str_of(c->name), result->token, now);
         break;
     case CANDIDACY_LOST:
-        hear(c, answer->leader, answer->token, now);
-        if (c->deaf_from.us != MONO_NEVER.us) {
-            c->deaf_from = now;
+        observe_if_newer(c, result->leader, result->token, now);
+        if (c->disconnected_since.us != MONO_NEVER.us) {
+            c->disconnected_since = now;
         }
         c->failures = 0;
         c->retry_at =
             mono_add_us(c->sent, 1000000); /* an agent that does not wait is not asked all the time */
         break;
     case CANDIDACY_FAILED:
-        wait_before_retry(c, now);
+        schedule_retry(c, now);
         break;
     case CANDIDACY_UNKNOWN:
-        leave(c, now);
+        begin_resign(c, now);
         break;
     }
 }
 
-void candidacy_answer(struct candidacy *c, const struct candidacy_answer *answer, struct mono now)
+void candidacy_complete(struct candidacy *c, const struct candidacy_result *result, struct mono now)
 {
-    enum candidacy_want want = c->busy;
+    enum candidacy_action action = c->pending;
     enum candidacy_state state = (enum candidacy_state)sm_now(&c->state);
-    bool over = answer->outcome == CANDIDACY_DONE || answer->outcome == CANDIDACY_LOST;
-    assert(want != CANDIDACY_NOTHING);
-    c->busy = CANDIDACY_NOTHING;
-    if (want == CANDIDACY_CAMPAIGN) {
-        campaigned(c, answer, now);
-    } else if (want == CANDIDACY_EXTEND && state != CANDIDACY_HOLDING) {
+    bool lease_ended = result->outcome == CANDIDACY_DONE || result->outcome == CANDIDACY_LOST;
+    assert(action != CANDIDACY_NOTHING);
+    c->pending = CANDIDACY_NOTHING;
+    if (action == CANDIDACY_CAMPAIGN) {
+        complete_campaign(c, result, now);
+    } else if (action == CANDIDACY_RENEW && state != CANDIDACY_HOLDING) {
         /* It was called off, and is resigned next. */
-    } else if (want == CANDIDACY_EXTEND && answer->outcome == CANDIDACY_DONE) {
-        hold(c, answer);
-    } else if (over) {
-        end_tenure(c, now);
+    } else if (action == CANDIDACY_RENEW && result->outcome == CANDIDACY_DONE) {
+        record_grant(c, result);
+    } else if (lease_ended) {
+        end_lease(c, now);
     } else {
-        wait_before_retry(c, now);
+        schedule_retry(c, now);
     }
-    withdraw(c, now);
-    settle(c, now);
+    withdraw_if_needed(c, now);
+    update_state(c, now);
 }
 
-struct mono candidacy_wake(const struct candidacy *c, struct mono now)
+struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now)
 {
     enum candidacy_state state = (enum candidacy_state)sm_now(&c->state);
     struct mono at = MONO_NEVER;
-    if (c->busy == CANDIDACY_NOTHING && state != CANDIDACY_OVER) {
-        struct mono next = state == CANDIDACY_HOLDING ? c->extend_at : now;
-        at = state == CANDIDACY_STANDING && c->sick ? MONO_NEVER : mono_max(next, c->retry_at);
+    if (c->pending == CANDIDACY_NOTHING && state != CANDIDACY_STOPPED) {
+        struct mono next = state == CANDIDACY_HOLDING ? c->renew_at : now;
+        at = state == CANDIDACY_CAMPAIGNING && c->unhealthy ? MONO_NEVER : mono_max(next, c->retry_at);
     }
     if (c->leads) {
         at = mono_min(at, c->valid_until);
     }
-    if (state == CANDIDACY_LEAVING) {
-        at = mono_min(at, c->over_by);
+    if (state == CANDIDACY_RESIGNING) {
+        at = mono_min(at, c->resign_deadline);
     }
     if (mono_before(now, c->vacant_from)) {
         at = mono_min(at, c->vacant_from);
     }
-    struct mono forgets = mono_add_us(c->deaf_from, HEARSAY_US);
-    if (mono_before(now, forgets)) {
-        at = mono_min(at, forgets);
+    struct mono stale_at = mono_add_us(c->disconnected_since, STALE_AFTER_US);
+    if (mono_before(now, stale_at)) {
+        at = mono_min(at, stale_at);
     }
     return mono_max(at, mono_add_us(now, 1000));
 }
 
 void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint64_t seed)
 {
-    assert(strlen(pod) + CANDIDACY_ENDING < sizeof c->me);
+    assert(strlen(pod) + CANDIDACY_ENDING < sizeof c->name);
     *c = (struct candidacy){
         .term_us = term_us,
         .valid_until = {INT64_MIN},
         .retry_at = {INT64_MIN},
         .vacant_from = {INT64_MIN},
-        .deaf_from = {INT64_MIN / 2}, /* nothing has been heard yet */
+        .disconnected_since = {INT64_MIN / 2}, /* nothing has been heard yet */
     };
     (void)snprintf(c->pod, sizeof c->pod, "%s", pod);
-    sm_init(&c->state, candidacy_states, CANDIDACY_STATES, CANDIDACY_STANDING);
+    sm_init(&c->state, candidacy_states, CANDIDACY_STATES, CANDIDACY_CAMPAIGNING);
     rng_seed(&c->rng, seed);
-    take_new_name(c);
+    generate_name(c);
 }

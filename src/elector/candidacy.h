@@ -32,15 +32,15 @@
 #define CANDIDACY_WAIT_US INT64_C(10000000)
 
 enum candidacy_state {
-    CANDIDACY_STANDING,
+    CANDIDACY_CAMPAIGNING,
     CANDIDACY_HOLDING,
-    CANDIDACY_LEAVING,
-    CANDIDACY_OVER,
+    CANDIDACY_RESIGNING,
+    CANDIDACY_STOPPED,
     CANDIDACY_STATES
 };
 extern const struct sm_state candidacy_states[CANDIDACY_STATES];
 
-enum candidacy_want { CANDIDACY_NOTHING, CANDIDACY_CAMPAIGN, CANDIDACY_EXTEND, CANDIDACY_RESIGN };
+enum candidacy_action { CANDIDACY_NOTHING, CANDIDACY_CAMPAIGN, CANDIDACY_RENEW, CANDIDACY_RESIGN };
 
 enum candidacy_outcome {
     CANDIDACY_DONE,    /* elected, extended, resigned */
@@ -49,39 +49,39 @@ enum candidacy_outcome {
     CANDIDACY_UNKNOWN, /* perhaps it was done */
 };
 
-struct candidacy_answer {
+struct candidacy_result {
     enum candidacy_outcome outcome;
     struct str leader; /* of a campaign: who leads; empty: nobody is known to */
     uint64_t token;
-    int64_t left_us; /* DONE: for how long it was granted */
+    int64_t granted_us; /* DONE: for how long it was granted */
 };
 
 struct candidacy {
-    char pod[CANDIDACY_NAME_BYTES]; /* as the application knows itself */
-    char me[CANDIDACY_NAME_BYTES];  /* as the agent knows us */
+    char pod[CANDIDACY_NAME_BYTES];  /* as the application knows itself */
+    char name[CANDIDACY_NAME_BYTES]; /* as the agent knows us */
     int64_t term_us;
     struct sm state;
     struct rng rng;
 
     uint64_t token; /* 0: of a tenure that we know nothing of */
     struct mono valid_until;
-    struct mono extend_at;
-    struct mono over_by; /* LEAVING: whatever we hear */
-    bool led;            /* in this tenure */
+    struct mono renew_at;
+    struct mono resign_deadline; /* LEAVING: whatever we hear */
+    bool has_led;                /* in this tenure */
 
-    enum candidacy_want busy;
+    enum candidacy_action pending;
     struct mono sent;
     struct mono retry_at;
     unsigned failures; /* in a row */
-    bool sick;
+    bool unhealthy;
     bool stopped;
 
     /* --- what is heard of others --- */
-    char other[CANDIDACY_NAME_BYTES]; /* empty: nobody leads */
-    uint64_t other_token;
-    uint64_t ended;          /* the greatest token of a tenure that is over */
-    struct mono vacant_from; /* shown then, so that a quick succession is one change */
-    struct mono deaf_from;   /* nothing has been heard since; MONO_NEVER: we hear */
+    char observed_leader[CANDIDACY_NAME_BYTES]; /* empty: nobody leads */
+    uint64_t observed_token;
+    uint64_t ended_token;           /* the greatest token of a tenure that is over */
+    struct mono vacant_from;        /* shown then, so that a quick succession is one change */
+    struct mono disconnected_since; /* nothing has been heard since; MONO_NEVER: we hear */
 
     /* --- what is shown --- */
     char leader[CANDIDACY_NAME_BYTES];
@@ -98,36 +98,36 @@ void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint6
 
 /* --- news --- */
 
-void candidacy_see_health(struct candidacy *c, bool healthy, struct mono now);
+void candidacy_set_health(struct candidacy *c, bool healthy, struct mono now);
 void candidacy_stop(struct candidacy *c, struct mono now);
 /* The present state, as a stream of events begins with it. */
-void candidacy_see(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
+void candidacy_observe_state(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
 /* Changes. */
-void candidacy_see_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
-void candidacy_see_ended(struct candidacy *c, uint64_t token, struct mono now);
+void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
+void candidacy_observe_ended(struct candidacy *c, uint64_t token, struct mono now);
 /* The stream of events broke. */
-void candidacy_is_deaf(struct candidacy *c, struct mono now);
+void candidacy_observe_disconnect(struct candidacy *c, struct mono now);
 /* Time has passed. Call it before anything is shown. */
 void candidacy_tick(struct candidacy *c, struct mono now);
 
 /* --- acts --- */
 
 /* What to ask now. Anything but CANDIDACY_NOTHING is answered before there is another. */
-enum candidacy_want candidacy_next(struct candidacy *c, struct mono now);
-void candidacy_answer(struct candidacy *c, const struct candidacy_answer *answer, struct mono now);
+enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now);
+void candidacy_complete(struct candidacy *c, const struct candidacy_result *result, struct mono now);
 /* What is under way should not go on, since we lead no more or want to: call it off, and answer CANDIDACY_UNKNOWN. */
-bool candidacy_regrets(const struct candidacy *c);
+bool candidacy_should_cancel(const struct candidacy *c);
 
 /* For so long a campaign waits at the agent. Then it asks again, perhaps another one: this one may hang. */
-static inline int64_t candidacy_patience_us(const struct candidacy *c)
+static inline int64_t candidacy_campaign_wait_us(const struct candidacy *c)
 {
     return c->term_us < CANDIDACY_WAIT_US ? c->term_us : CANDIDACY_WAIT_US;
 }
 
-/* When candidacy_next() should be called again, if nothing happens before. */
-struct mono candidacy_wake(const struct candidacy *c, struct mono now);
+/* When candidacy_next_action() should be called again, if nothing happens before. */
+struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now);
 
-static inline bool candidacy_is_over(const struct candidacy *c)
+static inline bool candidacy_is_finished(const struct candidacy *c)
 {
-    return sm_now(&c->state) == CANDIDACY_OVER;
+    return sm_now(&c->state) == CANDIDACY_STOPPED;
 }

@@ -9,45 +9,45 @@
 #include "elector/http_api.h"
 #include "net/loop.h"
 
-#define RELEASE_US INT64_C(3000000) /* all of a release, at the end */
-#define SIGNALS    2
+#define RELEASE_TIMEOUT_US INT64_C(3000000) /* all of a release, at the end */
+#define SIGNALS            2
 
 static const int signals[SIGNALS] = {SIGTERM, SIGINT};
 
 struct elector {
     const struct options *options;
     struct loop *loop;
-    const struct contender_ops *ops;
-    struct contender *contender;
-    struct loop_timer tell; /* subscribers, soon */
+    const struct backend_ops *ops;
+    struct elector_backend *backend;
+    struct loop_timer publish_timer; /* subscribers, soon */
     struct loop_late late;
-    struct pages *pages;
-    struct health *health; /* NULL: not asked for */
+    struct http_api *api;
+    struct health_check *health; /* NULL: not asked for */
     uv_signal_t signals[SIGNALS];
     unsigned open_signals;
-    struct loop_timer release_over;
+    struct loop_timer release_timer;
     bool stopping;
     bool closing;
-    uint64_t shown; /* changes of the leader that have their time, */
-    uint64_t told;  /* and that subscribers were told */
+    uint64_t seen_changes;      /* changes of the leader that have their time, */
+    uint64_t published_changes; /* and that subscribers were told */
     struct wall changed;
 };
 
 /* --- what is shown --- */
 
-static struct pages_view look(void *user)
+static struct http_api_view get_view(void *user)
 {
     struct elector *e = user;
     (void)loop_refresh(e->loop); /* a moment ago is not now */
-    struct contender_view view = e->ops->look(e->contender);
-    if (view.changes != e->shown) {
+    struct backend_view view = e->ops->get_view(e->backend);
+    if (view.changes != e->seen_changes) {
         /* Told to subscribers at the end of the turn; its time begins here. */
         int64_t now = loop_wall(e->loop).us;
         e->changed.us = now > e->changed.us ? now : e->changed.us + 1;
-        e->shown = view.changes;
-        loop_timer_start(e->loop, &e->tell, loop_now(e->loop));
+        e->seen_changes = view.changes;
+        loop_timer_start(e->loop, &e->publish_timer, loop_now(e->loop));
     }
-    return (struct pages_view){
+    return (struct http_api_view){
         .leader = view.leader,
         .known = view.known,
         .unsure = view.unsure,
@@ -64,22 +64,22 @@ static struct pages_view look(void *user)
 static void publish(void *user)
 {
     struct elector *e = user;
-    struct pages_view view = look(e);
-    if (e->shown != e->told) {
-        e->told = e->shown;
+    struct http_api_view view = get_view(e);
+    if (e->seen_changes != e->published_changes) {
+        e->published_changes = e->seen_changes;
         log_info("election",
                  view.leader[0] == '\0' ? "election has no leader"
                  : view.leads           ? "this pod is the leader"
                                         : "another pod is the leader",
                  LOG_TEXT("leader", view.leader));
-        pages_changed(e->pages);
+        http_api_leader_changed(e->api);
     }
 }
 
-static void on_tell(struct loop *loop, struct loop_timer *timer)
+static void on_publish_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct elector *e = CONTAINER_OF(timer, struct elector, tell);
-    e->ops->go_on(e->contender);
+    struct elector *e = CONTAINER_OF(timer, struct elector, publish_timer);
+    e->ops->advance(e->backend);
 }
 
 /* --- the end --- */
@@ -91,10 +91,10 @@ static void close_signals(struct elector *e)
     }
 }
 
-static void pages_are_closed(void *user)
+static void on_api_closed(void *user)
 {
     struct elector *e = user;
-    e->pages = NULL;
+    e->api = NULL;
     close_signals(e); /* not before: a second one must not end the process half-way */
     loop_stop(e->loop);
 }
@@ -103,13 +103,13 @@ static void close_all(void *user)
 {
     struct elector *e = user;
     e->closing = true;
-    loop_timer_stop(e->loop, &e->tell);
-    loop_timer_stop(e->loop, &e->release_over);
-    e->ops->close(e->contender);
+    loop_timer_stop(e->loop, &e->publish_timer);
+    loop_timer_stop(e->loop, &e->release_timer);
+    e->ops->close(e->backend);
     if (e->health != NULL) {
         health_close(e->health);
     }
-    pages_close(e->pages, pages_are_closed);
+    http_api_close(e->api, on_api_closed);
 }
 
 /* --- news --- */
@@ -120,18 +120,18 @@ static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
     log_warning("election", "process was paused; the lease may have expired",
                 LOG_INT("late_ms", late_us / 1000));
     struct elector *e = CONTAINER_OF(self, struct elector, late);
-    e->ops->go_on(e->contender);
+    e->ops->advance(e->backend);
 }
 
 static void on_health(void *user, bool healthy)
 {
     struct elector *e = user;
-    e->ops->see_health(e->contender, healthy);
+    e->ops->set_health(e->backend, healthy);
 }
 
-static void on_release_over(struct loop *loop, struct loop_timer *timer)
+static void on_release_timeout(struct loop *loop, struct loop_timer *timer)
 {
-    struct elector *e = CONTAINER_OF(timer, struct elector, release_over);
+    struct elector *e = CONTAINER_OF(timer, struct elector, release_timer);
     log_warning("election", "could not release the lease; failover waits until it expires");
     close_all(e);
 }
@@ -145,8 +145,8 @@ static void on_signal(uv_signal_t *handle, int number)
     }
     log_info("elector", "shutting down", LOG_INT("signal", number));
     e->stopping = true;
-    loop_timer_start(e->loop, &e->release_over, mono_add_us(loop_now(e->loop), RELEASE_US));
-    e->ops->stop(e->contender);
+    loop_timer_start(e->loop, &e->release_timer, mono_add_us(loop_now(e->loop), RELEASE_TIMEOUT_US));
+    e->ops->stop(e->backend);
 }
 
 /* --- life --- */
@@ -173,7 +173,7 @@ static enum err open_health(struct elector *e, struct error *error)
     if (e->options->health_url[0] == '\0' && e->options->health_file[0] == '\0') {
         return EA_OK;
     }
-    e->ops->see_health(e->contender, false); /* until it is known better */
+    e->ops->set_health(e->backend, false); /* until it is known better */
     return health_open(&e->health,
                        &(struct health_options){.loop = e->loop,
                                                 .url = e->options->health_url,
@@ -191,10 +191,11 @@ static enum err open_parts(struct elector *e, struct error *error)
     if (err != EA_OK) {
         return err;
     }
-    err = e->ops->open(&e->contender,
-                       &(struct contender_options){
-                           .loop = e->loop, .options = o, .changed = publish, .over = close_all, .user = e},
-                       error);
+    err =
+        e->ops->open(&e->backend,
+                     &(struct backend_options){
+                         .loop = e->loop, .options = o, .changed = publish, .finished = close_all, .user = e},
+                     error);
     if (err != EA_OK) {
         return err;
     }
@@ -202,8 +203,9 @@ static enum err open_parts(struct elector *e, struct error *error)
     if (err != EA_OK) {
         return err;
     }
-    return pages_open(&e->pages,
-                      &(struct pages_options){.loop = e->loop, .options = o, .look = look, .user = e}, error);
+    return http_api_open(
+        &e->api, &(struct http_api_options){.loop = e->loop, .options = o, .get_view = get_view, .user = e},
+        error);
 }
 
 enum err elector_new(struct elector **out, const struct options *options, struct error *error)
@@ -215,9 +217,9 @@ enum err elector_new(struct elector **out, const struct options *options, struct
         mem_free(e);
         return err;
     }
-    e->ops = options->backend == BACKEND_AGENT ? &contender_by_agent : &contender_by_lease;
-    e->tell.fire = on_tell;
-    e->release_over.fire = on_release_over;
+    e->ops = options->backend == BACKEND_AGENT ? &agent_backend_ops : &kubernetes_backend_ops;
+    e->publish_timer.fire = on_publish_timer;
+    e->release_timer.fire = on_release_timeout;
     e->late.late = on_late;
     err = open_parts(e, error);
     if (err != EA_OK) {
@@ -231,7 +233,7 @@ enum err elector_new(struct elector **out, const struct options *options, struct
 
 void elector_run(struct elector *e)
 {
-    e->ops->start(e->contender);
+    e->ops->start(e->backend);
     loop_run(e->loop);
 }
 
@@ -243,8 +245,8 @@ void elector_free(struct elector *e)
             health_close(e->health);
         }
     }
-    if (e->contender != NULL) {
-        e->ops->free(e->contender);
+    if (e->backend != NULL) {
+        e->ops->free(e->backend);
     }
     loop_free(e->loop);
     mem_free(e);

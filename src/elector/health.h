@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "net/loop.h"
 
-struct health;
+struct health_check;
 
 struct health_options {
     struct loop *loop;
@@ -19,8 +19,8 @@ struct health_options {
 };
 
 /* EA_CONFIG: what is wrong with the URL. */
-enum err health_open(struct health **out, const struct health_options *options,
+enum err health_open(struct health_check **out, const struct health_options *options,
                      struct error *error) EA_MUST_CHECK;
 
 /* The memory goes with the last connection, in one of the loop's next turns. */
-void health_close(struct health *health);
+void health_close(struct health_check *health);

@@ -14,14 +14,14 @@
 #include "base/random.h"
 
 struct holder {
-    bool looked;           /* at least once, whatever came of it */
-    struct mono look_at;   /* the next time */
+    bool was_polled;       /* at least once, whatever came of it */
+    struct mono poll_at;   /* the next time */
     struct mono free_from; /* MONO_NEVER: it lives, as far as we know */
 };
 
 struct holder_pod {
     const char *uid; /* NULL: there is no pod of that name */
-    bool over;
+    bool terminated;
     bool terminating;
     int64_t grace_us;
 };
@@ -30,12 +30,12 @@ struct holder_pod {
 void holder_init(struct holder *holder);
 
 /* The pod was looked at. `owner` is the uid of the pod that owns the Lease, empty if none does. */
-void holder_see(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now);
+void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now);
 
 /* It was looked at, or it was tried: not again for some seconds. */
-void holder_rest(struct holder *holder, struct mono now, struct rng *rng);
+void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng);
 
-static inline bool holder_is_over(const struct holder *holder, struct mono now)
+static inline bool holder_is_gone(const struct holder *holder, struct mono now)
 {
     return !mono_before(now, holder->free_from);
 }

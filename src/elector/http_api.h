@@ -8,10 +8,10 @@
 #include "elector/options.h"
 #include "net/loop.h"
 
-struct pages;
+struct http_api;
 
 /* What there is to tell now. */
-struct pages_view {
+struct http_api_view {
     const char *leader; /* empty: nobody */
     bool known;         /* there has been a result, */
     bool unsure;        /* and there is none now */
@@ -24,20 +24,20 @@ struct pages_view {
     uint64_t written;
 };
 
-struct pages_options {
+struct http_api_options {
     struct loop *loop;
     const struct options *options; /* the addresses */
-    /* Asked for each answer, so that it is true at that moment. Must not call pages_changed(). */
-    struct pages_view (*look)(void *user);
+    /* Asked for each answer, so that it is true at that moment. Must not call http_api_leader_changed(). */
+    struct http_api_view (*get_view)(void *user);
     void *user;
 };
 
 /* Listens. */
-enum err pages_open(struct pages **out, const struct pages_options *options,
-                    struct error *error) EA_MUST_CHECK;
+enum err http_api_open(struct http_api **out, const struct http_api_options *options,
+                       struct error *error) EA_MUST_CHECK;
 
 /* The leader has changed: every subscriber hears it. */
-void pages_changed(struct pages *pages);
+void http_api_leader_changed(struct http_api *api);
 
 /* Ends all subscriptions and connections, within a second; then calls `closed` and is gone. */
-void pages_close(struct pages *pages, void (*closed)(void *user));
+void http_api_close(struct http_api *api, void (*closed)(void *user));

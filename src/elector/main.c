@@ -14,13 +14,13 @@
 
 extern char **environ;
 
-static int complain(const struct error *error)
+static int print_error(const struct error *error)
 {
     fprintf(stderr, "elector: %s\n", error->text);
     return err_exit(error->code == EA_NOT_ENABLED ? EA_CONFIG : error->code);
 }
 
-static int show(struct buf *text)
+static int print_output(struct buf *text)
 {
     size_t written = fwrite(text->p, 1, text->n, stdout);
     bool failed = written != text->n || fflush(stdout) != 0;
@@ -37,15 +37,15 @@ int main(int argc, char **argv)
     enum options_action action;
     if (options_read(&options, argc, argv, environ, &action, &error) != EA_OK) {
         fputs(options.warnings, stderr); /* a misspelt variable is what may be missing */
-        return complain(&error);
+        return print_error(&error);
     }
     if (action == OPTIONS_HELP) {
         options_help(&text);
-        return show(&text);
+        return print_output(&text);
     }
     if (action == OPTIONS_VERSION) {
         buf_format(&text, "elector %s (%s)\n", ELECTOR_VERSION, ELECTOR_COMMIT);
-        return show(&text);
+        return print_output(&text);
     }
     log_set_sink(&(struct log_sink){.format = options.log_format, .fd = STDERR_FILENO});
     log_set_level(options.log_level);
@@ -55,7 +55,7 @@ int main(int argc, char **argv)
     }
     struct elector *elector;
     if (elector_new(&elector, &options, &error) != EA_OK) {
-        return complain(&error);
+        return print_error(&error);
     }
     elector_run(elector);
     elector_free(elector);

@@ -7,9 +7,9 @@
 #include "base/mem.h"
 #include "kube/watch.h"
 
-#define LABEL    "election-agent/pod-uid"
-#define CALL_US  INT64_C(5000000)
-#define RETRY_US INT64_C(2000000)
+#define LABEL           "election-agent/pod-uid"
+#define CALL_TIMEOUT_US INT64_C(5000000)
+#define RETRY_US        INT64_C(2000000)
 #define REPAIR_US \
     INT64_C(500000) /* limits the write rate if another controller keeps resetting the selector */
 
@@ -23,15 +23,15 @@ struct routing {
     struct loop *loop;
     struct kube_request request;
     struct loop_timer timer;
-    struct mono next_at;      /* no request starts earlier */
-    struct kube_watch *watch; /* only while this pod leads */
-    json_t *uid;              /* of the pod; NULL until it was read */
-    json_t *labels;           /* of the pod */
-    json_t *version;          /* of the Service; NULL while the Service is unknown or missing */
-    json_t *selector;         /* of the Service */
-    struct error trouble;     /* the last one that was logged */
-    bool busy;                /* `request` is in progress */
-    bool routed;              /* the Service has selected this pod during this leadership */
+    struct mono next_at;       /* no request starts earlier */
+    struct kube_watch *watch;  /* only while this pod leads */
+    json_t *uid;               /* of the pod; NULL until it was read */
+    json_t *labels;            /* of the pod */
+    json_t *version;           /* of the Service; NULL while the Service is unknown or missing */
+    json_t *selector;          /* of the Service */
+    struct error logged_error; /* the last one that was logged */
+    bool busy;                 /* `request` is in progress */
+    bool routed;               /* the Service has selected this pod during this leadership */
 };
 
 static json_t *at(const json_t *object, const char *part, const char *key)
@@ -39,11 +39,11 @@ static json_t *at(const json_t *object, const char *part, const char *key)
     return json_object_get(json_object_get(object, part), key);
 }
 
-static void replace(json_t **kept, json_t *value)
+static void replace(json_t **slot, json_t *value)
 {
     json_incref(value);
-    json_decref(*kept);
-    *kept = value;
+    json_decref(*slot);
+    *slot = value;
 }
 
 static void schedule(struct routing *r)
@@ -54,8 +54,8 @@ static void schedule(struct routing *r)
 static void report(struct routing *r, const struct error *error, const char *if_denied,
                    const char *if_missing)
 {
-    if (strcmp(r->trouble.text, error->text) != 0) {
-        r->trouble = *error;
+    if (strcmp(r->logged_error.text, error->text) != 0) {
+        r->logged_error = *error;
         log_warning("service", "cannot route the Service to the leader; retrying",
                     LOG_TEXT("service", r->options.service), LOG_TEXT("why", error->text),
                     LOG_TEXT("fix", error->code == EA_DENIED      ? if_denied
@@ -82,8 +82,8 @@ static void send_request(struct routing *r, const char *what, const char *resour
                                        .what = what,
                                        .path = str_of(path),
                                        .body = str_of(body),
-                                       .deadline = mono_add_us(loop_now(r->loop), CALL_US),
-                                       .once = true, /* leadership is checked before each attempt */
+                                       .deadline = mono_add_us(loop_now(r->loop), CALL_TIMEOUT_US),
+                                       .no_retry = true, /* leadership is checked before each attempt */
                                        .done = done,
                                        .user = r};
     kube_send(r->options.kube, &r->request);
@@ -103,7 +103,7 @@ static void on_pod(struct kube_request *request)
     struct routing *r = request->user;
     json_t *pod = NULL;
     r->busy = false;
-    if (request->err == EA_OK && kube_json_parse(request->answer, &pod, &request->error) == EA_OK) {
+    if (request->err == EA_OK && kube_json_parse(request->response, &pod, &request->error) == EA_OK) {
         replace(&r->uid, at(pod, "metadata", "uid"));
         replace(&r->labels, at(pod, "metadata", "labels"));
         (void)error_set(&request->error, EA_PROTOCOL, "%s: the pod has no label " LABEL, request->what);
@@ -167,8 +167,8 @@ static void select_pod(struct routing *r)
 {
     json_t *changes = selector_changes(r);
     bool selected = json_object_size(changes) == 0;
-    if (selected && (!r->routed || r->trouble.text[0] != '\0')) {
-        r->trouble = ERROR_NONE;
+    if (selected && (!r->routed || r->logged_error.text[0] != '\0')) {
+        r->logged_error = ERROR_NONE;
         log_info("service", "Service selects this pod", LOG_TEXT("service", r->options.service));
     } else if (!selected && r->routed) {
         log_warning("service", "Service selector was changed by another client; restoring it",

@@ -11,8 +11,8 @@
 #include <assert.h>
 #include <string.h>
 
-#define OUTERMOST 1 /* depth inside the document's own braces */
-#define BETWEEN   2 /* depth inside the array of items */
+#define ROOT_DEPTH  1 /* depth inside the document's own braces */
+#define ITEMS_DEPTH 2 /* depth inside the array of items */
 
 void kube_items_init(struct kube_items *items)
 {
@@ -22,7 +22,7 @@ void kube_items_init(struct kube_items *items)
 void kube_items_fini(struct kube_items *items)
 {
     buf_fini(&items->item);
-    buf_fini(&items->shell);
+    buf_fini(&items->envelope);
 }
 
 enum err kube_json_parse(struct str text, json_t **out, struct error *error)
@@ -37,17 +37,17 @@ enum err kube_json_parse(struct str text, json_t **out, struct error *error)
 }
 
 /* Keeps bytes where they belong; between two items they are commas and spaces, which nobody needs. */
-static enum err keep(struct kube_items *items, const char *from, const char *to, struct error *error)
+static enum err store_bytes(struct kube_items *items, const char *from, const char *to, struct error *error)
 {
     size_t n = (size_t)(to - from);
-    struct buf *buf = items->in_items ? &items->item : &items->shell;
-    size_t most = items->in_items ? KUBE_ITEM_BYTES_MAX : KUBE_SHELL_BYTES_MAX;
-    if (items->in_items && items->depth <= BETWEEN) {
+    struct buf *buf = items->in_items ? &items->item : &items->envelope;
+    size_t max_bytes = items->in_items ? KUBE_ITEM_BYTES_MAX : KUBE_ENVELOPE_BYTES_MAX;
+    if (items->in_items && items->depth <= ITEMS_DEPTH) {
         return EA_OK;
     }
-    if (n > most - buf->n) {
+    if (n > max_bytes - buf->n) {
         return error_set(error, EA_TOO_LARGE, "the API server's response has %s of more than %zu bytes",
-                         items->in_items ? "an object" : "a frame", most);
+                         items->in_items ? "an object" : "a frame", max_bytes);
     }
     buf_add(buf, from, n);
     return EA_OK;
@@ -58,28 +58,28 @@ static bool is_blank(char c)
     return c == ' ' || c == '\t' || c == '\r' || c == '\n';
 }
 
-static enum err broken(struct error *error)
+static enum err invalid_list(struct error *error)
 {
     return error_set(error, EA_PROTOCOL, "the API server's response is not a list of objects");
 }
 
 /* Passes over a string; the byte behind it, or `end` if it does not end here. */
-static const char *pass_string(struct kube_items *items, const char *at, const char *end)
+static const char *skip_string(struct kube_items *items, const char *at, const char *end)
 {
     for (; at < end; at++) {
-        if (items->escape) {
-            items->escape = false;
+        if (items->in_escape) {
+            items->in_escape = false;
         } else if (*at == '\\') {
-            items->escape = true;
+            items->in_escape = true;
         } else if (*at == '"') {
-            items->string = false;
+            items->in_string = false;
             return at + 1;
         }
     }
     return end;
 }
 
-static enum err finish_item(struct kube_items *items, bool (*take)(void *arg, json_t *object), void *arg,
+static enum err finish_item(struct kube_items *items, bool (*on_item)(void *arg, json_t *object), void *arg,
                             struct error *error)
 {
     json_t *object;
@@ -87,7 +87,7 @@ static enum err finish_item(struct kube_items *items, bool (*take)(void *arg, js
     if (err == EA_OK) {
         items->n++;
         items->after_item = true;
-        err = take(arg, object) ? EA_OK : error->code;
+        err = on_item(arg, object) ? EA_OK : error->code;
         json_decref(object);
     }
     buf_clear(&items->item);
@@ -95,132 +95,134 @@ static enum err finish_item(struct kube_items *items, bool (*take)(void *arg, js
 }
 
 /* A bracket opens. Between items only an object may, and only behind a comma. */
-static bool opens(struct kube_items *items, char bracket)
+static bool open_bracket(struct kube_items *items, char bracket)
 {
     if (items->depth == KUBE_DEPTH_MAX ||
-        (items->in_items && items->depth == BETWEEN && (bracket != '{' || items->after_item))) {
+        (items->in_items && items->depth == ITEMS_DEPTH && (bracket != '{' || items->after_item))) {
         return false;
     }
     items->depth++;
     return true;
 }
 
-struct feed {
+struct items_cursor {
     const char *from; /* not kept yet */
     const char *at;
     const char *end;
 };
 
-static enum err feed_open(struct kube_items *items, struct feed *feed, struct error *error)
+static enum err feed_open(struct kube_items *items, struct items_cursor *cursor, struct error *error)
 {
-    bool list = *feed->at == '[' && items->depth == OUTERMOST && items->items_key;
-    if (items->in_items && items->depth == BETWEEN) {
-        feed->from = feed->at;
+    bool list = *cursor->at == '[' && items->depth == ROOT_DEPTH && items->after_items_key;
+    if (items->in_items && items->depth == ITEMS_DEPTH) {
+        cursor->from = cursor->at;
     }
-    if (!opens(items, *feed->at)) {
-        return broken(error);
+    if (!open_bracket(items, *cursor->at)) {
+        return invalid_list(error);
     }
-    feed->at++;
+    cursor->at++;
     if (!list) {
         return EA_OK;
     }
-    enum err err = keep(items, feed->from, feed->at, error);
-    feed->from = feed->at;
+    enum err err = store_bytes(items, cursor->from, cursor->at, error);
+    cursor->from = cursor->at;
     items->in_items = true;
     items->after_item = false;
     return err;
 }
 
-static enum err feed_close(struct kube_items *items, struct feed *feed,
-                           bool (*take)(void *arg, json_t *object), void *arg, struct error *error)
+static enum err feed_close(struct kube_items *items, struct items_cursor *cursor,
+                           bool (*on_item)(void *arg, json_t *object), void *arg, struct error *error)
 {
     enum err err = EA_OK;
     if (items->depth == 0) {
-        return broken(error);
+        return invalid_list(error);
     }
-    if (items->in_items && items->depth == BETWEEN) { /* of the list */
+    if (items->in_items && items->depth == ITEMS_DEPTH) { /* of the list */
         items->in_items = false;
-        feed->from = feed->at;
+        cursor->from = cursor->at;
     }
-    feed->at++;
-    if (items->in_items && items->depth == BETWEEN + 1) { /* of an item */
-        err = keep(items, feed->from, feed->at, error);
-        feed->from = feed->at;
+    cursor->at++;
+    if (items->in_items && items->depth == ITEMS_DEPTH + 1) { /* of an item */
+        err = store_bytes(items, cursor->from, cursor->at, error);
+        cursor->from = cursor->at;
         if (err == EA_OK) {
-            err = finish_item(items, take, arg, error);
+            err = finish_item(items, on_item, arg, error);
         }
     }
     items->depth--;
     return err;
 }
 
-static enum err feed_quote(struct kube_items *items, struct feed *feed, struct error *error)
+static enum err feed_quote(struct kube_items *items, struct items_cursor *cursor, struct error *error)
 {
     enum err err = EA_OK;
-    bool outermost = items->depth == OUTERMOST;
-    if (!items->string) { /* it opens */
-        if (items->in_items && items->depth == BETWEEN) {
-            return broken(error);
+    bool outermost = items->depth == ROOT_DEPTH;
+    if (!items->in_string) { /* it opens */
+        if (items->in_items && items->depth == ITEMS_DEPTH) {
+            return invalid_list(error);
         }
         if (outermost) {
-            err = keep(items, feed->from, feed->at, error);
-            feed->from = feed->at;
-            items->string_at = items->shell.n;
+            err = store_bytes(items, cursor->from, cursor->at, error);
+            cursor->from = cursor->at;
+            items->string_at = items->envelope.n;
         }
-        items->string = true;
-        feed->at++;
+        items->in_string = true;
+        cursor->at++;
     }
-    feed->at = pass_string(items, feed->at, feed->end);
-    if (err == EA_OK && outermost && !items->string) {
-        err = keep(items, feed->from, feed->at, error);
-        feed->from = feed->at;
-        struct str text = str_from(items->shell.p + items->string_at, items->shell.n - items->string_at);
-        items->items_key = str_eq(text, STR("\"items\""));
+    cursor->at = skip_string(items, cursor->at, cursor->end);
+    if (err == EA_OK && outermost && !items->in_string) {
+        err = store_bytes(items, cursor->from, cursor->at, error);
+        cursor->from = cursor->at;
+        struct str text =
+            str_from(items->envelope.p + items->string_at, items->envelope.n - items->string_at);
+        items->after_items_key = str_eq(text, STR("\"items\""));
     }
     return err;
 }
 
-enum err kube_items_feed(struct kube_items *items, struct str bytes, bool (*take)(void *arg, json_t *object),
-                         void *arg, struct error *error)
+enum err kube_items_feed(struct kube_items *items, struct str bytes,
+                         bool (*on_item)(void *arg, json_t *object), void *arg, struct error *error)
 {
     enum err err = EA_OK;
     assert(error != NULL);
     if (bytes.n == 0) { /* and perhaps no pointer either */
         return EA_OK;
     }
-    struct feed feed = {bytes.p, bytes.p, bytes.p + bytes.n};
-    while (err == EA_OK && feed.at < feed.end) {
-        char c = *feed.at;
-        if (items->string || c == '"') {
-            err = feed_quote(items, &feed, error);
+    struct items_cursor cursor = {bytes.p, bytes.p, bytes.p + bytes.n};
+    while (err == EA_OK && cursor.at < cursor.end) {
+        char c = *cursor.at;
+        if (items->in_string || c == '"') {
+            err = feed_quote(items, &cursor, error);
         } else if (c == '{' || c == '[') {
-            err = feed_open(items, &feed, error);
+            err = feed_open(items, &cursor, error);
         } else if (c == '}' || c == ']') {
-            err = feed_close(items, &feed, take, arg, error);
-        } else if (items->in_items && items->depth == BETWEEN && !is_blank(c)) {
+            err = feed_close(items, &cursor, on_item, arg, error);
+        } else if (items->in_items && items->depth == ITEMS_DEPTH && !is_blank(c)) {
             if (c != ',' || !items->after_item) {
-                return broken(error);
+                return invalid_list(error);
             }
             items->after_item = false;
-            feed.at++;
+            cursor.at++;
         } else {
-            if (c == ',' && items->depth == OUTERMOST) {
-                items->items_key = false;
+            if (c == ',' && items->depth == ROOT_DEPTH) {
+                items->after_items_key = false;
             }
-            feed.at++;
+            cursor.at++;
         }
     }
-    return err == EA_OK ? keep(items, feed.from, feed.at, error) : err;
+    return err == EA_OK ? store_bytes(items, cursor.from, cursor.at, error) : err;
 }
 
-enum err kube_items_end(struct kube_items *items, json_t **shell, struct error *error)
+enum err kube_items_end(struct kube_items *items, json_t **envelope, struct error *error)
 {
-    *shell = NULL;
-    enum err err = items->depth == 0 ? kube_json_parse(buf_str(&items->shell), shell, error) : broken(error);
-    if (err == EA_OK && !json_is_object(*shell)) {
-        json_decref(*shell);
-        *shell = NULL;
-        err = broken(error);
+    *envelope = NULL;
+    enum err err =
+        items->depth == 0 ? kube_json_parse(buf_str(&items->envelope), envelope, error) : invalid_list(error);
+    if (err == EA_OK && !json_is_object(*envelope)) {
+        json_decref(*envelope);
+        *envelope = NULL;
+        err = invalid_list(error);
     }
     return err;
 }

@@ -74,12 +74,12 @@ struct kube_request {
     const char *what; /* verb and resource, "list pods": begins every error; must outlive the request */
     struct str path;  /* with query, percent-encoded: "/api/v1/namespaces/x/pods?limit=500"; copied */
     struct str body;  /* JSON; copied */
-    size_t answer_bytes_max; /* 0: KUBE_BODY_BYTES */
-    struct mono deadline;    /* all attempts together; MONO_NEVER: none */
-    bool once;               /* never tried again */
-    /* Takes the body of a 2xx answer as it arrives, instead of `answer`; once with no bytes, when its head is there.
+    size_t response_bytes_max; /* 0: KUBE_BODY_BYTES */
+    struct mono deadline;      /* all attempts together; MONO_NEVER: none */
+    bool no_retry;             /* never tried again */
+    /* Takes the body of a 2xx answer as it arrives, instead of `response`; once with no bytes, when its head is there.
      * Called inside the transfer: must not call the client. False ends the request with `err` and `error` as set here. */
-    bool (*take)(struct kube_request *request, struct str bytes);
+    bool (*on_body)(struct kube_request *request, struct str bytes);
     void (*done)(struct kube_request *request);
     void *user;
 
@@ -92,7 +92,7 @@ struct kube_request {
      * EA_INVALID       400, 405, 415, 422  EA_EXHAUSTED        429, until the deadline
      * EA_UNAVAILABLE   5xx, until the deadline; also 410 (`status` tells: list again) and other answers
      * EA_TIMEOUT       the deadline        EA_IO               no connection, or it broke
-     * EA_TOO_LARGE     more than answer_bytes_max
+     * EA_TOO_LARGE     more than response_bytes_max
      *
      * `error` is "<what>: " and the API server's own words (Status.message).
      */
@@ -101,10 +101,10 @@ struct kube_request {
     char reason[KUBE_REASON_BYTES]; /* Status.reason; empty if none */
     int64_t retry_after_us;         /* the API server wants no other before; 0: it did not say */
     struct error error;
-    struct str answer; /* valid during `done` */
+    struct str response; /* valid during `done` */
     /* A write was sent and its outcome is not known, at least in one attempt: it may have been done. Then 409
      * and 404 may be our own doing. */
-    bool maybe_done;
+    bool maybe_applied;
 
     /* --- the client's --- */
     struct kube_transfer *transfer;

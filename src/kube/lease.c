@@ -11,13 +11,13 @@
 #define PATH "/apis/" API "/namespaces/"
 
 #define MARGIN_S 1
-#define MARGIN_NOTE \
+#define MARGIN_ANNOTATION \
     "election-agent/holder-counts-on" /* "15s from 2026-01-01T12:00:00.123456Z", its renewTime */
 #define MARGIN_BYTES 64
-#define FOR_EVER_S \
+#define UNLIMITED_S \
     INT32_MAX /* as good as "as long as it exists", for programs that take no duration for 0 s */
 
-static const char *const meta_kept[] = {"labels", "annotations", "ownerReferences", "finalizers"};
+static const char *const preserved_metadata[] = {"labels", "annotations", "ownerReferences", "finalizers"};
 static const char *const spec_known[] = {"holderIdentity", "leaseDurationSeconds", "leaseTransitions",
                                          "acquireTime", "renewTime"};
 
@@ -83,7 +83,7 @@ static bool is_pod(const json_t *owner)
     return kind != NULL && strcmp(kind, "Pod") == 0;
 }
 
-void kube_lease_own(struct kube_lease *lease, const char *pod_name, const char *pod_uid)
+void kube_lease_set_owner(struct kube_lease *lease, const char *pod_name, const char *pod_uid)
 {
     json_t *owners = json_object_get(lease->meta, "ownerReferences");
     for (size_t i = json_array_size(owners); i > 0; i--) {
@@ -121,31 +121,31 @@ static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
 
 /* From what the object says to what its holder counts on. Who writes without knowing the annotation leaves it as it is,
  * and changes renewTime. */
-static void take_margin_off(struct kube_lease *lease)
+static void remove_margin(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
-    if (lease->duration_s == FOR_EVER_S) {
+    if (lease->duration_s == UNLIMITED_S) {
         lease->duration_s = 0;
     } else if (lease->duration_s > MARGIN_S) {
         lease->duration_s -= MARGIN_S;
         margin_text(lease, text);
-        if (!str_eq(kube_lease_annotation(lease, MARGIN_NOTE), str_of(text))) {
+        if (!str_eq(kube_lease_annotation(lease, MARGIN_ANNOTATION), str_of(text))) {
             lease->duration_s += MARGIN_S;
         }
     }
 }
 
 /* And back, in a copy that is about to be written. */
-static void put_margin_on(struct kube_lease *lease)
+static void add_margin(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
     if (lease->holder[0] == '\0') {
-        kube_lease_remove_annotation(lease, MARGIN_NOTE);
+        kube_lease_remove_annotation(lease, MARGIN_ANNOTATION);
     } else if (lease->duration_s == 0) {
-        lease->duration_s = FOR_EVER_S;
-    } else if (lease->duration_s < FOR_EVER_S - MARGIN_S) {
+        lease->duration_s = UNLIMITED_S;
+    } else if (lease->duration_s < UNLIMITED_S - MARGIN_S) {
         margin_text(lease, text);
-        kube_lease_annotate(lease, MARGIN_NOTE, str_of(text));
+        kube_lease_annotate(lease, MARGIN_ANNOTATION, str_of(text));
         lease->duration_s += MARGIN_S;
     }
 }
@@ -186,7 +186,7 @@ static bool get_time(const json_t *object, const char *key, struct wall *out)
            (json_is_string(value) && kube_time_parse(str_of(json_string_value(value)), out));
 }
 
-static enum err wrong(const char *field, struct error *error)
+static enum err invalid_field(const char *field, struct error *error)
 {
     return error_set(error, EA_PROTOCOL, "a Lease's %s is invalid", field);
 }
@@ -194,30 +194,30 @@ static enum err wrong(const char *field, struct error *error)
 static enum err decode_meta(struct kube_lease *out, const json_t *meta, struct error *error)
 {
     if (!get_text(meta, "namespace", out->ns, sizeof out->ns)) {
-        return wrong("namespace", error);
+        return invalid_field("namespace", error);
     }
     if (!get_text(meta, "name", out->name, sizeof out->name) || out->name[0] == '\0') {
-        return wrong("name", error);
+        return invalid_field("name", error);
     }
     if (!get_text(meta, "uid", out->uid, sizeof out->uid)) {
-        return wrong("uid", error);
+        return invalid_field("uid", error);
     }
     if (!get_text(meta, "resourceVersion", out->version, sizeof out->version)) {
-        return wrong("resourceVersion", error);
+        return invalid_field("resourceVersion", error);
     }
-    for (size_t i = 0; i < ARRAY_LENGTH(meta_kept); i++) {
-        json_t *part = json_object_get(meta, meta_kept[i]);
+    for (size_t i = 0; i < ARRAY_LENGTH(preserved_metadata); i++) {
+        json_t *part = json_object_get(meta, preserved_metadata[i]);
         bool list = i >= 2;
         if (part == NULL || json_is_null(part)) {
             continue;
         }
         if (list ? !json_is_array(part) : !json_is_object(part)) {
-            return wrong(meta_kept[i], error);
+            return invalid_field(preserved_metadata[i], error);
         }
         if (out->meta == NULL) {
             out->meta = json_object();
         }
-        (void)json_object_set_new(out->meta, meta_kept[i], json_deep_copy(part));
+        (void)json_object_set_new(out->meta, preserved_metadata[i], json_deep_copy(part));
     }
     return EA_OK;
 }
@@ -226,26 +226,26 @@ static enum err decode_spec(struct kube_lease *out, const json_t *spec, struct e
 {
     int64_t duration;
     if (!get_text(spec, "holderIdentity", out->holder, sizeof out->holder)) {
-        return wrong("holderIdentity", error);
+        return invalid_field("holderIdentity", error);
     }
     if (!get_count(spec, "leaseDurationSeconds", &duration)) {
-        return wrong("leaseDurationSeconds", error);
+        return invalid_field("leaseDurationSeconds", error);
     }
     if (!get_count(spec, "leaseTransitions", &out->transitions)) {
-        return wrong("leaseTransitions", error);
+        return invalid_field("leaseTransitions", error);
     }
     if (!get_time(spec, "acquireTime", &out->acquired)) {
-        return wrong("acquireTime", error);
+        return invalid_field("acquireTime", error);
     }
     if (!get_time(spec, "renewTime", &out->renewed)) {
-        return wrong("renewTime", error);
+        return invalid_field("renewTime", error);
     }
     out->duration_s = (int32_t)duration;
     out->rest = copy_of(spec);
     for (size_t i = 0; out->rest != NULL && i < ARRAY_LENGTH(spec_known); i++) {
         (void)json_object_del(out->rest, spec_known[i]);
     }
-    take_margin_off(out);
+    remove_margin(out);
     return EA_OK;
 }
 
@@ -290,7 +290,7 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out)
     struct kube_lease copy = {.meta = NULL};
     kube_lease_copy(&copy, lease);
     lease = &copy;
-    put_margin_on(&copy);
+    add_margin(&copy);
     json_t *meta = copy.meta != NULL ? json_incref(copy.meta) : json_object();
     json_t *spec = copy.rest != NULL ? json_incref(copy.rest) : json_object();
     set_text(meta, "name", lease->name);
@@ -316,24 +316,24 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out)
 
 /* --- requests --- */
 
-static void on_answer(struct kube_request *request)
+static void on_response(struct kube_request *request)
 {
     struct kube_lease_call *call = CONTAINER_OF(request, struct kube_lease_call, request);
     json_t *doc;
     call->err = request->err;
     call->status = request->status;
-    call->maybe_done = request->maybe_done;
+    call->maybe_applied = request->maybe_applied;
     call->retry_after_us = request->retry_after_us;
     call->error = request->error;
     memcpy(call->reason, request->reason, sizeof call->reason);
     if (call->err == EA_OK) {
-        call->err = kube_json_parse(request->answer, &doc, &call->error);
+        call->err = kube_json_parse(request->response, &doc, &call->error);
         if (call->err == EA_OK) {
             call->err = kube_lease_decode(&call->lease, doc, &call->error);
             json_decref(doc);
         }
         /* It was done, whatever we make of the answer. */
-        call->maybe_done = call->maybe_done || (call->err != EA_OK && request->method != KUBE_GET);
+        call->maybe_applied = call->maybe_applied || (call->err != EA_OK && request->method != KUBE_GET);
     }
     json_t *meta = call->lease.meta; /* the call may be used again, or be gone, afterwards */
     json_t *rest = call->lease.rest;
@@ -342,8 +342,8 @@ static void on_answer(struct kube_request *request)
     json_decref(rest);
 }
 
-static void ask(struct kube *kube, struct kube_lease_call *call, enum kube_method method, const char *what,
-                const char *ns, const char *name, struct str body)
+static void send_request(struct kube *kube, struct kube_lease_call *call, enum kube_method method,
+                         const char *what, const char *ns, const char *name, struct str body)
 {
     struct buf path = BUF_EMPTY;
     buf_add_str(&path, STR(PATH));
@@ -364,8 +364,8 @@ static void ask(struct kube *kube, struct kube_lease_call *call, enum kube_metho
         .path = buf_str(&path),
         .body = body,
         .deadline = call->deadline,
-        .once = call->once,
-        .done = on_answer,
+        .no_retry = call->no_retry,
+        .done = on_response,
     };
     kube_send(kube, &call->request);
     buf_fini(&path);
@@ -373,14 +373,14 @@ static void ask(struct kube *kube, struct kube_lease_call *call, enum kube_metho
 
 void kube_lease_get(struct kube *kube, struct kube_lease_call *call, const char *ns, const char *name)
 {
-    ask(kube, call, KUBE_GET, "get leases", ns, name, str_from(NULL, 0));
+    send_request(kube, call, KUBE_GET, "get leases", ns, name, str_from(NULL, 0));
 }
 
 void kube_lease_create(struct kube *kube, struct kube_lease_call *call, const struct kube_lease *lease)
 {
     struct buf body = BUF_EMPTY;
     kube_lease_encode(lease, &body);
-    ask(kube, call, KUBE_POST, "create leases", lease->ns, NULL, buf_str(&body));
+    send_request(kube, call, KUBE_POST, "create leases", lease->ns, NULL, buf_str(&body));
     buf_fini(&body);
 }
 
@@ -389,7 +389,7 @@ void kube_lease_update(struct kube *kube, struct kube_lease_call *call, const st
     struct buf body = BUF_EMPTY;
     assert(lease->version[0] != '\0');
     kube_lease_encode(lease, &body);
-    ask(kube, call, KUBE_PUT, "update leases", lease->ns, lease->name, buf_str(&body));
+    send_request(kube, call, KUBE_PUT, "update leases", lease->ns, lease->name, buf_str(&body));
     buf_fini(&body);
 }
 
@@ -403,7 +403,7 @@ void kube_lease_cancel(struct kube_lease_call *call)
 struct kube_lease_watch {
     struct kube_watch *watch;
     struct kube_lease_watch_options options;
-    struct loop_task end;
+    struct loop_task free_task;
 };
 
 static void on_event(void *user, enum kube_event event, json_t *object)
@@ -447,17 +447,17 @@ struct kube_lease_watch *kube_lease_watch_start(struct kube *kube,
     return w;
 }
 
-static void run_end(struct loop *loop, struct loop_task *task)
+static void run_free(struct loop *loop, struct loop_task *task)
 {
-    mem_free(CONTAINER_OF(task, struct kube_lease_watch, end));
+    mem_free(CONTAINER_OF(task, struct kube_lease_watch, free_task));
 }
 
 void kube_lease_watch_stop(struct kube_lease_watch *w)
 {
     struct loop *loop = kube_watch_loop(w->watch);
     kube_watch_stop(w->watch);
-    w->end.run = run_end;
-    loop_at_end(loop, LOOP_STAGE_FREE, &w->end);
+    w->free_task.run = run_free;
+    loop_at_end(loop, LOOP_STAGE_FREE, &w->free_task);
 }
 
 void kube_lease_watch_relist(struct kube_lease_watch *w)

@@ -39,7 +39,7 @@ void kube_lease_annotate(struct kube_lease *lease, const char *key, struct str v
 void kube_lease_remove_annotation(struct kube_lease *lease, const char *key);
 
 /* Makes `uid` (of a v1 Pod) the one pod that owns it: the garbage collector removes the Lease with it. NULL: none does. */
-void kube_lease_own(struct kube_lease *lease, const char *pod_name, const char *pod_uid);
+void kube_lease_set_owner(struct kube_lease *lease, const char *pod_name, const char *pod_uid);
 /* The uid of the first pod among its owners; empty if there is none. */
 struct str kube_lease_owner(const struct kube_lease *lease);
 
@@ -50,8 +50,8 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out);
 /* A request about one Lease. The caller's memory until `done`; zero it before first use; may be used again after. */
 struct kube_lease_call {
     struct mono deadline;
-    bool once;    /* never tried again */
-    bool dry_run; /* of a write: it is checked and answered like any other, and not done */
+    bool no_retry; /* never tried again */
+    bool dry_run;  /* of a write: it is checked and answered like any other, and not done */
     void (*done)(struct kube_lease_call *call);
     void *user;
 
@@ -59,7 +59,7 @@ struct kube_lease_call {
      * The call's: valid during `done`. */
     enum err err;
     int status;
-    bool maybe_done;
+    bool maybe_applied;
     int64_t retry_after_us;
     char reason[KUBE_REASON_BYTES];
     struct error error;

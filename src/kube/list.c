@@ -4,9 +4,9 @@
 #include "base/mem.h"
 #include "kube/watch.h"
 
-static void next_page(struct kube_list *list);
+static void request_page(struct kube_list *list);
 
-static void end(struct kube_list *list, enum err err)
+static void finish_list(struct kube_list *list, enum err err)
 {
     list->err = err;
     list->error.code = err;
@@ -16,7 +16,7 @@ static void end(struct kube_list *list, enum err err)
     list->done(list);
 }
 
-static bool take_item(void *arg, json_t *object)
+static bool on_item(void *arg, json_t *object)
 {
     struct kube_list *list = arg;
     if (++list->n_items > KUBE_LIST_ITEMS_MAX) {
@@ -31,7 +31,7 @@ static bool take_item(void *arg, json_t *object)
     return true;
 }
 
-static bool take_bytes(struct kube_request *request, struct str bytes)
+static bool on_body(struct kube_request *request, struct str bytes)
 {
     struct kube_list *list = CONTAINER_OF(request, struct kube_list, request);
     list->n_bytes += bytes.n;
@@ -40,19 +40,19 @@ static bool take_bytes(struct kube_request *request, struct str bytes)
                                  list->what, KUBE_LIST_BYTES_MAX);
         return false;
     }
-    request->err = kube_items_feed(&list->items, bytes, take_item, list, &request->error);
+    request->err = kube_items_feed(&list->items, bytes, on_item, list, &request->error);
     return request->err == EA_OK;
 }
 
 /* The frame around the items: the version, and whether there is more. */
-static enum err read_frame(struct kube_list *list, bool *more)
+static enum err read_envelope(struct kube_list *list, bool *more)
 {
-    json_t *shell;
-    enum err err = kube_items_end(&list->items, &shell, &list->error);
+    json_t *envelope;
+    enum err err = kube_items_end(&list->items, &envelope, &list->error);
     if (err != EA_OK) {
         return err;
     }
-    const json_t *meta = json_object_get(shell, "metadata");
+    const json_t *meta = json_object_get(envelope, "metadata");
     const char *version = json_string_value(json_object_get(meta, "resourceVersion"));
     const char *next = json_string_value(json_object_get(meta, "continue"));
     if (version == NULL || strlen(version) >= sizeof list->version) {
@@ -66,7 +66,7 @@ static enum err read_frame(struct kube_list *list, bool *more)
     if (*more) {
         list->next = mem_dup(next, strlen(next) + 1);
     }
-    json_decref(shell);
+    json_decref(envelope);
     return err;
 }
 
@@ -77,20 +77,20 @@ static void on_page(struct kube_request *request)
     list->status = request->status;
     if (request->err != EA_OK) {
         list->error = request->error;
-        end(list, request->err);
+        finish_list(list, request->err);
         return;
     }
-    enum err err = read_frame(list, &more);
+    enum err err = read_envelope(list, &more);
     kube_items_fini(&list->items);
     kube_items_init(&list->items);
     if (err == EA_OK && more) {
-        next_page(list);
+        request_page(list);
     } else {
-        end(list, err);
+        finish_list(list, err);
     }
 }
 
-static void next_page(struct kube_list *list)
+static void request_page(struct kube_list *list)
 {
     struct buf path = BUF_EMPTY;
     buf_format(&path, "%s?limit=%u", list->path, list->page_size != 0 ? list->page_size : KUBE_PAGE_SIZE);
@@ -111,8 +111,8 @@ static void next_page(struct kube_list *list)
         .what = list->what,
         .path = buf_str(&path),
         .deadline = list->deadline,
-        .once = list->once,
-        .take = take_bytes,
+        .no_retry = list->no_retry,
+        .on_body = on_body,
         .done = on_page,
     };
     kube_send(list->kube, &list->request);
@@ -129,7 +129,7 @@ void kube_list_start(struct kube *kube, struct kube_list *list)
     list->status = 0;
     list->error = ERROR_NONE;
     kube_items_init(&list->items);
-    next_page(list);
+    request_page(list);
 }
 
 void kube_list_cancel(struct kube_list *list)

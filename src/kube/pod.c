@@ -6,31 +6,32 @@
 #include "base/mem.h"
 #include "kube/items.h"
 
-#define GRACE_S      30 /* of pods that don't say */
-#define GRACE_MOST_S 86400
-#define US_PER_S     INT64_C(1000000)
+#define DEFAULT_GRACE_S 30 /* of pods that don't say */
+#define GRACE_MAX_S     86400
+#define US_PER_S        INT64_C(1000000)
 
 /* A kubelet says Failed or Succeeded before all containers have ended, if it is in a hurry. */
-static bool is_over(const json_t *pod)
+static bool has_terminated(const json_t *pod)
 {
     const json_t *status = json_object_get(pod, "status");
     const char *phase = json_string_value(json_object_get(status, "phase"));
     const json_t *containers = json_object_get(status, "containerStatuses");
-    bool over = phase != NULL && (strcmp(phase, "Failed") == 0 || strcmp(phase, "Succeeded") == 0);
-    for (size_t i = 0; over && i < json_array_size(containers); i++) {
+    bool terminated = phase != NULL && (strcmp(phase, "Failed") == 0 || strcmp(phase, "Succeeded") == 0);
+    for (size_t i = 0; terminated && i < json_array_size(containers); i++) {
         const json_t *state = json_object_get(json_array_get(containers, i), "state");
-        over = json_object_get(state, "running") == NULL;
+        terminated = json_object_get(state, "running") == NULL;
     }
-    return over;
+    return terminated;
 }
 
 static int64_t grace_of(const json_t *pod)
 {
-    const json_t *told = json_object_get(json_object_get(pod, "metadata"), "deletionGracePeriodSeconds");
-    const json_t *usual = json_object_get(json_object_get(pod, "spec"), "terminationGracePeriodSeconds");
-    const json_t *grace = json_is_integer(told) ? told : usual;
-    int64_t s = json_is_integer(grace) ? json_integer_value(grace) : GRACE_S;
-    return (s < 0 ? 0 : s < GRACE_MOST_S ? s : GRACE_MOST_S) * US_PER_S;
+    const json_t *deletion_grace =
+        json_object_get(json_object_get(pod, "metadata"), "deletionGracePeriodSeconds");
+    const json_t *spec_grace = json_object_get(json_object_get(pod, "spec"), "terminationGracePeriodSeconds");
+    const json_t *grace = json_is_integer(deletion_grace) ? deletion_grace : spec_grace;
+    int64_t s = json_is_integer(grace) ? json_integer_value(grace) : DEFAULT_GRACE_S;
+    return (s < 0 ? 0 : s < GRACE_MAX_S ? s : GRACE_MAX_S) * US_PER_S;
 }
 
 static struct str text_at(const json_t *object, const char *key)
@@ -114,7 +115,7 @@ static void on_pod(struct kube_request *request)
     call->retry_after_us = request->retry_after_us;
     call->error = request->error;
     if (call->err == EA_OK) {
-        call->err = kube_json_parse(request->answer, &doc, &call->error);
+        call->err = kube_json_parse(request->response, &doc, &call->error);
     }
     if (call->err == EA_OK) {
         const json_t *meta = json_object_get(doc, "metadata");
@@ -125,7 +126,7 @@ static void on_pod(struct kube_request *request)
             memcpy(call->uid, uid.p, uid.n + 1);
         }
         call->terminating = json_is_string(json_object_get(meta, "deletionTimestamp"));
-        call->over = is_over(doc);
+        call->terminated = has_terminated(doc);
         call->grace_us = grace_of(doc);
         kube_pod_read_application(doc, call->container, &call->application);
     }
@@ -142,7 +143,7 @@ void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns,
     kube_escape(&path, str_of(name));
     call->kube = kube;
     call->uid[0] = '\0';
-    call->terminating = call->over = false;
+    call->terminating = call->terminated = false;
     call->request = (struct kube_request){
         .method = KUBE_GET,
         .what = "get pods",

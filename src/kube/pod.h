@@ -37,7 +37,7 @@ struct kube_pod_call {
     struct error error;
     char uid[KUBE_UID_BYTES];
     bool terminating; /* has a deletion timestamp */
-    bool over;        /* Failed or Succeeded, and no container runs: none ever will */
+    bool terminated;  /* Failed or Succeeded, and no container runs: none ever will */
     int64_t grace_us; /* in which its containers end once they are told to */
     struct kube_application application;
 

@@ -19,12 +19,12 @@
 #include "base/sm.h"
 #include "kube/client/internal.h"
 
-#define STREAM_S       300 /* asked of the server; a fifth more or less */
-#define STREAM_GRACE_S 20  /* it should have ended by then */
-#define LIST_MS        60000
-#define SHORT_MS       1000 /* a stream that lived less counts as a failure, or we would ask without end */
-#define GONE           410
-#define AWAY_MS        30000 /* who restores etcd stops the API server for longer */
+#define STREAM_S        300 /* asked of the server; a fifth more or less */
+#define STREAM_GRACE_S  20  /* it should have ended by then */
+#define LIST_MS         60000
+#define STREAM_MIN_MS   1000 /* a stream that lived less counts as a failure, or we would ask without end */
+#define STATUS_GONE     410
+#define RELIST_AFTER_MS 30000 /* who restores etcd stops the API server for longer */
 
 enum { LISTING, STREAMING, PAUSING, STOPPED, WATCH_STATES };
 
@@ -43,71 +43,73 @@ struct kube_watch {
     struct kube_request request;
     struct buf bytes; /* of the stream, not yet told */
     json_t *added;    /* of the list, not yet told; NULL: none */
-    struct loop_task tell;
-    struct loop_task end;
+    struct loop_task deliver_task;
+    struct loop_task free_task;
     struct loop_timer pause;
     struct mono opened; /* the present stream's head came; 0: not yet */
-    bool heard;         /* ... and this is to be told */
+    bool open_pending;  /* ... and this is to be told */
     bool synced;
-    bool broken;       /* and that was told, */
-    struct mono since; /* then */
-    bool relist;       /* the stream said 410, or somebody knows better */
-    unsigned failures; /* in a row */
+    bool broken;              /* and that was told, */
+    struct mono broken_since; /* then */
+    bool needs_relist;        /* the stream said 410, or somebody knows better */
+    unsigned failures;        /* in a row */
     char version[KUBE_VERSION_BYTES];
     struct error error;
 };
 
-static void list(struct kube_watch *w);
-static void stream(struct kube_watch *w);
+static void start_list(struct kube_watch *w);
+static void start_stream(struct kube_watch *w);
 
-static bool stopped(const struct kube_watch *w)
+static bool is_stopped(const struct kube_watch *w)
 {
     return sm_now(&w->sm) == STOPPED;
 }
 
-static void tell(struct kube_watch *w, enum kube_event event, json_t *object)
+static void emit(struct kube_watch *w, enum kube_event event, json_t *object)
 {
-    if (!stopped(w)) {
+    if (!is_stopped(w)) {
         w->options.on_event(w->options.user, event, object);
     }
 }
 
 /* --- failing --- */
 
-static void on_pause_over(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct kube_watch *w = CONTAINER_OF(timer, struct kube_watch, pause);
-    bool away = w->broken && mono_sub(loop_now(loop), w->since) >= AWAY_MS * INT64_C(1000);
-    if (w->synced && !w->relist && !away) {
-        stream(w);
+    bool long_outage =
+        w->broken && mono_sub(loop_now(loop), w->broken_since) >= RELIST_AFTER_MS * INT64_C(1000);
+    if (w->synced && !w->needs_relist && !long_outage) {
+        start_stream(w);
     } else {
-        list(w);
+        start_list(w);
     }
 }
 
-static void pause_for(struct kube_watch *w, int64_t retry_after_us)
+static void schedule_retry(struct kube_watch *w, int64_t retry_after_us)
 {
     struct loop *loop = kube_loop(w->kube);
     w->failures++;
     sm_move(&w->sm, PAUSING);
-    loop_timer_start(loop, &w->pause,
-                     mono_add_us(loop_now(loop), kube_pause_us(w->failures, retry_after_us, loop_rng(loop))));
+    loop_timer_start(
+        loop, &w->pause,
+        mono_add_us(loop_now(loop), kube_backoff_us(w->failures, retry_after_us, loop_rng(loop))));
 }
 
 static void fail(struct kube_watch *w, const struct error *error, int64_t retry_after_us)
 {
     w->error = *error;
-    pause_for(w, retry_after_us);
+    schedule_retry(w, retry_after_us);
     if (!w->broken) {
         w->broken = true;
-        w->since = loop_now(kube_loop(w->kube));
+        w->broken_since = loop_now(kube_loop(w->kube));
         log_warning("kube", "Kubernetes watch failed; changes are not detected until it is restored",
                     LOG_TEXT("watch", w->options.path), LOG_TEXT("why", error->text));
-        tell(w, KUBE_BROKEN, NULL);
+        emit(w, KUBE_BROKEN, NULL);
     }
 }
 
-static void heal(struct kube_watch *w)
+static void mark_restored(struct kube_watch *w)
 {
     w->error = ERROR_NONE;
     if (w->broken) {
@@ -129,16 +131,16 @@ static bool on_listed(struct kube_list *l, json_t *object)
         (void)error_set(&l->error, EA_NOMEM, "%s: out of memory", l->what);
         return false;
     }
-    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->tell);
+    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->deliver_task);
     return true;
 }
 
-static void tell_added(struct kube_watch *w)
+static void deliver_listed(struct kube_watch *w)
 {
     json_t *added = w->added;
     w->added = NULL;
     for (size_t i = 0; i < json_array_size(added); i++) {
-        tell(w, KUBE_ADDED, json_array_get(added, i));
+        emit(w, KUBE_ADDED, json_array_get(added, i));
     }
     json_decref(added);
 }
@@ -146,13 +148,13 @@ static void tell_added(struct kube_watch *w)
 static void on_list_done(struct kube_list *l)
 {
     struct kube_watch *w = l->user;
-    tell_added(w);
-    if (stopped(w)) {
+    deliver_listed(w);
+    if (is_stopped(w)) {
         return;
     }
-    if (l->status == GONE && w->failures == 0) { /* between two pages */
+    if (l->status == STATUS_GONE && w->failures == 0) { /* between two pages */
         w->failures = 1;
-        list(w);
+        start_list(w);
         return;
     }
     if (l->err != EA_OK) {
@@ -162,14 +164,14 @@ static void on_list_done(struct kube_list *l)
     memcpy(w->version, l->version, sizeof w->version);
     w->synced = true;
     /* Of a server that calls each list's version gone at once only a stream that lives is a success. */
-    w->failures = w->relist ? w->failures : 0;
-    w->relist = false;
-    heal(w);
-    stream(w);
-    tell(w, KUBE_SYNCED, NULL);
+    w->failures = w->needs_relist ? w->failures : 0;
+    w->needs_relist = false;
+    mark_restored(w);
+    start_stream(w);
+    emit(w, KUBE_SYNCED, NULL);
 }
 
-static void list(struct kube_watch *w)
+static void start_list(struct kube_watch *w)
 {
     struct loop *loop = kube_loop(w->kube);
     sm_move(&w->sm, LISTING);
@@ -180,13 +182,13 @@ static void list(struct kube_watch *w)
         .selector = w->options.selector,
         .field = w->options.field,
         .deadline = mono_add_ms(loop_now(loop), LIST_MS),
-        .once = true, /* how it is tried again is decided here, and told */
+        .no_retry = true, /* how it is tried again is decided here, and told */
         .item = on_listed,
         .done = on_list_done,
         .user = w,
     };
     kube_list_start(w->kube, &w->list);
-    tell(w, KUBE_LISTING, NULL);
+    emit(w, KUBE_LISTING, NULL);
 }
 
 /* --- the stream --- */
@@ -203,15 +205,15 @@ static bool set_version(struct kube_watch *w, const json_t *object)
 }
 
 /* The stream is over with a Status object in it. */
-static enum err told_error(struct kube_watch *w, const json_t *status, struct error *error)
+static enum err read_error_event(struct kube_watch *w, const json_t *status, struct error *error)
 {
     const char *message = json_string_value(json_object_get(status, "message"));
-    w->relist = json_integer_value(json_object_get(status, "code")) == GONE;
+    w->needs_relist = json_integer_value(json_object_get(status, "code")) == STATUS_GONE;
     return error_set_str(error, EA_UNAVAILABLE, w->options.what,
                          str_of(message != NULL ? message : "no reason given"));
 }
 
-static enum err tell_line(struct kube_watch *w, struct str line, struct error *error)
+static enum err deliver_line(struct kube_watch *w, struct str line, struct error *error)
 {
     static const struct {
         const char *type;
@@ -227,14 +229,14 @@ static enum err tell_line(struct kube_watch *w, struct str line, struct error *e
     if (type == NULL || !json_is_object(object)) {
         err = error_set(error, EA_PROTOCOL, "%s: an event without type or object", w->options.what);
     } else if (strcmp(type, "ERROR") == 0) {
-        err = told_error(w, object, error);
+        err = read_error_event(w, object, error);
     } else if (!set_version(w, object)) {
         err = error_set(error, EA_PROTOCOL, "%s: an event without resourceVersion", w->options.what);
     } else {
         w->failures = 0;
         for (size_t i = 0; i < ARRAY_LENGTH(events); i++) { /* others: bookmarks, and what is not known yet */
             if (strcmp(type, events[i].type) == 0) {
-                tell(w, events[i].event, object);
+                emit(w, events[i].event, object);
             }
         }
     }
@@ -242,32 +244,32 @@ static enum err tell_line(struct kube_watch *w, struct str line, struct error *e
     return err;
 }
 
-static enum err tell_stream(struct kube_watch *w, struct error *error)
+static enum err deliver_stream(struct kube_watch *w, struct error *error)
 {
     struct buf bytes = w->bytes;
     const char *at = bytes.p;
     const char *end = bytes.n > 0 ? bytes.p + bytes.n : bytes.p; /* there may be no bytes, and no pointer */
     enum err err = EA_OK;
     w->bytes = BUF_EMPTY;
-    if (w->heard) {
-        w->heard = false;
+    if (w->open_pending) {
+        w->open_pending = false;
         bool was_broken = w->broken;
-        heal(w);
+        mark_restored(w);
         if (was_broken) {
-            tell(w, KUBE_RESUMED, NULL);
+            emit(w, KUBE_RESUMED, NULL);
         }
     }
-    while (err == EA_OK && !stopped(w) && at < end) {
+    while (err == EA_OK && !is_stopped(w) && at < end) {
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         if (newline == NULL) {
             break;
         }
         if (newline > at) {
-            err = tell_line(w, str_from(at, (size_t)(newline - at)), error);
+            err = deliver_line(w, str_from(at, (size_t)(newline - at)), error);
         }
         at = newline + 1;
     }
-    if (err == EA_OK && !stopped(w) &&
+    if (err == EA_OK && !is_stopped(w) &&
         at < end) { /* half a line; nothing came meanwhile, curl was not asked */
         buf_add(&w->bytes, at, (size_t)(end - at));
     }
@@ -280,7 +282,7 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
     struct kube_watch *w = CONTAINER_OF(request, struct kube_watch, request);
     if (w->opened.us == 0) {
         w->opened = loop_now(kube_loop(w->kube));
-        w->heard = true;
+        w->open_pending = true;
     }
     /* All whole lines are told at the end of each turn: what stays is one object, and what one turn reads. */
     if (bytes.n > 2 * KUBE_ITEM_BYTES_MAX - w->bytes.n) {
@@ -289,47 +291,48 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
         return false;
     }
     buf_add_str(&w->bytes, bytes);
-    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->tell);
+    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->deliver_task);
     return true;
 }
 
-static void again(struct kube_watch *w)
+static void restart(struct kube_watch *w)
 {
-    if (w->relist) {
-        list(w);
+    if (w->needs_relist) {
+        start_list(w);
     } else {
-        stream(w);
+        start_stream(w);
     }
 }
 
-static void on_stream_over(struct kube_request *request)
+static void on_stream_done(struct kube_request *request)
 {
     struct kube_watch *w = CONTAINER_OF(request, struct kube_watch, request);
     struct error error = ERROR_NONE;
     struct mono opened = w->opened;
-    enum err err = tell_stream(w, &error);
+    enum err err = deliver_stream(w, &error);
     w->opened = (struct mono){0};
-    if (stopped(w)) {
+    if (is_stopped(w)) {
         return;
     }
-    bool lived = opened.us != 0 && mono_sub(loop_now(kube_loop(w->kube)), opened) >= SHORT_MS * INT64_C(1000);
-    w->failures = lived ? 0 : w->failures;
-    if (request->status == GONE && err == EA_OK) {
-        w->relist = true;
+    bool was_stable =
+        opened.us != 0 && mono_sub(loop_now(kube_loop(w->kube)), opened) >= STREAM_MIN_MS * INT64_C(1000);
+    w->failures = was_stable ? 0 : w->failures;
+    if (request->status == STATUS_GONE && err == EA_OK) {
+        w->needs_relist = true;
     }
-    if (w->relist && w->failures == 0) {
+    if (w->needs_relist && w->failures == 0) {
         w->failures = 1; /* the next one in a row waits */
-        list(w);
-    } else if (err != EA_OK || (request->err != EA_OK && !lived)) {
+        start_list(w);
+    } else if (err != EA_OK || (request->err != EA_OK && !was_stable)) {
         fail(w, err != EA_OK ? &error : &request->error, request->retry_after_us);
-    } else if (lived) {
-        again(w);
+    } else if (was_stable) {
+        restart(w);
     } else {
-        pause_for(w, request->retry_after_us);
+        schedule_retry(w, request->retry_after_us);
     }
 }
 
-static void stream(struct kube_watch *w)
+static void start_stream(struct kube_watch *w)
 {
     struct loop *loop = kube_loop(w->kube);
     int64_t seconds = rng_range(loop_rng(loop), STREAM_S * 4 / 5, STREAM_S * 6 / 5);
@@ -348,16 +351,16 @@ static void stream(struct kube_watch *w)
         kube_escape(&path, str_of(w->options.field));
     }
     w->opened = (struct mono){0};
-    w->heard = false;
+    w->open_pending = false;
     buf_clear(&w->bytes); /* an event that was cut off comes again */
     w->request = (struct kube_request){
         .method = KUBE_GET,
         .what = w->options.what,
         .path = buf_str(&path),
         .deadline = mono_add_ms(loop_now(loop), (seconds + STREAM_GRACE_S) * 1000),
-        .once = true, /* how it is tried again is decided here */
-        .take = on_bytes,
-        .done = on_stream_over,
+        .no_retry = true, /* how it is tried again is decided here */
+        .on_body = on_bytes,
+        .done = on_stream_done,
     };
     kube_send(w->kube, &w->request);
     buf_fini(&path);
@@ -365,25 +368,25 @@ static void stream(struct kube_watch *w)
 
 /* --- the end of the turn --- */
 
-static void on_tell(struct loop *loop, struct loop_task *task)
+static void run_deliver(struct loop *loop, struct loop_task *task)
 {
-    struct kube_watch *w = CONTAINER_OF(task, struct kube_watch, tell);
+    struct kube_watch *w = CONTAINER_OF(task, struct kube_watch, deliver_task);
     struct error error = ERROR_NONE;
-    tell_added(w);
-    if (stopped(w) || sm_now(&w->sm) != STREAMING) {
+    deliver_listed(w);
+    if (is_stopped(w) || sm_now(&w->sm) != STREAMING) {
         return;
     }
-    enum err err = tell_stream(w, &error);
-    if (stopped(w) || (err == EA_OK && !w->relist)) {
+    enum err err = deliver_stream(w, &error);
+    if (is_stopped(w) || (err == EA_OK && !w->needs_relist)) {
         return;
     }
     kube_cancel(w->kube, &w->request);
     w->opened = (struct mono){0};
-    if (w->relist && w->failures == 0) {
+    if (w->needs_relist && w->failures == 0) {
         w->failures = 1;
-        list(w);
+        start_list(w);
     } else if (err == EA_OK) {
-        pause_for(w, 0);
+        schedule_retry(w, 0);
     } else {
         fail(w, &error, 0);
     }
@@ -391,7 +394,7 @@ static void on_tell(struct loop *loop, struct loop_task *task)
 
 /* --- life --- */
 
-static const char *copy(const char *text)
+static const char *copy_optional(const char *text)
 {
     return text != NULL ? mem_text(str_of(text)) : NULL;
 }
@@ -402,21 +405,21 @@ struct kube_watch *kube_watch_start(struct kube *kube, const struct kube_watch_o
     struct loop *loop = kube_loop(kube);
     w->kube = kube;
     w->options = *options;
-    w->options.path = copy(options->path);
-    w->options.selector = copy(options->selector);
-    w->options.field = copy(options->field);
-    w->tell.run = on_tell;
-    w->pause.fire = on_pause_over;
+    w->options.path = copy_optional(options->path);
+    w->options.selector = copy_optional(options->selector);
+    w->options.field = copy_optional(options->field);
+    w->deliver_task.run = run_deliver;
+    w->pause.fire = on_retry_timer;
     sm_init(&w->sm, states, WATCH_STATES, PAUSING);
     loop_timer_start(loop, &w->pause, loop_now(loop)); /* nothing is told inside here */
     return w;
 }
 
-static void run_end(struct loop *loop, struct loop_task *task)
+static void run_free(struct loop *loop, struct loop_task *task)
 {
-    struct kube_watch *w = CONTAINER_OF(task, struct kube_watch, end);
-    if (w->tell.queued) { /* in the next turn it will not be */
-        loop_at_end(loop, LOOP_STAGE_FREE, &w->end);
+    struct kube_watch *w = CONTAINER_OF(task, struct kube_watch, free_task);
+    if (w->deliver_task.queued) { /* in the next turn it will not be */
+        loop_at_end(loop, LOOP_STAGE_FREE, &w->free_task);
         return;
     }
     mem_free((char *)w->options.path);
@@ -434,8 +437,8 @@ void kube_watch_stop(struct kube_watch *w)
     kube_cancel(w->kube, &w->request);
     loop_timer_stop(loop, &w->pause);
     sm_move(&w->sm, STOPPED);
-    w->end.run = run_end;
-    loop_at_end(loop, LOOP_STAGE_FREE, &w->end);
+    w->free_task.run = run_free;
+    loop_at_end(loop, LOOP_STAGE_FREE, &w->free_task);
 }
 
 struct loop *kube_watch_loop(const struct kube_watch *w)
@@ -445,8 +448,8 @@ struct loop *kube_watch_loop(const struct kube_watch *w)
 
 void kube_watch_relist(struct kube_watch *w)
 {
-    w->relist = true;
-    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->tell);
+    w->needs_relist = true;
+    loop_at_end(kube_loop(w->kube), LOOP_STAGE_STORE, &w->deliver_task);
 }
 
 const struct error *kube_watch_error(const struct kube_watch *w)

@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 
-struct entry {
+struct tracked_election {
     struct map_node node;
     struct list link; /* in table.by_age */
     struct mono first;
@@ -22,33 +22,33 @@ struct entry {
     char bytes[];
 };
 
-struct table {
+struct tracking_table {
     pthread_mutex_t lock;
     struct map map;
     struct list by_age; /* least recently updated first */
     atomic_size_t n;
-    int64_t kept_us;
+    int64_t retention_us;
     uint64_t seed;
 };
 
 struct metrics_elections {
-    struct table changing;
-    struct table vacant;
-    struct table vacant_groups;
+    struct tracking_table changing;
+    struct tracking_table vacant;
+    struct tracking_table vacant_groups;
 };
 
 /* --- tables; the caller holds the lock --- */
 
-static uint64_t hash_of(const struct table *table, struct str kind, struct str election)
+static uint64_t hash_of(const struct tracking_table *table, struct str kind, struct str election)
 {
     return str_hash(election, str_hash(kind, table->seed));
 }
 
-static struct entry *find(const struct table *table, struct str kind, struct str election)
+static struct tracked_election *find(const struct tracking_table *table, struct str kind, struct str election)
 {
     uint64_t hash = hash_of(table, kind, election);
     for (struct map_node *node = map_first(&table->map, hash); node != NULL; node = map_next(node, hash)) {
-        struct entry *entry = CONTAINER_OF(node, struct entry, node);
+        struct tracked_election *entry = CONTAINER_OF(node, struct tracked_election, node);
         if (str_eq(entry->kind, kind) && str_eq(entry->election, election)) {
             return entry;
         }
@@ -56,7 +56,7 @@ static struct entry *find(const struct table *table, struct str kind, struct str
     return NULL;
 }
 
-static void drop(struct table *table, struct entry *entry)
+static void drop(struct tracking_table *table, struct tracked_election *entry)
 {
     map_remove(&table->map, &entry->node);
     list_remove(&entry->link);
@@ -64,12 +64,12 @@ static void drop(struct table *table, struct entry *entry)
     mem_free(entry);
 }
 
-/* Drops expired entries, and the oldest ones beyond `most`. */
-static void trim(struct table *table, struct mono now, size_t most)
+/* Drops expired entries, and the oldest ones beyond `max_entries`. */
+static void trim(struct tracking_table *table, struct mono now, size_t max_entries)
 {
     for (struct list *at = table->by_age.next; at != &table->by_age;) {
-        struct entry *entry = CONTAINER_OF(at, struct entry, link);
-        if (table->map.nodes <= most && mono_sub(now, entry->last) < table->kept_us) {
+        struct tracked_election *entry = CONTAINER_OF(at, struct tracked_election, link);
+        if (table->map.nodes <= max_entries && mono_sub(now, entry->last) < table->retention_us) {
             return;
         }
         at = at->next;
@@ -78,17 +78,18 @@ static void trim(struct table *table, struct mono now, size_t most)
 }
 
 /* Finds or adds the entry, and makes it the newest. The caller sets `last`. */
-static struct entry *touch(struct table *table, struct str kind, struct str election, struct mono now)
+static struct tracked_election *touch(struct tracking_table *table, struct str kind, struct str election,
+                                      struct mono now)
 {
     trim(table, now, METRICS_TRACKED_MAX);
-    struct entry *entry = find(table, kind, election);
+    struct tracked_election *entry = find(table, kind, election);
     if (entry != NULL) {
         list_move(&table->by_age, &entry->link);
         return entry;
     }
     trim(table, now, METRICS_TRACKED_MAX - 1);
     entry = mem_alloc(sizeof *entry + kind.n + election.n);
-    *entry = (struct entry){.first = now, .last = now};
+    *entry = (struct tracked_election){.first = now, .last = now};
     entry->kind = str_from(memcpy(entry->bytes, kind.p, kind.n), kind.n);
     entry->election = str_from(memcpy(entry->bytes + kind.n, election.p, election.n), election.n);
     map_add(&table->map, &entry->node, hash_of(table, kind, election));
@@ -99,16 +100,16 @@ static struct entry *touch(struct table *table, struct str kind, struct str elec
 
 /* --- lifecycle --- */
 
-static void table_init(struct table *table, int64_t kept_us, uint64_t seed)
+static void table_init(struct tracking_table *table, int64_t retention_us, uint64_t seed)
 {
     pthread_mutex_init(&table->lock, NULL);
     map_init(&table->map);
     list_init(&table->by_age);
-    table->kept_us = kept_us;
+    table->retention_us = retention_us;
     table->seed = seed;
 }
 
-static void table_fini(struct table *table)
+static void table_fini(struct tracking_table *table)
 {
     trim(table, (struct mono){0}, 0);
     map_fini(&table->map);
@@ -134,7 +135,7 @@ void metrics_elections_free(struct metrics_elections *elections)
 
 /* --- input --- */
 
-static int64_t windows_since_last(const struct entry *entry, struct mono now)
+static int64_t windows_since_last(const struct tracked_election *entry, struct mono now)
 {
     return now.us / METRICS_WINDOW_US - entry->last.us / METRICS_WINDOW_US;
 }
@@ -142,9 +143,9 @@ static int64_t windows_since_last(const struct entry *entry, struct mono now)
 void metrics_elections_new_leader(struct metrics_elections *elections, struct str kind, struct str election,
                                   struct mono now)
 {
-    struct table *table = &elections->changing;
+    struct tracking_table *table = &elections->changing;
     pthread_mutex_lock(&table->lock);
-    struct entry *entry = touch(table, kind, election, now);
+    struct tracked_election *entry = touch(table, kind, election, now);
     int64_t windows = windows_since_last(entry, now);
     if (windows > 0) {
         entry->recent[1] = windows == 1 ? entry->recent[0] : 0;
@@ -159,32 +160,32 @@ void metrics_elections_new_leader(struct metrics_elections *elections, struct st
 
 void metrics_elections_mark_job(struct metrics_elections *elections, struct str kind, struct str election)
 {
-    struct table *table = &elections->changing;
+    struct tracking_table *table = &elections->changing;
     pthread_mutex_lock(&table->lock);
-    struct entry *entry = find(table, kind, election);
+    struct tracked_election *entry = find(table, kind, election);
     if (entry != NULL) {
         entry->is_job = true;
     }
     pthread_mutex_unlock(&table->lock);
 }
 
-static void record_vacancy(struct table *table, struct str kind, struct str election, const char *reason,
-                           struct mono now)
+static void record_vacancy(struct tracking_table *table, struct str kind, struct str election,
+                           const char *reason, struct mono now)
 {
     pthread_mutex_lock(&table->lock);
-    struct entry *entry = touch(table, kind, election, now);
+    struct tracked_election *entry = touch(table, kind, election, now);
     entry->last = now;
     entry->reason = reason != NULL ? reason : entry->reason;
     pthread_mutex_unlock(&table->lock);
 }
 
-static void forget_vacancy(struct table *table, struct str kind, struct str election)
+static void forget_vacancy(struct tracking_table *table, struct str kind, struct str election)
 {
     if (atomic_load_explicit(&table->n, memory_order_relaxed) == 0) {
         return;
     }
     pthread_mutex_lock(&table->lock);
-    struct entry *entry = find(table, kind, election);
+    struct tracked_election *entry = find(table, kind, election);
     if (entry != NULL) {
         drop(table, entry);
     }
@@ -215,7 +216,7 @@ void metrics_elections_group(struct metrics_elections *elections, struct str kin
 /* --- output --- */
 
 struct ranked {
-    const struct entry *entry;
+    const struct tracked_election *entry;
     int64_t rank;
 };
 
@@ -226,10 +227,10 @@ static bool outranks(struct ranked a, struct ranked b)
 }
 
 /* Lists the entries with the highest positive rank. */
-static void select_top(struct table *table, struct mono now,
-                       int64_t (*rank)(const struct entry *entry, struct mono now),
-                       uint64_t (*value)(const struct entry *entry, struct mono now), struct arena *arena,
-                       struct metrics_election_list *out)
+static void select_top(struct tracking_table *table, struct mono now,
+                       int64_t (*rank)(const struct tracked_election *entry, struct mono now),
+                       uint64_t (*value)(const struct tracked_election *entry, struct mono now),
+                       struct arena *arena, struct metrics_election_list *out)
 {
     struct ranked top[METRICS_NAMED_MAX + 1];
     size_t n = 0;
@@ -237,7 +238,7 @@ static void select_top(struct table *table, struct mono now,
     pthread_mutex_lock(&table->lock);
     trim(table, now, METRICS_TRACKED_MAX);
     for (const struct list *at = table->by_age.next; at != &table->by_age; at = at->next) {
-        const struct entry *entry = CONTAINER_OF(at, struct entry, link);
+        const struct tracked_election *entry = CONTAINER_OF(at, struct tracked_election, link);
         struct ranked next = {entry, rank(entry, now)};
         if (next.rank <= 0) {
             continue;
@@ -251,7 +252,7 @@ static void select_top(struct table *table, struct mono now,
         out->total++;
     }
     for (size_t i = 0; i < n; i++) {
-        const struct entry *entry = top[i].entry;
+        const struct tracked_election *entry = top[i].entry;
         out->rows[i] = (struct metrics_election){.kind = arena_str(arena, entry->kind),
                                                  .election = arena_str(arena, entry->election),
                                                  .reason = entry->reason != NULL ? entry->reason : "unknown",
@@ -261,14 +262,14 @@ static void select_top(struct table *table, struct mono now,
     pthread_mutex_unlock(&table->lock);
 }
 
-static int64_t recent_leaders(const struct entry *entry, struct mono now)
+static int64_t recent_leaders(const struct tracked_election *entry, struct mono now)
 {
     int64_t windows = windows_since_last(entry, now);
     int64_t recent = (windows <= 1 ? (int64_t)entry->recent[0] : 0) + (windows <= 0 ? entry->recent[1] : 0);
     return entry->is_job || recent < METRICS_RECENT_MIN ? 0 : recent;
 }
 
-static uint64_t all_leaders(const struct entry *entry, struct mono now)
+static uint64_t all_leaders(const struct tracked_election *entry, struct mono now)
 {
     return entry->leaders;
 }
@@ -279,12 +280,12 @@ void metrics_elections_changing(struct metrics_elections *elections, struct mono
     select_top(&elections->changing, now, recent_leaders, all_leaders, arena, out);
 }
 
-static uint64_t vacant_seconds(const struct entry *entry, struct mono now)
+static uint64_t vacant_seconds(const struct tracked_election *entry, struct mono now)
 {
     return (uint64_t)(mono_sub(now, entry->first) / 1000000);
 }
 
-static int64_t vacant_us(const struct entry *entry, struct mono now)
+static int64_t vacant_us(const struct tracked_election *entry, struct mono now)
 {
     int64_t us = mono_sub(now, entry->first);
     return us >= 1000000 ? us : 0;

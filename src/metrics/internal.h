@@ -27,7 +27,7 @@ struct worker_series {
 };
 
 struct metrics_worker {
-    char before[CACHE_LINE_BYTES];
+    char padding_before[CACHE_LINE_BYTES];
     struct metrics *metrics;
     worker_counter begun[METRICS_ACTION_COUNT];
     struct worker_histogram requests[METRICS_ACTION_COUNT][2]; /* [fail, success]; their sum is what ended */
@@ -39,12 +39,12 @@ struct metrics_worker {
     /* Filled in order; a series is complete when n_series counts it. */
     struct worker_series *series[METRICS_STORE_SERIES_MAX + 2];
     _Atomic(unsigned) n_series;
-    char after[CACHE_LINE_BYTES];
+    char padding_after[CACHE_LINE_BYTES];
 };
 
 struct metrics {
-    unsigned workers;
-    struct metrics_worker **worker;
+    unsigned n_workers;
+    struct metrics_worker **workers;
     int64_t
         bounds_us[METRICS_BUCKETS_MAX]; /* upper bounds: a duration belongs to the first that is not below */
     double bounds_s[METRICS_BUCKETS_MAX];

@@ -15,16 +15,17 @@
 #define KINDS_SLOTS 256 /* a power of two, more than twice METRICS_KINDS_MAX */
 #define KINDS_OTHER METRICS_KINDS_MAX
 
-struct kind {
+struct kinds_entry {
     uint64_t hash;
     unsigned index; /* of its counters: 0 .. METRICS_KINDS_MAX - 1 */
     struct str name;
 };
 
 struct kinds {
-    pthread_mutex_t adding;
-    _Atomic(struct kind *) slots[KINDS_SLOTS]; /* open addressing, linear probing, nothing is removed */
-    _Atomic(struct kind *) by_index[METRICS_KINDS_MAX]; /* in the order they came */
+    pthread_mutex_t add_lock;
+    _Atomic(struct kinds_entry *)
+        slots[KINDS_SLOTS]; /* open addressing, linear probing, nothing is removed */
+    _Atomic(struct kinds_entry *) by_index[METRICS_KINDS_MAX]; /* in the order they came */
     _Atomic(unsigned) count;
 };
 

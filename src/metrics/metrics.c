@@ -57,12 +57,12 @@ struct metrics *metrics_new(const struct metrics_options *options)
     }
     buf_add_str(&labels, STR("\""));
     metrics->labels = buf_str(&labels);
-    metrics->workers = options->workers;
+    metrics->n_workers = options->n_workers;
     /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
-    metrics->worker = mem_zalloc(options->workers * sizeof *metrics->worker);
-    for (unsigned i = 0; i < options->workers; i++) {
-        metrics->worker[i] = mem_zalloc(sizeof **metrics->worker);
-        metrics->worker[i]->metrics = metrics;
+    metrics->workers = mem_zalloc(options->n_workers * sizeof *metrics->workers);
+    for (unsigned i = 0; i < options->n_workers; i++) {
+        metrics->workers[i] = mem_zalloc(sizeof **metrics->workers);
+        metrics->workers[i]->metrics = metrics;
     }
     return metrics;
 }
@@ -72,14 +72,14 @@ void metrics_free(struct metrics *metrics)
     if (metrics == NULL) {
         return;
     }
-    for (unsigned i = 0; i < metrics->workers; i++) {
-        struct metrics_worker *worker = metrics->worker[i];
+    for (unsigned i = 0; i < metrics->n_workers; i++) {
+        struct metrics_worker *worker = metrics->workers[i];
         for (unsigned k = 0; k < worker->n_series; k++) {
             mem_free(worker->series[k]);
         }
         mem_free(worker);
     }
-    mem_free(metrics->worker);
+    mem_free(metrics->workers);
     kinds_fini(&metrics->kinds);
     metrics_elections_free(metrics->elections);
     metrics_jobs_free(metrics->jobs);
@@ -92,8 +92,8 @@ void metrics_free(struct metrics *metrics)
 
 struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker)
 {
-    assert(worker < metrics->workers);
-    return metrics->worker[worker];
+    assert(worker < metrics->n_workers);
+    return metrics->workers[worker];
 }
 
 struct metrics_elections *metrics_elections(struct metrics *metrics)

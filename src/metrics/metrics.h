@@ -50,7 +50,7 @@ enum metrics_action {
 };
 
 struct metrics_options {
-    unsigned workers;
+    unsigned n_workers;
     struct str agent;      /* the constant labels */
     struct str zone;       /* empty: none */
     const double *buckets; /* of request_duration_seconds, ascending, in seconds; copied */

@@ -57,7 +57,7 @@ static int64_t count_open_fds(void)
     return process_list_fds("/proc/self/fd");
 }
 
-void process_read(struct process_facts *out)
+void process_read(struct process_stats *out)
 {
     struct rusage usage;
     struct rlimit limit;

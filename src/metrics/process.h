@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct process_facts {
+struct process_stats {
     int64_t cpu_us;
     /* Below 0: could not be found out. */
     int64_t resident_bytes;
@@ -15,7 +15,7 @@ struct process_facts {
 };
 
 /* From /proc and getrusage(); any thread. */
-void process_read(struct process_facts *out);
+void process_read(struct process_stats *out);
 
 /* How many file descriptors the directory /proc/self/fd lists, without the one that lists them: what is left
  * before Linux 6.2. Below 0: cannot be listed. */

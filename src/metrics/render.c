@@ -14,10 +14,10 @@
 #include "metrics/jobs.h"
 #include "metrics/process.h"
 
-struct page {
+struct scrape {
     struct metrics *metrics;
     const struct metrics_gauges *gauges; /* may be NULL */
-    const struct process_facts *process;
+    const struct process_stats *process;
     bool openmetrics;
     struct buf *out;
     struct metrics_election_list changing;
@@ -26,7 +26,7 @@ struct page {
 };
 
 /* A histogram with its lanes added up. */
-struct total {
+struct histogram_total {
     uint64_t buckets[METRICS_BUCKETS_MAX + 1];
     uint64_t sum_us;
 };
@@ -49,30 +49,30 @@ void metrics_add_label_value(struct buf *out, struct str value)
 }
 
 /* name{agent="x" and leaves the braces open for more labels. */
-static void begin_sample(struct page *page, enum metrics_id id, const char *suffix)
+static void begin_sample(struct scrape *scrape, enum metrics_id id, const char *suffix)
 {
-    buf_add_str(page->out, str_of(metrics_families[id].name));
-    buf_add_str(page->out, str_of(suffix));
-    buf_add_str(page->out, STR("{"));
-    buf_add_str(page->out, page->metrics->labels);
+    buf_add_str(scrape->out, str_of(metrics_families[id].name));
+    buf_add_str(scrape->out, str_of(suffix));
+    buf_add_str(scrape->out, STR("{"));
+    buf_add_str(scrape->out, scrape->metrics->labels);
 }
 
-static void add_label(struct page *page, const char *name, struct str value)
+static void add_label(struct scrape *scrape, const char *name, struct str value)
 {
-    buf_format(page->out, ",%s=\"", name);
-    metrics_add_label_value(page->out, value);
-    buf_add_str(page->out, STR("\""));
+    buf_format(scrape->out, ",%s=\"", name);
+    metrics_add_label_value(scrape->out, value);
+    buf_add_str(scrape->out, STR("\""));
 }
 
-static void end_sample(struct page *page, uint64_t value)
+static void end_sample(struct scrape *scrape, uint64_t value)
 {
-    buf_add_str(page->out, STR("} "));
-    buf_add_u64(page->out, value);
-    buf_add_str(page->out, STR("\n"));
+    buf_add_str(scrape->out, STR("} "));
+    buf_add_u64(scrape->out, value);
+    buf_add_str(scrape->out, STR("\n"));
 }
 
 /* Whole microseconds as seconds, exactly; without zeros at the end. */
-static void end_sample_us(struct page *page, uint64_t us)
+static void end_sample_us(struct scrape *scrape, uint64_t us)
 {
     char text[40];
     int n = snprintf(text, sizeof text, "%" PRIu64 ".%06" PRIu64, us / 1000000, us % 1000000);
@@ -80,10 +80,10 @@ static void end_sample_us(struct page *page, uint64_t us)
         n--;
     }
     n -= text[n - 1] == '.';
-    buf_format(page->out, "} %.*s\n", n, text);
+    buf_format(scrape->out, "} %.*s\n", n, text);
 }
 
-static void add_histogram(struct total *total, const struct worker_histogram *histogram)
+static void add_histogram(struct histogram_total *total, const struct worker_histogram *histogram)
 {
     for (size_t i = 0; i <= METRICS_BUCKETS_MAX; i++) {
         total->buckets[i] += worker_read(&histogram->buckets[i]);
@@ -92,50 +92,50 @@ static void add_histogram(struct total *total, const struct worker_histogram *hi
 }
 
 /* The label `le`. OpenMetrics wants whole numbers with a fraction, so that a bound has one spelling. */
-static void add_bound(struct page *page, size_t i)
+static void add_bound(struct scrape *scrape, size_t i)
 {
-    if (i == page->metrics->n_bounds) {
-        add_label(page, "le", STR("+Inf"));
+    if (i == scrape->metrics->n_bounds) {
+        add_label(scrape, "le", STR("+Inf"));
         return;
     }
     char text[40];
-    double bound = page->metrics->bounds_s[i];
+    double bound = scrape->metrics->bounds_s[i];
     for (int digits = 1; digits <= 17; digits++) {
         snprintf(text, sizeof text - 2, "%.*g", digits, bound);
         if (strtod(text, NULL) == bound) {
             break;
         }
     }
-    if (page->openmetrics && strpbrk(text, ".e") == NULL) {
+    if (scrape->openmetrics && strpbrk(text, ".e") == NULL) {
         memcpy(text + strlen(text), ".0", sizeof ".0");
     }
-    add_label(page, "le", str_of(text));
+    add_label(scrape, "le", str_of(text));
 }
 
 /* `labels` writes the labels that tell this histogram from others of its family. */
-static void histogram_samples(struct page *page, enum metrics_id id, const struct total *total,
+static void histogram_samples(struct scrape *scrape, enum metrics_id id, const struct histogram_total *total,
                               const char *const labels[][2], size_t n_labels)
 {
     uint64_t cumulative = 0;
-    for (size_t i = 0; i <= page->metrics->n_bounds; i++) {
-        begin_sample(page, id, "_bucket");
+    for (size_t i = 0; i <= scrape->metrics->n_bounds; i++) {
+        begin_sample(scrape, id, "_bucket");
         for (size_t k = 0; k < n_labels; k++) {
-            add_label(page, labels[k][0], str_of(labels[k][1]));
+            add_label(scrape, labels[k][0], str_of(labels[k][1]));
         }
-        add_bound(page, i);
+        add_bound(scrape, i);
         cumulative += total->buckets[i];
-        end_sample(page, cumulative);
+        end_sample(scrape, cumulative);
     }
-    begin_sample(page, id, "_sum");
+    begin_sample(scrape, id, "_sum");
     for (size_t k = 0; k < n_labels; k++) {
-        add_label(page, labels[k][0], str_of(labels[k][1]));
+        add_label(scrape, labels[k][0], str_of(labels[k][1]));
     }
-    end_sample_us(page, total->sum_us);
-    begin_sample(page, id, "_count");
+    end_sample_us(scrape, total->sum_us);
+    begin_sample(scrape, id, "_count");
     for (size_t k = 0; k < n_labels; k++) {
-        add_label(page, labels[k][0], str_of(labels[k][1]));
+        add_label(scrape, labels[k][0], str_of(labels[k][1]));
     }
-    end_sample(page, cumulative);
+    end_sample(scrape, cumulative);
 }
 
 static const char *status_name(bool success)
@@ -143,17 +143,17 @@ static const char *status_name(bool success)
     return success ? "success" : "fail";
 }
 
-static void samples_request_duration(struct page *page)
+static void samples_request_duration(struct scrape *scrape)
 {
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         for (int success = 1; success >= 0; success--) {
-            struct total total = {.sum_us = 0};
-            for (unsigned i = 0; i < page->metrics->workers; i++) {
-                add_histogram(&total, &page->metrics->worker[i]->requests[action][success]);
+            struct histogram_total total = {.sum_us = 0};
+            for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
+                add_histogram(&total, &scrape->metrics->workers[i]->requests[action][success]);
             }
             const char *const labels[][2] = {{"action", metrics_action_names[action]},
                                              {"status", status_name(success != 0)}};
-            histogram_samples(page, METRICS_ID_request_duration, &total, labels, ARRAY_LENGTH(labels));
+            histogram_samples(scrape, METRICS_ID_request_duration, &total, labels, ARRAY_LENGTH(labels));
         }
     }
 }
@@ -168,55 +168,55 @@ static uint64_t count_ended(const struct metrics_worker *worker, unsigned action
     return ended;
 }
 
-static void samples_requests_in_flight(struct page *page)
+static void samples_requests_in_flight(struct scrape *scrape)
 {
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         uint64_t in_flight = 0;
-        for (unsigned i = 0; i < page->metrics->workers; i++) {
+        for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
             /* Read without order: a request may show as ended before it shows as begun. */
-            uint64_t ended = count_ended(page->metrics->worker[i], action);
-            uint64_t begun = worker_read(&page->metrics->worker[i]->begun[action]);
+            uint64_t ended = count_ended(scrape->metrics->workers[i], action);
+            uint64_t begun = worker_read(&scrape->metrics->workers[i]->begun[action]);
             in_flight += begun > ended ? begun - ended : 0;
         }
-        begin_sample(page, METRICS_ID_requests_in_flight, "");
-        add_label(page, "action", str_of(metrics_action_names[action]));
-        end_sample(page, in_flight);
+        begin_sample(scrape, METRICS_ID_requests_in_flight, "");
+        add_label(scrape, "action", str_of(metrics_action_names[action]));
+        end_sample(scrape, in_flight);
     }
 }
 
-static void samples_streams(struct page *page)
+static void samples_streams(struct scrape *scrape)
 {
     static const enum metrics_action types[] = {METRICS_OBSERVE, METRICS_HOLD};
     for (size_t i = 0; i < ARRAY_LENGTH(types); i++) {
         uint64_t open = 0;
-        for (unsigned worker = 0; worker < page->metrics->workers; worker++) {
-            open += worker_read(&page->metrics->worker[worker]->streams[types[i]]);
+        for (unsigned worker = 0; worker < scrape->metrics->n_workers; worker++) {
+            open += worker_read(&scrape->metrics->workers[worker]->streams[types[i]]);
         }
-        begin_sample(page, METRICS_ID_streams, "");
-        add_label(page, "type", str_of(metrics_action_names[types[i]]));
-        end_sample(page, open);
+        begin_sample(scrape, METRICS_ID_streams, "");
+        add_label(scrape, "type", str_of(metrics_action_names[types[i]]));
+        end_sample(scrape, open);
     }
 }
 
-static void samples_unavailable(struct page *page)
+static void samples_unavailable(struct scrape *scrape)
 {
     uint64_t total = 0;
-    for (unsigned i = 0; i < page->metrics->workers; i++) {
-        total += worker_read(&page->metrics->worker[i]->unavailable);
+    for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
+        total += worker_read(&scrape->metrics->workers[i]->unavailable);
     }
-    begin_sample(page, METRICS_ID_unavailable, "");
-    end_sample(page, total);
+    begin_sample(scrape, METRICS_ID_unavailable, "");
+    end_sample(scrape, total);
 }
 
-static struct str kind_label(struct page *page, unsigned index)
+static struct str kind_label(struct scrape *scrape, unsigned index)
 {
-    return index == KINDS_OTHER ? STR("other") : kinds_name(&page->metrics->kinds, index);
+    return index == KINDS_OTHER ? STR("other") : kinds_name(&scrape->metrics->kinds, index);
 }
 
 /* What counts under kind `index` must not be two series when a client has a kind of the name "other". */
-static bool is_named_other(struct page *page, unsigned index)
+static bool is_named_other(struct scrape *scrape, unsigned index)
 {
-    return index != KINDS_OTHER && str_eq(kinds_name(&page->metrics->kinds, index), STR("other"));
+    return index != KINDS_OTHER && str_eq(kinds_name(&scrape->metrics->kinds, index), STR("other"));
 }
 
 struct election_counts {
@@ -230,257 +230,257 @@ static void count_elections(void *row_arg, struct str kind, uint64_t n)
     counts->n[kinds_index(counts->kinds, kind)] += n;
 }
 
-static void samples_elections(struct page *page)
+static void samples_elections(struct scrape *scrape)
 {
-    if (page->gauges == NULL || page->gauges->elections == NULL) {
+    if (scrape->gauges == NULL || scrape->gauges->elections == NULL) {
         return;
     }
-    struct election_counts counts = {.kinds = &page->metrics->kinds};
-    page->gauges->elections(page->gauges->arg, count_elections, &counts);
-    unsigned known = kinds_count(&page->metrics->kinds);
+    struct election_counts counts = {.kinds = &scrape->metrics->kinds};
+    scrape->gauges->elections(scrape->gauges->arg, count_elections, &counts);
+    unsigned known = kinds_count(&scrape->metrics->kinds);
     for (unsigned i = 0; i < known; i++) {
-        if (is_named_other(page, i)) {
+        if (is_named_other(scrape, i)) {
             counts.n[KINDS_OTHER] += counts.n[i];
             continue;
         }
-        begin_sample(page, METRICS_ID_elections, "");
-        add_label(page, "kind", kind_label(page, i));
-        end_sample(page, counts.n[i]);
+        begin_sample(scrape, METRICS_ID_elections, "");
+        add_label(scrape, "kind", kind_label(scrape, i));
+        end_sample(scrape, counts.n[i]);
     }
     if (counts.n[KINDS_OTHER] > 0) {
-        begin_sample(page, METRICS_ID_elections, "");
-        add_label(page, "kind", STR("other"));
-        end_sample(page, counts.n[KINDS_OTHER]);
+        begin_sample(scrape, METRICS_ID_elections, "");
+        add_label(scrape, "kind", STR("other"));
+        end_sample(scrape, counts.n[KINDS_OTHER]);
     }
 }
 
 /* All reasons of a kind, once there was one change. */
-static void kind_changes(struct page *page, struct str kind, const uint64_t changes[ACTION_COUNT])
+static void kind_changes(struct scrape *scrape, struct str kind, const uint64_t changes[ACTION_COUNT])
 {
     uint64_t any = 0;
     for (enum election_action reason = 0; reason < ACTION_COUNT; reason++) {
         any |= changes[reason];
     }
     for (enum election_action reason = 0; reason < ACTION_COUNT && any != 0; reason++) {
-        begin_sample(page, METRICS_ID_leader_changes, "");
-        add_label(page, "kind", kind);
-        add_label(page, "reason", str_of(election_action_name(reason)));
-        end_sample(page, changes[reason]);
+        begin_sample(scrape, METRICS_ID_leader_changes, "");
+        add_label(scrape, "kind", kind);
+        add_label(scrape, "reason", str_of(election_action_name(reason)));
+        end_sample(scrape, changes[reason]);
     }
 }
 
-static void add_changes(struct page *page, unsigned kind, uint64_t changes[ACTION_COUNT])
+static void add_changes(struct scrape *scrape, unsigned kind, uint64_t changes[ACTION_COUNT])
 {
-    for (unsigned i = 0; i < page->metrics->workers; i++) {
+    for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
         for (enum election_action reason = 0; reason < ACTION_COUNT; reason++) {
-            changes[reason] += worker_read(&page->metrics->worker[i]->changes[kind][reason]);
+            changes[reason] += worker_read(&scrape->metrics->workers[i]->changes[kind][reason]);
         }
     }
 }
 
-static void samples_leader_changes(struct page *page)
+static void samples_leader_changes(struct scrape *scrape)
 {
     uint64_t others[ACTION_COUNT] = {0};
-    unsigned known = kinds_count(&page->metrics->kinds);
+    unsigned known = kinds_count(&scrape->metrics->kinds);
     for (unsigned i = 0; i < known; i++) {
-        if (is_named_other(page, i)) {
-            add_changes(page, i, others);
+        if (is_named_other(scrape, i)) {
+            add_changes(scrape, i, others);
             continue;
         }
         uint64_t changes[ACTION_COUNT] = {0};
-        add_changes(page, i, changes);
-        kind_changes(page, kind_label(page, i), changes);
+        add_changes(scrape, i, changes);
+        kind_changes(scrape, kind_label(scrape, i), changes);
     }
-    add_changes(page, KINDS_OTHER, others);
-    kind_changes(page, STR("other"), others);
+    add_changes(scrape, KINDS_OTHER, others);
+    kind_changes(scrape, STR("other"), others);
 }
 
-static bool may_view(const struct page *page, struct str kind, struct str election)
+static bool may_view(const struct scrape *scrape, struct str kind, struct str election)
 {
-    const struct metrics_gauges *gauges = page->gauges;
+    const struct metrics_gauges *gauges = scrape->gauges;
     return gauges == NULL || gauges->may_view == NULL || gauges->may_view(gauges->viewer, kind, election);
 }
 
 /* Like begin_sample(), with the labels of an election. Returns false, and writes nothing, if the scraper may not see it. */
-static bool begin_named(struct page *page, enum metrics_id id, struct str kind, struct str election)
+static bool begin_named(struct scrape *scrape, enum metrics_id id, struct str kind, struct str election)
 {
-    if (!may_view(page, kind, election)) {
+    if (!may_view(scrape, kind, election)) {
         return false;
     }
-    begin_sample(page, id, "");
-    add_label(page, "kind", kind);
-    add_label(page, "election", election);
+    begin_sample(scrape, id, "");
+    add_label(scrape, "kind", kind);
+    add_label(scrape, "election", election);
     return true;
 }
 
-static void samples_new_leaders(struct page *page)
+static void samples_new_leaders(struct scrape *scrape)
 {
-    for (size_t i = 0; i < page->changing.n; i++) {
-        const struct metrics_election *row = &page->changing.rows[i];
-        if (begin_named(page, METRICS_ID_new_leaders, row->kind, row->election)) {
-            end_sample(page, row->value);
+    for (size_t i = 0; i < scrape->changing.n; i++) {
+        const struct metrics_election *row = &scrape->changing.rows[i];
+        if (begin_named(scrape, METRICS_ID_new_leaders, row->kind, row->election)) {
+            end_sample(scrape, row->value);
         }
     }
 }
 
-static void samples_leaderless(struct page *page)
+static void samples_leaderless(struct scrape *scrape)
 {
-    for (size_t i = 0; i < page->leaderless.n; i++) {
-        const struct metrics_election *row = &page->leaderless.rows[i];
-        if (begin_named(page, METRICS_ID_leaderless, row->kind, row->election)) {
-            add_label(page, "reason", str_of(row->reason));
-            end_sample(page, row->value);
+    for (size_t i = 0; i < scrape->leaderless.n; i++) {
+        const struct metrics_election *row = &scrape->leaderless.rows[i];
+        if (begin_named(scrape, METRICS_ID_leaderless, row->kind, row->election)) {
+            add_label(scrape, "reason", str_of(row->reason));
+            end_sample(scrape, row->value);
         }
     }
 }
 
-static void samples_leaderless_elections(struct page *page)
+static void samples_leaderless_elections(struct scrape *scrape)
 {
-    begin_sample(page, METRICS_ID_leaderless_elections, "");
-    end_sample(page, page->leaderless.total);
+    begin_sample(scrape, METRICS_ID_leaderless_elections, "");
+    end_sample(scrape, scrape->leaderless.total);
 }
 
-static void samples_shard_vacancy(struct page *page)
+static void samples_shard_vacancy(struct scrape *scrape)
 {
-    for (size_t i = 0; i < page->vacant_groups.n; i++) {
-        const struct metrics_election *row = &page->vacant_groups.rows[i];
+    for (size_t i = 0; i < scrape->vacant_groups.n; i++) {
+        const struct metrics_election *row = &scrape->vacant_groups.rows[i];
         char pattern[GROUP_BYTES_MAX + sizeof ".*"];
         (void)snprintf(pattern, sizeof pattern, "%.*s.*", STR_ARG(row->election));
-        if (may_view(page, row->kind, str_of(pattern))) {
-            begin_sample(page, METRICS_ID_shard_vacancy, "");
-            add_label(page, "kind", row->kind);
-            add_label(page, "group", row->election);
-            end_sample(page, row->value);
+        if (may_view(scrape, row->kind, str_of(pattern))) {
+            begin_sample(scrape, METRICS_ID_shard_vacancy, "");
+            add_label(scrape, "kind", row->kind);
+            add_label(scrape, "group", row->election);
+            end_sample(scrape, row->value);
         }
     }
 }
 
 /* Adds the kind's reassignments on all lanes to *total. Returns whether the kind has had a shard group. */
-static bool add_reassignments(const struct page *page, unsigned kind, uint64_t *total)
+static bool add_reassignments(const struct scrape *scrape, unsigned kind, uint64_t *total)
 {
     bool has_groups = false;
-    for (unsigned i = 0; i < page->metrics->workers; i++) {
-        const struct metrics_worker *worker = page->metrics->worker[i];
+    for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
+        const struct metrics_worker *worker = scrape->metrics->workers[i];
         has_groups |= atomic_load_explicit(&worker->has_groups[kind], memory_order_relaxed);
         *total += worker_read(&worker->reassignments[kind]);
     }
     return has_groups;
 }
 
-static void kind_reassignments(struct page *page, struct str kind, uint64_t total)
+static void kind_reassignments(struct scrape *scrape, struct str kind, uint64_t total)
 {
-    begin_sample(page, METRICS_ID_shard_reassignments, "");
-    add_label(page, "kind", kind);
-    end_sample(page, total);
+    begin_sample(scrape, METRICS_ID_shard_reassignments, "");
+    add_label(scrape, "kind", kind);
+    end_sample(scrape, total);
 }
 
-static void samples_shard_reassignments(struct page *page)
+static void samples_shard_reassignments(struct scrape *scrape)
 {
     uint64_t others = 0;
-    bool has_others = add_reassignments(page, KINDS_OTHER, &others);
-    unsigned known = kinds_count(&page->metrics->kinds);
+    bool has_others = add_reassignments(scrape, KINDS_OTHER, &others);
+    unsigned known = kinds_count(&scrape->metrics->kinds);
     for (unsigned i = 0; i < known; i++) {
         uint64_t total = 0;
-        if (is_named_other(page, i)) {
-            has_others |= add_reassignments(page, i, &others);
-        } else if (add_reassignments(page, i, &total)) {
-            kind_reassignments(page, kind_label(page, i), total);
+        if (is_named_other(scrape, i)) {
+            has_others |= add_reassignments(scrape, i, &others);
+        } else if (add_reassignments(scrape, i, &total)) {
+            kind_reassignments(scrape, kind_label(scrape, i), total);
         }
     }
     if (has_others) {
-        kind_reassignments(page, STR("other"), others);
+        kind_reassignments(scrape, STR("other"), others);
     }
 }
 
-static void samples_jobs(struct page *page)
+static void samples_jobs(struct scrape *scrape)
 {
-    const struct metrics_jobs *jobs = page->metrics->jobs;
+    const struct metrics_jobs *jobs = scrape->metrics->jobs;
     for (enum job_state state = 0; jobs != NULL && state < METRICS_JOB_STATES; state++) {
-        begin_sample(page, METRICS_ID_jobs, "");
-        add_label(page, "state", str_of(job_state_name(state)));
-        end_sample(page, jobs->total[state]);
+        begin_sample(scrape, METRICS_ID_jobs, "");
+        add_label(scrape, "state", str_of(job_state_name(state)));
+        end_sample(scrape, jobs->total[state]);
     }
 }
 
-static void job_samples(struct page *page, enum metrics_id id)
+static void job_samples(struct scrape *scrape, enum metrics_id id)
 {
-    const struct metrics_jobs *jobs = page->metrics->jobs;
+    const struct metrics_jobs *jobs = scrape->metrics->jobs;
     for (size_t i = 0; jobs != NULL && i < jobs->n; i++) {
         const struct metrics_job *job = &jobs->rows[i];
         bool is_time = id != METRICS_ID_job_state && id != METRICS_ID_job_failed_attempts;
         struct wall at = id == METRICS_ID_job_succeeded ? job->succeeded
                          : id == METRICS_ID_job_failed  ? job->failed
                                                         : job->due;
-        if ((is_time && at.us <= 0) || !begin_named(page, id, job->kind, job->election)) {
+        if ((is_time && at.us <= 0) || !begin_named(scrape, id, job->kind, job->election)) {
             continue;
         }
         if (is_time) {
-            end_sample(page, (uint64_t)at.us / 1000000);
+            end_sample(scrape, (uint64_t)at.us / 1000000);
         } else if (id == METRICS_ID_job_state) {
-            add_label(page, "state", str_of(job_state_name(job->state)));
-            end_sample(page, 1);
+            add_label(scrape, "state", str_of(job_state_name(job->state)));
+            end_sample(scrape, 1);
         } else {
-            end_sample(page, job->failed_attempts);
+            end_sample(scrape, job->failed_attempts);
         }
     }
 }
 
-static void samples_job_state(struct page *page)
+static void samples_job_state(struct scrape *scrape)
 {
-    job_samples(page, METRICS_ID_job_state);
+    job_samples(scrape, METRICS_ID_job_state);
 }
 
-static void samples_job_failed_attempts(struct page *page)
+static void samples_job_failed_attempts(struct scrape *scrape)
 {
-    job_samples(page, METRICS_ID_job_failed_attempts);
+    job_samples(scrape, METRICS_ID_job_failed_attempts);
 }
 
-static void samples_job_succeeded(struct page *page)
+static void samples_job_succeeded(struct scrape *scrape)
 {
-    job_samples(page, METRICS_ID_job_succeeded);
+    job_samples(scrape, METRICS_ID_job_succeeded);
 }
 
-static void samples_job_failed(struct page *page)
+static void samples_job_failed(struct scrape *scrape)
 {
-    job_samples(page, METRICS_ID_job_failed);
+    job_samples(scrape, METRICS_ID_job_failed);
 }
 
-static void samples_job_due(struct page *page)
+static void samples_job_due(struct scrape *scrape)
 {
-    job_samples(page, METRICS_ID_job_due);
+    job_samples(scrape, METRICS_ID_job_due);
 }
 
-static void samples_store_info(struct page *page)
+static void samples_store_info(struct scrape *scrape)
 {
-    if (page->gauges != NULL && page->gauges->store_id[0] != '\0') {
-        begin_sample(page, METRICS_ID_store_info, "");
-        add_label(page, "store", str_of(page->gauges->store));
-        add_label(page, "store_id", str_of(page->gauges->store_id));
-        end_sample(page, 1);
+    if (scrape->gauges != NULL && scrape->gauges->store_id[0] != '\0') {
+        begin_sample(scrape, METRICS_ID_store_info, "");
+        add_label(scrape, "store", str_of(scrape->gauges->store));
+        add_label(scrape, "store_id", str_of(scrape->gauges->store_id));
+        end_sample(scrape, 1);
     }
 }
 
-static void samples_under_replicated(struct page *page)
+static void samples_under_replicated(struct scrape *scrape)
 {
-    if (page->gauges != NULL) {
-        begin_sample(page, METRICS_ID_under_replicated, "");
-        end_sample(page, page->gauges->numbers[METRICS_ID_thin]);
+    if (scrape->gauges != NULL) {
+        begin_sample(scrape, METRICS_ID_under_replicated, "");
+        end_sample(scrape, scrape->gauges->numbers[METRICS_ID_thin]);
     }
 }
 
-static void samples_connections(struct page *page)
+static void samples_connections(struct scrape *scrape)
 {
     static const char *const protocols[] = {"http1", "http2"};
     static const char *const tls[] = {"false", "true"};
-    if (page->gauges == NULL) {
+    if (scrape->gauges == NULL) {
         return;
     }
     for (int p = 0; p < 2; p++) {
         for (int t = 0; t < 2; t++) {
-            begin_sample(page, METRICS_ID_connections, "");
-            add_label(page, "protocol", str_of(protocols[p]));
-            add_label(page, "tls", str_of(tls[t]));
-            end_sample(page, page->gauges->connections[p][t]);
+            begin_sample(scrape, METRICS_ID_connections, "");
+            add_label(scrape, "protocol", str_of(protocols[p]));
+            add_label(scrape, "tls", str_of(tls[t]));
+            end_sample(scrape, scrape->gauges->connections[p][t]);
         }
     }
 }
@@ -491,12 +491,12 @@ const char *const metrics_limit_names[METRICS_LIMITS] = {
 #undef L
 };
 
-static void samples_limited(struct page *page)
+static void samples_limited(struct scrape *scrape)
 {
-    for (int limit = 0; page->gauges != NULL && limit < METRICS_LIMITS; limit++) {
-        begin_sample(page, METRICS_ID_limited, "");
-        add_label(page, "limit", str_of(metrics_limit_names[limit]));
-        end_sample(page, page->gauges->limited[limit]);
+    for (int limit = 0; scrape->gauges != NULL && limit < METRICS_LIMITS; limit++) {
+        begin_sample(scrape, METRICS_ID_limited, "");
+        add_label(scrape, "limit", str_of(metrics_limit_names[limit]));
+        end_sample(scrape, scrape->gauges->limited[limit]);
     }
 }
 
@@ -510,8 +510,8 @@ static bool same_series(const struct worker_series *a, const struct worker_serie
 static size_t collect_series(const struct metrics *metrics, const struct worker_series **out)
 {
     size_t n = 0;
-    for (unsigned i = 0; i < metrics->workers; i++) {
-        const struct metrics_worker *worker = metrics->worker[i];
+    for (unsigned i = 0; i < metrics->n_workers; i++) {
+        const struct metrics_worker *worker = metrics->workers[i];
         unsigned n_series = atomic_load_explicit(&worker->n_series, memory_order_acquire);
         for (unsigned k = 0; k < n_series; k++) {
             out[n++] = worker->series[k];
@@ -520,18 +520,18 @@ static size_t collect_series(const struct metrics *metrics, const struct worker_
     return n;
 }
 
-static void samples_store_operation_duration(struct page *page)
+static void samples_store_operation_duration(struct scrape *scrape)
 {
-    size_t room = page->metrics->workers * ARRAY_LENGTH(page->metrics->worker[0]->series);
+    size_t capacity = scrape->metrics->n_workers * ARRAY_LENGTH(scrape->metrics->workers[0]->series);
     /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
-    const struct worker_series **all = mem_alloc(room * sizeof *all);
-    size_t n = collect_series(page->metrics, all);
+    const struct worker_series **all = mem_alloc(capacity * sizeof *all);
+    size_t n = collect_series(scrape->metrics, all);
     for (size_t i = 0; i < n; i++) {
         const struct worker_series *first = all[i];
         if (first == NULL) {
             continue;
         }
-        struct total total = {.sum_us = 0};
+        struct histogram_total total = {.sum_us = 0};
         for (size_t k = i; k < n; k++) {
             if (all[k] != NULL && same_series(first, all[k])) {
                 add_histogram(&total, &all[k]->histogram);
@@ -540,42 +540,42 @@ static void samples_store_operation_duration(struct page *page)
         }
         const char *const labels[][2] = {
             {"node", first->node}, {"operation", first->operation}, {"status", status_name(first->success)}};
-        histogram_samples(page, METRICS_ID_store_operation_duration, &total, labels, ARRAY_LENGTH(labels));
+        histogram_samples(scrape, METRICS_ID_store_operation_duration, &total, labels, ARRAY_LENGTH(labels));
     }
     mem_free(all);
 }
 
 enum { NODE_UP, NODE_RECOVERING, NODE_DOWN, NODE_STATES }; /* as metrics_gauges says them */
 
-static void store_node(void *arg, const char *node, int now)
+static void store_node(void *arg, const char *node, int current)
 {
     static const char *const states[NODE_STATES] = {"up", "recovering", "down"};
-    struct page *page = arg;
+    struct scrape *scrape = arg;
     for (int state = 0; state < NODE_STATES; state++) {
-        begin_sample(page, METRICS_ID_store_node_state, "");
-        add_label(page, "node", str_of(node));
-        add_label(page, "state", str_of(states[state]));
-        end_sample(page, now == state ? 1 : 0);
+        begin_sample(scrape, METRICS_ID_store_node_state, "");
+        add_label(scrape, "node", str_of(node));
+        add_label(scrape, "state", str_of(states[state]));
+        end_sample(scrape, current == state ? 1 : 0);
     }
 }
 
-static void samples_store_node_state(struct page *page)
+static void samples_store_node_state(struct scrape *scrape)
 {
-    const struct metrics_gauges *gauges = page->gauges;
+    const struct metrics_gauges *gauges = scrape->gauges;
     if (gauges != NULL && gauges->store_nodes != NULL) {
-        gauges->store_nodes(gauges->arg, store_node, page);
+        gauges->store_nodes(gauges->arg, store_node, scrape);
     }
 }
 
-static void count_down(void *arg, const char *node, int now)
+static void count_down(void *arg, const char *node, int current)
 {
     uint64_t *down = arg;
-    *down += now == NODE_DOWN;
+    *down += current == NODE_DOWN;
 }
 
-static void samples_disconnected_redis_backends(struct page *page)
+static void samples_disconnected_redis_backends(struct scrape *scrape)
 {
-    const struct metrics_gauges *gauges = page->gauges;
+    const struct metrics_gauges *gauges = scrape->gauges;
     uint64_t down = 0;
     if (gauges == NULL) {
         return;
@@ -583,88 +583,88 @@ static void samples_disconnected_redis_backends(struct page *page)
     if (gauges->store_is_redis) {
         gauges->store_nodes(gauges->arg, count_down, &down);
     }
-    begin_sample(page, METRICS_ID_disconnected_redis_backends, "");
-    end_sample(page, down);
+    begin_sample(scrape, METRICS_ID_disconnected_redis_backends, "");
+    end_sample(scrape, down);
 }
 
-static void samples_build_info(struct page *page)
+static void samples_build_info(struct scrape *scrape)
 {
-    begin_sample(page, METRICS_ID_build_info, "");
-    add_label(page, "version", str_of(page->metrics->version));
-    add_label(page, "commit", str_of(page->metrics->commit));
-    end_sample(page, 1);
+    begin_sample(scrape, METRICS_ID_build_info, "");
+    add_label(scrape, "version", str_of(scrape->metrics->version));
+    add_label(scrape, "commit", str_of(scrape->metrics->commit));
+    end_sample(scrape, 1);
 }
 
-static void samples_process_cpu(struct page *page)
+static void samples_process_cpu(struct scrape *scrape)
 {
-    begin_sample(page, METRICS_ID_process_cpu, "");
-    end_sample_us(page, (uint64_t)page->process->cpu_us);
+    begin_sample(scrape, METRICS_ID_process_cpu, "");
+    end_sample_us(scrape, (uint64_t)scrape->process->cpu_us);
 }
 
 /* A number that could not be found out is left out. */
-static void process_sample(struct page *page, enum metrics_id id, int64_t value)
+static void process_sample(struct scrape *scrape, enum metrics_id id, int64_t value)
 {
     if (value >= 0) {
-        begin_sample(page, id, "");
-        end_sample(page, (uint64_t)value);
+        begin_sample(scrape, id, "");
+        end_sample(scrape, (uint64_t)value);
     }
 }
 
-static void samples_process_memory(struct page *page)
+static void samples_process_memory(struct scrape *scrape)
 {
-    process_sample(page, METRICS_ID_process_memory, page->process->resident_bytes);
+    process_sample(scrape, METRICS_ID_process_memory, scrape->process->resident_bytes);
 }
 
-static void samples_process_open_fds(struct page *page)
+static void samples_process_open_fds(struct scrape *scrape)
 {
-    process_sample(page, METRICS_ID_process_open_fds, page->process->open_fds);
+    process_sample(scrape, METRICS_ID_process_open_fds, scrape->process->open_fds);
 }
 
-static void samples_process_max_fds(struct page *page)
+static void samples_process_max_fds(struct scrape *scrape)
 {
-    process_sample(page, METRICS_ID_process_max_fds, page->process->max_fds);
+    process_sample(scrape, METRICS_ID_process_max_fds, scrape->process->max_fds);
 }
 
-static void samples_process_start_time(struct page *page)
+static void samples_process_start_time(struct scrape *scrape)
 {
-    begin_sample(page, METRICS_ID_process_start_time, "");
-    end_sample_us(page, (uint64_t)page->metrics->started.us);
+    begin_sample(scrape, METRICS_ID_process_start_time, "");
+    end_sample_us(scrape, (uint64_t)scrape->metrics->started.us);
 }
 
-static void sample_number(struct page *page, enum metrics_id id)
+static void sample_number(struct scrape *scrape, enum metrics_id id)
 {
-    if (page->gauges != NULL) {
-        begin_sample(page, id, "");
-        end_sample(page, page->gauges->numbers[id]);
+    if (scrape->gauges != NULL) {
+        begin_sample(scrape, id, "");
+        end_sample(scrape, scrape->gauges->numbers[id]);
     }
 }
 
 void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges, bool openmetrics,
                     struct buf *out)
 {
-    static void (*const samples[METRICS_FAMILY_COUNT])(struct page * page) = {
+    static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape * scrape) = {
 #define METRIC(id, ...) [METRICS_ID_##id] = samples_##id,
 #define NUMBER(...)     /* has no function */
 #include "metrics/metrics.def"
     };
-    struct process_facts process;
+    struct process_stats process;
     process_read(&process);
-    struct page page = {
+    struct scrape scrape = {
         .metrics = metrics, .gauges = gauges, .process = &process, .openmetrics = openmetrics, .out = out};
     struct arena names;
     arena_init(&names, NULL, 0);
     if (gauges != NULL) {
-        metrics_elections_changing(metrics->elections, gauges->now, &names, &page.changing);
-        metrics_elections_leaderless(metrics->elections, gauges->now, &names, &page.leaderless);
-        metrics_elections_vacant_groups(metrics->elections, gauges->now, &names, &page.vacant_groups);
+        metrics_elections_changing(metrics->elections, gauges->now, &names, &scrape.changing);
+        metrics_elections_leaderless(metrics->elections, gauges->now, &names, &scrape.leaderless);
+        metrics_elections_vacant_groups(metrics->elections, gauges->now, &names, &scrape.vacant_groups);
     }
     pthread_mutex_lock(&metrics->jobs_lock);
     for (enum metrics_id i = 0; i < METRICS_FAMILY_COUNT; i++) {
         metrics_family_head(&metrics_families[i], openmetrics, out);
         if (samples[i] != NULL) {
-            samples[i](&page);
+            samples[i](&scrape);
         } else {
-            sample_number(&page, i);
+            sample_number(&scrape, i);
         }
     }
     pthread_mutex_unlock(&metrics->jobs_lock);

@@ -54,7 +54,7 @@ static bool take(void *arg, json_t *object)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct error error = ERROR_NONE;
-    struct kube_plugin_answer answer;
+    struct kube_plugin_output answer;
     struct kube_items items;
     json_t *doc = NULL;
     if (size == 0) {
@@ -73,10 +73,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         json_decref(doc);
     }
     kube_items_fini(&items);
-    err = kube_plugin_read(text, "client.authentication.k8s.io/v1", (struct wall){0}, &answer, &error);
+    err =
+        kube_plugin_parse_output(text, "client.authentication.k8s.io/v1", (struct wall){0}, &answer, &error);
     if (err != EA_OK && err != EA_PROTOCOL) {
         abort();
     }
-    kube_plugin_answer_fini(&answer);
+    kube_plugin_output_fini(&answer);
     return 0;
 }

@@ -69,8 +69,8 @@ static void see(struct scene *s, const struct kube_lease *lease)
 {
     char name[LEASE_NAME_BYTES_MAX + 1];
     struct election_id id;
-    if (!lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_NOTE),
-                         kube_lease_annotation(lease, LEASE_ELECTION_NOTE), &id)) {
+    if (!lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_ANNOTATION),
+                         kube_lease_annotation(lease, LEASE_ELECTION_ANNOTATION), &id)) {
         return;
     }
     /* No two Leases are one election. */

@@ -25,11 +25,11 @@ const char *kube_env(const struct kube_options *options, const char *name)
     return NULL;
 }
 
-static enum err read_all(int fd, const char *path, size_t most, struct buf *out, struct error *error)
+static enum err read_all(int fd, const char *path, size_t max_bytes, struct buf *out, struct error *error)
 {
     for (;;) {
-        char *room = buf_reserve(out, 4096);
-        ssize_t n = read(fd, room, 4096);
+        char *dest = buf_reserve(out, 4096);
+        ssize_t n = read(fd, dest, 4096);
         if (n < 0 && errno == EINTR) {
             continue;
         }
@@ -40,13 +40,13 @@ static enum err read_all(int fd, const char *path, size_t most, struct buf *out,
             return EA_OK;
         }
         out->n += (size_t)n;
-        if (out->n > most) {
-            return error_set(error, EA_TOO_LARGE, "%s is larger than %zu bytes", path, most);
+        if (out->n > max_bytes) {
+            return error_set(error, EA_TOO_LARGE, "%s is larger than %zu bytes", path, max_bytes);
         }
     }
 }
 
-enum err kube_read_file(const char *path, size_t most, struct buf *out, struct error *error)
+enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out, struct error *error)
 {
     /* A named pipe must not hold the loop up. */
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -59,13 +59,13 @@ enum err kube_read_file(const char *path, size_t most, struct buf *out, struct e
     if (fstat(fd, &stat) != 0 || !S_ISREG(stat.st_mode)) {
         err = error_set(error, EA_IO, "%s is not a regular file", path);
     } else {
-        err = read_all(fd, path, most, out, error);
+        err = read_all(fd, path, max_bytes, out, error);
     }
     (void)close(fd);
     return err;
 }
 
-bool kube_base64(struct str text, struct buf *out)
+bool kube_base64_decode(struct str text, struct buf *out)
 {
     struct buf packed = BUF_EMPTY;
     for (size_t i = 0; i < text.n; i++) {
@@ -80,8 +80,8 @@ bool kube_base64(struct str text, struct buf *out)
     /* OpenSSL takes the sign of padding for a letter anywhere. */
     bool ok = packed.n > 0 && packed.n % 4 == 0 && memchr(packed.p, '=', packed.n - padding) == NULL;
     if (ok) {
-        char *room = buf_reserve(out, packed.n / 4 * 3);
-        int n = EVP_DecodeBlock((unsigned char *)room, (const unsigned char *)packed.p, (int)packed.n);
+        char *dest = buf_reserve(out, packed.n / 4 * 3);
+        int n = EVP_DecodeBlock((unsigned char *)dest, (const unsigned char *)packed.p, (int)packed.n);
         ok = n >= (int)padding;
         out->n += ok ? (size_t)n - padding : 0;
     }
@@ -92,7 +92,7 @@ bool kube_base64(struct str text, struct buf *out)
     return ok;
 }
 
-static char *joined(const char *directory, const char *name)
+static char *join_path(const char *directory, const char *name)
 {
     struct buf path = BUF_EMPTY;
     buf_format(&path, "%s/%s", directory, name);
@@ -122,7 +122,7 @@ static bool is_host(struct str host)
 
 static enum err read_namespace(struct kube_access *access, const char *directory, struct error *error)
 {
-    char *path = joined(directory, "namespace");
+    char *path = join_path(directory, "namespace");
     struct buf text = BUF_EMPTY;
     enum err err = kube_read_file(path, 4096, &text, error);
     if (err == EA_NOT_FOUND) { /* a projected volume may have the token alone */
@@ -154,8 +154,8 @@ static enum err load_in_cluster(struct kube_access *access, const struct kube_op
         return error_set(error, EA_CONFIG,
                          "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not a valid address");
     }
-    access->token_file = joined(directory, "token");
-    access->ca_file = joined(directory, "ca.crt");
+    access->token_file = join_path(directory, "token");
+    access->ca_file = join_path(directory, "ca.crt");
     struct buf token = BUF_EMPTY;
     enum err err = kube_read_file(access->token_file, KUBE_TOKEN_BYTES_MAX, &token, error);
     buf_fini(&token);
@@ -179,7 +179,7 @@ static enum err load_in_cluster(struct kube_access *access, const struct kube_op
 
 /* --- kubeconfig files --- */
 
-struct files {
+struct kubeconfig_files {
     struct kubeconfig_text texts[KUBE_KUBECONFIGS_MAX];
     struct buf contents[KUBE_KUBECONFIGS_MAX];
     char *names[KUBE_KUBECONFIGS_MAX];
@@ -187,7 +187,8 @@ struct files {
     size_t n;
 };
 
-static enum err add_file(struct files *files, struct str name, bool must_exist, struct error *error)
+static enum err add_file(struct kubeconfig_files *files, struct str name, bool must_exist,
+                         struct error *error)
 {
     if (files->n == KUBE_KUBECONFIGS_MAX) {
         return error_set(error, EA_CONFIG, "KUBECONFIG lists more than %d files", KUBE_KUBECONFIGS_MAX);
@@ -208,7 +209,7 @@ static enum err add_file(struct files *files, struct str name, bool must_exist, 
     return EA_OK;
 }
 
-static enum err add_listed(struct files *files, const char *list, struct error *error)
+static enum err add_listed(struct kubeconfig_files *files, const char *list, struct error *error)
 {
     struct str rest = str_of(list);
     struct str name;
@@ -224,25 +225,25 @@ static enum err add_listed(struct files *files, const char *list, struct error *
 static enum err load_kubeconfig(struct kube_access *access, const struct kube_options *options,
                                 struct error *error)
 {
-    struct files files = {.n = 0};
+    struct kubeconfig_files files = {.n = 0};
     const char *list = kube_env(options, "KUBECONFIG");
     const char *home = kube_env(options, "HOME");
-    const char *looked = options->kubeconfig;
+    const char *searched = options->kubeconfig;
     char *path = NULL;
     enum err err = EA_OK;
     if (options->kubeconfig != NULL) {
         err = add_file(&files, str_of(options->kubeconfig), true, error);
     } else if (list != NULL && list[0] != '\0') {
-        looked = list;
+        searched = list;
         err = add_listed(&files, list, error);
     } else if (home != NULL && home[0] != '\0') {
-        path = joined(home, ".kube/config");
-        looked = path;
+        path = join_path(home, ".kube/config");
+        searched = path;
         err = add_file(&files, str_of(path), false, error);
     }
     if (err == EA_NOT_FOUND || (err == EA_OK && files.n == 0)) {
         err = error_set_str(error, EA_NOT_ENABLED, "kubeconfig not found",
-                            str_of(looked != NULL ? looked : "neither KUBECONFIG nor HOME is set"));
+                            str_of(searched != NULL ? searched : "neither KUBECONFIG nor HOME is set"));
     } else if (err == EA_OK) {
         err = kubeconfig_read(access, files.texts, files.n, error);
     }
@@ -260,13 +261,13 @@ static enum err load_kubeconfig(struct kube_access *access, const struct kube_op
 
 enum err kube_access_load(struct kube_access *access, const struct kube_options *options, struct error *error)
 {
-    struct error first = ERROR_NONE;
+    struct error pod_error = ERROR_NONE;
     *access = (struct kube_access){.server = NULL};
     if (options->from != KUBE_FROM_FILE) {
-        enum err err = load_in_cluster(access, options, &first);
+        enum err err = load_in_cluster(access, options, &pod_error);
         if (err != EA_NOT_ENABLED || options->from == KUBE_FROM_POD) {
             if (error != NULL && err != EA_OK) {
-                *error = first;
+                *error = pod_error;
             }
             return err;
         }
@@ -274,7 +275,7 @@ enum err kube_access_load(struct kube_access *access, const struct kube_options 
     }
     enum err err = load_kubeconfig(access, options, error);
     if (err == EA_NOT_ENABLED && options->from == KUBE_FROM_POD_OR_FILE) {
-        (void)error_wrap(error, "%s", first.text);
+        (void)error_wrap(error, "%s", pod_error.text);
     }
     return err;
 }
@@ -297,8 +298,8 @@ static void wipe_buf(struct buf *buf)
 
 static void plugin_free(struct kube_plugin *plugin)
 {
-    for (size_t i = 0; plugin->words[i] != NULL; i++) {
-        mem_free(plugin->words[i]);
+    for (size_t i = 0; plugin->argv[i] != NULL; i++) {
+        mem_free(plugin->argv[i]);
     }
     for (size_t i = 0; plugin->env[i] != NULL; i++) {
         mem_free(plugin->env[i]);

@@ -11,15 +11,15 @@
 
 #define KUBE_FILE_BYTES_MAX  ((size_t)1024 * 1024)
 #define KUBE_TOKEN_BYTES_MAX ((size_t)64 * 1024)
-#define KUBE_EXEC_WORDS_MAX  64
+#define KUBE_EXEC_ARGS_MAX   64
 #define KUBE_KUBECONFIGS_MAX 8
 
 /* A credential plugin. */
 struct kube_plugin {
-    char *api_version;                    /* client.authentication.k8s.io/v1 or v1beta1 */
-    char *words[KUBE_EXEC_WORDS_MAX + 2]; /* the command and its arguments, ended by NULL */
-    char *env[KUBE_EXEC_WORDS_MAX + 1];   /* NAME=value, ended by NULL; over ours */
-    bool cluster_info;                    /* provideClusterInfo */
+    char *api_version;                  /* client.authentication.k8s.io/v1 or v1beta1 */
+    char *argv[KUBE_EXEC_ARGS_MAX + 2]; /* the command and its arguments, ended by NULL */
+    char *env[KUBE_EXEC_ARGS_MAX + 1];  /* NAME=value, ended by NULL; over ours */
+    bool cluster_info;                  /* provideClusterInfo */
 };
 
 /* Strings are the access's own; NULL where there is none. */
@@ -52,10 +52,11 @@ void kube_access_fini(struct kube_access *access);
 const char *kube_env(const struct kube_options *options, const char *name);
 
 /* The whole file; *out is the caller's. EA_NOT_FOUND; EA_TOO_LARGE; EA_IO. */
-enum err kube_read_file(const char *path, size_t most, struct buf *out, struct error *error) EA_MUST_CHECK;
+enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out,
+                        struct error *error) EA_MUST_CHECK;
 
 /* Adds the bytes that the base64 text stands for; white space is skipped. False if it is none. */
-bool kube_base64(struct str text, struct buf *out) EA_MUST_CHECK;
+bool kube_base64_decode(struct str text, struct buf *out) EA_MUST_CHECK;
 
 /* --- kubeconfig.c --- */
 

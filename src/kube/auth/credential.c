@@ -12,8 +12,8 @@
 #include "kube/items.h"
 
 #define EXPIRY_MARGIN_US \
-    INT64_C(10000000) /* so long before its end another is asked for, if it lasts long enough */
-#define USED_LEAST_US INT64_C(1000000) /* or the plugin would be asked for each request, again and again */
+    INT64_C(10000000)               /* so long before its end another is asked for, if it lasts long enough */
+#define MIN_USE_US INT64_C(1000000) /* or the plugin would be asked for each request, again and again */
 
 static void wipe(struct buf *buf)
 {
@@ -48,16 +48,16 @@ static void set_bearer(struct kube *kube, struct str token)
 
 /* --- from a file --- */
 
-static bool mark_of(const char *path, int64_t mark[4])
+static bool read_file_stamp(const char *path, int64_t stamp[4])
 {
     struct stat s;
     if (stat(path, &s) != 0) {
         return false;
     }
-    mark[0] = s.st_mtim.tv_sec;
-    mark[1] = s.st_mtim.tv_nsec;
-    mark[2] = s.st_size;
-    mark[3] = (int64_t)s.st_ino;
+    stamp[0] = s.st_mtim.tv_sec;
+    stamp[1] = s.st_mtim.tv_nsec;
+    stamp[2] = s.st_size;
+    stamp[3] = (int64_t)s.st_ino;
     return true;
 }
 
@@ -95,16 +95,16 @@ static enum err get_from_text(struct kube *kube, struct error *error)
 static enum err get_from_file(struct kube *kube, struct error *error)
 {
     struct kube_credential *credential = &kube->credential;
-    int64_t mark[4] = {0};
-    bool there = mark_of(kube->access.token_file, mark);
-    if (credential->known && there && memcmp(mark, credential->file_mark, sizeof mark) == 0) {
+    int64_t stamp[4] = {0};
+    bool exists = read_file_stamp(kube->access.token_file, stamp);
+    if (credential->is_loaded && exists && memcmp(stamp, credential->file_stamp, sizeof stamp) == 0) {
         return EA_OK;
     }
     struct error reason = ERROR_NONE;
     enum err err = read_token(kube, &reason);
     if (err == EA_OK) {
-        memcpy(credential->file_mark, mark, sizeof mark);
-        credential->known = true;
+        memcpy(credential->file_stamp, stamp, sizeof stamp);
+        credential->is_loaded = true;
     } else if (credential->bearer.n > 0) {
         log_warning("kube", "cannot reload the Kubernetes token; using the previous one",
                     LOG_TEXT("why", reason.text));
@@ -119,14 +119,14 @@ static enum err get_from_file(struct kube *kube, struct error *error)
 
 /* --- from a plugin --- */
 
-void kube_plugin_answer_fini(struct kube_plugin_answer *answer)
+void kube_plugin_output_fini(struct kube_plugin_output *parsed)
 {
-    wipe(&answer->token);
-    wipe(&answer->cert);
-    wipe(&answer->key);
+    wipe(&parsed->token);
+    wipe(&parsed->cert);
+    wipe(&parsed->key);
 }
 
-static enum err bad(const char *what, struct error *error)
+static enum err invalid_output(const char *what, struct error *error)
 {
     return error_set(error, EA_PROTOCOL, "the credential plugin's output %s", what);
 }
@@ -138,13 +138,13 @@ static enum err read_text(const json_t *status, const char *key, struct buf *out
         return EA_OK;
     }
     if (!json_is_string(value)) {
-        return bad("has a value that is not a string", error);
+        return invalid_output("has a value that is not a string", error);
     }
     buf_add(out, json_string_value(value), json_string_length(value));
     return EA_OK;
 }
 
-static enum err read_status(const json_t *status, struct wall now, struct kube_plugin_answer *out,
+static enum err read_status(const json_t *status, struct wall now, struct kube_plugin_output *out,
                             struct error *error)
 {
     const char *expires = json_string_value(json_object_get(status, "expirationTimestamp"));
@@ -160,37 +160,37 @@ static enum err read_status(const json_t *status, struct wall now, struct kube_p
         return err;
     }
     if (out->token.n > 0 && !is_token(buf_str(&out->token))) {
-        return bad("has an invalid token", error);
+        return invalid_output("has an invalid token", error);
     }
     if ((out->cert.n > 0) != (out->key.n > 0)) {
-        return bad("must have both a certificate and its key", error);
+        return invalid_output("must have both a certificate and its key", error);
     }
     if (out->token.n == 0 && out->cert.n == 0) {
-        return bad("has neither a token nor a certificate", error);
+        return invalid_output("has neither a token nor a certificate", error);
     }
     if (expires != NULL) {
         if (!kube_time_parse(str_of(expires), &at)) {
-            return bad("has an invalid expirationTimestamp", error);
+            return invalid_output("has an invalid expirationTimestamp", error);
         }
-        out->left_us = at.us - now.us;
+        out->expires_in_us = at.us - now.us;
     }
     return EA_OK;
 }
 
-enum err kube_plugin_read(struct str json, const char *api_version, struct wall now,
-                          struct kube_plugin_answer *out, struct error *error)
+enum err kube_plugin_parse_output(struct str json, const char *api_version, struct wall now,
+                                  struct kube_plugin_output *out, struct error *error)
 {
     json_t *doc;
-    *out = (struct kube_plugin_answer){.left_us = INT64_MAX};
+    *out = (struct kube_plugin_output){.expires_in_us = INT64_MAX};
     if (kube_json_parse(json, &doc, NULL) != EA_OK) {
-        return bad("is not valid JSON", error);
+        return invalid_output("is not valid JSON", error);
     }
     const char *version = json_string_value(json_object_get(doc, "apiVersion"));
     const char *kind = json_string_value(json_object_get(doc, "kind"));
     enum err err;
     if (kind == NULL || strcmp(kind, "ExecCredential") != 0 || version == NULL ||
         strcmp(version, api_version) != 0) {
-        err = bad("is not an ExecCredential of the requested version", error);
+        err = invalid_output("is not an ExecCredential of the requested version", error);
     } else {
         err = read_status(json_object_get(doc, "status"), now, out, error);
     }
@@ -198,42 +198,42 @@ enum err kube_plugin_read(struct str json, const char *api_version, struct wall 
     return err;
 }
 
-static void take(struct kube *kube, struct kube_plugin_answer *answer)
+static void store_plugin_output(struct kube *kube, struct kube_plugin_output *parsed)
 {
     struct kube_credential *credential = &kube->credential;
     struct mono now = loop_now(kube->loop);
-    set_bearer(kube, buf_str(&answer->token));
+    set_bearer(kube, buf_str(&parsed->token));
     wipe(&credential->cert);
     wipe(&credential->key);
-    credential->cert = answer->cert;
-    credential->key = answer->key;
-    answer->cert = BUF_EMPTY;
-    answer->key = BUF_EMPTY;
-    credential->known = true;
-    int64_t use_us =
-        answer->left_us > 2 * EXPIRY_MARGIN_US ? answer->left_us - EXPIRY_MARGIN_US : answer->left_us;
-    use_us = use_us > USED_LEAST_US ? use_us : USED_LEAST_US;
-    credential->good_until = answer->left_us == INT64_MAX ? MONO_NEVER : mono_add_us(now, use_us);
+    credential->cert = parsed->cert;
+    credential->key = parsed->key;
+    parsed->cert = BUF_EMPTY;
+    parsed->key = BUF_EMPTY;
+    credential->is_loaded = true;
+    int64_t use_us = parsed->expires_in_us > 2 * EXPIRY_MARGIN_US ? parsed->expires_in_us - EXPIRY_MARGIN_US
+                                                                  : parsed->expires_in_us;
+    use_us = use_us > MIN_USE_US ? use_us : MIN_USE_US;
+    credential->expires = parsed->expires_in_us == INT64_MAX ? MONO_NEVER : mono_add_us(now, use_us);
 }
 
 void kube_credential_exec_done(struct kube *kube, enum err err, struct str output, const struct error *error)
 {
-    struct kube_plugin_answer answer = {.left_us = 0};
+    struct kube_plugin_output parsed = {.expires_in_us = 0};
     struct error reason = *error;
     kube->credential.exec = NULL;
     if (err == EA_OK) {
-        err = kube_plugin_read(output, kube->access.plugin->api_version, loop_wall(kube->loop), &answer,
-                               &reason);
+        err = kube_plugin_parse_output(output, kube->access.plugin->api_version, loop_wall(kube->loop),
+                                       &parsed, &reason);
     }
-    if (err == EA_OK && answer.left_us <= 0) {
+    if (err == EA_OK && parsed.expires_in_us <= 0) {
         err = error_set(&reason, EA_UNAUTHENTICATED, "the credential plugin returned an expired credential");
     }
     if (err == EA_OK) {
-        take(kube, &answer);
-        kube_plugin_answer_fini(&answer);
-        kube_transfers_go(kube);
+        store_plugin_output(kube, &parsed);
+        kube_plugin_output_fini(&parsed);
+        kube_transfers_resume(kube);
     } else {
-        kube_plugin_answer_fini(&answer);
+        kube_plugin_output_fini(&parsed);
         kube_transfers_fail(kube, &reason);
     }
 }
@@ -244,7 +244,7 @@ static enum err get_from_plugin(struct kube *kube)
     if (credential->exec != NULL) {
         return EA_AGAIN;
     }
-    if (credential->known && mono_before(loop_now(kube->loop), credential->good_until)) {
+    if (credential->is_loaded && mono_before(loop_now(kube->loop), credential->expires)) {
         return EA_OK;
     }
     credential->exec = kube_exec_start(kube);
@@ -262,17 +262,17 @@ enum err kube_credential_get(struct kube *kube, struct error *error)
     if (access->token_file != NULL) {
         return get_from_file(kube, error);
     }
-    if (access->token != NULL && !kube->credential.known) {
+    if (access->token != NULL && !kube->credential.is_loaded) {
         enum err err = get_from_text(kube, error);
-        kube->credential.known = err == EA_OK;
+        kube->credential.is_loaded = err == EA_OK;
         return err;
     }
     return EA_OK;
 }
 
-void kube_credential_refused(struct kube *kube)
+void kube_credential_invalidate(struct kube *kube)
 {
-    kube->credential.known = false;
+    kube->credential.is_loaded = false;
 }
 
 void kube_credential_fini(struct kube *kube)

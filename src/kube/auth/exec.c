@@ -9,32 +9,32 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 
-#define PLUGIN_MS        30000
-#define OUTPUT_BYTES_MAX ((size_t)1024 * 1024)
-#define COMPLAINT_BYTES  120
-#define INFO_VARIABLE    "KUBERNETES_EXEC_INFO"
-#define STREAMS          2
+#define PLUGIN_TIMEOUT_MS 30000
+#define OUTPUT_BYTES_MAX  ((size_t)1024 * 1024)
+#define SHOWN_BYTES       120
+#define INFO_VARIABLE     "KUBERNETES_EXEC_INFO"
+#define STREAMS           2
 
-struct stream_of {
+struct plugin_stream {
     uv_pipe_t pipe;
     struct buf text;
-    bool over;
+    bool at_eof;
 };
 
 struct kube_exec {
     struct kube *kube; /* NULL: nobody wants to know any more */
     struct loop *loop;
     uv_process_t process;
-    struct stream_of streams[STREAMS]; /* output, complaints */
+    struct plugin_stream streams[STREAMS]; /* output, complaints */
     struct loop_timer timer;
-    struct loop_task failed; /* it could not be started: said later */
-    int open;                /* handles that libuv has */
+    struct loop_task spawn_failed; /* it could not be started: said later */
+    int open_handles;              /* handles that libuv has */
     bool exited;
     int64_t exit_status;
     int signal;
     bool closing;
     struct error error;
-    char read_room[4096];
+    char read_buffer[4096];
 };
 
 /* --- the end --- */
@@ -53,7 +53,7 @@ static void free_exec(struct kube_exec *exec)
 static void on_closed(uv_handle_t *handle)
 {
     struct kube_exec *exec = handle->data;
-    if (--exec->open == 0) {
+    if (--exec->open_handles == 0) {
         free_exec(exec);
     }
 }
@@ -72,7 +72,7 @@ static void close_process(struct kube_exec *exec)
     uv_close((uv_handle_t *)&exec->process, on_closed);
 }
 
-static void tell(struct kube_exec *exec, enum err err)
+static void finish(struct kube_exec *exec, enum err err)
 {
     struct kube *kube = exec->kube;
     exec->kube = NULL;
@@ -85,30 +85,30 @@ static void tell(struct kube_exec *exec, enum err err)
     }
 }
 
-static void give_up(struct kube_exec *exec, const char *reason)
+static void abort_plugin(struct kube_exec *exec, const char *reason)
 {
     if (!exec->exited) {
         (void)uv_process_kill(&exec->process, SIGKILL);
     }
     (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin %s", reason);
-    tell(exec, EA_UNAUTHENTICATED);
+    finish(exec, EA_UNAUTHENTICATED);
 }
 
-static void check_over(struct kube_exec *exec)
+static void finish_if_complete(struct kube_exec *exec)
 {
-    if (exec->closing || !exec->exited || !exec->streams[0].over || !exec->streams[1].over) {
+    if (exec->closing || !exec->exited || !exec->streams[0].at_eof || !exec->streams[1].at_eof) {
         return;
     }
     if (exec->exit_status == 0 && exec->signal == 0) {
-        tell(exec, EA_OK);
+        finish(exec, EA_OK);
         return;
     }
-    char complaint[COMPLAINT_BYTES];
-    (void)str_escape(str_trim(buf_str(&exec->streams[1].text)), complaint, sizeof complaint);
+    char stderr_text[SHOWN_BYTES];
+    (void)str_escape(str_trim(buf_str(&exec->streams[1].text)), stderr_text, sizeof stderr_text);
     (void)error_set(&exec->error, EA_UNAUTHENTICATED, "the credential plugin failed with %s %d: %s",
                     exec->signal != 0 ? "signal" : "exit code",
-                    exec->signal != 0 ? exec->signal : (int)exec->exit_status, complaint);
-    tell(exec, EA_UNAUTHENTICATED);
+                    exec->signal != 0 ? exec->signal : (int)exec->exit_status, stderr_text);
+    finish(exec, EA_UNAUTHENTICATED);
 }
 
 /* --- its life --- */
@@ -123,42 +123,42 @@ static void on_exit_status(uv_process_t *process, int64_t status, int signal)
     if (exec->closing) {
         close_process(exec);
     } else {
-        check_over(exec);
+        finish_if_complete(exec);
     }
 }
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 {
     struct kube_exec *exec = handle->data;
-    *out = uv_buf_init(exec->read_room, sizeof exec->read_room);
+    *out = uv_buf_init(exec->read_buffer, sizeof exec->read_buffer);
 }
 
 static void on_text(uv_stream_t *pipe, ssize_t n, const uv_buf_t *bytes)
 {
     struct kube_exec *exec = pipe->data;
-    struct stream_of *stream = CONTAINER_OF(pipe, struct stream_of, pipe);
+    struct plugin_stream *stream = CONTAINER_OF(pipe, struct plugin_stream, pipe);
     loop_enter(exec->loop);
     if (n > 0 && (size_t)n <= OUTPUT_BYTES_MAX - stream->text.n) {
         buf_add(&stream->text, bytes->base, (size_t)n);
     } else if (n > 0) {
-        give_up(exec, "produced too much output");
+        abort_plugin(exec, "produced too much output");
     } else if (n < 0) {
-        stream->over = true;
+        stream->at_eof = true;
         (void)uv_read_stop(pipe);
-        check_over(exec);
+        finish_if_complete(exec);
     }
 }
 
-static void on_late(struct loop *loop, struct loop_timer *timer)
+static void on_timeout(struct loop *loop, struct loop_timer *timer)
 {
-    give_up(CONTAINER_OF(timer, struct kube_exec, timer), "timed out");
+    abort_plugin(CONTAINER_OF(timer, struct kube_exec, timer), "timed out");
 }
 
-static void on_failed(struct loop *loop, struct loop_task *task)
+static void on_spawn_failed(struct loop *loop, struct loop_task *task)
 {
-    struct kube_exec *exec = CONTAINER_OF(task, struct kube_exec, failed);
+    struct kube_exec *exec = CONTAINER_OF(task, struct kube_exec, spawn_failed);
     exec->exited = true; /* it never began */
-    tell(exec, EA_UNAUTHENTICATED);
+    finish(exec, EA_UNAUTHENTICATED);
 }
 
 /* --- the start --- */
@@ -172,7 +172,7 @@ static void add_text(const char *key, const char *value, struct buf *out)
 }
 
 /* A plugin may have to speak to the same server. */
-static void add_authority(const struct kube_access *access, struct buf *out)
+static void add_ca(const struct kube_access *access, struct buf *out)
 {
     struct buf pem = BUF_EMPTY;
     if (access->ca.n > 0) {
@@ -183,8 +183,8 @@ static void add_authority(const struct kube_access *access, struct buf *out)
     }
     if (pem.n > 0) {
         buf_format(out, ",\"certificate-authority-data\":\"");
-        char *room = buf_reserve(out, pem.n / 3 * 4 + 5); /* with a terminator */
-        out->n += (size_t)EVP_EncodeBlock((unsigned char *)room, (const unsigned char *)pem.p, (int)pem.n);
+        char *dest = buf_reserve(out, pem.n / 3 * 4 + 5); /* with a terminator */
+        out->n += (size_t)EVP_EncodeBlock((unsigned char *)dest, (const unsigned char *)pem.p, (int)pem.n);
         buf_format(out, "\"");
     }
     buf_fini(&pem);
@@ -205,7 +205,7 @@ static void add_info(const struct kube *kube, struct buf *out)
         if (access->insecure) {
             buf_format(out, ",\"insecure-skip-tls-verify\":true");
         }
-        add_authority(access, out);
+        add_ca(access, out);
         if (access->exec_config != NULL) {
             char *config = json_dumps(access->exec_config, JSON_COMPACT | JSON_ENCODE_ANY);
             buf_format(out, ",\"config\":");
@@ -229,22 +229,22 @@ static char **make_env(const struct kube *kube, char *info)
 {
     const struct kube_plugin *plugin = kube->access.plugin;
     size_t n = 0;
-    size_t ours = 0;
-    while (kube->env[ours] != NULL) {
-        ours++;
+    size_t n_inherited = 0;
+    while (kube->env[n_inherited] != NULL) {
+        n_inherited++;
     }
-    char **env = mem_zalloc((ours + KUBE_EXEC_WORDS_MAX + 2) * sizeof *env);
+    char **env = mem_zalloc((n_inherited + KUBE_EXEC_ARGS_MAX + 2) * sizeof *env);
     for (size_t i = 0; plugin->env[i] != NULL; i++) {
         env[n++] = plugin->env[i];
     }
     env[n++] = info;
-    size_t over = n;
-    for (size_t i = 0; i < ours; i++) {
-        bool hidden = false;
-        for (size_t k = 0; k < over; k++) {
-            hidden = hidden || same_name(env[k], kube->env[i]);
+    size_t n_overrides = n;
+    for (size_t i = 0; i < n_inherited; i++) {
+        bool is_overridden = false;
+        for (size_t k = 0; k < n_overrides; k++) {
+            is_overridden = is_overridden || same_name(env[k], kube->env[i]);
         }
-        if (!hidden) {
+        if (!is_overridden) {
             env[n++] = kube->env[i];
         }
     }
@@ -263,8 +263,8 @@ static int spawn(struct kube *kube, struct kube_exec *exec)
     };
     uv_process_options_t options = {
         .exit_cb = on_exit_status,
-        .file = kube->access.plugin->words[0],
-        .args = kube->access.plugin->words,
+        .file = kube->access.plugin->argv[0],
+        .args = kube->access.plugin->argv,
         .env = env,
         .stdio = stdio,
         .stdio_count = 3,
@@ -280,9 +280,9 @@ struct kube_exec *kube_exec_start(struct kube *kube)
     struct kube_exec *exec = mem_zalloc(sizeof *exec);
     exec->kube = kube;
     exec->loop = kube->loop;
-    exec->open = 1 + STREAMS;
-    exec->timer.fire = on_late;
-    exec->failed.run = on_failed;
+    exec->open_handles = 1 + STREAMS;
+    exec->timer.fire = on_timeout;
+    exec->spawn_failed.run = on_spawn_failed;
     for (unsigned i = 0; i < STREAMS; i++) {
         (void)uv_pipe_init(loop_uv(kube->loop), &exec->streams[i].pipe, 0);
         exec->streams[i].pipe.data = exec;
@@ -290,16 +290,16 @@ struct kube_exec *kube_exec_start(struct kube *kube)
     exec->process.data = exec;
     int rc = spawn(kube, exec);
     for (unsigned i = 0; i < STREAMS && rc == 0; i++) {
-        rc = uv_read_start((uv_stream_t *)&exec->streams[i].pipe, on_room, on_text);
+        rc = uv_read_start((uv_stream_t *)&exec->streams[i].pipe, on_alloc, on_text);
     }
     if (rc != 0) {
-        char shown[COMPLAINT_BYTES];
-        (void)str_escape(str_of(kube->access.plugin->words[0]), shown, sizeof shown);
+        char shown[SHOWN_BYTES];
+        (void)str_escape(str_of(kube->access.plugin->argv[0]), shown, sizeof shown);
         (void)error_set_errno(&exec->error, EA_UNAUTHENTICATED, -rc, "cannot run the credential plugin %s",
                               shown);
-        loop_at_start(kube->loop, &exec->failed);
+        loop_at_start(kube->loop, &exec->spawn_failed);
     } else {
-        loop_timer_start(kube->loop, &exec->timer, mono_add_ms(loop_now(kube->loop), PLUGIN_MS));
+        loop_timer_start(kube->loop, &exec->timer, mono_add_ms(loop_now(kube->loop), PLUGIN_TIMEOUT_MS));
     }
     return exec;
 }
@@ -307,7 +307,7 @@ struct kube_exec *kube_exec_start(struct kube *kube)
 void kube_exec_cancel(struct kube_exec *exec)
 {
     exec->kube = NULL;
-    if (exec->failed.queued) {
+    if (exec->spawn_failed.queued) {
         return; /* that closes it */
     }
     if (!exec->exited) {

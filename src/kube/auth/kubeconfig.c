@@ -7,14 +7,14 @@
 
 #define EXEC_EXTENSION "client.authentication.k8s.io/exec"
 
-struct docs {
+struct kubeconfig_docs {
     yaml_document_t docs[KUBE_KUBECONFIGS_MAX];
     const struct kubeconfig_text *texts;
     size_t n;
 };
 
 /* A mapping in one of the documents; whose relative paths and messages belong to that file. */
-struct map {
+struct kubeconfig_map {
     yaml_document_t *doc;
     yaml_node_t *node;
     const struct kubeconfig_text *text;
@@ -24,7 +24,7 @@ struct map {
 
 /* A text value: NULL when it is absent, empty or `null`. EA_CONFIG when it is no text, or one with control
  * characters, which could end a header line. */
-static enum err get_text(const struct map *map, const char *key, char **out, struct error *error)
+static enum err get_text(const struct kubeconfig_map *map, const char *key, char **out, struct error *error)
 {
     yaml_node_t *node = kube_yaml_child(map->doc, map->node, key);
     struct str s = kube_yaml_scalar(node);
@@ -49,7 +49,7 @@ static enum err get_text(const struct map *map, const char *key, char **out, str
     return EA_OK;
 }
 
-static enum err get_path(const struct map *map, const char *key, char **out, struct error *error)
+static enum err get_path(const struct kubeconfig_map *map, const char *key, char **out, struct error *error)
 {
     enum err err = get_text(map, key, out, error);
     if (err == EA_OK && *out != NULL && (*out)[0] != '/') {
@@ -62,16 +62,17 @@ static enum err get_path(const struct map *map, const char *key, char **out, str
     return err;
 }
 
-static enum err get_data(const struct map *map, const char *key, struct buf *out, struct error *error)
+static enum err get_data(const struct kubeconfig_map *map, const char *key, struct buf *out,
+                         struct error *error)
 {
     struct str s = kube_yaml_scalar(kube_yaml_child(map->doc, map->node, key));
-    if (s.n > 0 && !kube_base64(s, out)) {
+    if (s.n > 0 && !kube_base64_decode(s, out)) {
         return error_set(error, EA_CONFIG, "%s: %s is not base64", map->text->name, key);
     }
     return EA_OK;
 }
 
-static enum err get_bool(const struct map *map, const char *key, bool *out, struct error *error)
+static enum err get_bool(const struct kubeconfig_map *map, const char *key, bool *out, struct error *error)
 {
     char *text;
     enum err err = get_text(map, key, &text, error);
@@ -86,7 +87,8 @@ static enum err get_bool(const struct map *map, const char *key, bool *out, stru
 /* --- what the context names --- */
 
 /* The first of `list` named `name`, in the order of the files: its mapping `inner`. */
-static bool find(struct docs *docs, const char *list, struct str name, const char *inner, struct map *out)
+static bool find_named(struct kubeconfig_docs *docs, const char *list, struct str name, const char *inner,
+                       struct kubeconfig_map *out)
 {
     for (size_t i = 0; i < docs->n; i++) {
         yaml_document_t *doc = &docs->docs[i];
@@ -95,11 +97,11 @@ static bool find(struct docs *docs, const char *list, struct str name, const cha
             continue;
         }
         for (yaml_node_item_t *p = all->data.sequence.items.start; p < all->data.sequence.items.top; p++) {
-            yaml_node_t *one = yaml_document_get_node(doc, *p);
-            yaml_node_t *at = kube_yaml_child(doc, one, inner);
-            if (str_eq(kube_yaml_scalar(kube_yaml_child(doc, one, "name")), name) && at != NULL &&
+            yaml_node_t *item = yaml_document_get_node(doc, *p);
+            yaml_node_t *at = kube_yaml_child(doc, item, inner);
+            if (str_eq(kube_yaml_scalar(kube_yaml_child(doc, item, "name")), name) && at != NULL &&
                 at->type == YAML_MAPPING_NODE) {
-                *out = (struct map){doc, at, &docs->texts[i]};
+                *out = (struct kubeconfig_map){doc, at, &docs->texts[i]};
                 return true;
             }
         }
@@ -107,14 +109,15 @@ static bool find(struct docs *docs, const char *list, struct str name, const cha
     return false;
 }
 
-static enum err no_such(const char *what, struct str name, struct error *error)
+static enum err missing_entry(const char *what, struct str name, struct error *error)
 {
-    char words[64] = "the kubeconfig has no ";
-    strncat(words, what, sizeof words - strlen(words) - 1);
-    return error_set_str(error, EA_CONFIG, words, name);
+    char message[64] = "the kubeconfig has no ";
+    strncat(message, what, sizeof message - strlen(message) - 1);
+    return error_set_str(error, EA_CONFIG, message, name);
 }
 
-static enum err check_server(struct kube_access *access, const struct map *map, struct error *error)
+static enum err check_server(struct kube_access *access, const struct kubeconfig_map *map,
+                             struct error *error)
 {
     struct str s = str_of(access->server);
     for (char *c = access->server; *c != '\0' && *c != ':'; c++) {
@@ -131,22 +134,23 @@ static enum err check_server(struct kube_access *access, const struct map *map, 
 }
 
 /* What the cluster has for credential plugins, whatever it is. */
-static void read_exec_config(struct kube_access *access, const struct map *map)
+static void read_exec_config(struct kube_access *access, const struct kubeconfig_map *map)
 {
     yaml_node_t *all = kube_yaml_child(map->doc, map->node, "extensions");
     if (all == NULL || all->type != YAML_SEQUENCE_NODE) {
         return;
     }
     for (yaml_node_item_t *p = all->data.sequence.items.start; p < all->data.sequence.items.top; p++) {
-        yaml_node_t *one = yaml_document_get_node(map->doc, *p);
+        yaml_node_t *item = yaml_document_get_node(map->doc, *p);
         if (access->exec_config == NULL &&
-            str_eq(kube_yaml_scalar(kube_yaml_child(map->doc, one, "name")), STR(EXEC_EXTENSION))) {
-            access->exec_config = kube_yaml_json(map->doc, kube_yaml_child(map->doc, one, "extension"));
+            str_eq(kube_yaml_scalar(kube_yaml_child(map->doc, item, "name")), STR(EXEC_EXTENSION))) {
+            access->exec_config = kube_yaml_json(map->doc, kube_yaml_child(map->doc, item, "extension"));
         }
     }
 }
 
-static enum err read_cluster(struct kube_access *access, const struct map *map, struct error *error)
+static enum err read_cluster(struct kube_access *access, const struct kubeconfig_map *map,
+                             struct error *error)
 {
     read_exec_config(access, map);
     enum err err = get_text(map, "server", &access->server, error);
@@ -176,7 +180,7 @@ static enum err read_cluster(struct kube_access *access, const struct map *map, 
 
 /* --- plugins --- */
 
-static enum err add_args(struct kube_plugin *plugin, const struct map *map, struct error *error)
+static enum err add_args(struct kube_plugin *plugin, const struct kubeconfig_map *map, struct error *error)
 {
     yaml_node_t *args = kube_yaml_child(map->doc, map->node, "args");
     size_t n = 1;
@@ -184,17 +188,17 @@ static enum err add_args(struct kube_plugin *plugin, const struct map *map, stru
         return EA_OK;
     }
     for (yaml_node_item_t *p = args->data.sequence.items.start; p < args->data.sequence.items.top; p++) {
-        struct str word = kube_yaml_scalar(yaml_document_get_node(map->doc, *p));
-        if (n > KUBE_EXEC_WORDS_MAX || (word.n > 0 && memchr(word.p, '\0', word.n) != NULL)) {
+        struct str arg = kube_yaml_scalar(yaml_document_get_node(map->doc, *p));
+        if (n > KUBE_EXEC_ARGS_MAX || (arg.n > 0 && memchr(arg.p, '\0', arg.n) != NULL)) {
             return error_set(error, EA_CONFIG, "%s: exec.args must be a list of at most %d strings",
-                             map->text->name, KUBE_EXEC_WORDS_MAX);
+                             map->text->name, KUBE_EXEC_ARGS_MAX);
         }
-        plugin->words[n++] = mem_text(word);
+        plugin->argv[n++] = mem_text(arg);
     }
     return EA_OK;
 }
 
-static enum err add_env(struct kube_plugin *plugin, const struct map *map, struct error *error)
+static enum err add_env(struct kube_plugin *plugin, const struct kubeconfig_map *map, struct error *error)
 {
     yaml_node_t *env = kube_yaml_child(map->doc, map->node, "env");
     size_t n = 0;
@@ -202,13 +206,13 @@ static enum err add_env(struct kube_plugin *plugin, const struct map *map, struc
         return EA_OK;
     }
     for (yaml_node_item_t *p = env->data.sequence.items.start; p < env->data.sequence.items.top; p++) {
-        yaml_node_t *one = yaml_document_get_node(map->doc, *p);
-        struct str name = kube_yaml_scalar(kube_yaml_child(map->doc, one, "name"));
-        struct str value = kube_yaml_scalar(kube_yaml_child(map->doc, one, "value"));
-        if (n == KUBE_EXEC_WORDS_MAX || name.n == 0 || memchr(name.p, '=', name.n) != NULL ||
+        yaml_node_t *item = yaml_document_get_node(map->doc, *p);
+        struct str name = kube_yaml_scalar(kube_yaml_child(map->doc, item, "name"));
+        struct str value = kube_yaml_scalar(kube_yaml_child(map->doc, item, "value"));
+        if (n == KUBE_EXEC_ARGS_MAX || name.n == 0 || memchr(name.p, '=', name.n) != NULL ||
             memchr(name.p, '\0', name.n) != NULL || (value.n > 0 && memchr(value.p, '\0', value.n) != NULL)) {
             return error_set(error, EA_CONFIG, "%s: exec.env must be at most %d pairs of name and value",
-                             map->text->name, KUBE_EXEC_WORDS_MAX);
+                             map->text->name, KUBE_EXEC_ARGS_MAX);
         }
         struct buf pair = BUF_EMPTY;
         buf_add_str(&pair, name);
@@ -221,7 +225,7 @@ static enum err add_env(struct kube_plugin *plugin, const struct map *map, struc
 }
 
 /* We have no terminal to lend. */
-static enum err check_interactive(const struct map *map, struct error *error)
+static enum err check_interactive(const struct kubeconfig_map *map, struct error *error)
 {
     char *mode;
     enum err err = get_text(map, "interactiveMode", &mode, error);
@@ -238,9 +242,10 @@ static enum err check_interactive(const struct map *map, struct error *error)
     return err;
 }
 
-static enum err read_plugin(struct kube_access *access, const struct map *user, struct error *error)
+static enum err read_plugin(struct kube_access *access, const struct kubeconfig_map *user,
+                            struct error *error)
 {
-    struct map map = {user->doc, kube_yaml_child(user->doc, user->node, "exec"), user->text};
+    struct kubeconfig_map map = {user->doc, kube_yaml_child(user->doc, user->node, "exec"), user->text};
     if (map.node == NULL || map.node->type != YAML_MAPPING_NODE) {
         return EA_OK;
     }
@@ -254,15 +259,15 @@ static enum err read_plugin(struct kube_access *access, const struct map *user, 
                         map.text->name);
     }
     if (err == EA_OK) {
-        err = get_text(&map, "command", &plugin->words[0], error);
+        err = get_text(&map, "command", &plugin->argv[0], error);
     }
-    if (err == EA_OK && plugin->words[0] == NULL) {
+    if (err == EA_OK && plugin->argv[0] == NULL) {
         err = error_set(error, EA_CONFIG, "%s: exec has no command", map.text->name);
     }
     /* One with a path in it is relative to the file, a bare name is looked up in PATH. */
-    if (err == EA_OK && plugin->words[0] != NULL && strchr(plugin->words[0], '/') != NULL) {
-        mem_free(plugin->words[0]);
-        err = get_path(&map, "command", &plugin->words[0], error);
+    if (err == EA_OK && plugin->argv[0] != NULL && strchr(plugin->argv[0], '/') != NULL) {
+        mem_free(plugin->argv[0]);
+        err = get_path(&map, "command", &plugin->argv[0], error);
     }
     if (err == EA_OK) {
         err = check_interactive(&map, error);
@@ -276,14 +281,14 @@ static enum err read_plugin(struct kube_access *access, const struct map *user, 
     return err == EA_OK ? add_env(plugin, &map, error) : err;
 }
 
-static enum err read_user(struct kube_access *access, const struct map *map, struct error *error)
+static enum err read_user(struct kube_access *access, const struct kubeconfig_map *map, struct error *error)
 {
-    static const char *const foreign[] = {"auth-provider", "as"};
-    for (size_t i = 0; i < ARRAY_LENGTH(foreign); i++) {
-        if (kube_yaml_child(map->doc, map->node, foreign[i]) != NULL) {
+    static const char *const unsupported[] = {"auth-provider", "as"};
+    for (size_t i = 0; i < ARRAY_LENGTH(unsupported); i++) {
+        if (kube_yaml_child(map->doc, map->node, unsupported[i]) != NULL) {
             return error_set(error, EA_CONFIG,
                              "%s: the user's %s is not supported; use exec, a token or a certificate",
-                             map->text->name, foreign[i]);
+                             map->text->name, unsupported[i]);
         }
     }
     enum err err = get_text(map, "token", &access->token, error);
@@ -311,11 +316,11 @@ static enum err read_user(struct kube_access *access, const struct map *map, str
     return err == EA_OK ? read_plugin(access, map, error) : err;
 }
 
-static enum err read_context(struct kube_access *access, struct docs *docs, struct error *error)
+static enum err read_context(struct kube_access *access, struct kubeconfig_docs *docs, struct error *error)
 {
     struct str name = {NULL, 0};
-    struct map context;
-    struct map map;
+    struct kubeconfig_map context;
+    struct kubeconfig_map map;
     for (size_t i = 0; i < docs->n && name.n == 0; i++) {
         name = kube_yaml_scalar(
             kube_yaml_child(&docs->docs[i], yaml_document_get_root_node(&docs->docs[i]), "current-context"));
@@ -323,13 +328,13 @@ static enum err read_context(struct kube_access *access, struct docs *docs, stru
     if (name.n == 0) {
         return error_set(error, EA_CONFIG, "%s: current-context is not set", docs->texts[0].name);
     }
-    if (!find(docs, "contexts", name, "context", &context)) {
-        return no_such("context", name, error);
+    if (!find_named(docs, "contexts", name, "context", &context)) {
+        return missing_entry("context", name, error);
     }
     struct str cluster = kube_yaml_scalar(kube_yaml_child(context.doc, context.node, "cluster"));
     struct str user = kube_yaml_scalar(kube_yaml_child(context.doc, context.node, "user"));
-    if (!find(docs, "clusters", cluster, "cluster", &map)) {
-        return no_such("cluster", cluster, error);
+    if (!find_named(docs, "clusters", cluster, "cluster", &map)) {
+        return missing_entry("cluster", cluster, error);
     }
     enum err err = read_cluster(access, &map, error);
     if (err == EA_OK) {
@@ -339,8 +344,8 @@ static enum err read_context(struct kube_access *access, struct docs *docs, stru
         access->ns = mem_text(STR("default"));
     }
     if (err == EA_OK && user.n > 0) {
-        err = find(docs, "users", user, "user", &map) ? read_user(access, &map, error)
-                                                      : no_such("user", user, error);
+        err = find_named(docs, "users", user, "user", &map) ? read_user(access, &map, error)
+                                                            : missing_entry("user", user, error);
     }
     return err;
 }
@@ -350,7 +355,7 @@ static enum err read_context(struct kube_access *access, struct docs *docs, stru
 enum err kubeconfig_read(struct kube_access *access, const struct kubeconfig_text *texts, size_t n,
                          struct error *error)
 {
-    struct docs docs = {.texts = texts};
+    struct kubeconfig_docs docs = {.texts = texts};
     enum err err = EA_OK;
     while (docs.n < n && err == EA_OK) {
         err = kube_yaml_load(&docs.docs[docs.n], texts[docs.n].text, texts[docs.n].name, error);

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NODES_MAX     20000 /* of a document */
-#define DOCUMENTS_MAX 16
-#define DEPTH_MAX     16
-#define JSON_MAX      4096 /* values: aliases make more of few bytes */
+#define NODES_MAX       20000 /* of a document */
+#define DOCUMENTS_MAX   16
+#define DEPTH_MAX       16
+#define JSON_VALUES_MAX 4096 /* values: aliases make more of few bytes */
 
 static bool is_plain(const yaml_node_t *node)
 {
@@ -27,7 +27,7 @@ struct str kube_yaml_scalar(const yaml_node_t *node)
 
 /* --- documents --- */
 
-static bool has_something(yaml_document_t *doc)
+static bool has_content(yaml_document_t *doc)
 {
     yaml_node_t *root = yaml_document_get_root_node(doc);
     return root != NULL && !(is_plain(root) && is_null(kube_yaml_scalar(root)));
@@ -53,7 +53,7 @@ enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
             yaml_document_delete(doc);
             break;
         }
-        if (last || has_something(doc) || i + 1 == DOCUMENTS_MAX) {
+        if (last || has_content(doc) || i + 1 == DOCUMENTS_MAX) {
             break;
         }
         yaml_document_delete(doc);
@@ -64,7 +64,7 @@ enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
 
 /* --- values --- */
 
-static yaml_node_t *own_child(yaml_document_t *doc, const yaml_node_t *node, const char *key)
+static yaml_node_t *direct_child(yaml_document_t *doc, const yaml_node_t *node, const char *key)
 {
     for (yaml_node_pair_t *p = node->data.mapping.pairs.start; p < node->data.mapping.pairs.top; p++) {
         if (str_eq(kube_yaml_scalar(yaml_document_get_node(doc, p->key)), str_of(key))) {
@@ -74,7 +74,8 @@ static yaml_node_t *own_child(yaml_document_t *doc, const yaml_node_t *node, con
     return NULL;
 }
 
-static yaml_node_t *find(yaml_document_t *doc, yaml_node_t *node, const char *key, unsigned depth)
+static yaml_node_t *find_merged_child(yaml_document_t *doc, yaml_node_t *node, const char *key,
+                                      unsigned depth)
 {
     if (node == NULL || depth == 0) {
         return NULL;
@@ -85,28 +86,28 @@ static yaml_node_t *find(yaml_document_t *doc, yaml_node_t *node, const char *ke
              p < node->data.sequence.items.top && p - node->data.sequence.items.start < DEPTH_MAX &&
              found == NULL;
              p++) {
-            yaml_node_t *one = yaml_document_get_node(doc, *p);
-            found = one != NULL && one->type == YAML_MAPPING_NODE ? own_child(doc, one, key) : NULL;
+            yaml_node_t *item = yaml_document_get_node(doc, *p);
+            found = item != NULL && item->type == YAML_MAPPING_NODE ? direct_child(doc, item, key) : NULL;
         }
         return found;
     }
     if (node->type != YAML_MAPPING_NODE) {
         return NULL;
     }
-    yaml_node_t *found = own_child(doc, node, key);
-    return found != NULL ? found : find(doc, own_child(doc, node, "<<"), key, depth - 1);
+    yaml_node_t *found = direct_child(doc, node, key);
+    return found != NULL ? found : find_merged_child(doc, direct_child(doc, node, "<<"), key, depth - 1);
 }
 
 yaml_node_t *kube_yaml_child(yaml_document_t *doc, yaml_node_t *node, const char *key)
 {
-    return find(doc, node, key, DEPTH_MAX);
+    return find_merged_child(doc, node, key, DEPTH_MAX);
 }
 
 bool kube_yaml_bool(struct str text, bool *out)
 {
-    static const char *const words[] = {"false", "true", "no", "yes", "off", "on"};
-    for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (str_eq_nocase(text, str_of(words[i]))) {
+    static const char *const names[] = {"false", "true", "no", "yes", "off", "on"};
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (str_eq_nocase(text, str_of(names[i]))) {
             *out = i % 2 == 1;
             return true;
         }
@@ -119,19 +120,19 @@ bool kube_yaml_bool(struct str text, bool *out)
 static json_t *json_of_scalar(const yaml_node_t *node)
 {
     struct str text = kube_yaml_scalar(node);
-    int64_t whole;
-    bool yes;
+    int64_t integer;
+    bool boolean;
     if (!is_plain(node)) {
         return json_stringn(text.p, text.n);
     }
     if (is_null(text)) {
         return json_null();
     }
-    if (kube_yaml_bool(text, &yes)) {
-        return json_boolean(yes);
+    if (kube_yaml_bool(text, &boolean)) {
+        return json_boolean(boolean);
     }
-    if (str_to_i64(text, &whole)) {
-        return json_integer(whole);
+    if (str_to_i64(text, &integer)) {
+        return json_integer(integer);
     }
     char *end; /* libyaml ends texts with a NUL */
     double real = strtod(text.p, &end);
@@ -140,12 +141,12 @@ static json_t *json_of_scalar(const yaml_node_t *node)
     return value != NULL ? value : json_stringn(text.p, text.n);
 }
 
-static json_t *json_of(yaml_document_t *doc, yaml_node_t *node, unsigned depth, unsigned *left)
+static json_t *json_of(yaml_document_t *doc, yaml_node_t *node, unsigned depth, unsigned *remaining)
 {
-    if (node == NULL || depth == 0 || *left == 0) {
+    if (node == NULL || depth == 0 || *remaining == 0) {
         return NULL;
     }
-    --*left;
+    --*remaining;
     if (node->type == YAML_SCALAR_NODE) {
         return json_of_scalar(node);
     }
@@ -155,14 +156,14 @@ static json_t *json_of(yaml_document_t *doc, yaml_node_t *node, unsigned depth, 
     if (list) {
         for (yaml_node_item_t *p = node->data.sequence.items.start;
              p < node->data.sequence.items.top && failed == 0; p++) {
-            failed =
-                json_array_append_new(all, json_of(doc, yaml_document_get_node(doc, *p), depth - 1, left));
+            failed = json_array_append_new(
+                all, json_of(doc, yaml_document_get_node(doc, *p), depth - 1, remaining));
         }
     } else {
         for (yaml_node_pair_t *p = node->data.mapping.pairs.start;
              p < node->data.mapping.pairs.top && failed == 0; p++) {
             struct str key = kube_yaml_scalar(yaml_document_get_node(doc, p->key));
-            json_t *value = json_of(doc, yaml_document_get_node(doc, p->value), depth - 1, left);
+            json_t *value = json_of(doc, yaml_document_get_node(doc, p->value), depth - 1, remaining);
             failed = json_object_setn_new(all, key.p != NULL ? key.p : "", key.n, value);
         }
     }
@@ -175,6 +176,6 @@ static json_t *json_of(yaml_document_t *doc, yaml_node_t *node, unsigned depth, 
 
 json_t *kube_yaml_json(yaml_document_t *doc, yaml_node_t *node)
 {
-    unsigned left = JSON_MAX;
-    return json_of(doc, node, DEPTH_MAX, &left);
+    unsigned remaining = JSON_VALUES_MAX;
+    return json_of(doc, node, DEPTH_MAX, &remaining);
 }

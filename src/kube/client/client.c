@@ -14,7 +14,7 @@ extern char **environ;
  * requests would shake hands anew for nearly each, which costs more than the request. */
 #define CONNECTIONS_MAX 64
 
-struct sock {
+struct polled_socket {
     uv_poll_t poll;
     struct kube *kube;
     curl_socket_t fd;
@@ -22,7 +22,7 @@ struct sock {
 
 /* --- what curl has done --- */
 
-static void collect(struct kube *kube)
+static void complete_transfers(struct kube *kube)
 {
     CURLMsg *message;
     int left;
@@ -36,13 +36,13 @@ static void collect(struct kube *kube)
     }
 }
 
-static void act(struct kube *kube, curl_socket_t fd, int what)
+static void run_curl(struct kube *kube, curl_socket_t fd, int what)
 {
     int running;
     loop_enter(kube->loop);
     if (!kube->closing) {
         (void)curl_multi_socket_action(kube->multi, fd, what, &running);
-        collect(kube);
+        complete_transfers(kube);
     }
 }
 
@@ -50,7 +50,7 @@ static void act(struct kube *kube, curl_socket_t fd, int what)
 
 static void on_sock_closed(uv_handle_t *handle)
 {
-    struct sock *sock = handle->data;
+    struct polled_socket *sock = handle->data;
     struct kube *kube = sock->kube;
     mem_free(sock);
     kube_release(kube);
@@ -58,18 +58,18 @@ static void on_sock_closed(uv_handle_t *handle)
 
 static void on_poll(uv_poll_t *handle, int status, int events)
 {
-    struct sock *sock = handle->data;
+    struct polled_socket *sock = handle->data;
     int what = ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
                ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
     if (status < 0) { /* curl learns from the socket itself what is wrong with it */
         what = CURL_CSELECT_IN | CURL_CSELECT_OUT;
     }
-    act(sock->kube, sock->fd, what);
+    run_curl(sock->kube, sock->fd, what);
 }
 
-static struct sock *watch_socket(struct kube *kube, curl_socket_t fd)
+static struct polled_socket *watch_socket(struct kube *kube, curl_socket_t fd)
 {
-    struct sock *sock = mem_zalloc(sizeof *sock);
+    struct polled_socket *sock = mem_zalloc(sizeof *sock);
     if (uv_poll_init_socket(loop_uv(kube->loop), &sock->poll, fd) != 0) {
         mem_free(sock);
         return NULL;
@@ -85,7 +85,7 @@ static struct sock *watch_socket(struct kube *kube, curl_socket_t fd)
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *socket_arg)
 {
     struct kube *kube = arg;
-    struct sock *sock = socket_arg;
+    struct polled_socket *sock = socket_arg;
     if (what == CURL_POLL_REMOVE) {
         if (sock != NULL) {
             (void)curl_multi_assign(kube->multi, fd, NULL);
@@ -103,12 +103,12 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *so
 
 /* --- time --- */
 
-static void on_time(uv_timer_t *timer)
+static void on_curl_timeout(uv_timer_t *timer)
 {
-    act(timer->data, CURL_SOCKET_TIMEOUT, 0);
+    run_curl(timer->data, CURL_SOCKET_TIMEOUT, 0);
 }
 
-static int on_timer(CURLM *multi, long timeout_ms, void *arg)
+static int set_curl_timer(CURLM *multi, long timeout_ms, void *arg)
 {
     struct kube *kube = arg;
     if (uv_is_closing((uv_handle_t *)&kube->timer)) {
@@ -117,7 +117,7 @@ static int on_timer(CURLM *multi, long timeout_ms, void *arg)
     if (timeout_ms < 0) {
         (void)uv_timer_stop(&kube->timer);
     } else {
-        (void)uv_timer_start(&kube->timer, on_time, (uint64_t)timeout_ms, 0);
+        (void)uv_timer_start(&kube->timer, on_curl_timeout, (uint64_t)timeout_ms, 0);
     }
     return 0;
 }
@@ -151,7 +151,7 @@ static enum err set_up_curl(struct kube *kube, struct error *error)
     }
     (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
     (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETDATA, kube);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_TIMERFUNCTION, on_timer);
+    (void)curl_multi_setopt(kube->multi, CURLMOPT_TIMERFUNCTION, set_curl_timer);
     (void)curl_multi_setopt(kube->multi, CURLMOPT_TIMERDATA, kube);
     (void)curl_multi_setopt(kube->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)CONNECTIONS_MAX);
     (void)curl_multi_setopt(kube->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_MAX);
@@ -213,9 +213,9 @@ void kube_handle_closed(uv_handle_t *handle)
 }
 
 /* Not inside a callback of ours: curl may still be on the stack there. */
-static void end(struct loop *loop, struct loop_task *task)
+static void run_close(struct loop *loop, struct loop_task *task)
 {
-    struct kube *kube = CONTAINER_OF(task, struct kube, end);
+    struct kube *kube = CONTAINER_OF(task, struct kube, close_task);
     if (kube->spare != NULL) {
         curl_easy_cleanup(kube->spare);
     }
@@ -232,8 +232,8 @@ void kube_close(struct kube *kube)
 {
     assert(kube->transfers == NULL);
     kube->closing = true;
-    kube->end.run = end;
-    loop_at_end(kube->loop, LOOP_STAGE_FREE, &kube->end);
+    kube->close_task.run = run_close;
+    loop_at_end(kube->loop, LOOP_STAGE_FREE, &kube->close_task);
 }
 
 const char *kube_namespace(const struct kube *kube)

@@ -12,36 +12,36 @@
 #define UNACKED_MS         20000U /* data that nobody acknowledges that long: the connection is dead */
 #define ERROR_BODY_BYTES   ((size_t)64 * 1024)
 
-static bool refuse(struct kube_transfer *t)
+static bool reject_large_response(struct kube_transfer *t)
 {
     struct kube_request *request = t->request;
-    size_t most = request->answer_bytes_max != 0 ? request->answer_bytes_max : KUBE_BODY_BYTES;
+    size_t max_bytes = request->response_bytes_max != 0 ? request->response_bytes_max : KUBE_BODY_BYTES;
     request->err = error_set(&request->error, EA_TOO_LARGE, "%s: the response has more than %zu bytes",
-                             request->what, most);
+                             request->what, max_bytes);
     return false;
 }
 
-static bool store(struct kube_transfer *t, struct str bytes)
+static bool store_body(struct kube_transfer *t, struct str bytes)
 {
     struct kube_request *request = t->request;
     long status = 0;
     (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
-    bool good = status >= 200 && status < 300;
-    if (good && request->take != NULL) {
-        return request->take(request, bytes);
+    bool is_success = status >= 200 && status < 300;
+    if (is_success && request->on_body != NULL) {
+        return request->on_body(request, bytes);
     }
-    size_t most = request->answer_bytes_max != 0 ? request->answer_bytes_max : KUBE_BODY_BYTES;
-    most = good ? most : ERROR_BODY_BYTES;
-    if (bytes.n > most - t->answer.n) {
-        return good ? refuse(t) : true; /* of an error's words the head will do */
+    size_t max_bytes = request->response_bytes_max != 0 ? request->response_bytes_max : KUBE_BODY_BYTES;
+    max_bytes = is_success ? max_bytes : ERROR_BODY_BYTES;
+    if (bytes.n > max_bytes - t->response.n) {
+        return is_success ? reject_large_response(t) : true; /* of an error's words the head will do */
     }
-    buf_add_str(&t->answer, bytes);
+    buf_add_str(&t->response, bytes);
     return true;
 }
 
 static size_t on_bytes(char *p, size_t size, size_t n, void *arg)
 {
-    return store(arg, str_from(p, size * n)) ? size * n : 0;
+    return store_body(arg, str_from(p, size * n)) ? size * n : 0;
 }
 
 /* The empty line behind the head. */
@@ -50,12 +50,12 @@ static size_t on_head(char *p, size_t size, size_t n, void *arg)
     struct kube_transfer *t = arg;
     struct kube_request *request = t->request;
     long status = 0;
-    if (!str_eq(str_from(p, size * n), STR("\r\n")) || request->take == NULL) {
+    if (!str_eq(str_from(p, size * n), STR("\r\n")) || request->on_body == NULL) {
         return size * n;
     }
     (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
-    bool good = status >= 200 && status < 300;
-    return !good || request->take(request, str_from(NULL, 0)) ? size * n : 0;
+    bool is_success = status >= 200 && status < 300;
+    return !is_success || request->on_body(request, str_from(NULL, 0)) ? size * n : 0;
 }
 
 static int on_new_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
@@ -73,7 +73,7 @@ static int on_send(void *arg, char *peer_ip, char *local_ip, int peer_port, int 
     return CURL_PREREQFUNC_OK;
 }
 
-struct setter {
+struct easy_setter {
     CURL *easy;
     bool failed;
 };
@@ -81,13 +81,13 @@ struct setter {
 #define SET(setter, option, value) \
     ((setter)->failed = curl_easy_setopt((setter)->easy, option, value) != CURLE_OK || (setter)->failed)
 
-static void set_blob(struct setter *s, CURLoption option, const struct buf *data)
+static void set_blob(struct easy_setter *s, CURLoption option, const struct buf *data)
 {
     struct curl_blob blob = {.data = data->p, .len = data->n, .flags = CURL_BLOB_COPY};
     SET(s, option, &blob);
 }
 
-static void set_tls(struct setter *s, const struct kube *kube)
+static void set_tls(struct easy_setter *s, const struct kube *kube)
 {
     const struct kube_access *access = &kube->access;
     const struct kube_credential *credential = &kube->credential;
@@ -113,7 +113,7 @@ static void set_tls(struct setter *s, const struct kube *kube)
     }
 }
 
-static void set_way(struct setter *s, const struct kube *kube)
+static void set_connection(struct easy_setter *s, const struct kube *kube)
 {
     const struct kube_access *access = &kube->access;
     SET(s, CURLOPT_NOSIGNAL, 1L);
@@ -134,7 +134,7 @@ static void set_way(struct setter *s, const struct kube *kube)
     }
 }
 
-static void set_method(struct setter *s, struct kube_transfer *t)
+static void set_method(struct easy_setter *s, struct kube_transfer *t)
 {
     static const char *const verbs[] = {"GET", "POST", "PUT", "PATCH"};
     SET(s, CURLOPT_CUSTOMREQUEST, verbs[t->request->method]);
@@ -144,33 +144,33 @@ static void set_method(struct setter *s, struct kube_transfer *t)
     }
 }
 
-static bool add(struct curl_slist **list, const char *line)
+static bool append_line(struct curl_slist **list, const char *line)
 {
-    struct curl_slist *longer = curl_slist_append(*list, line);
-    *list = longer != NULL ? longer : *list;
-    return longer != NULL;
+    struct curl_slist *extended = curl_slist_append(*list, line);
+    *list = extended != NULL ? extended : *list;
+    return extended != NULL;
 }
 
-static bool set_lists(struct setter *s, struct kube_transfer *t)
+static bool set_lists(struct easy_setter *s, struct kube_transfer *t)
 {
     const struct kube *kube = t->kube;
     const char *type = t->request->method == KUBE_PATCH ? "Content-Type: application/merge-patch+json"
                                                         : "Content-Type: application/json";
     struct buf line = BUF_EMPTY;
-    bool ok = add(&t->headers, "Accept: application/json") && add(&t->headers, "Expect:") &&
-              (t->body.n == 0 || add(&t->headers, type));
+    bool ok = append_line(&t->headers, "Accept: application/json") && append_line(&t->headers, "Expect:") &&
+              (t->body.n == 0 || append_line(&t->headers, type));
     if (kube->access.server_name != NULL) { /* the URL has that name; the server wants its own */
         const char *host = strstr(kube->access.server, "://") + 3;
         buf_format(&line, "Host: %.*s", (int)strcspn(host, "/"), host);
         buf_add(&line, "", 1);
-        ok = ok && add(&t->headers, line.p);
+        ok = ok && append_line(&t->headers, line.p);
         buf_fini(&line);
     }
     if (kube->credential.bearer.n > 0) {
-        ok = ok && add(&t->headers, kube->credential.bearer.p);
+        ok = ok && append_line(&t->headers, kube->credential.bearer.p);
     }
     if (kube->resolver.entry.n > 0) {
-        ok = ok && add(&t->resolve, kube->resolver.entry.p);
+        ok = ok && append_line(&t->resolve, kube->resolver.entry.p);
         SET(s, CURLOPT_RESOLVE, t->resolve);
     }
     SET(s, CURLOPT_HTTPHEADER, t->headers);
@@ -179,7 +179,7 @@ static bool set_lists(struct setter *s, struct kube_transfer *t)
 
 bool kube_easy_set_up(struct kube_transfer *t)
 {
-    struct setter s = {.easy = t->easy};
+    struct easy_setter s = {.easy = t->easy};
     SET(&s, CURLOPT_URL, t->url);
     SET(&s, CURLOPT_PRIVATE, (void *)t);
     SET(&s, CURLOPT_ERRORBUFFER, t->curl_error);
@@ -190,7 +190,7 @@ bool kube_easy_set_up(struct kube_transfer *t)
     SET(&s, CURLOPT_PREREQFUNCTION, on_send);
     SET(&s, CURLOPT_PREREQDATA, (void *)t);
     SET(&s, CURLOPT_USERAGENT, t->kube->user_agent);
-    set_way(&s, t->kube);
+    set_connection(&s, t->kube);
     set_tls(&s, t->kube);
     set_method(&s, t);
     return set_lists(&s, t) && !s.failed;

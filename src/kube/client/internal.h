@@ -15,9 +15,9 @@ struct kube_credential {
     struct buf bearer;      /* "Authorization: Bearer ...", terminated; empty: none */
     struct buf cert;        /* of a plugin; empty: the access's */
     struct buf key;         /* its key */
-    bool known;             /* the plugin or the file has been asked */
-    struct mono good_until; /* the plugin's answer; MONO_NEVER: until it is refused */
-    int64_t file_mark[4];   /* of the token file when it was read: mtime (s, ns), size, inode */
+    bool is_loaded;         /* the plugin or the file has been asked */
+    struct mono expires;    /* the plugin's answer; MONO_NEVER: until it is refused */
+    int64_t file_stamp[4];  /* of the token file when it was read: mtime (s, ns), size, inode */
     struct kube_exec *exec; /* the plugin runs */
 };
 
@@ -28,7 +28,7 @@ struct kube_resolver {
     char *base;       /* begins every URL; its host is what curl asks for: ours, or the certificate's name */
     char *entry_name; /* that host */
     struct buf entry; /* CURLOPT_RESOLVE's text, terminated; empty: not known */
-    struct mono good_until;
+    struct mono expires;
     struct lookup *lookup; /* NULL: nothing is looked up */
     uv_poll_t poll;        /* of it */
 };
@@ -46,7 +46,7 @@ struct kube {
     struct kube_transfer *transfers;
     unsigned handles; /* that libuv still has */
     bool closing;
-    struct loop_task end;
+    struct loop_task close_task;
 };
 
 struct kube_transfer {
@@ -60,26 +60,26 @@ struct kube_transfer {
     struct curl_slist *resolve;
     char *url;
     struct buf body;
-    struct buf answer;
+    struct buf response;
     struct loop_timer pause;
     struct loop_timer deadline;
     struct loop_task begin; /* so that nothing is answered inside kube_send() */
     unsigned attempts;
-    unsigned sends; /* by libcurl, during the current attempt */
-    bool refreshed; /* 401 was answered with a new credential once */
+    unsigned sends;            /* by libcurl, during the current attempt */
+    bool credential_refreshed; /* 401 was answered with a new credential once */
     char curl_error[CURL_ERROR_SIZE];
 };
 
 /* --- transfer.c --- */
 
-enum { KUBE_WAITING, KUBE_RUNNING, KUBE_PAUSING, KUBE_OVER, KUBE_TRANSFER_STATES };
+enum { KUBE_WAITING, KUBE_RUNNING, KUBE_PAUSING, KUBE_FINISHED, KUBE_TRANSFER_STATES };
 extern const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES];
 
 /* curl is done with it. */
 void kube_transfer_complete(struct kube_transfer *transfer, CURLcode code);
 
 /* The credential or the address that some wait for is there; or it is not, and *error says why. */
-void kube_transfers_go(struct kube *kube);
+void kube_transfers_resume(struct kube *kube);
 void kube_transfers_fail(struct kube *kube, const struct error *error);
 
 /* --- easy.c: curl's options --- */
@@ -89,21 +89,21 @@ bool kube_easy_set_up(struct kube_transfer *transfer);
 
 /* --- ../auth/credential.c --- */
 
-/* EA_OK: known. EA_AGAIN: kube_transfers_go() or _fail() will be called. Else there is none. */
+/* EA_OK: known. EA_AGAIN: kube_transfers_resume() or _fail() will be called. Else there is none. */
 enum err kube_credential_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
 /* It was refused: the next get asks anew. */
-void kube_credential_refused(struct kube *kube);
+void kube_credential_invalidate(struct kube *kube);
 void kube_credential_fini(struct kube *kube);
 /* The plugin's answer; internal to ../auth/credential.c and ../auth/exec.c. Deciding code; `now` is the wall clock. EA_PROTOCOL. */
-struct kube_plugin_answer {
+struct kube_plugin_output {
     struct buf token; /* empty: none */
     struct buf cert;
     struct buf key;
-    int64_t left_us; /* until it expires; INT64_MAX: never */
+    int64_t expires_in_us; /* until it expires; INT64_MAX: never */
 };
-enum err kube_plugin_read(struct str json, const char *api_version, struct wall now,
-                          struct kube_plugin_answer *out, struct error *error) EA_MUST_CHECK;
-void kube_plugin_answer_fini(struct kube_plugin_answer *answer);
+enum err kube_plugin_parse_output(struct str json, const char *api_version, struct wall now,
+                                  struct kube_plugin_output *out, struct error *error) EA_MUST_CHECK;
+void kube_plugin_output_fini(struct kube_plugin_output *answer);
 void kube_credential_exec_done(struct kube *kube, enum err err, struct str output, const struct error *error);
 
 /* --- ../auth/exec.c --- */
@@ -119,7 +119,7 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
                             struct error *error) EA_MUST_CHECK;
 enum err kube_resolver_get(struct kube *kube,
                            struct error *error) EA_MUST_CHECK; /* as kube_credential_get() */
-void kube_resolver_stale(struct kube *kube);                   /* no address answered */
+void kube_resolver_invalidate(struct kube *kube);              /* no address answered */
 void kube_resolver_cancel(struct kube *kube);
 void kube_resolver_fini(struct kube *kube);
 
@@ -138,18 +138,18 @@ void kube_handle_closed(
 
 /* --- response.c: deciding code --- */
 
-struct kube_verdict {
+struct kube_status_class {
     enum err err;
-    bool again; /* another try may help */
+    bool is_retryable; /* another try may help */
 };
-struct kube_verdict kube_judge(long status);
+struct kube_status_class kube_classify_status(long status);
 
 /* `error` and `reason` from an answer that is not 2xx. */
-void kube_explain(struct kube_request *request, enum err err, long status, struct str body);
+void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body);
 
 /* The pause before attempt n + 1: Retry-After if it was given (0: not) and a little more, else 100 ms doubled each time,
  * up to 10 s, half of it by chance. */
-int64_t kube_pause_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
+int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
 /* What the header says, within reason. */
 int64_t kube_retry_after_us(int64_t s);
 

@@ -12,12 +12,12 @@
 #define V4_PREFIX_BITS 96 /* of ::ffff:0:0/96 */
 
 /* Both families in sixteen bytes, so that one comparison serves them. */
-struct ip {
+struct proxy_ip {
     unsigned char bytes[16];
     bool v4;
 };
 
-static bool read_ip(struct str text, struct ip *out)
+static bool read_ip(struct str text, struct proxy_ip *out)
 {
     char copy[INET6_ADDRSTRLEN];
     if (text.n == 0 || text.n >= sizeof copy) {
@@ -25,7 +25,7 @@ static bool read_ip(struct str text, struct ip *out)
     }
     memcpy(copy, text.p, text.n);
     copy[text.n] = '\0';
-    *out = (struct ip){.bytes = {[10] = 0xff, [11] = 0xff}, .v4 = true};
+    *out = (struct proxy_ip){.bytes = {[10] = 0xff, [11] = 0xff}, .v4 = true};
     if (inet_pton(AF_INET, copy, out->bytes + 12) == 1) {
         return true;
     }
@@ -33,25 +33,25 @@ static bool read_ip(struct str text, struct ip *out)
     return inet_pton(AF_INET6, copy, out->bytes) == 1;
 }
 
-static bool same_bits(const struct ip *a, const struct ip *b, unsigned bits)
+static bool has_same_prefix(const struct proxy_ip *a, const struct proxy_ip *b, unsigned bits)
 {
-    unsigned whole = bits / 8;
+    unsigned n_bytes = bits / 8;
     unsigned char mask = (unsigned char)(0xff00U >> (bits % 8));
-    return memcmp(a->bytes, b->bytes, whole) == 0 &&
-           (bits % 8 == 0 || ((a->bytes[whole] ^ b->bytes[whole]) & mask) == 0);
+    return memcmp(a->bytes, b->bytes, n_bytes) == 0 &&
+           (bits % 8 == 0 || ((a->bytes[n_bytes] ^ b->bytes[n_bytes]) & mask) == 0);
 }
 
 /* "10.0.0.0/8" */
-static bool is_in_network(struct str network, const struct ip *host)
+static bool is_in_network(struct str network, const struct proxy_ip *host)
 {
     struct str address;
-    struct ip base;
+    struct proxy_ip base;
     uint64_t bits = 0;
     if (!str_split(&network, '/', &address) || !read_ip(address, &base) || !str_to_u64(network, &bits) ||
         bits > (base.v4 ? 32 : 128)) {
         return false;
     }
-    return same_bits(&base, host, (unsigned)bits + (base.v4 ? V4_PREFIX_BITS : 0));
+    return has_same_prefix(&base, host, (unsigned)bits + (base.v4 ? V4_PREFIX_BITS : 0));
 }
 
 /* "example.com" is meant with all below it; ".example.com" and "*.example.com" are what is below alone. */
@@ -63,24 +63,24 @@ static bool is_in_domain(struct str domain, struct str host)
     if (domain.n == 0 || domain.n > host.n) {
         return false;
     }
-    size_t above = host.n - domain.n;
-    if (strncasecmp(host.p + above, domain.p, domain.n) != 0) {
+    size_t prefix_bytes = host.n - domain.n;
+    if (strncasecmp(host.p + prefix_bytes, domain.p, domain.n) != 0) {
         return false;
     }
-    return above == 0 ? domain.p[0] != '.' : domain.p[0] == '.' || host.p[above - 1] == '.';
+    return prefix_bytes == 0 ? domain.p[0] != '.' : domain.p[0] == '.' || host.p[prefix_bytes - 1] == '.';
 }
 
 /* Takes ":443" off an entry; false if it is another port. An address of version 6 with a port is in brackets. */
-static bool take_port(struct str *entry, uint16_t port)
+static bool strip_matching_port(struct str *entry, uint16_t port)
 {
     int32_t wanted;
     return str_split_host(*entry, entry, &wanted) == NULL && (wanted < 0 || wanted == port);
 }
 
-static bool is_excepted(struct str list, struct str host, uint16_t port)
+static bool is_excluded(struct str list, struct str host, uint16_t port)
 {
-    struct ip ip;
-    struct ip other;
+    struct proxy_ip ip;
+    struct proxy_ip other;
     struct str entry;
     bool is_ip = read_ip(host, &ip);
     while (str_split(&list, ',', &entry)) {
@@ -94,7 +94,7 @@ static bool is_excepted(struct str list, struct str host, uint16_t port)
         if (is_ip && is_in_network(entry, &ip)) {
             return true;
         }
-        if (!take_port(&entry, port)) {
+        if (!strip_matching_port(&entry, port)) {
             continue;
         }
         if (is_ip ? read_ip(entry, &other) && memcmp(&ip, &other, sizeof ip) == 0
@@ -105,32 +105,33 @@ static bool is_excepted(struct str list, struct str host, uint16_t port)
     return false;
 }
 
-static bool is_this_machine(struct str host)
+static bool is_loopback(struct str host)
 {
-    static const struct ip v6 = {.bytes = {[15] = 1}};
-    static const struct ip v4 = {.bytes = {[10] = 0xff, [11] = 0xff, [12] = 127}, .v4 = true};
-    struct ip ip;
+    static const struct proxy_ip v6 = {.bytes = {[15] = 1}};
+    static const struct proxy_ip v4 = {.bytes = {[10] = 0xff, [11] = 0xff, [12] = 127}, .v4 = true};
+    struct proxy_ip ip;
     if (!read_ip(host, &ip)) {
         return host.n == strlen("localhost") && strncasecmp(host.p, "localhost", host.n) == 0;
     }
-    return same_bits(&ip, &v6, 128) || same_bits(&ip, &v4, V4_PREFIX_BITS + 8);
+    return has_same_prefix(&ip, &v6, 128) || has_same_prefix(&ip, &v4, V4_PREFIX_BITS + 8);
 }
 
-static const char *first_of(const struct kube_options *options, const char *capitals, const char *small)
+static const char *get_either_env(const struct kube_options *options, const char *upper_name,
+                                  const char *lower_name)
 {
-    const char *value = kube_env(options, capitals);
-    return value != NULL && value[0] != '\0' ? value : kube_env(options, small);
+    const char *value = kube_env(options, upper_name);
+    return value != NULL && value[0] != '\0' ? value : kube_env(options, lower_name);
 }
 
 char *kube_proxy_from_env(const struct kube_options *options, struct str scheme, struct str host,
                           uint16_t port)
 {
     bool tls = str_eq(scheme, STR("https"));
-    const char *proxy =
-        tls ? first_of(options, "HTTPS_PROXY", "https_proxy") : first_of(options, "HTTP_PROXY", "http_proxy");
-    const char *except = first_of(options, "NO_PROXY", "no_proxy");
-    if (proxy == NULL || proxy[0] == '\0' || is_this_machine(host) ||
-        (except != NULL && is_excepted(str_of(except), host, port))) {
+    const char *proxy = tls ? get_either_env(options, "HTTPS_PROXY", "https_proxy")
+                            : get_either_env(options, "HTTP_PROXY", "http_proxy");
+    const char *no_proxy = get_either_env(options, "NO_PROXY", "no_proxy");
+    if (proxy == NULL || proxy[0] == '\0' || is_loopback(host) ||
+        (no_proxy != NULL && is_excluded(str_of(no_proxy), host, port))) {
         return NULL;
     }
     struct buf text = BUF_EMPTY;

@@ -10,12 +10,12 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 
-#define GOOD_MS       60000
+#define CACHE_MS      60000
 #define ADDRESSES_MAX 16
 
 /* --- what is to be connected to --- */
 
-struct place {
+struct url_parts {
     struct str scheme;
     struct str host; /* without brackets */
     struct str rest; /* from the first '/', or empty */
@@ -23,9 +23,9 @@ struct place {
     bool brackets;
 };
 
-static bool split(struct str url, struct place *out)
+static bool parse_url(struct str url, struct url_parts *out)
 {
-    *out = (struct place){.port = 0};
+    *out = (struct url_parts){.port = 0};
     const char *colon = memmem(url.p, url.n, "://", 3);
     if (colon == NULL) {
         return false;
@@ -62,7 +62,7 @@ static bool is_address(struct str host)
 }
 
 /* curl resolves for socks4 and socks5 itself, and knows more schemes than we want. */
-static enum err take_proxy(struct kube *kube, struct place *place, struct error *error)
+static enum err parse_proxy(struct kube *kube, struct url_parts *parts, struct error *error)
 {
     struct kube_access *access = &kube->access;
     struct str proxy = str_of(access->proxy);
@@ -74,8 +74,9 @@ static enum err take_proxy(struct kube *kube, struct place *place, struct error 
         access->proxy = text.p;
         proxy = str_of(text.p);
     }
-    if (!split(proxy, place) || !(str_eq(place->scheme, STR("http")) || str_eq(place->scheme, STR("https")) ||
-                                  str_eq(place->scheme, STR("socks5h")))) {
+    if (!parse_url(proxy, parts) ||
+        !(str_eq(parts->scheme, STR("http")) || str_eq(parts->scheme, STR("https")) ||
+          str_eq(parts->scheme, STR("socks5h")))) {
         return error_set(error, EA_CONFIG,
                          "the proxy (proxy-url, HTTPS_PROXY) must be http, https or socks5");
     }
@@ -86,17 +87,17 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
 {
     struct kube_resolver *resolver = &kube->resolver;
     struct kube_access *access = &kube->access;
-    struct place server;
+    struct url_parts server;
     struct buf base = BUF_EMPTY;
-    if (!split(str_of(access->server), &server)) {
+    if (!parse_url(str_of(access->server), &server)) {
         return error_set_str(error, EA_CONFIG, "the API server's URL is invalid", str_of(access->server));
     }
-    struct place peer = server;
+    struct url_parts peer = server;
     if (access->proxy == NULL) {
         access->proxy = kube_proxy_from_env(options, server.scheme, server.host, server.port);
     }
     if (access->proxy != NULL) {
-        enum err err = take_proxy(kube, &peer, error);
+        enum err err = parse_proxy(kube, &peer, error);
         if (err != EA_OK) {
             return err;
         }
@@ -106,7 +107,7 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
         }
     }
     const char *name = access->server_name;
-    struct str asked = name != NULL ? str_of(name) : peer.host;
+    struct str curl_host = name != NULL ? str_of(name) : peer.host;
     if (name != NULL) {
         buf_format(&base, "%.*s://%s:%u%.*s", STR_ARG(server.scheme), name, (unsigned)server.port,
                    STR_ARG(server.rest));
@@ -118,7 +119,7 @@ enum err kube_resolver_init(struct kube *kube, const struct kube_options *option
     resolver->port = peer.port;
     if (name != NULL || !is_address(peer.host)) {
         resolver->host = mem_text(peer.host);
-        resolver->entry_name = mem_text(asked);
+        resolver->entry_name = mem_text(curl_host);
     }
     return EA_OK;
 }
@@ -147,7 +148,7 @@ static unsigned add_addresses(struct buf *entry, const struct addrinfo *info)
     return n;
 }
 
-static void take_addresses(struct kube *kube, struct error *error)
+static void store_addresses(struct kube *kube, struct error *error)
 {
     struct kube_resolver *resolver = &kube->resolver;
     struct addrinfo *info = lookup_take(resolver->lookup, error);
@@ -155,7 +156,7 @@ static void take_addresses(struct kube *kube, struct error *error)
     buf_format(&resolver->entry, "+%s:%u:", resolver->entry_name, (unsigned)resolver->port);
     if (info != NULL && add_addresses(&resolver->entry, info) > 0) {
         buf_add(&resolver->entry, "", 1);
-        resolver->good_until = mono_add_ms(loop_now(kube->loop), GOOD_MS);
+        resolver->expires = mono_add_ms(loop_now(kube->loop), CACHE_MS);
     } else {
         buf_clear(&resolver->entry);
         if (info != NULL) {
@@ -175,19 +176,19 @@ static void on_poll_closed(uv_handle_t *handle)
     struct error error = ERROR_NONE;
     loop_enter(kube->loop);
     if (!kube->closing) {
-        take_addresses(kube, &error);
+        store_addresses(kube, &error);
     }
     lookup_close(resolver->lookup);
     resolver->lookup = NULL;
     if (!kube->closing && resolver->entry.n > 0) {
-        kube_transfers_go(kube);
+        kube_transfers_resume(kube);
     } else if (!kube->closing) {
         kube_transfers_fail(kube, &error);
     }
     kube_release(kube);
 }
 
-static void on_over(uv_poll_t *poll, int status, int events)
+static void on_lookup_done(uv_poll_t *poll, int status, int events)
 {
     uv_close((uv_handle_t *)poll, on_poll_closed);
 }
@@ -196,7 +197,7 @@ enum err kube_resolver_get(struct kube *kube, struct error *error)
 {
     struct kube_resolver *resolver = &kube->resolver;
     if (resolver->host == NULL ||
-        (resolver->entry.n > 0 && mono_before(loop_now(kube->loop), resolver->good_until))) {
+        (resolver->entry.n > 0 && mono_before(loop_now(kube->loop), resolver->expires))) {
         return EA_OK;
     }
     if (resolver->lookup != NULL) {
@@ -213,7 +214,7 @@ enum err kube_resolver_get(struct kube *kube, struct error *error)
         return error_set_errno(error, EA_IO, -rc, "cannot look up the host %s", resolver->host);
     }
     resolver->poll.data = kube;
-    (void)uv_poll_start(&resolver->poll, UV_READABLE, on_over); /* fails on a closed handle only */
+    (void)uv_poll_start(&resolver->poll, UV_READABLE, on_lookup_done); /* fails on a closed handle only */
     kube->handles++;
     return EA_AGAIN;
 }
@@ -226,7 +227,7 @@ void kube_resolver_cancel(struct kube *kube)
     }
 }
 
-void kube_resolver_stale(struct kube *kube)
+void kube_resolver_invalidate(struct kube *kube)
 {
-    kube->resolver.good_until = (struct mono){0};
+    kube->resolver.expires = (struct mono){0};
 }

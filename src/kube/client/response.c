@@ -7,16 +7,16 @@
 #include "kube/client/internal.h"
 #include "kube/items.h"
 
-#define PAUSE_FIRST_US     INT64_C(100000)
-#define PAUSE_MOST_US      INT64_C(10000000)
-#define PAUSE_DOUBLINGS    7
-#define RETRY_AFTER_MOST_S 60
+#define BACKOFF_FIRST_US  INT64_C(100000)
+#define BACKOFF_MAX_US    INT64_C(10000000)
+#define BACKOFF_DOUBLINGS 7
+#define RETRY_AFTER_MAX_S 60
 
-struct kube_verdict kube_judge(long status)
+struct kube_status_class kube_classify_status(long status)
 {
     static const struct {
         int status;
-        struct kube_verdict verdict;
+        struct kube_status_class result;
     } rows[] = {
         {400, {EA_INVALID, false}},     {401, {EA_UNAUTHENTICATED, false}}, {403, {EA_DENIED, false}},
         {404, {EA_NOT_FOUND, false}},   {405, {EA_INVALID, false}},         {409, {EA_HELD, false}},
@@ -24,40 +24,40 @@ struct kube_verdict kube_judge(long status)
         {422, {EA_INVALID, false}},     {429, {EA_EXHAUSTED, true}},        {501, {EA_UNAVAILABLE, false}},
     };
     if (status >= 200 && status < 300) {
-        return (struct kube_verdict){EA_OK, false};
+        return (struct kube_status_class){EA_OK, false};
     }
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (rows[i].status == status) {
-            return rows[i].verdict;
+            return rows[i].result;
         }
     }
-    return (struct kube_verdict){EA_UNAVAILABLE, status >= 500};
+    return (struct kube_status_class){EA_UNAVAILABLE, status >= 500};
 }
 
 /* The API server's words, printable but with its quotes. */
-static void printable(struct str words, char *out, size_t cap)
+static void escape_message(struct str text, char *out, size_t cap)
 {
     size_t n = 0;
-    while (words.n > 0) {
+    while (text.n > 0) {
         char c[STR_ESCAPED_BYTES_MAX];
         size_t written = 1;
         size_t used = 1;
-        if (words.p[0] == '"') {
+        if (text.p[0] == '"') {
             c[0] = '"';
         } else {
-            used = str_escape_next(words, c, &written);
+            used = str_escape_next(text, c, &written);
         }
         if (n + written >= cap) {
             break;
         }
         memcpy(out + n, c, written);
         n += written;
-        words = str_from(words.p + used, words.n - used);
+        text = str_from(text.p + used, text.n - used);
     }
     out[n] = '\0';
 }
 
-void kube_explain(struct kube_request *request, enum err err, long status, struct str body)
+void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body)
 {
     char message[sizeof request->error.text] = "";
     struct error ignored;
@@ -65,8 +65,8 @@ void kube_explain(struct kube_request *request, enum err err, long status, struc
     if (kube_json_parse(body, &doc, &ignored) == EA_OK) {
         const char *text = json_string_value(json_object_get(doc, "message"));
         const char *reason = json_string_value(json_object_get(doc, "reason"));
-        printable(str_of(text), message, sizeof message);
-        printable(str_of(reason), request->reason, sizeof request->reason);
+        escape_message(str_of(text), message, sizeof message);
+        escape_message(str_of(reason), request->reason, sizeof request->reason);
         json_decref(doc);
     }
     if (message[0] == '\0') {
@@ -77,23 +77,23 @@ void kube_explain(struct kube_request *request, enum err err, long status, struc
 
 int64_t kube_retry_after_us(int64_t s)
 {
-    return (s < 0 ? 0 : s < RETRY_AFTER_MOST_S ? s : RETRY_AFTER_MOST_S) * INT64_C(1000000);
+    return (s < 0 ? 0 : s < RETRY_AFTER_MAX_S ? s : RETRY_AFTER_MAX_S) * INT64_C(1000000);
 }
 
-int64_t kube_pause_us(unsigned attempts, int64_t retry_after_us, struct rng *rng)
+int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng)
 {
     if (retry_after_us > 0) { /* many were told the same, and are not to come back together */
         return retry_after_us + rng_range(rng, 0, retry_after_us / 8);
     }
     unsigned doublings = attempts > 0 ? attempts - 1 : 0;
-    int64_t us = PAUSE_FIRST_US << (doublings < PAUSE_DOUBLINGS ? doublings : PAUSE_DOUBLINGS);
-    us = us < PAUSE_MOST_US ? us : PAUSE_MOST_US;
+    int64_t us = BACKOFF_FIRST_US << (doublings < BACKOFF_DOUBLINGS ? doublings : BACKOFF_DOUBLINGS);
+    us = us < BACKOFF_MAX_US ? us : BACKOFF_MAX_US;
     return rng_range(rng, us / 2, us);
 }
 
 /* --- time --- */
 
-static bool digits(struct str text, size_t at, size_t n, int *out)
+static bool parse_digits(struct str text, size_t at, size_t n, int *out)
 {
     uint64_t value = 0;
     if (at + n > text.n || !str_to_u64(str_from(text.p + at, n), &value)) {
@@ -104,7 +104,7 @@ static bool digits(struct str text, size_t at, size_t n, int *out)
 }
 
 /* ".123456789" to microseconds; what it takes of the text. */
-static size_t fraction(struct str text, int64_t *us)
+static size_t parse_fraction(struct str text, int64_t *us)
 {
     size_t n = 1;
     int64_t scale = 100000;
@@ -115,7 +115,7 @@ static size_t fraction(struct str text, int64_t *us)
 }
 
 /* "Z", "+01:00": seconds east. */
-static bool offset(struct str text, int64_t *east_s)
+static bool parse_utc_offset(struct str text, int64_t *east_s)
 {
     int hours;
     int minutes;
@@ -124,7 +124,8 @@ static bool offset(struct str text, int64_t *east_s)
         return true;
     }
     if (text.n != 6 || (text.p[0] != '+' && text.p[0] != '-') || text.p[3] != ':' ||
-        !digits(text, 1, 2, &hours) || !digits(text, 4, 2, &minutes) || hours > 23 || minutes > 59) {
+        !parse_digits(text, 1, 2, &hours) || !parse_digits(text, 4, 2, &minutes) || hours > 23 ||
+        minutes > 59) {
         return false;
     }
     *east_s = (int64_t)(hours * 60 + minutes) * (text.p[0] == '-' ? -60 : 60);
@@ -137,10 +138,10 @@ bool kube_time_parse(struct str text, struct wall *out)
     int64_t us = 0;
     int64_t east_s;
     if (text.n < 20 || text.p[4] != '-' || text.p[7] != '-' || (text.p[10] != 'T' && text.p[10] != 't') ||
-        text.p[13] != ':' || text.p[16] != ':' || !digits(text, 0, 4, &tm.tm_year) ||
-        !digits(text, 5, 2, &tm.tm_mon) || !digits(text, 8, 2, &tm.tm_mday) ||
-        !digits(text, 11, 2, &tm.tm_hour) || !digits(text, 14, 2, &tm.tm_min) ||
-        !digits(text, 17, 2, &tm.tm_sec)) {
+        text.p[13] != ':' || text.p[16] != ':' || !parse_digits(text, 0, 4, &tm.tm_year) ||
+        !parse_digits(text, 5, 2, &tm.tm_mon) || !parse_digits(text, 8, 2, &tm.tm_mday) ||
+        !parse_digits(text, 11, 2, &tm.tm_hour) || !parse_digits(text, 14, 2, &tm.tm_min) ||
+        !parse_digits(text, 17, 2, &tm.tm_sec)) {
         return false;
     }
     if (tm.tm_mon < 1 || tm.tm_mon > 12 || tm.tm_mday < 1 || tm.tm_mday > 31 || tm.tm_hour > 23 ||
@@ -151,10 +152,10 @@ bool kube_time_parse(struct str text, struct wall *out)
     tm.tm_mon -= 1;
     text = str_from(text.p + 19, text.n - 19);
     if (text.p[0] == '.') {
-        size_t n = fraction(text, &us);
+        size_t n = parse_fraction(text, &us);
         text = str_from(text.p + n, text.n - n);
     }
-    if (!offset(text, &east_s)) {
+    if (!parse_utc_offset(text, &east_s)) {
         return false;
     }
     out->us = ((int64_t)timegm(&tm) - east_s) * 1000000 + us;

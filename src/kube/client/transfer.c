@@ -16,15 +16,15 @@
 #include "kube/client/internal.h"
 
 const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES] = {
-    [KUBE_WAITING] = {"waiting", SM_TO(KUBE_RUNNING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_OVER), false},
-    [KUBE_RUNNING] = {"running", SM_TO(KUBE_WAITING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_OVER), false},
-    [KUBE_PAUSING] = {"pausing", SM_TO(KUBE_WAITING) | SM_TO(KUBE_OVER), false},
-    [KUBE_OVER] = {"over", 0, true},
+    [KUBE_WAITING] = {"waiting", SM_TO(KUBE_RUNNING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_FINISHED), false},
+    [KUBE_RUNNING] = {"running", SM_TO(KUBE_WAITING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_FINISHED), false},
+    [KUBE_PAUSING] = {"pausing", SM_TO(KUBE_WAITING) | SM_TO(KUBE_FINISHED), false},
+    [KUBE_FINISHED] = {"over", 0, true},
 };
 
 /* --- the end --- */
 
-static void drop_easy(struct kube_transfer *t)
+static void release_easy(struct kube_transfer *t)
 {
     struct kube *kube = t->kube;
     if (t->easy != NULL) {
@@ -46,14 +46,14 @@ static void drop_easy(struct kube_transfer *t)
 static void unlink_transfer(struct kube_transfer *t)
 {
     struct loop *loop = t->kube->loop;
-    drop_easy(t);
+    release_easy(t);
     loop_timer_stop(loop, &t->pause);
     loop_timer_stop(loop, &t->deadline);
     *t->link = t->next;
     if (t->next != NULL) {
         t->next->link = t->link;
     }
-    sm_move(&t->sm, KUBE_OVER);
+    sm_move(&t->sm, KUBE_FINISHED);
     t->request->transfer = NULL;
 }
 
@@ -61,7 +61,7 @@ static void run_free(struct loop *loop, struct loop_task *task)
 {
     struct kube_transfer *t = CONTAINER_OF(task, struct kube_transfer, begin);
     buf_fini(&t->body);
-    buf_fini(&t->answer);
+    buf_fini(&t->response);
     mem_free(t->url);
     mem_free(t);
 }
@@ -81,7 +81,7 @@ static void finish(struct kube_transfer *t, enum err err)
     request->err = err;
     request->error.code = err;
     unlink_transfer(t);
-    request->answer = buf_str(&t->answer);
+    request->response = buf_str(&t->response);
     request->done(request);
     free_transfer(t);
 }
@@ -93,31 +93,31 @@ static bool is_write(const struct kube_request *request)
     return request->method != KUBE_GET;
 }
 
-static void try(struct kube_transfer *t);
+static void start_when_ready(struct kube_transfer *t);
 
-static void on_pause_over(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct kube_transfer *t = CONTAINER_OF(timer, struct kube_transfer, pause);
     sm_move(&t->sm, KUBE_WAITING);
-    try(t);
+    start_when_ready(t);
 }
 
 /* Waits and tries again, or gives up with what is in request->error: at once, if there is no time for another. */
-static void again_or_finish(struct kube_transfer *t, enum err err, bool again)
+static void retry_or_finish(struct kube_transfer *t, enum err err, bool is_retryable)
 {
     struct loop *loop = t->kube->loop;
-    int64_t pause_us = kube_pause_us(t->attempts, t->request->retry_after_us, loop_rng(loop));
+    int64_t pause_us = kube_backoff_us(t->attempts, t->request->retry_after_us, loop_rng(loop));
     struct mono at = mono_add_us(loop_now(loop), pause_us);
-    if (!again || t->request->once || !mono_before(at, t->request->deadline)) {
+    if (!is_retryable || t->request->no_retry || !mono_before(at, t->request->deadline)) {
         finish(t, err);
         return;
     }
-    drop_easy(t);
+    release_easy(t);
     sm_move(&t->sm, KUBE_PAUSING);
     loop_timer_start(loop, &t->pause, at);
 }
 
-static void run(struct kube_transfer *t)
+static void start_attempt(struct kube_transfer *t)
 {
     struct kube *kube = t->kube;
     t->easy = kube->spare != NULL ? kube->spare : curl_easy_init();
@@ -125,7 +125,7 @@ static void run(struct kube_transfer *t)
     t->attempts++;
     t->sends = 0;
     t->curl_error[0] = '\0';
-    buf_clear(&t->answer);
+    buf_clear(&t->response);
     sm_move(&t->sm, KUBE_RUNNING);
     if (t->easy == NULL || !kube_easy_set_up(t) || curl_multi_add_handle(kube->multi, t->easy) != CURLM_OK) {
         (void)error_set(&t->request->error, EA_IO, "%s: libcurl cannot create the request", t->request->what);
@@ -133,17 +133,17 @@ static void run(struct kube_transfer *t)
     }
 }
 
-static void cannot_try(struct kube_transfer *t, const struct error *error)
+static void fail_attempt(struct kube_transfer *t, const struct error *error)
 {
     struct kube_request *request = t->request;
     request->status = 0;
     request->retry_after_us = 0;
     t->attempts++;
     (void)error_set(&request->error, error->code, "%s: %s", request->what, error->text);
-    again_or_finish(t, error->code, true);
+    retry_or_finish(t, error->code, true);
 }
 
-static void try(struct kube_transfer *t)
+static void start_when_ready(struct kube_transfer *t)
 {
     struct error error = ERROR_NONE;
     enum err err = kube_credential_get(t->kube, &error);
@@ -151,9 +151,9 @@ static void try(struct kube_transfer *t)
         err = kube_resolver_get(t->kube, &error);
     }
     if (err == EA_OK) {
-        run(t);
+        start_attempt(t);
     } else if (err != EA_AGAIN) {
-        cannot_try(t, &error);
+        fail_attempt(t, &error);
     }
 }
 
@@ -169,7 +169,7 @@ static struct kube_transfer *first_waiting(struct kube *kube)
     return NULL;
 }
 
-void kube_transfers_go(struct kube *kube)
+void kube_transfers_resume(struct kube *kube)
 {
     struct kube_transfer *t;
     while (!kube->closing && (t = first_waiting(kube)) != NULL) {
@@ -182,9 +182,9 @@ void kube_transfers_go(struct kube *kube)
             return;
         }
         if (err == EA_OK) {
-            run(t);
+            start_attempt(t);
         } else {
-            cannot_try(t, &error);
+            fail_attempt(t, &error);
         }
     }
 }
@@ -193,55 +193,55 @@ void kube_transfers_fail(struct kube *kube, const struct error *error)
 {
     struct kube_transfer *t;
     while (!kube->closing && (t = first_waiting(kube)) != NULL) {
-        cannot_try(t, error);
+        fail_attempt(t, error);
     }
 }
 
 /* --- what came of it --- */
 
-static void answered(struct kube_transfer *t, long status)
+static void handle_response(struct kube_transfer *t, long status)
 {
     struct kube_request *request = t->request;
-    struct kube_verdict verdict = kube_judge(status);
+    struct kube_status_class result = kube_classify_status(status);
     curl_off_t retry_after = 0;
     (void)curl_easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &retry_after);
     request->status = (int)status;
-    request->retry_after_us = verdict.again ? kube_retry_after_us((int64_t)retry_after) : 0;
-    if (verdict.err == EA_OK) {
+    request->retry_after_us = result.is_retryable ? kube_retry_after_us((int64_t)retry_after) : 0;
+    if (result.err == EA_OK) {
         finish(t, EA_OK);
         return;
     }
-    kube_explain(request, verdict.err, status, buf_str(&t->answer));
+    kube_set_status_error(request, result.err, status, buf_str(&t->response));
     /* libcurl silently resends a request if a reused connection closes, so the first copy may have been applied. */
-    request->maybe_done = request->maybe_done || (is_write(request) && (t->sends > 1 || status >= 500));
-    if (status == 401 && !t->refreshed) {
-        t->refreshed = true;
-        kube_credential_refused(t->kube);
-        drop_easy(t);
+    request->maybe_applied = request->maybe_applied || (is_write(request) && (t->sends > 1 || status >= 500));
+    if (status == 401 && !t->credential_refreshed) {
+        t->credential_refreshed = true;
+        kube_credential_invalidate(t->kube);
+        release_easy(t);
         sm_move(&t->sm, KUBE_WAITING);
-        try(t);
+        start_when_ready(t);
         return;
     }
-    again_or_finish(t, verdict.err, verdict.again);
+    retry_or_finish(t, result.err, result.is_retryable);
 }
 
-static void broke(struct kube_transfer *t, CURLcode code)
+static void handle_transport_error(struct kube_transfer *t, CURLcode code)
 {
     struct kube_request *request = t->request;
     long sent = 0;
     (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
-    char words[160];
-    (void)str_escape(str_of(t->curl_error[0] != '\0' ? t->curl_error : curl_easy_strerror(code)), words,
-                     sizeof words);
-    (void)error_set(&request->error, EA_IO, "%s: %s: %s", request->what, kube_server(t->kube), words);
+    char reason[160];
+    (void)str_escape(str_of(t->curl_error[0] != '\0' ? t->curl_error : curl_easy_strerror(code)), reason,
+                     sizeof reason);
+    (void)error_set(&request->error, EA_IO, "%s: %s: %s", request->what, kube_server(t->kube), reason);
     request->status = 0;
     request->retry_after_us = 0;
     if (sent == 0) {
-        kube_resolver_stale(t->kube);
+        kube_resolver_invalidate(t->kube);
     }
-    request->maybe_done = request->maybe_done || (is_write(request) && t->sends > 0);
-    /* What `take` has seen of a body cannot be unseen. */
-    again_or_finish(t, EA_IO, sent == 0 || (!is_write(request) && request->take == NULL));
+    request->maybe_applied = request->maybe_applied || (is_write(request) && t->sends > 0);
+    /* What `on_body` has seen of a body cannot be unseen. */
+    retry_or_finish(t, EA_IO, sent == 0 || (!is_write(request) && request->on_body == NULL));
 }
 
 void kube_transfer_complete(struct kube_transfer *t, CURLcode code)
@@ -255,9 +255,9 @@ void kube_transfer_complete(struct kube_transfer *t, CURLcode code)
     }
     (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     if (code != CURLE_OK) {
-        broke(t, code);
+        handle_transport_error(t, code);
     } else {
-        answered(t, status);
+        handle_response(t, status);
     }
 }
 
@@ -269,7 +269,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     if (t->easy != NULL) {
         (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     }
-    request->maybe_done = request->maybe_done || (is_write(request) && sent > 0);
+    request->maybe_applied = request->maybe_applied || (is_write(request) && sent > 0);
     if (request->error.text[0] != '\0') { /* of the attempt before */
         (void)error_wrap(&request->error, "request timed out");
     } else {
@@ -281,9 +281,9 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
 
 /* --- sending --- */
 
-static void begin(struct loop *loop, struct loop_task *task)
+static void run_begin(struct loop *loop, struct loop_task *task)
 {
-    try(CONTAINER_OF(task, struct kube_transfer, begin));
+    start_when_ready(CONTAINER_OF(task, struct kube_transfer, begin));
 }
 
 void kube_send(struct kube *kube, struct kube_request *request)
@@ -299,9 +299,9 @@ void kube_send(struct kube *kube, struct kube_request *request)
     t->request = request;
     buf_add_str(&t->body, request->body);
     sm_init(&t->sm, kube_transfer_states, KUBE_TRANSFER_STATES, KUBE_WAITING);
-    t->pause.fire = on_pause_over;
+    t->pause.fire = on_retry_timer;
     t->deadline.fire = on_deadline;
-    t->begin.run = begin;
+    t->begin.run = run_begin;
     t->next = kube->transfers;
     t->link = &kube->transfers;
     if (t->next != NULL) {
@@ -314,9 +314,9 @@ void kube_send(struct kube *kube, struct kube_request *request)
     request->error = ERROR_NONE;
     request->status = 0;
     request->reason[0] = '\0';
-    request->maybe_done = false;
+    request->maybe_applied = false;
     request->retry_after_us = 0;
-    request->answer = str_from(NULL, 0);
+    request->response = str_from(NULL, 0);
     if (request->deadline.us != MONO_NEVER.us) {
         loop_timer_start(kube->loop, &t->deadline, request->deadline);
     }

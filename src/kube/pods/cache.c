@@ -11,25 +11,25 @@
 /* Clients choose namespaces: more of them than this are not kept, the one asked for longest ago makes room. */
 #define NAMESPACES_MAX 16
 
-struct table {
+struct resource_cache {
     struct kube_watch *watch;
-    struct space *space;
+    struct namespace_cache *ns_cache;
     json_t *objects; /* name -> trimmed */
     json_t *listing; /* the list that is under way */
-    bool whole;
+    bool is_synced;
 };
 
-struct space {
+struct namespace_cache {
     struct kube_cache *cache;
-    struct space *next;
+    struct namespace_cache *next;
     char *ns;
-    struct mono used;
-    struct table tables[WORKLOADS];
+    struct mono last_used;
+    struct resource_cache tables[WORKLOADS];
 };
 
 struct kube_cache {
     struct kube *kube;
-    struct space *spaces;
+    struct namespace_cache *namespaces;
     unsigned n;
 };
 
@@ -44,9 +44,9 @@ static const struct {
 
 /* --- what the watches tell --- */
 
-static void change(struct table *table, enum kube_event event, const json_t *object)
+static void apply_change(struct resource_cache *table, enum kube_event event, const json_t *object)
 {
-    enum workload what = (enum workload)(table - table->space->tables);
+    enum workload what = (enum workload)(table - table->ns_cache->tables);
     json_t *objects = table->listing != NULL ? table->listing : table->objects;
     const char *name = workload_name(object);
     if (name == NULL) {
@@ -61,97 +61,97 @@ static void change(struct table *table, enum kube_event event, const json_t *obj
 
 static void on_event(void *user, enum kube_event event, json_t *object)
 {
-    struct table *table = user;
+    struct resource_cache *table = user;
     switch (event) {
     case KUBE_LISTING:
         json_decref(table->listing);
         table->listing = json_object();
-        table->whole = false;
+        table->is_synced = false;
         break;
     case KUBE_ADDED:
     case KUBE_MODIFIED:
     case KUBE_DELETED:
-        change(table, event, object);
+        apply_change(table, event, object);
         break;
     case KUBE_SYNCED:
         json_decref(table->objects);
         table->objects = table->listing;
         table->listing = NULL;
-        table->whole = true;
+        table->is_synced = true;
         break;
     case KUBE_BROKEN:
     case KUBE_RESUMED:
-        table->whole = event == KUBE_RESUMED && table->listing == NULL;
+        table->is_synced = event == KUBE_RESUMED && table->listing == NULL;
         break;
     }
 }
 
 /* --- namespaces --- */
 
-static void free_space(struct space *space)
+static void free_namespace(struct namespace_cache *ns_cache)
 {
     for (unsigned i = 0; i < WORKLOADS; i++) {
-        kube_watch_stop(space->tables[i].watch);
-        json_decref(space->tables[i].objects);
-        json_decref(space->tables[i].listing);
+        kube_watch_stop(ns_cache->tables[i].watch);
+        json_decref(ns_cache->tables[i].objects);
+        json_decref(ns_cache->tables[i].listing);
     }
-    mem_free(space->ns);
-    mem_free(space);
+    mem_free(ns_cache->ns);
+    mem_free(ns_cache);
 }
 
-static void make_room(struct kube_cache *cache)
+static void evict_oldest(struct kube_cache *cache)
 {
-    struct space **oldest = &cache->spaces;
-    for (struct space **at = &cache->spaces; *at != NULL; at = &(*at)->next) {
-        oldest = mono_before((*at)->used, (*oldest)->used) ? at : oldest;
+    struct namespace_cache **oldest = &cache->namespaces;
+    for (struct namespace_cache **at = &cache->namespaces; *at != NULL; at = &(*at)->next) {
+        oldest = mono_before((*at)->last_used, (*oldest)->last_used) ? at : oldest;
     }
-    struct space *space = *oldest;
-    assert(space != NULL); /* called when all places are taken */
-    *oldest = space->next;
+    struct namespace_cache *ns_cache = *oldest;
+    assert(ns_cache != NULL); /* called when all places are taken */
+    *oldest = ns_cache->next;
     cache->n--;
-    free_space(space);
+    free_namespace(ns_cache);
 }
 
-static struct space *add_space(struct kube_cache *cache, const char *ns)
+static struct namespace_cache *add_namespace(struct kube_cache *cache, const char *ns)
 {
-    struct space *space = mem_zalloc(sizeof *space);
+    struct namespace_cache *ns_cache = mem_zalloc(sizeof *ns_cache);
     if (cache->n == NAMESPACES_MAX) {
-        make_room(cache);
+        evict_oldest(cache);
     }
-    space->cache = cache;
-    space->ns = mem_text(str_of(ns));
+    ns_cache->cache = cache;
+    ns_cache->ns = mem_text(str_of(ns));
     for (unsigned i = 0; i < WORKLOADS; i++) {
         char path[KUBE_PATH_BYTES];
         (void)snprintf(path, sizeof path, resources[i].path, ns); /* a checked name: nothing to escape */
-        space->tables[i].space = space;
-        space->tables[i].watch = kube_watch_start(cache->kube, &(struct kube_watch_options){
-                                                                   .what = resources[i].what,
-                                                                   .path = path,
-                                                                   .on_event = on_event,
-                                                                   .user = &space->tables[i],
-                                                               });
+        ns_cache->tables[i].ns_cache = ns_cache;
+        ns_cache->tables[i].watch = kube_watch_start(cache->kube, &(struct kube_watch_options){
+                                                                      .what = resources[i].what,
+                                                                      .path = path,
+                                                                      .on_event = on_event,
+                                                                      .user = &ns_cache->tables[i],
+                                                                  });
     }
-    space->next = cache->spaces;
-    cache->spaces = space;
+    ns_cache->next = cache->namespaces;
+    cache->namespaces = ns_cache;
     cache->n++;
-    return space;
+    return ns_cache;
 }
 
-bool cache_look(struct kube_cache *cache, const char *ns, struct cache_view *out)
+bool cache_get_view(struct kube_cache *cache, const char *ns, struct cache_view *out)
 {
-    struct space *space = cache->spaces;
-    while (space != NULL && strcmp(space->ns, ns) != 0) {
-        space = space->next;
+    struct namespace_cache *ns_cache = cache->namespaces;
+    while (ns_cache != NULL && strcmp(ns_cache->ns, ns) != 0) {
+        ns_cache = ns_cache->next;
     }
-    if (space == NULL) {
-        space = add_space(cache, ns);
+    if (ns_cache == NULL) {
+        ns_cache = add_namespace(cache, ns);
     }
-    space->used = loop_now(kube_loop(cache->kube));
+    ns_cache->last_used = loop_now(kube_loop(cache->kube));
     for (unsigned i = 0; i < WORKLOADS; i++) {
-        if (!space->tables[i].whole) {
+        if (!ns_cache->tables[i].is_synced) {
             return false;
         }
-        out->objects[i] = space->tables[i].objects;
+        out->objects[i] = ns_cache->tables[i].objects;
     }
     return true;
 }
@@ -165,10 +165,10 @@ struct kube_cache *kube_cache_new(struct kube *kube)
 
 void kube_cache_free(struct kube_cache *cache)
 {
-    while (cache->spaces != NULL) {
-        struct space *space = cache->spaces;
-        cache->spaces = space->next;
-        free_space(space);
+    while (cache->namespaces != NULL) {
+        struct namespace_cache *ns_cache = cache->namespaces;
+        cache->namespaces = ns_cache->next;
+        free_namespace(ns_cache);
     }
     mem_free(cache);
 }
@@ -199,8 +199,8 @@ static enum err owner_of(const struct cache_view *view, const char *pod_name, co
     return EA_OK;
 }
 
-enum err cache_find(const struct cache_view *view, const struct kube_pods_query *query, json_t **deployment,
-                    struct error *error)
+enum err cache_find_deployment(const struct cache_view *view, const struct kube_pods_query *query,
+                               json_t **deployment, struct error *error)
 {
     const char *name = query->deployment;
     struct buf text = BUF_EMPTY;

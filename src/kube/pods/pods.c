@@ -18,31 +18,31 @@
 #include "kube/pods/selector.h"
 #include "kube/pods/workload.h"
 
-#define GONE      410
-#define LISTS_MAX 5
-#define SLICE     128 /* pods that are read in one turn: elections do not wait for thousands */
+#define STATUS_GONE        410
+#define LISTS_MAX          5
+#define PODS_PER_ITERATION 128 /* pods that are read in one turn: elections do not wait for thousands */
 
 struct kube_pods {
     struct kube_pods_query *query;
     struct kube_request request;
-    void (*got)(struct kube_pods *state, json_t *object);
+    void (*on_result)(struct kube_pods *state, json_t *object);
     struct kube_list list;
-    struct loop_task next; /* the start, and each slice of the answer */
+    struct loop_task task; /* the start, and each slice of the answer */
     struct buf list_path;
     struct buf selector;
     json_t *deployment;
-    json_t *pods; /* array, trimmed */
-    bool mixed;   /* with pods that the Deployment does not select */
-    size_t at;    /* pods that were looked at */
-    struct kube_pod *read;
-    size_t n_read;
+    json_t *pods;      /* array, trimmed */
+    bool needs_filter; /* with pods that the Deployment does not select */
+    size_t next_pod;   /* pods that were looked at */
+    struct kube_pod *results;
+    size_t n_results;
     json_t *replica_sets; /* name -> trimmed, or null while it is not known */
     unsigned next_replica_set;
-    unsigned lists; /* begun */
+    unsigned list_attempts; /* begun */
 };
 
-static void ask_deployment(struct kube_pods *s, const char *name);
-static void ask_replica_sets(struct kube_pods *s);
+static void get_deployment(struct kube_pods *s, const char *name);
+static void get_next_replica_set(struct kube_pods *s);
 
 /* --- the answer --- */
 
@@ -53,11 +53,11 @@ static void free_state(struct kube_pods *s)
     json_decref(s->replica_sets);
     buf_fini(&s->list_path);
     buf_fini(&s->selector);
-    mem_free(s->read);
+    mem_free(s->results);
     mem_free(s);
 }
 
-static void end(struct kube_pods *s)
+static void finish(struct kube_pods *s)
 {
     struct kube_pods_query *query = s->query;
     query->state = NULL;
@@ -70,7 +70,7 @@ static void fail(struct kube_pods *s, enum err err, const struct error *error)
 {
     s->query->err = err;
     s->query->error = *error;
-    end(s);
+    finish(s);
 }
 
 static int by_name(const void *a, const void *b)
@@ -78,61 +78,63 @@ static int by_name(const void *a, const void *b)
     return str_cmp(((const struct kube_pod *)a)->name, ((const struct kube_pod *)b)->name);
 }
 
-static void answer(struct kube_pods *s)
+static void succeed(struct kube_pods *s)
 {
     struct kube_pods_query *query = s->query;
-    qsort(s->read, s->n_read, sizeof *s->read, by_name);
-    query->pods = s->read;
-    query->n_pods = s->n_read;
+    qsort(s->results, s->n_results, sizeof *s->results, by_name);
+    query->pods = s->results;
+    query->n_pods = s->n_results;
     query->deployment_found = str_of(workload_name(s->deployment));
     query->err = EA_OK;
-    end(s);
+    finish(s);
 }
 
 static bool is_selected(const struct kube_pods *s, const json_t *pod)
 {
-    return !s->mixed || selector_matches(json_object_get(json_object_get(s->deployment, "spec"), "selector"),
-                                         json_object_get(json_object_get(pod, "metadata"), "labels"));
+    return !s->needs_filter ||
+           selector_matches(json_object_get(json_object_get(s->deployment, "spec"), "selector"),
+                            json_object_get(json_object_get(pod, "metadata"), "labels"));
 }
 
 /* Pods without a ReplicaSet are left out. */
-static void read_pod(struct kube_pods *s, const json_t *object)
+static void convert_pod(struct kube_pods *s, const json_t *object)
 {
-    struct kube_pod *pod = &s->read[s->n_read];
+    struct kube_pod *pod = &s->results[s->n_results];
     if (!is_selected(s, object)) {
         return;
     }
     workload_read_pod(object, pod);
     if (pod->replica_set.n > 0) {
         workload_read_replica_set(json_object_get(s->replica_sets, pod->replica_set.p), pod);
-        s->n_read++;
+        s->n_results++;
     }
 }
 
-static void read_slice(struct loop *loop, struct loop_task *task)
+static void convert_batch(struct loop *loop, struct loop_task *task)
 {
-    struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, next);
+    struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, task);
     size_t n = json_array_size(s->pods);
     if (s->query == NULL) { /* cancelled */
         free_state(s);
         return;
     }
-    for (size_t most = s->at + SLICE; s->at < n && s->at < most; s->at++) {
-        read_pod(s, json_array_get(s->pods, s->at));
+    for (size_t batch_end = s->next_pod + PODS_PER_ITERATION; s->next_pod < n && s->next_pod < batch_end;
+         s->next_pod++) {
+        convert_pod(s, json_array_get(s->pods, s->next_pod));
     }
-    if (s->at < n) {
+    if (s->next_pod < n) {
         loop_at_start(loop, task);
     } else {
-        answer(s);
+        succeed(s);
     }
 }
 
 /* From pods, replica_sets and the Deployment; never inside. */
-static void read_all(struct kube_pods *s)
+static void start_conversion(struct kube_pods *s)
 {
-    s->read = mem_alloc((json_array_size(s->pods) + 1) * sizeof *s->read);
-    s->next.run = read_slice;
-    loop_at_start(kube_loop(s->query->kube), &s->next);
+    s->results = mem_alloc((json_array_size(s->pods) + 1) * sizeof *s->results);
+    s->task.run = convert_batch;
+    loop_at_start(kube_loop(s->query->kube), &s->task);
 }
 
 /* --- one object --- */
@@ -143,10 +145,10 @@ static void on_object(struct kube_request *request)
     json_t *object = NULL;
     enum err err = request->err;
     if (err == EA_OK) {
-        err = kube_json_parse(request->answer, &object, &request->error);
+        err = kube_json_parse(request->response, &object, &request->error);
     }
     if (err == EA_OK) {
-        s->got(s, object);
+        s->on_result(s, object);
         json_decref(object);
     } else {
         struct error error = request->error;
@@ -154,15 +156,15 @@ static void on_object(struct kube_request *request)
     }
 }
 
-static void ask(struct kube_pods *s, const char *what, const char *api, const char *resource,
-                const char *name, void (*got)(struct kube_pods *s, json_t *object))
+static void get_object(struct kube_pods *s, const char *what, const char *api, const char *resource,
+                       const char *name, void (*on_result)(struct kube_pods *s, json_t *object))
 {
     struct buf path = BUF_EMPTY;
     buf_format(&path, "%s/namespaces/", api);
     kube_escape(&path, str_of(s->query->ns));
     buf_format(&path, "/%s/", resource);
     kube_escape(&path, str_of(name));
-    s->got = got;
+    s->on_result = on_result;
     s->request = (struct kube_request){
         .method = KUBE_GET,
         .what = what,
@@ -176,30 +178,30 @@ static void ask(struct kube_pods *s, const char *what, const char *api, const ch
 
 /* --- by pod name --- */
 
-static void no_owner(struct kube_pods *s, const char *kind)
+static void fail_without_owner(struct kube_pods *s, const char *kind)
 {
     struct error error;
     (void)error_set(&error, EA_NOT_FOUND, "the pod \"%s\" is not owned by a %s", s->query->pod_name, kind);
     fail(s, EA_NOT_FOUND, &error);
 }
 
-static void got_owner_replica_set(struct kube_pods *s, json_t *replica_set)
+static void on_owner_replica_set(struct kube_pods *s, json_t *replica_set)
 {
     const char *deployment = workload_owner(replica_set, "Deployment");
     if (deployment == NULL) {
-        no_owner(s, "Deployment");
+        fail_without_owner(s, "Deployment");
     } else {
-        ask_deployment(s, deployment);
+        get_deployment(s, deployment);
     }
 }
 
-static void got_pod(struct kube_pods *s, json_t *pod)
+static void on_pod(struct kube_pods *s, json_t *pod)
 {
     const char *replica_set = workload_owner(pod, "ReplicaSet");
     if (replica_set == NULL) {
-        no_owner(s, "ReplicaSet");
+        fail_without_owner(s, "ReplicaSet");
     } else {
-        ask(s, "get replicasets", "/apis/apps/v1", "replicasets", replica_set, got_owner_replica_set);
+        get_object(s, "get replicasets", "/apis/apps/v1", "replicasets", replica_set, on_owner_replica_set);
     }
 }
 
@@ -226,14 +228,15 @@ static void list_pods(struct kube_pods *s)
     json_decref(s->replica_sets);
     s->pods = json_array();
     s->replica_sets = json_object();
-    s->lists++;
+    s->list_attempts++;
     kube_list_start(s->query->kube, &s->list);
 }
 
 static void on_list_done(struct kube_list *list)
 {
     struct kube_pods *s = list->user;
-    if (list->status == GONE && s->lists < LISTS_MAX) { /* it became too old between two pages */
+    if (list->status == STATUS_GONE &&
+        s->list_attempts < LISTS_MAX) { /* it became too old between two pages */
         list_pods(s);
     } else if (list->err != EA_OK) {
         struct error error = list->error;
@@ -244,11 +247,11 @@ static void on_list_done(struct kube_list *list)
                         KUBE_REPLICA_SETS_MAX);
         fail(s, EA_TOO_LARGE, &error);
     } else {
-        ask_replica_sets(s);
+        get_next_replica_set(s);
     }
 }
 
-static void got_deployment(struct kube_pods *s, json_t *deployment)
+static void on_deployment(struct kube_pods *s, json_t *deployment)
 {
     struct error error = ERROR_NONE;
     s->deployment = workload_trim(WORKLOAD_DEPLOYMENT, deployment);
@@ -278,33 +281,33 @@ static void got_deployment(struct kube_pods *s, json_t *deployment)
     list_pods(s);
 }
 
-static void ask_deployment(struct kube_pods *s, const char *name)
+static void get_deployment(struct kube_pods *s, const char *name)
 {
-    ask(s, "get deployments", "/apis/apps/v1", "deployments", name, got_deployment);
+    get_object(s, "get deployments", "/apis/apps/v1", "deployments", name, on_deployment);
 }
 
 /* --- the ReplicaSets, one after the other: there are two at most but in a hurry --- */
 
-static void got_replica_set(struct kube_pods *s, json_t *replica_set)
+static void on_replica_set(struct kube_pods *s, json_t *replica_set)
 {
     json_t *trimmed = workload_trim(WORKLOAD_REPLICA_SET, replica_set);
     if (trimmed != NULL) {
         (void)json_object_set_new(s->replica_sets, workload_name(trimmed), trimmed);
     }
-    ask_replica_sets(s);
+    get_next_replica_set(s);
 }
 
-static void on_replica_set(struct kube_request *request)
+static void on_replica_set_response(struct kube_request *request)
 {
     struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, request);
     if (request->err == EA_NOT_FOUND) { /* it went away meanwhile; its pods will too */
-        ask_replica_sets(s);
+        get_next_replica_set(s);
     } else {
         on_object(request);
     }
 }
 
-static void ask_replica_sets(struct kube_pods *s)
+static void get_next_replica_set(struct kube_pods *s)
 {
     const char *name;
     json_t *value;
@@ -313,35 +316,35 @@ static void ask_replica_sets(struct kube_pods *s)
     {
         if (at++ == s->next_replica_set) {
             s->next_replica_set++;
-            ask(s, "get replicasets", "/apis/apps/v1", "replicasets", name, got_replica_set);
-            s->request.done = on_replica_set;
+            get_object(s, "get replicasets", "/apis/apps/v1", "replicasets", name, on_replica_set);
+            s->request.done = on_replica_set_response;
             return;
         }
     }
-    read_all(s);
+    start_conversion(s);
 }
 
 /* --- the start --- */
 
-static void from_cache(struct loop *loop, struct loop_task *task)
+static void run_start(struct loop *loop, struct loop_task *task)
 {
-    struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, next);
+    struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, task);
     struct kube_pods_query *query = s->query;
     struct cache_view view;
     if (query == NULL) { /* cancelled */
         free_state(s);
         return;
     }
-    if (query->cache == NULL || !cache_look(query->cache, query->ns, &view)) {
+    if (query->cache == NULL || !cache_get_view(query->cache, query->ns, &view)) {
         if (query->pod_name != NULL && query->pod_name[0] != '\0') {
-            ask(s, "get pods", "/api/v1", "pods", query->pod_name, got_pod);
+            get_object(s, "get pods", "/api/v1", "pods", query->pod_name, on_pod);
         } else {
-            ask_deployment(s, query->deployment);
+            get_deployment(s, query->deployment);
         }
         return;
     }
     struct error error = ERROR_NONE;
-    enum err err = cache_find(&view, query, &s->deployment, &error);
+    enum err err = cache_find_deployment(&view, query, &s->deployment, &error);
     if (err != EA_OK) {
         fail(s, err, &error);
         return;
@@ -354,8 +357,8 @@ static void from_cache(struct loop *loop, struct loop_task *task)
         (void)json_array_append(s->pods, pod);
     }
     s->replica_sets = json_incref(view.objects[WORKLOAD_REPLICA_SET]);
-    s->mixed = true;
-    read_all(s);
+    s->needs_filter = true;
+    start_conversion(s);
 }
 
 void kube_pods_find(struct kube_pods_query *query)
@@ -363,13 +366,13 @@ void kube_pods_find(struct kube_pods_query *query)
     struct kube_pods *s = mem_zalloc(sizeof *s);
     assert(query->state == NULL && query->done != NULL);
     s->query = query;
-    s->next.run = from_cache;
+    s->task.run = run_start;
     query->state = s;
     query->pods = NULL;
     query->n_pods = 0;
     query->deployment_found = str_from(NULL, 0);
     query->error = ERROR_NONE;
-    loop_at_start(kube_loop(query->kube), &s->next);
+    loop_at_start(kube_loop(query->kube), &s->task);
 }
 
 void kube_pods_cancel(struct kube_pods_query *query)
@@ -379,7 +382,7 @@ void kube_pods_cancel(struct kube_pods_query *query)
         return;
     }
     query->state = NULL;
-    if (s->next.queued) {
+    if (s->task.queued) {
         s->query = NULL; /* that frees it */
         return;
     }

@@ -10,9 +10,9 @@ static const char *const operators[OPERATORS] = {"In", "NotIn", "Exists", "DoesN
 
 static enum operator operator_of(const json_t *expression)
 {
-    const char *word = json_string_value(json_object_get(expression, "operator"));
+    const char *name = json_string_value(json_object_get(expression, "operator"));
     enum operator op = OP_IN;
-    while (op < OPERATORS && (word == NULL || strcmp(word, operators[op]) != 0)) {
+    while (op < OPERATORS && (name == NULL || strcmp(name, operators[op]) != 0)) {
         op++;
     }
     return op;
@@ -36,12 +36,12 @@ static bool is_plain(const json_t *text, bool key)
     return true;
 }
 
-static enum err wrong(struct error *error)
+static enum err invalid_selector(struct error *error)
 {
     return error_set(error, EA_PROTOCOL, "the Deployment's selector is invalid");
 }
 
-static void comma(struct buf *out, size_t start)
+static void add_comma(struct buf *out, size_t start)
 {
     if (out->n > start) {
         buf_add(out, ",", 1);
@@ -81,7 +81,7 @@ enum err selector_text(const json_t *selector, struct buf *out, struct error *er
     const char *name;
     json_t *value;
     if (json_object_size(labels) > SELECTOR_TERMS_MAX || json_array_size(expressions) > SELECTOR_TERMS_MAX) {
-        return wrong(error);
+        return invalid_selector(error);
     }
     json_object_foreach(labels, name, value)
     {
@@ -89,15 +89,15 @@ enum err selector_text(const json_t *selector, struct buf *out, struct error *er
         bool plain = is_plain(key, true) && is_plain(value, false);
         json_decref(key);
         if (!plain) {
-            return wrong(error);
+            return invalid_selector(error);
         }
-        comma(out, start);
+        add_comma(out, start);
         buf_format(out, "%s=%s", name, json_string_value(value));
     }
     for (size_t i = 0; i < json_array_size(expressions); i++) {
-        comma(out, start);
+        add_comma(out, start);
         if (!add_expression(json_array_get(expressions, i), out)) {
-            return wrong(error);
+            return invalid_selector(error);
         }
     }
     if (out->n == start) {

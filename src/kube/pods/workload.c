@@ -24,8 +24,8 @@ const char *workload_owner(const json_t *object, const char *kind)
     const json_t *owners = at(object, "metadata", "ownerReferences");
     for (size_t i = 0; i < json_array_size(owners); i++) {
         const json_t *owner = json_array_get(owners, i);
-        const char *is = json_string_value(json_object_get(owner, "kind"));
-        if (is != NULL && strcmp(is, kind) == 0) {
+        const char *owner_kind = json_string_value(json_object_get(owner, "kind"));
+        if (owner_kind != NULL && strcmp(owner_kind, kind) == 0) {
             return json_string_value(json_object_get(owner, "name"));
         }
     }
@@ -38,7 +38,7 @@ static const struct {
     enum workload what;
     const char *part;
     const char *keys[8];
-} kept[] = {
+} retained_fields[] = {
     {WORKLOAD_POD, "metadata", {"name", "labels", "ownerReferences", "deletionTimestamp"}},
     {WORKLOAD_POD, "status", {"phase", "reason", "podIP", "conditions"}},
     {WORKLOAD_REPLICA_SET, "metadata", {"name", "annotations", "ownerReferences"}},
@@ -70,21 +70,21 @@ json_t *workload_trim(enum workload what, const json_t *object)
         return NULL;
     }
     json_t *out = json_object();
-    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
-        if (kept[i].what != what) {
+    for (size_t i = 0; i < sizeof retained_fields / sizeof retained_fields[0]; i++) {
+        if (retained_fields[i].what != what) {
             continue;
         }
         json_t *part = json_object();
-        for (size_t k = 0; kept[i].keys[k] != NULL; k++) {
-            const char *key = kept[i].keys[k];
-            json_t *value = (json_t *)at(object, kept[i].part, key);
+        for (size_t k = 0; retained_fields[i].keys[k] != NULL; k++) {
+            const char *key = retained_fields[i].keys[k];
+            json_t *value = (json_t *)at(object, retained_fields[i].part, key);
             if (value != NULL && strcmp(key, "annotations") == 0) {
                 (void)json_object_set_new(part, key, trim_annotations(value));
             } else if (value != NULL) {
                 (void)json_object_set(part, key, value);
             }
         }
-        (void)json_object_set_new(out, kept[i].part, part);
+        (void)json_object_set_new(out, retained_fields[i].part, part);
     }
     return out;
 }
@@ -95,9 +95,9 @@ static bool condition(const json_t *pod, const char *type)
 {
     const json_t *conditions = at(pod, "status", "conditions");
     for (size_t i = 0; i < json_array_size(conditions); i++) {
-        const json_t *one = json_array_get(conditions, i);
-        if (str_eq(text(json_object_get(one, "type")), str_of(type))) {
-            return str_eq(text(json_object_get(one, "status")), STR("True"));
+        const json_t *entry = json_array_get(conditions, i);
+        if (str_eq(text(json_object_get(entry, "type")), str_of(type))) {
+            return str_eq(text(json_object_get(entry, "status")), STR("True"));
         }
     }
     return false;

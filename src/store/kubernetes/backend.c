@@ -11,7 +11,7 @@ static enum cas_outcome outcome_of(const struct kube_lease_call *request)
     if (request->err == EA_OK || (method == KUBE_GET && request->err == EA_NOT_FOUND)) {
         return CAS_DONE;
     }
-    if (request->maybe_done) {
+    if (request->maybe_applied) {
         return CAS_UNKNOWN;
     }
     bool conflict = request->err == EA_HELD || (method == KUBE_PUT && request->err == EA_NOT_FOUND);
@@ -77,7 +77,7 @@ static void write_key(struct str kind, struct str election, struct buf *out)
 
 static void on_failure(struct cas_store *cas)
 {
-    check_again(kubernetes_of(cas));
+    status_recheck(kubernetes_of(cas));
 }
 
 static void on_rollback(struct cas_store *cas)
@@ -94,7 +94,7 @@ static void on_rollback(struct cas_store *cas)
     }
 }
 
-const struct cas_backend lease_backend = {
+const struct cas_backend kubernetes_cas_backend = {
     .format = &lease_format,
     .reads_are_durable = true,
     .enforces_deadlines = true,
@@ -113,17 +113,17 @@ const struct cas_backend lease_backend = {
 
 /* --- the watch --- */
 
-static void see(struct kubernetes *store, const struct kube_lease *lease)
+static void on_lease(struct kubernetes *store, const struct kube_lease *lease)
 {
-    if (strcmp(lease->name, WORDS_LEASE) == 0) {
-        words_see(store, lease, !store->cas.synced || store->cas.loading.us != MONO_NEVER.us);
+    if (strcmp(lease->name, MESSAGES_LEASE) == 0) {
+        messages_on_lease(store, lease, !store->cas.synced || store->cas.loading.us != MONO_NEVER.us);
     } else if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
-        standby_state_see(store, lease);
+        standby_state_on_lease(store, lease);
     } else {
         struct election_id id;
         struct cas_record record;
-        bool named = lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_NOTE),
-                                     kube_lease_annotation(lease, LEASE_ELECTION_NOTE), &id);
+        bool named = lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_ANNOTATION),
+                                     kube_lease_annotation(lease, LEASE_ELECTION_ANNOTATION), &id);
         lease_to_record(lease, &record);
         cas_cache_see(&store->cas, lease->name, named ? &id : NULL, &record);
         cas_record_fini(&record);
@@ -132,26 +132,26 @@ static void see(struct kubernetes *store, const struct kube_lease *lease)
 
 static void set_watch_state(struct kubernetes *store, enum store_state state)
 {
-    store->heard = state;
-    check_report(store);
+    store->watch_state = state;
+    status_report(store);
 }
 
 static void on_watch(void *user, enum kube_event event, const struct kube_lease *lease)
 {
     struct kubernetes *store = user;
-    store->probe.contact = clock_mono(&clock_system);
+    store->probe.last_contact = clock_mono(&clock_system);
     switch (event) {
     case KUBE_LISTING:
         cas_cache_load_begin(&store->cas);
-        standby_state_list(store, true);
+        standby_state_on_list(store, true);
         break;
     case KUBE_ADDED:
     case KUBE_MODIFIED:
-        see(store, lease);
+        on_lease(store, lease);
         break;
     case KUBE_DELETED:
         if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
-            standby_state_see_gone(store, lease);
+            standby_state_on_deleted(store, lease);
         } else {
             cas_cache_see_gone(&store->cas, lease->name, lease->uid);
         }
@@ -159,7 +159,7 @@ static void on_watch(void *user, enum kube_event event, const struct kube_lease 
     case KUBE_SYNCED:
         store->rolled_back = false;
         cas_cache_load_end(&store->cas);
-        standby_state_list(store, false);
+        standby_state_on_list(store, false);
         set_watch_state(store, STORE_UP);
         break;
     case KUBE_RESUMED:

@@ -16,7 +16,7 @@
 static void send_candidates(struct loop *loop, struct loop_timer *timer)
 {
     struct kubernetes *store = CONTAINER_OF(timer, struct kubernetes, candidates_timer);
-    words_say(store, 0, buf_str(&store->candidates));
+    messages_publish(store, 0, buf_str(&store->candidates));
     buf_fini(&store->candidates);
 }
 

@@ -15,9 +15,10 @@ static struct kubernetes *self_of(struct store *store)
     return CONTAINER_OF(store, struct kubernetes, cas.store);
 }
 
-static void say(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
+static void publish(struct store *store, unsigned worker, struct str kind, struct str election,
+                    struct str text)
 {
-    words_say(self_of(store), worker, text);
+    messages_publish(self_of(store), worker, text);
 }
 
 static void subscribe(struct store *store, unsigned mask)
@@ -25,9 +26,9 @@ static void subscribe(struct store *store, unsigned mask)
     atomic_store(&self_of(store)->probe.wanted, true);
 }
 
-static void standby_state(struct store *store, struct standby_state_request *asked)
+static void standby_state(struct store *store, struct standby_state_request *request)
 {
-    standby_state_ask(self_of(store), asked);
+    standby_state_submit(self_of(store), request);
 }
 
 /* --- life --- */
@@ -84,7 +85,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
 {
     assert(options->n_workers > 0 && options->workers != NULL && options->own != NULL);
     struct kubernetes *self = mem_zalloc(sizeof *self);
-    enum err err = cas_open(&self->cas, &store_kubernetes_ops, &lease_backend, options,
+    enum err err = cas_open(&self->cas, &store_kubernetes_ops, &kubernetes_cas_backend, options,
                             "the Leases have not been listed yet", error);
     if (err == EA_OK) {
         err = open_kube(self, options->own, error);
@@ -96,9 +97,9 @@ static enum err open_store(struct store **out, const struct store_options *optio
         free_store(self);
         return err;
     }
-    words_open(self);
+    messages_open(self);
     lease_feed_open(self);
-    check_open(self);
+    status_open(self);
     log_info("kubernetes", "opened", LOG_TEXT("server", kube_server(self->kube)),
              LOG_TEXT("namespace", self->ns));
     *out = &self->cas.store;
@@ -109,10 +110,10 @@ static void close_store(struct store *store)
 {
     struct kubernetes *self = self_of(store);
     self->cas.closing = true;
-    check_close(self);
+    status_close(self);
     kube_lease_watch_stop(self->watch);
     candidates_close(self);
-    words_close(self);
+    messages_close(self);
     standby_state_close(self);
     cas_close(&self->cas);
     kube_close(self->kube);
@@ -128,7 +129,7 @@ const struct store_ops store_kubernetes_ops = {
     .submit = cas_submit,
     .status = cas_status,
     .count = cas_count,
-    .peers = {.publish = say, .subscribe = subscribe, .note_candidate = cas_note_candidate},
+    .peers = {.publish = publish, .subscribe = subscribe, .note_candidate = cas_note_candidate},
     .standby_state = standby_state,
     .close = close_store,
 };

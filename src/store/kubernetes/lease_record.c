@@ -31,23 +31,25 @@ static bool is_token_of(const struct kube_lease *lease, struct str digits)
 
 static enum election_action read_last(const struct kube_lease *lease)
 {
-    struct str note = kube_lease_annotation(lease, LEASE_LAST_NOTE);
-    struct str word;
-    return str_split(&note, ' ', &word) && is_token_of(lease, note) ? cas_action_parse(word) : ACTION_COUNT;
+    struct str annotation = kube_lease_annotation(lease, LEASE_LAST_ANNOTATION);
+    struct str action;
+    return str_split(&annotation, ' ', &action) && is_token_of(lease, annotation) ? cas_action_parse(action)
+                                                                                  : ACTION_COUNT;
 }
 
 static struct str read_metadata(const struct kube_lease *lease)
 {
-    struct str note = kube_lease_annotation(lease, LEASE_METADATA_NOTE);
+    struct str annotation = kube_lease_annotation(lease, LEASE_METADATA_ANNOTATION);
     struct str token;
-    bool valid = str_split(&note, ' ', &token) && is_token_of(lease, token) && note.n <= METADATA_BYTES_MAX;
-    return valid ? note : STR("");
+    bool valid = str_split(&annotation, ' ', &token) && is_token_of(lease, token) &&
+                 annotation.n <= METADATA_BYTES_MAX;
+    return valid ? annotation : STR("");
 }
 
 void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
 {
     struct error ignored;
-    struct str checkpoint = kube_lease_annotation(lease, LEASE_CHECKPOINT_NOTE);
+    struct str checkpoint = kube_lease_annotation(lease, LEASE_CHECKPOINT_ANNOTATION);
     *out = (struct cas_record){
         .token = lease->transitions,
         .duration_ms = (int64_t)lease->duration_s * MS_PER_S,
@@ -62,7 +64,7 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
     memcpy(out->version, lease->version, sizeof out->version);
     memcpy(out->uid, lease->uid, sizeof out->uid);
     memcpy(out->holder, lease->holder, sizeof out->holder);
-    if (!election_options_parse(kube_lease_annotation(lease, LEASE_OPTIONS_NOTE), &out->options)) {
+    if (!election_options_parse(kube_lease_annotation(lease, LEASE_OPTIONS_ANNOTATION), &out->options)) {
         out->options = (struct election_options){0};
     }
     if (out->holder[0] != '\0' && name_check("holder", str_of(out->holder), &ignored) != EA_OK) {
@@ -86,20 +88,20 @@ static void write_annotations(const struct cas_record *record, struct kube_lease
     struct buf text = BUF_EMPTY;
     if (record->last != ACTION_COUNT) {
         buf_format(&text, "%s %" PRId64, election_action_name(record->last), record->token);
-        annotate(lease, LEASE_LAST_NOTE, &text);
+        annotate(lease, LEASE_LAST_ANNOTATION, &text);
     }
     if (election_options_are_set(&record->options)) {
         char options[ELECTION_OPTIONS_TEXT_BYTES];
         buf_add(&text, options, election_options_format(&record->options, options));
     }
-    annotate(lease, LEASE_OPTIONS_NOTE, &text);
+    annotate(lease, LEASE_OPTIONS_ANNOTATION, &text);
     if (record->metadata.n > 0) {
         buf_format(&text, "%" PRId64 " ", record->token);
         buf_add_str(&text, record->metadata);
     }
-    annotate(lease, LEASE_METADATA_NOTE, &text);
+    annotate(lease, LEASE_METADATA_ANNOTATION, &text);
     buf_add_str(&text, record->checkpoint);
-    annotate(lease, LEASE_CHECKPOINT_NOTE, &text);
+    annotate(lease, LEASE_CHECKPOINT_ANNOTATION, &text);
     buf_fini(&text);
 }
 
@@ -121,12 +123,12 @@ void lease_from_record(const struct cas_record *record, const struct election_id
     memcpy(out->uid, record->uid, sizeof out->uid);
     memcpy(out->holder, record->holder, sizeof out->holder);
     if (!lease_name_write(kind, election, out->name)) {
-        kube_lease_annotate(out, LEASE_KIND_NOTE, kind);
-        kube_lease_annotate(out, LEASE_ELECTION_NOTE, election);
+        kube_lease_annotate(out, LEASE_KIND_ANNOTATION, kind);
+        kube_lease_annotate(out, LEASE_ELECTION_ANNOTATION, election);
     }
     if (record->holder[0] != '\0' && record->last != read_last(out)) {
-        kube_lease_own(out, NULL,
-                       NULL); /* a new leader's Lease must not be collected with a former holder's pod */
+        kube_lease_set_owner(
+            out, NULL, NULL); /* a new leader's Lease must not be collected with a former holder's pod */
     }
     write_annotations(record, out);
 }

@@ -9,11 +9,11 @@
 #include "kube/lease.h"
 #include "store/kubernetes/name.h"
 
-#define LEASE_LAST_NOTE       "election-agent/last"     /* "elected 217003041" */
-#define LEASE_OPTIONS_NOTE    "election-agent/options"  /* "2000 5000 0" */
-#define LEASE_METADATA_NOTE   "election-agent/metadata" /* "217003041 TEXT" */
-#define LEASE_CHECKPOINT_NOTE "election-agent/checkpoint"
-#define LEASE_TOKEN_MAX       INT32_MAX /* leaseTransitions is an int32 */
+#define LEASE_LAST_ANNOTATION       "election-agent/last"     /* "elected 217003041" */
+#define LEASE_OPTIONS_ANNOTATION    "election-agent/options"  /* "2000 5000 0" */
+#define LEASE_METADATA_ANNOTATION   "election-agent/metadata" /* "217003041 TEXT" */
+#define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"
+#define LEASE_TOKEN_MAX             INT32_MAX /* leaseTransitions is an int32 */
 
 extern const struct cas_format lease_format;
 

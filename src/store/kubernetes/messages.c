@@ -6,59 +6,60 @@
 #include "base/mem.h"
 #include "store/kubernetes/internal.h"
 
-#define NOTE "election-agent/words"
+#define MESSAGE_ANNOTATION "election-agent/words"
 
 /* More are not worth waiting for. */
-#define WORDS_MAX 64
-#define TRIES_MAX 4
-#define CALL_MS   1000
+#define QUEUE_MAX       64
+#define TRIES_MAX       4
+#define CALL_TIMEOUT_MS 1000
 
-struct word {
+struct queued_message {
     struct loop_message message;
     struct kubernetes *store;
-    struct word *next;
+    struct queued_message *next;
     size_t n;
     char text[];
 };
 
-static void go_on(struct kubernetes *store);
+static void send_next(struct kubernetes *store);
 
-static void drop_first(struct words *words)
+static void drop_first(struct message_channel *channel)
 {
-    struct word *word = words->first;
-    words->first = word->next;
-    words->end = words->first == NULL ? &words->first : words->end;
-    words->n--;
-    words->tries = 0;
-    mem_free(word);
+    struct queued_message *queued = channel->first;
+    channel->first = queued->next;
+    channel->end = channel->first == NULL ? &channel->first : channel->end;
+    channel->n--;
+    channel->tries = 0;
+    mem_free(queued);
 }
 
-static void on_called(struct kube_lease_call *call)
+static void on_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
-    struct words *words = &store->words;
-    bool looked = words->looks;
-    words->busy = false;
-    words->looks = false;
+    struct message_channel *channel = &store->messages;
+    bool was_read = channel->needs_read;
+    channel->busy = false;
+    channel->needs_read = false;
     if (call->err == EA_OK) {
-        words->lease.version[0] = looked ? '\0' : words->lease.version[0]; /* it may be an older one's copy */
-        words_see(store, &call->lease, looked);                            /* what it says is old, or ours */
+        channel->lease.version[0] =
+            was_read ? '\0' : channel->lease.version[0];  /* it may be an older one's copy */
+        messages_on_lease(store, &call->lease, was_read); /* what it says is old, or ours */
     }
-    if (call->err == EA_OK && !looked) {
-        drop_first(words);
+    if (call->err == EA_OK && !was_read) {
+        drop_first(channel);
     } else if (call->err == EA_HELD) {
-        words->looks = true;
+        channel->needs_read = true;
     } else if (call->err == EA_NOT_FOUND) {
-        words->lease.version[0] = '\0';
+        channel->lease.version[0] = '\0';
     }
-    if (words->tries >= TRIES_MAX) {
-        drop_first(words);
+    if (channel->tries >= TRIES_MAX) {
+        drop_first(channel);
     }
-    go_on(store);
+    send_next(store);
 }
 
-void words_write(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,
-                 const char *name, const char *note, struct str value)
+void write_annotation(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,
+                      const char *name, const char *annotation, struct str value)
 {
     struct kube_lease lease = {.meta = NULL};
     kube_lease_copy(&lease, known);
@@ -66,7 +67,7 @@ void words_write(struct kubernetes *store, struct kube_lease_call *call, const s
     (void)snprintf(lease.name, sizeof lease.name, "%s", name);
     lease.duration_s = 1;
     lease.renewed = loop_wall(store->cas.loop); /* the same words again are a change, too */
-    kube_lease_annotate(&lease, note, value);
+    kube_lease_annotate(&lease, annotation, value);
     if (lease.version[0] != '\0') {
         kube_lease_update(store->kube, call, &lease);
     } else {
@@ -75,80 +76,81 @@ void words_write(struct kubernetes *store, struct kube_lease_call *call, const s
     kube_lease_fini(&lease);
 }
 
-static void go_on(struct kubernetes *store)
+static void send_next(struct kubernetes *store)
 {
-    struct words *words = &store->words;
-    if (words->busy || words->first == NULL || store->cas.closing) {
+    struct message_channel *channel = &store->messages;
+    if (channel->busy || channel->first == NULL || store->cas.closing) {
         return;
     }
-    words->busy = true;
-    words->tries++;
-    words->call.done = on_called;
-    words->call.user = store;
-    words->call.deadline = mono_add_ms(loop_now(store->cas.loop), CALL_MS);
-    if (words->looks) {
-        kube_lease_get(store->kube, &words->call, store->ns, WORDS_LEASE);
+    channel->busy = true;
+    channel->tries++;
+    channel->call.done = on_response;
+    channel->call.user = store;
+    channel->call.deadline = mono_add_ms(loop_now(store->cas.loop), CALL_TIMEOUT_MS);
+    if (channel->needs_read) {
+        kube_lease_get(store->kube, &channel->call, store->ns, MESSAGES_LEASE);
         return;
     }
-    words_write(store, &words->call, &words->lease, WORDS_LEASE, NOTE,
-                str_from(words->first->text, words->first->n));
+    write_annotation(store, &channel->call, &channel->lease, MESSAGES_LEASE, MESSAGE_ANNOTATION,
+                     str_from(channel->first->text, channel->first->n));
 }
 
-void words_see(struct kubernetes *store, const struct kube_lease *lease, bool first)
+void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease, bool skip_message)
 {
-    struct words *words = &store->words;
-    if (cas_version_is_older(lease->version, words->lease.version) ||
-        strcmp(lease->version, words->lease.version) == 0) {
+    struct message_channel *channel = &store->messages;
+    if (cas_version_is_older(lease->version, channel->lease.version) ||
+        strcmp(lease->version, channel->lease.version) == 0) {
         return;
     }
-    kube_lease_copy(&words->lease, lease);
-    struct str text = kube_lease_annotation(&words->lease, NOTE);
-    if (!first && text.n > 0 && !candidates_receive(store, text) && store->cas.options.on_message != NULL) {
+    kube_lease_copy(&channel->lease, lease);
+    struct str text = kube_lease_annotation(&channel->lease, MESSAGE_ANNOTATION);
+    if (!skip_message && text.n > 0 && !candidates_receive(store, text) &&
+        store->cas.options.on_message != NULL) {
         store->cas.options.on_message(store->cas.options.user, text);
     }
 }
 
-static void take(struct loop *loop, struct loop_message *message)
+static void enqueue(struct loop *loop, struct loop_message *message)
 {
-    struct word *word = CONTAINER_OF(message, struct word, message);
-    struct kubernetes *store = word->store;
-    struct words *words = &store->words;
-    if (store->cas.closing || !store->cas.synced || words->n == WORDS_MAX) {
-        mem_free(word);
+    struct queued_message *queued = CONTAINER_OF(message, struct queued_message, message);
+    struct kubernetes *store = queued->store;
+    struct message_channel *channel = &store->messages;
+    if (store->cas.closing || !store->cas.synced || channel->n == QUEUE_MAX) {
+        mem_free(queued);
     } else {
-        *words->end = word;
-        words->end = &word->next;
-        words->n++;
-        go_on(store);
+        *channel->end = queued;
+        channel->end = &queued->next;
+        channel->n++;
+        send_next(store);
     }
     atomic_fetch_sub_explicit(&store->cas.open, 1, memory_order_release);
 }
 
-void words_say(struct kubernetes *store, unsigned worker, struct str text)
+void messages_publish(struct kubernetes *store, unsigned worker, struct str text)
 {
-    struct word *word = mem_zalloc(sizeof *word + text.n);
-    word->store = store;
-    word->n = text.n;
-    memcpy(word->text, text.p, text.n);
-    word->message.deliver = take;
+    struct queued_message *queued = mem_zalloc(sizeof *queued + text.n);
+    queued->store = store;
+    queued->n = text.n;
+    memcpy(queued->text, text.p, text.n);
+    queued->message.deliver = enqueue;
     atomic_fetch_add_explicit(&store->cas.open, 1, memory_order_relaxed);
-    loop_post(store->cas.loop, &word->message);
+    loop_post(store->cas.loop, &queued->message);
 }
 
-void words_open(struct kubernetes *store)
+void messages_open(struct kubernetes *store)
 {
-    store->words.end = &store->words.first;
+    store->messages.end = &store->messages.first;
 }
 
-void words_close(struct kubernetes *store)
+void messages_close(struct kubernetes *store)
 {
-    struct words *words = &store->words;
-    if (words->busy) {
-        kube_lease_cancel(&words->call);
-        words->busy = false;
+    struct message_channel *channel = &store->messages;
+    if (channel->busy) {
+        kube_lease_cancel(&channel->call);
+        channel->busy = false;
     }
-    while (words->first != NULL) {
-        drop_first(words);
+    while (channel->first != NULL) {
+        drop_first(channel);
     }
-    kube_lease_fini(&words->lease);
+    kube_lease_fini(&channel->lease);
 }

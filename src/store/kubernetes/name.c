@@ -20,7 +20,7 @@ static bool is_plain(char c)
 }
 
 /* '-' and '.' may stand between letters and digits only, so that the escapes and the separator are never met. */
-static bool stays(struct str s, size_t i, bool dots)
+static bool is_literal(struct str s, size_t i, bool dots)
 {
     char c = s.p[i];
     bool inner = i > 0 && i + 1 < s.n && is_plain(s.p[i - 1]) && is_plain(s.p[i + 1]);
@@ -44,7 +44,7 @@ static size_t escape(struct str s, bool dots, char *out)
 {
     size_t n = 0;
     for (size_t i = 0; i < s.n; i++) {
-        if (stays(s, i, dots)) {
+        if (is_literal(s, i, dots)) {
             out[n++] = s.p[i];
         } else {
             n += escape_byte(s.p[i], out + n);
@@ -164,13 +164,14 @@ static bool read_readable(struct str name, struct election_id *out)
            unescape(election, out->election, sizeof out->election, &out->election_bytes);
 }
 
-bool lease_name_read(struct str name, struct str kind_note, struct str election_note, struct election_id *out)
+bool lease_name_read(struct str name, struct str kind_annotation, struct str election_annotation,
+                     struct election_id *out)
 {
-    char again[LEASE_NAME_BYTES_MAX + 1];
+    char rewritten[LEASE_NAME_BYTES_MAX + 1];
     struct error ignored;
     bool read = str_starts(name, DIGEST)
-                    ? copy(kind_note, out->kind, sizeof out->kind, &out->kind_bytes) &&
-                          copy(election_note, out->election, sizeof out->election, &out->election_bytes)
+                    ? copy(kind_annotation, out->kind, sizeof out->kind, &out->kind_bytes) &&
+                          copy(election_annotation, out->election, sizeof out->election, &out->election_bytes)
                     : read_readable(name, out);
     if (!read) {
         return false;
@@ -180,6 +181,6 @@ bool lease_name_read(struct str name, struct str kind_note, struct str election_
     if (name_check_kind(kind, &ignored) != EA_OK || name_check("election", election, &ignored) != EA_OK) {
         return false;
     }
-    (void)lease_name_write(kind, election, again);
-    return str_eq(str_of(again), name);
+    (void)lease_name_write(kind, election, rewritten);
+    return str_eq(str_of(rewritten), name);
 }

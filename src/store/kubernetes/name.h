@@ -22,12 +22,12 @@
 
 #define LEASE_NAME_BYTES_MAX 253
 
-#define LEASE_KIND_NOTE     "election-agent/kind"
-#define LEASE_ELECTION_NOTE "election-agent/election"
+#define LEASE_KIND_ANNOTATION     "election-agent/kind"
+#define LEASE_ELECTION_ANNOTATION "election-agent/election"
 
 /* False: a digest was needed, and the annotations must be set. */
 bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_BYTES_MAX + 1]);
 
 /* The election of a Lease of this name and with these annotations (empty: none). False if it is none of ours. */
-bool lease_name_read(struct str name, struct str kind_note, struct str election_note, struct election_id *out)
-    __attribute__((warn_unused_result));
+bool lease_name_read(struct str name, struct str kind_annotation, struct str election_annotation,
+                     struct election_id *out) __attribute__((warn_unused_result));

@@ -4,11 +4,11 @@
 
 void *kubernetes_settings(const struct config *config, struct arena *arena)
 {
-    struct kubernetes_options *own = arena_alloc(arena, sizeof *own);
-    *own = (struct kubernetes_options){
+    struct kubernetes_options *options = arena_alloc(arena, sizeof *options);
+    *options = (struct kubernetes_options){
         .in_cluster = config->kube_in_cluster,
         .kubeconfig = config->kube_config,
         .lease_namespace = config->kube_lease_namespace,
     };
-    return own;
+    return options;
 }

@@ -11,25 +11,25 @@
 #include "base/mem.h"
 #include "store/kubernetes/internal.h"
 
-#define NOTE            "election-agent/status"
-#define AGAIN_MS        1000 /* how soon the caller reads the record again, because other agents can write it */
-#define WRITE_MS        3000
-#define CREATE_AGAIN_MS 10000
+#define STATE_ANNOTATION "election-agent/status"
+#define POLL_MS          1000 /* how soon the caller reads the record again, because other agents can write it */
+#define CALL_TIMEOUT_MS  3000
+#define CREATE_RETRY_MS  10000
 
-static void go_on(struct kubernetes *store);
+static void send_next(struct kubernetes *store);
 
 /* "NAME TEXT", of which the text has no space. */
 static bool read_line(struct str line, struct str name, struct str *text)
 {
-    bool is = line.n > name.n && str_starts(line, name) && line.p[name.n] == ' ';
-    *text = is ? str_trim(str_from(line.p + name.n, line.n - name.n)) : str_from(NULL, 0);
-    return is && text->n > 0 && memchr(text->p, ' ', text->n) == NULL;
+    bool matches = line.n > name.n && str_starts(line, name) && line.p[name.n] == ' ';
+    *text = matches ? str_trim(str_from(line.p + name.n, line.n - name.n)) : str_from(NULL, 0);
+    return matches && text->n > 0 && memchr(text->p, ' ', text->n) == NULL;
 }
 
-static void read_text(const struct standby_state *standby_state, const char *name,
+static void read_text(const struct standby_lease *standby_state, const char *name,
                       char out[STORE_STANDBY_STATE_BYTES])
 {
-    struct str rest = kube_lease_annotation(&standby_state->lease, NOTE);
+    struct str rest = kube_lease_annotation(&standby_state->lease, STATE_ANNOTATION);
     struct str text;
     out[0] = '\0';
     for (struct str line; str_split(&rest, '\n', &line);) {
@@ -40,34 +40,34 @@ static void read_text(const struct standby_state *standby_state, const char *nam
 }
 
 /* The other names' lines stay. */
-static void add_lines(const struct standby_state *standby_state, struct buf *out)
+static void add_lines(const struct standby_lease *standby_state, struct buf *out)
 {
-    struct str rest = kube_lease_annotation(&standby_state->lease, NOTE);
+    struct str rest = kube_lease_annotation(&standby_state->lease, STATE_ANNOTATION);
     struct str ignored;
     for (struct str line; str_split(&rest, '\n', &line);) {
-        if (line.n > 0 && !read_line(line, str_of(standby_state->asked->name), &ignored)) {
+        if (line.n > 0 && !read_line(line, str_of(standby_state->request->name), &ignored)) {
             buf_format(out, "%.*s\n", STR_ARG(line));
         }
     }
-    buf_format(out, "%s %s\n", standby_state->asked->name, standby_state->asked->text);
+    buf_format(out, "%s %s\n", standby_state->request->name, standby_state->request->text);
 }
 
-static void answer(struct kubernetes *store, enum err err, const char *reason)
+static void complete_request(struct kubernetes *store, enum err err, const char *reason)
 {
-    struct standby_state_request *asked = store->standby_state.asked;
-    store->standby_state.asked = NULL;
-    asked->again_ms = AGAIN_MS;
-    asked->err = err;
-    (void)snprintf(asked->reason, sizeof asked->reason, "%s", reason);
+    struct standby_state_request *request = store->standby_state.request;
+    store->standby_state.request = NULL;
+    request->again_ms = POLL_MS;
+    request->err = err;
+    (void)snprintf(request->reason, sizeof request->reason, "%s", reason);
     if (err == EA_OK) {
-        read_text(&store->standby_state, asked->name, asked->text);
+        read_text(&store->standby_state, request->name, request->text);
     }
-    asked->done(asked);
+    request->done(request);
 }
 
 /* --- the Lease --- */
 
-static void take(struct kubernetes *store, const struct kube_lease *lease)
+static void cache_lease(struct kubernetes *store, const struct kube_lease *lease)
 {
     char id[STORE_ID_BYTES];
     kube_lease_copy(&store->standby_state.lease, lease);
@@ -76,124 +76,125 @@ static void take(struct kubernetes *store, const struct kube_lease *lease)
     cas_set_id(&store->cas, id);
 }
 
-void standby_state_see(struct kubernetes *store, const struct kube_lease *lease)
+void standby_state_on_lease(struct kubernetes *store, const struct kube_lease *lease)
 {
     if (!cas_version_is_older(lease->version, store->standby_state.lease.version)) {
-        take(store, lease);
+        cache_lease(store, lease);
     }
 }
 
-void standby_state_see_gone(struct kubernetes *store, const struct kube_lease *lease)
+void standby_state_on_deleted(struct kubernetes *store, const struct kube_lease *lease)
 {
     if (!cas_version_is_older(lease->version, store->standby_state.lease.version)) {
         kube_lease_fini(&store->standby_state.lease);
     }
 }
 
-void standby_state_list(struct kubernetes *store, bool begins)
+void standby_state_on_list(struct kubernetes *store, bool begins)
 {
-    struct standby_state *standby_state = &store->standby_state;
+    struct standby_lease *standby_state = &store->standby_state;
     if (begins) {
         standby_state->listed = false;
     } else if (!standby_state->listed && standby_state->lease.version[0] != '\0') {
-        standby_state->looks = true; /* it is gone, or the list is older */
-        go_on(store);
+        standby_state->needs_read = true; /* it is gone, or the list is older */
+        send_next(store);
     }
 }
 
-static void on_called(struct kube_lease_call *call)
+static void on_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
-    struct standby_state *standby_state = &store->standby_state;
-    bool looked = call->request.method == KUBE_GET;
+    struct standby_lease *standby_state = &store->standby_state;
+    bool was_read = call->request.method == KUBE_GET;
     standby_state->busy = false;
-    standby_state->looks = standby_state->looks && !looked; /* else a list has come meanwhile */
+    standby_state->needs_read = standby_state->needs_read && !was_read; /* else a list has come meanwhile */
     if (standby_state->creating) { /* if another agent was first, the watch reports its Lease */
         standby_state->creating = false;
         if (call->err == EA_OK) {
-            standby_state_see(store, &call->lease);
+            standby_state_on_lease(store, &call->lease);
         }
     } else if (call->err == EA_OK) {
-        take(store, &call->lease);
-        if (!looked) {
-            answer(store, EA_OK, "");
+        cache_lease(store, &call->lease);
+        if (!was_read) {
+            complete_request(store, EA_OK, "");
         }
-    } else if (call->err == EA_NOT_FOUND && (looked || standby_state->lease.version[0] != '\0')) {
+    } else if (call->err == EA_NOT_FOUND && (was_read || standby_state->lease.version[0] != '\0')) {
         kube_lease_fini(&standby_state->lease); /* else the namespace is */
     } else if (call->err == EA_HELD) {
-        standby_state->looks = true; /* another agent was first */
+        standby_state->needs_read = true; /* another agent was first */
     } else {
-        standby_state->looks = standby_state->looks || looked; /* whoever asks next has it tried again */
-        if (standby_state->asked != NULL) {
-            answer(store, EA_UNAVAILABLE, call->error.text);
+        standby_state->needs_read =
+            standby_state->needs_read || was_read; /* whoever asks next has it tried again */
+        if (standby_state->request != NULL) {
+            complete_request(store, EA_UNAVAILABLE, call->error.text);
         }
         return;
     }
-    go_on(store);
+    send_next(store);
 }
 
-static void go_on(struct kubernetes *store)
+static void send_next(struct kubernetes *store)
 {
-    struct standby_state *standby_state = &store->standby_state;
+    struct standby_lease *standby_state = &store->standby_state;
     struct mono now = loop_now(store->cas.loop);
-    bool idle = !standby_state->looks && standby_state->asked == NULL;
+    bool idle = !standby_state->needs_read && standby_state->request == NULL;
     bool missing = standby_state->lease.version[0] == '\0' && store->cas.synced &&
-                   !mono_before(now, standby_state->create_from);
+                   !mono_before(now, standby_state->next_create_at);
     if (standby_state->busy || store->cas.closing || (idle && !missing)) {
         return;
     }
     standby_state->busy = true;
-    standby_state->call.done = on_called;
+    standby_state->call.done = on_response;
     standby_state->call.user = store;
-    standby_state->call.deadline = standby_state->asked != NULL
+    standby_state->call.deadline = standby_state->request != NULL
                                        ? standby_state->deadline
-                                       : mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
-    if (standby_state->looks) {
+                                       : mono_add_ms(loop_now(store->cas.loop), CALL_TIMEOUT_MS);
+    if (standby_state->needs_read) {
         kube_lease_get(store->kube, &standby_state->call, store->ns, STANDBY_STATE_LEASE);
         return;
     }
     struct buf lines = BUF_EMPTY;
     if (idle) {
         standby_state->creating = true;
-        standby_state->create_from = mono_add_ms(now, CREATE_AGAIN_MS);
+        standby_state->next_create_at = mono_add_ms(now, CREATE_RETRY_MS);
     } else {
         add_lines(standby_state, &lines);
     }
-    words_write(store, &standby_state->call, &standby_state->lease, STANDBY_STATE_LEASE, NOTE,
-                buf_str(&lines));
+    write_annotation(store, &standby_state->call, &standby_state->lease, STANDBY_STATE_LEASE,
+                     STATE_ANNOTATION, buf_str(&lines));
     buf_fini(&lines);
 }
 
 /* --- the store's operation --- */
 
-void standby_state_ask(struct kubernetes *store, struct standby_state_request *asked)
+void standby_state_submit(struct kubernetes *store, struct standby_state_request *request)
 {
-    struct standby_state *standby_state = &store->standby_state;
+    struct standby_lease *standby_state = &store->standby_state;
     struct store_status status;
-    standby_state->asked = asked;
+    standby_state->request = request;
     if (store->cas.closing) {
-        answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
+        complete_request(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
     } else if (!store->cas.synced) {
         store_status(&store->cas.store, &status);
-        answer(store, EA_UNAVAILABLE, status.reason);
+        complete_request(store, EA_UNAVAILABLE, status.reason);
     } else {
-        standby_state->deadline = mono_add_ms(loop_now(store->cas.loop), WRITE_MS);
-        if (!asked->write) {
-            answer(store, EA_OK, "");
+        standby_state->deadline = mono_add_ms(loop_now(store->cas.loop), CALL_TIMEOUT_MS);
+        if (!request->write) {
+            complete_request(store, EA_OK, "");
         }
-        go_on(store);
+        send_next(store);
     }
 }
 
 void standby_state_close(struct kubernetes *store)
 {
-    struct standby_state *standby_state = &store->standby_state;
+    struct standby_lease *standby_state = &store->standby_state;
     if (standby_state->busy) {
         kube_lease_cancel(&standby_state->call);
         standby_state->busy = false;
     }
-    if (standby_state->asked != NULL) {
-        answer(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
+    if (standby_state->request != NULL) {
+        complete_request(store, EA_UNAVAILABLE, CAS_CLOSING_TEXT);
     }
     kube_lease_fini(&standby_state->lease);
 }

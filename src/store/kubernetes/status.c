@@ -12,27 +12,27 @@
 #include "base/mem.h"
 #include "store/kubernetes/internal.h"
 
-#define ANSWER_MS 5000 /* in which the client tries again by itself */
-#define PAUSE_MS  2000
-#define NAME      "election-agent-check"
+#define CHECK_TIMEOUT_MS 5000 /* in which the client tries again by itself */
+#define CHECK_RETRY_MS   2000
+#define CHECK_LEASE      "election-agent-check"
 
-#define PROBE_AFTER_MS 2000 /* of silence on the watch */
-#define PROBE_MS       3000
+#define PROBE_AFTER_MS   2000 /* of silence on the watch */
+#define PROBE_TIMEOUT_MS 3000
 
-static void ask(struct kubernetes *store);
+static void send_check(struct kubernetes *store);
 
-void check_report(struct kubernetes *store)
+void status_report(struct kubernetes *store)
 {
     struct store_status status = {.state = STORE_DOWN};
     const char *reason = "";
-    store->cas.current = store->heard == STORE_UP && store->probe.error.code == EA_OK;
-    if (!store->check.passed && store->check.trouble[0] != '\0') {
-        reason = store->check.trouble;
-    } else if (store->heard == STORE_DOWN) {
+    store->cas.current = store->watch_state == STORE_UP && store->probe.error.code == EA_OK;
+    if (!store->check.passed && store->check.failure[0] != '\0') {
+        reason = store->check.failure;
+    } else if (store->watch_state == STORE_DOWN) {
         reason = kube_lease_watch_error(store->watch)->text;
     } else if (store->probe.error.code != EA_OK) {
         reason = store->probe.error.text;
-    } else if (store->heard == STORE_UP && store->check.passed) {
+    } else if (store->watch_state == STORE_UP && store->check.passed) {
         status.state = STORE_UP;
     } else {
         return;
@@ -43,9 +43,9 @@ void check_report(struct kubernetes *store)
 
 /* --- reachability: a partitioned watch looks like an idle one, so a read tells them apart --- */
 
-static bool is_silent_for(const struct probe *probe, int64_t ms)
+static bool is_silent_for(const struct reachability_probe *probe, int64_t ms)
 {
-    return mono_before(mono_add_ms(probe->contact, ms), clock_mono(&clock_system));
+    return mono_before(mono_add_ms(probe->last_contact, ms), clock_mono(&clock_system));
 }
 
 static void schedule_probe(struct kubernetes *store)
@@ -54,45 +54,45 @@ static void schedule_probe(struct kubernetes *store)
     loop_timer_start(loop, &store->probe.timer, mono_add_ms(loop_now(loop), PROBE_AFTER_MS / 4));
 }
 
-static void on_probed(struct kube_lease_call *call)
+static void on_probe_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
-    struct probe *probe = &store->probe;
+    struct reachability_probe *probe = &store->probe;
     if (call->err == EA_OK || call->err == EA_NOT_FOUND) {
-        if (probe->error.code != EA_OK && store->heard == STORE_UP) {
+        if (probe->error.code != EA_OK && store->watch_state == STORE_UP) {
             /* The watch may still be on a dead connection. The store is up again after the list. */
-            store->heard = STORE_STARTING;
+            store->watch_state = STORE_STARTING;
             kube_lease_watch_relist(store->watch);
         }
-        probe->contact = clock_mono(&clock_system);
+        probe->last_contact = clock_mono(&clock_system);
         probe->error = ERROR_NONE;
-    } else if (is_silent_for(probe, PROBE_AFTER_MS + PROBE_MS)) {
+    } else if (is_silent_for(probe, PROBE_AFTER_MS + PROBE_TIMEOUT_MS)) {
         (void)error_set(&probe->error, call->err, "%s", call->error.text);
     }
-    check_report(store);
+    status_report(store);
     schedule_probe(store);
 }
 
 static void on_probe_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct kubernetes *store = CONTAINER_OF(timer, struct kubernetes, probe.timer);
-    struct probe *probe = &store->probe;
+    struct reachability_probe *probe = &store->probe;
     if (probe->error.code == EA_OK &&
         !(atomic_load(&probe->wanted) && is_silent_for(probe, PROBE_AFTER_MS))) {
         schedule_probe(store);
         return;
     }
-    probe->call.deadline = mono_add_ms(loop_now(loop), PROBE_MS);
-    probe->call.done = on_probed;
+    probe->call.deadline = mono_add_ms(loop_now(loop), PROBE_TIMEOUT_MS);
+    probe->call.done = on_probe_response;
     probe->call.user = store;
-    kube_lease_get(store->kube, &probe->call, store->ns, NAME);
+    kube_lease_get(store->kube, &probe->call, store->ns, CHECK_LEASE);
 }
 
 /* --- permissions --- */
 
-static void on_pause_over(struct loop *loop, struct loop_timer *timer)
+static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
-    ask(CONTAINER_OF(timer, struct kubernetes, check.again));
+    send_check(CONTAINER_OF(timer, struct kubernetes, check.retry_timer));
 }
 
 /* True: the outcome of a real one would be the same, or is left to it. */
@@ -102,67 +102,68 @@ static bool is_passed(enum err err)
            err == EA_INVALID; /* an admission webhook that knows no dry runs */
 }
 
-static bool is_for_people(enum err err)
+static bool needs_operator(enum err err)
 {
     return err == EA_NOT_FOUND || err == EA_DENIED || err == EA_UNAUTHENTICATED;
 }
 
-static void on_answer(struct kube_lease_call *call)
+static void on_check_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
-    struct check *check = &store->check;
+    struct permission_check *check = &store->check;
     if (is_passed(call->err)) {
         check->passed = true;
-        check->doubted = false;
-        check_report(store);
+        check->is_recheck = false;
+        status_report(store);
         return;
     }
-    if ((is_for_people(call->err) || check->doubted) && strcmp(check->trouble, call->error.text) != 0) {
-        memcpy(check->trouble, call->error.text, sizeof check->trouble);
-        if (is_for_people(call->err)) {
+    if ((needs_operator(call->err) || check->is_recheck) && strcmp(check->failure, call->error.text) != 0) {
+        memcpy(check->failure, call->error.text, sizeof check->failure);
+        if (needs_operator(call->err)) {
             log_error("kubernetes", "elections cannot be kept in this namespace (kube.lease_namespace)",
-                      LOG_TEXT("namespace", store->ns), LOG_TEXT("why", check->trouble));
+                      LOG_TEXT("namespace", store->ns), LOG_TEXT("why", check->failure));
         }
-        check_report(store);
+        status_report(store);
     } /* else the API server is away: the watch says so too */
-    loop_timer_start(store->cas.loop, &check->again, mono_add_ms(loop_now(store->cas.loop), PAUSE_MS));
+    loop_timer_start(store->cas.loop, &check->retry_timer,
+                     mono_add_ms(loop_now(store->cas.loop), CHECK_RETRY_MS));
 }
 
-static void ask(struct kubernetes *store)
+static void send_check(struct kubernetes *store)
 {
     struct kube_lease lease = {.transitions = 0};
     struct kube_lease_call *call = &store->check.call;
-    memcpy(lease.name, NAME, sizeof NAME);
+    memcpy(lease.name, CHECK_LEASE, sizeof CHECK_LEASE);
     memcpy(lease.ns, store->ns, strlen(store->ns) + 1); /* bounded when the store was opened */
-    call->deadline = mono_add_ms(loop_now(store->cas.loop), ANSWER_MS);
+    call->deadline = mono_add_ms(loop_now(store->cas.loop), CHECK_TIMEOUT_MS);
     call->dry_run = true;
-    call->done = on_answer;
+    call->done = on_check_response;
     call->user = store;
     kube_lease_create(store->kube, call, &lease);
 }
 
-void check_open(struct kubernetes *store)
+void status_open(struct kubernetes *store)
 {
-    store->check.again.fire = on_pause_over;
+    store->check.retry_timer.fire = on_retry_timer;
     store->probe.timer.fire = on_probe_timer;
     schedule_probe(store);
-    ask(store);
+    send_check(store);
 }
 
-void check_again(struct kubernetes *store)
+void status_recheck(struct kubernetes *store)
 {
-    struct check *check = &store->check;
+    struct permission_check *check = &store->check;
     if (check->passed) {
         check->passed = false;
-        check->doubted = true;
-        check->trouble[0] = '\0';
-        ask(store);
+        check->is_recheck = true;
+        check->failure[0] = '\0';
+        send_check(store);
     }
 }
 
-void check_close(struct kubernetes *store)
+void status_close(struct kubernetes *store)
 {
-    loop_timer_stop(store->cas.loop, &store->check.again);
+    loop_timer_stop(store->cas.loop, &store->check.retry_timer);
     kube_lease_cancel(&store->check.call);
     loop_timer_stop(store->cas.loop, &store->probe.timer);
     if (store->probe.call.kube != NULL) {

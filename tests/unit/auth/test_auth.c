@@ -58,12 +58,12 @@ static void a_caller_may_what_one_of_its_lines_allows(void **state)
     assert_false(auth_identify(auth, &other));
     assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "orders", "any", "a", false), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "orders", "any", NULL, false), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &one, AUTH_ADMIN, "orders", "any", NULL, false), AUTH_NOT_HERE);
-    assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "others", "bill-1", "a", false), AUTH_NOT_HERE);
+    assert_int_equal(ask(auth, &one, AUTH_ADMIN, "orders", "any", NULL, false), AUTH_DENIED);
+    assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "others", "bill-1", "a", false), AUTH_DENIED);
     assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "others", "bill-1", NULL, false), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "others", "pay", NULL, false), AUTH_NOT_HERE);
+    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "others", "pay", NULL, false), AUTH_DENIED);
     assert_int_equal(ask(auth, &two, AUTH_ADMIN, "others", "pay", "a", true), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &other, AUTH_OBSERVER, "orders", "any", NULL, false), AUTH_NOT_HERE);
+    assert_int_equal(ask(auth, &other, AUTH_OBSERVER, "orders", "any", NULL, false), AUTH_DENIED);
     auth_release(auth);
 }
 
@@ -73,8 +73,8 @@ static void who_sees_some_elections_sees_no_list_of_all(void **state)
     struct auth_caller one = with_token("one");
     assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "bill-*", NULL, false), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "bill-x*", NULL, false), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "bil*", NULL, false), AUTH_NOT_HERE);
-    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "*", NULL, false), AUTH_NOT_HERE);
+    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "bil*", NULL, false), AUTH_DENIED);
+    assert_int_equal(ask(auth, &one, AUTH_OBSERVER, "a", "*", NULL, false), AUTH_DENIED);
     auth_release(auth);
 }
 

@@ -34,7 +34,7 @@ static void check(bool holds, const char *polls, const char *expected)
         call.terminating = polls[i] == 't';
         call.application.failing = polls[i] == 'f' || polls[i] == 't';
         call.application.restarts += polls[i] == 'R';
-        application_see(&application, &call, holds);
+        application_observe(&application, &call, holds);
         down[i] = application.down ? '1' : '0';
         clock_fake_advance_us(&clock, POLL_US);
         (void)loop_refresh(loop);

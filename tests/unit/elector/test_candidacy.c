@@ -34,16 +34,16 @@ static void pass(int64_t ms)
 
 static void answer(enum candidacy_outcome outcome, const char *leader, uint64_t token, int64_t left_ms)
 {
-    candidacy_answer(
+    candidacy_complete(
         &c,
-        &(struct candidacy_answer){
-            .outcome = outcome, .leader = str_of(leader), .token = token, .left_us = left_ms * MS},
+        &(struct candidacy_result){
+            .outcome = outcome, .leader = str_of(leader), .token = token, .granted_us = left_ms * MS},
         now);
 }
 
-static void wants(enum candidacy_want want)
+static void wants(enum candidacy_action want)
 {
-    assert_int_equal(candidacy_next(&c, now), want);
+    assert_int_equal(candidacy_next_action(&c, now), want);
 }
 
 static void shows(const char *leader)
@@ -63,7 +63,7 @@ static void lead(void)
 
 static void its_states_make_sense(void **state)
 {
-    assert_true(sm_table_is_sound(candidacy_states, CANDIDACY_STATES, CANDIDACY_STANDING));
+    assert_true(sm_table_is_sound(candidacy_states, CANDIDACY_STATES, CANDIDACY_CAMPAIGNING));
 }
 
 static void it_leads_for_what_was_granted_counted_from_before_it_asked(void **state)
@@ -75,9 +75,9 @@ static void it_leads_for_what_was_granted_counted_from_before_it_asked(void **st
     answer(CANDIDACY_DONE, "", 5, 2968);
     shows("pod-a");
     wants(CANDIDACY_NOTHING);
-    assert_int_equal(mono_sub(candidacy_wake(&c, now), now), 600 * MS);
+    assert_int_equal(mono_sub(candidacy_next_wakeup(&c, now), now), 600 * MS);
     pass(600);
-    wants(CANDIDACY_EXTEND);
+    wants(CANDIDACY_RENEW);
     pass(1967);
     shows("pod-a");
     assert_false(c.unsure);
@@ -94,13 +94,13 @@ static void a_grant_after_a_long_wait_is_extended_first(void **state)
 {
     begin();
     wants(CANDIDACY_CAMPAIGN);
-    candidacy_see(&c, STR("other"), 4, now);
+    candidacy_observe_state(&c, STR("other"), 4, now);
     shows("other");
     pass(9000);
-    candidacy_see_ended(&c, 4, now);
+    candidacy_observe_ended(&c, 4, now);
     answer(CANDIDACY_DONE, "", 5, 2968);
     shows("other"); /* a quick succession is one change */
-    wants(CANDIDACY_EXTEND);
+    wants(CANDIDACY_RENEW);
     pass(1);
     answer(CANDIDACY_DONE, "", 5, 2968);
     shows("pod-a");
@@ -110,9 +110,9 @@ static void a_grant_after_a_long_wait_is_extended_first(void **state)
 static void a_tenure_that_is_over_is_believed_at_once(void **state)
 {
     lead();
-    candidacy_see_elected(&c, STR("other"), 6, now); /* others say so: the agent is asked */
+    candidacy_observe_elected(&c, STR("other"), 6, now); /* others say so: the agent is asked */
     shows("pod-a");
-    wants(CANDIDACY_EXTEND);
+    wants(CANDIDACY_RENEW);
     answer(CANDIDACY_LOST, "", 0, 0);
     shows("other");
     wants(CANDIDACY_CAMPAIGN);
@@ -123,22 +123,22 @@ static void what_was_perhaps_granted_is_resigned_and_its_name_never_used_again(v
     char name[CANDIDACY_NAME_BYTES];
     begin();
     wants(CANDIDACY_CAMPAIGN);
-    strcpy(name, c.me);
+    strcpy(name, c.name);
     assert_int_equal(strlen(name), strlen("pod-a") + CANDIDACY_ENDING);
     answer(CANDIDACY_FAILED, "", 0, 0); /* nobody heard of it */
     wants(CANDIDACY_NOTHING);
     pass(300);
     wants(CANDIDACY_CAMPAIGN);
-    assert_string_equal(c.me, name);
+    assert_string_equal(c.name, name);
     answer(CANDIDACY_UNKNOWN, "", 0, 0);
     wants(CANDIDACY_RESIGN);
-    assert_string_equal(c.me, name);
+    assert_string_equal(c.name, name);
     answer(CANDIDACY_UNKNOWN, "", 0, 0);
     pass(300);
     wants(CANDIDACY_RESIGN);
     answer(CANDIDACY_LOST, "", 0, 0); /* there was nothing */
     wants(CANDIDACY_CAMPAIGN);
-    assert_string_not_equal(c.me, name);
+    assert_string_not_equal(c.name, name);
 }
 
 static void who_stops_resigns_and_names_itself_no_more(void **state)
@@ -148,26 +148,26 @@ static void who_stops_resigns_and_names_itself_no_more(void **state)
     shows("");
     wants(CANDIDACY_RESIGN);
     assert_int_equal(c.token, 5);
-    assert_false(candidacy_is_over(&c));
+    assert_false(candidacy_is_finished(&c));
     answer(CANDIDACY_DONE, "", 0, 0);
-    assert_true(candidacy_is_over(&c));
+    assert_true(candidacy_is_finished(&c));
     wants(CANDIDACY_NOTHING);
 
     begin(); /* while it waits */
     wants(CANDIDACY_CAMPAIGN);
-    assert_false(candidacy_regrets(&c));
+    assert_false(candidacy_should_cancel(&c));
     candidacy_stop(&c, now);
-    assert_true(candidacy_regrets(&c));
+    assert_true(candidacy_should_cancel(&c));
     answer(CANDIDACY_UNKNOWN, "", 0, 0);
     wants(CANDIDACY_RESIGN);
     answer(CANDIDACY_LOST, "", 0, 0);
-    assert_true(candidacy_is_over(&c));
+    assert_true(candidacy_is_finished(&c));
 
     lead(); /* while it extends */
     pass(1000);
-    wants(CANDIDACY_EXTEND);
+    wants(CANDIDACY_RENEW);
     candidacy_stop(&c, now);
-    assert_true(candidacy_regrets(&c));
+    assert_true(candidacy_should_cancel(&c));
     answer(CANDIDACY_UNKNOWN, "", 0, 0);
     shows("");
     wants(CANDIDACY_RESIGN);
@@ -176,8 +176,8 @@ static void who_stops_resigns_and_names_itself_no_more(void **state)
 static void who_has_resigned_is_no_other_leader(void **state)
 {
     lead();
-    candidacy_see_elected(&c, str_of(c.me), 5, now);
-    candidacy_see_health(&c, false, now);
+    candidacy_observe_elected(&c, str_of(c.name), 5, now);
+    candidacy_set_health(&c, false, now);
     shows("");
     wants(CANDIDACY_RESIGN);
     answer(CANDIDACY_DONE, "", 0, 0); /* before others have told of it */
@@ -189,15 +189,15 @@ static void who_has_resigned_is_no_other_leader(void **state)
 static void a_sick_application_does_not_lead(void **state)
 {
     lead();
-    candidacy_see_health(&c, false, now);
+    candidacy_set_health(&c, false, now);
     shows("");
     wants(CANDIDACY_RESIGN);
-    candidacy_see_health(&c, true, now); /* well again: this tenure is over all the same */
+    candidacy_set_health(&c, true, now); /* well again: this tenure is over all the same */
     shows("");
     answer(CANDIDACY_DONE, "", 0, 0);
     wants(CANDIDACY_CAMPAIGN);
     answer(CANDIDACY_LOST, "other", 6, 1000);
-    candidacy_see_health(&c, false, now);
+    candidacy_set_health(&c, false, now);
     pass(2000);
     wants(CANDIDACY_NOTHING);
     shows("other");
@@ -219,7 +219,7 @@ static void leaders_are_shown_as_their_applications_know_themselves(void **state
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin();
-        candidacy_see(&c, str_of(rows[i].leader), 5, now);
+        candidacy_observe_state(&c, str_of(rows[i].leader), 5, now);
         shows(rows[i].shown);
     }
 }
@@ -227,18 +227,18 @@ static void leaders_are_shown_as_their_applications_know_themselves(void **state
 static void old_news_are_none(void **state)
 {
     begin();
-    candidacy_see(&c, STR("b"), 5, now);
-    candidacy_see_elected(&c, STR("d"), 7, now);
-    candidacy_see_ended(&c, 5, now);
-    candidacy_see_elected(&c, STR("c"), 6, now);
+    candidacy_observe_state(&c, STR("b"), 5, now);
+    candidacy_observe_elected(&c, STR("d"), 7, now);
+    candidacy_observe_ended(&c, 5, now);
+    candidacy_observe_elected(&c, STR("c"), 6, now);
     shows("d");
-    candidacy_see_ended(&c, 7, now);
+    candidacy_observe_ended(&c, 7, now);
     wants(CANDIDACY_CAMPAIGN);
     answer(CANDIDACY_LOST, "d", 7, 0);
     pass(1000);
     shows("");
-    assert_false(c.unsure);              /* it is known that nobody leads */
-    candidacy_see(&c, STR("b"), 3, now); /* the agent's memory is an older one */
+    assert_false(c.unsure);                        /* it is known that nobody leads */
+    candidacy_observe_state(&c, STR("b"), 3, now); /* the agent's memory is an older one */
     shows("b");
 }
 
@@ -247,13 +247,13 @@ static void who_hears_nothing_knows_nothing(void **state)
     begin();
     candidacy_tick(&c, now);
     assert_false(c.known);
-    candidacy_see(&c, STR("b"), 5, now);
+    candidacy_observe_state(&c, STR("b"), 5, now);
     assert_true(c.known && !c.unsure);
     pass(3600000);
     shows("b"); /* the stream lives */
-    candidacy_is_deaf(&c, now);
+    candidacy_observe_disconnect(&c, now);
     pass(14999);
-    candidacy_is_deaf(&c, now); /* again */
+    candidacy_observe_disconnect(&c, now); /* again */
     shows("b");
     pass(1);
     shows("");
@@ -272,15 +272,15 @@ static void who_hears_nothing_knows_nothing(void **state)
 
 /* A question on its way, or one that waits; then its answer. */
 struct question {
-    enum candidacy_want want; /* NOTHING: none */
-    int member;               /* -1: nobody listens any more */
+    enum candidacy_action want; /* NOTHING: none */
+    int member;                 /* -1: nobody listens any more */
     char name[CANDIDACY_NAME_BYTES];
     uint64_t token;
     struct mono at; /* arrives, there or back */
     struct mono until;
     bool answered;
     bool lost; /* the answer will be */
-    struct candidacy_answer answer;
+    struct candidacy_result answer;
 };
 
 static struct {
@@ -309,9 +309,9 @@ static void tell_all(bool elected, uint64_t token)
 {
     for (int i = 0; i < MEMBERS; i++) {
         if (!chance(30) && elected) {
-            candidacy_see_elected(&world.members[i], str_of(world.leader), token, now);
+            candidacy_observe_elected(&world.members[i], str_of(world.leader), token, now);
         } else if (!chance(30) && !elected) {
-            candidacy_see_ended(&world.members[i], token, now);
+            candidacy_observe_ended(&world.members[i], token, now);
         }
     }
 }
@@ -329,7 +329,7 @@ static bool carry_out(struct question *q)
 {
     bool holds =
         world.token != 0 && strcmp(world.leader, q->name) == 0 && (q->token == 0 || q->token == world.token);
-    q->answer = (struct candidacy_answer){.outcome = CANDIDACY_LOST};
+    q->answer = (struct candidacy_result){.outcome = CANDIDACY_LOST};
     if (q->want == CANDIDACY_CAMPAIGN && world.token == 0) {
         strcpy(world.leader, q->name);
         world.token = ++world.last;
@@ -343,8 +343,8 @@ static bool carry_out(struct question *q)
         q->answer.outcome = CANDIDACY_DONE;
     } else if (holds) {
         world.ends = mono_add_ms(now, TERM_MS);
-        q->answer = (struct candidacy_answer){
-            .outcome = CANDIDACY_DONE, .token = world.token, .left_us = TERM_MS * MS * 99 / 100 - 2 * MS};
+        q->answer = (struct candidacy_result){
+            .outcome = CANDIDACY_DONE, .token = world.token, .granted_us = TERM_MS * MS * 99 / 100 - 2 * MS};
     }
     return true;
 }
@@ -362,7 +362,7 @@ static void move_question(struct question *q)
         return;
     }
     if (q->member >= 0 && !q->lost) {
-        candidacy_answer(&world.members[q->member], &q->answer, now);
+        candidacy_complete(&world.members[q->member], &q->answer, now);
     }
     if (q->member < 0 || !q->lost) {
         q->want = CANDIDACY_NOTHING;
@@ -376,19 +376,20 @@ static void give_up(int member)
             world.questions[i].member = -1;
         }
     }
-    candidacy_answer(&world.members[member], &(struct candidacy_answer){.outcome = CANDIDACY_UNKNOWN}, now);
+    candidacy_complete(&world.members[member], &(struct candidacy_result){.outcome = CANDIDACY_UNKNOWN}, now);
 }
 
 static void move_member(int i)
 {
     struct candidacy *m = &world.members[i];
     if (!world.calm && rng_below(&world.rng, 10000) < 5) {
-        candidacy_see_health(m, m->sick, now);
+        candidacy_set_health(m, m->unhealthy, now);
     }
-    if (m->busy != CANDIDACY_NOTHING && (candidacy_regrets(m) || !mono_before(now, world.deadlines[i]))) {
+    if (m->pending != CANDIDACY_NOTHING &&
+        (candidacy_should_cancel(m) || !mono_before(now, world.deadlines[i]))) {
         give_up(i);
     }
-    enum candidacy_want want = candidacy_next(m, now);
+    enum candidacy_action want = candidacy_next_action(m, now);
     if (want == CANDIDACY_NOTHING) {
         return;
     }
@@ -397,9 +398,9 @@ static void move_member(int i)
         q++;
         assert_true(q < world.questions + QUESTIONS);
     }
-    int64_t wait_us = want == CANDIDACY_CAMPAIGN ? candidacy_patience_us(m) : 0;
+    int64_t wait_us = want == CANDIDACY_CAMPAIGN ? candidacy_campaign_wait_us(m) : 0;
     *q = (struct question){.want = want, .member = i, .token = want == CANDIDACY_CAMPAIGN ? 0 : m->token};
-    strcpy(q->name, m->me);
+    strcpy(q->name, m->name);
     q->at = mono_add_ms(now, delay_ms());
     q->until = mono_add_us(now, wait_us);
     q->lost = chance(10);
@@ -446,12 +447,12 @@ static void at_most_one_leads_whatever_is_lost_and_soon_all_agree(void **state)
         }
         assert_true(run_world(60000) > 10000 / STEP_MS); /* of which many are sick */
         for (int i = 0; i < MEMBERS; i++) {
-            candidacy_see_health(&world.members[i], true, now);
+            candidacy_set_health(&world.members[i], true, now);
         }
         world.calm = true;
         (void)run_world(30000); /* what was late arrives */
         for (int i = 0; i < MEMBERS; i++) {
-            candidacy_see(&world.members[i], str_of(world.leader), world.token, now);
+            candidacy_observe_state(&world.members[i], str_of(world.leader), world.token, now);
         }
         assert_int_equal(run_world(5000), 5000 / STEP_MS);
         for (int i = 1; i < MEMBERS; i++) {

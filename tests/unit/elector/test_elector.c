@@ -38,7 +38,7 @@ struct step {
     const char *question; /* method and path */
     const char *body;     /* has this in it; NULL: does not matter */
     int status;
-    const char *answer;
+    const char *response;
     void (*after)(void);
 };
 
@@ -48,10 +48,10 @@ static struct {
     size_t n;
     struct kube_request *request; /* under way; NULL: none */
     char sent[4096];              /* its body */
-    struct loop_task answer;
+    struct loop_task response;
     struct kube_watch_options watch;
     bool watching;
-    struct pages_options pages;
+    struct http_api_options pages;
     char shown[256]; /* the leaders that subscribers heard of */
     struct health_options health;
     bool health_open;
@@ -133,14 +133,14 @@ static void on_answer(struct loop *loop, struct loop_task *task)
     request->transfer = NULL;
     request->status = step->status;
     if (step->status >= 300) {
-        request->err = kube_judge(step->status).err;
-        (void)error_set(&request->error, request->err, "%s: %s", request->what, step->answer);
-    } else if (strcmp(step->answer, WRITTEN) == 0) {
+        request->err = kube_classify_status(step->status).err;
+        (void)error_set(&request->error, request->err, "%s: %s", request->what, step->response);
+    } else if (strcmp(step->response, WRITTEN) == 0) {
         echo(&body);
     } else {
-        body = quoted(step->answer);
+        body = quoted(step->response);
     }
-    request->answer = body.n > 0 ? str_of(body.p) : str_from(NULL, 0);
+    request->response = body.n > 0 ? str_of(body.p) : str_from(NULL, 0);
     request->done(request);
     buf_fini(&body);
     if (step->after != NULL) {
@@ -171,8 +171,8 @@ void kube_send(struct kube *kube, struct kube_request *request)
     scene.n++;
     scene.request = request;
     request->transfer = (struct kube_transfer *)(void *)&scene; /* not NULL: it runs */
-    scene.answer.run = on_answer;
-    loop_at_start(scene.loop, &scene.answer);
+    scene.response.run = on_answer;
+    loop_at_start(scene.loop, &scene.response);
 }
 
 void kube_cancel(struct kube *kube, struct kube_request *request)
@@ -230,35 +230,35 @@ static void tell(enum kube_event event, const char *object)
 
 /* --- pages and health --- */
 
-enum err pages_open(struct pages **out, const struct pages_options *options, struct error *error)
+enum err http_api_open(struct http_api **out, const struct http_api_options *options, struct error *error)
 {
     scene.pages = *options;
-    *out = (struct pages *)(void *)&scene;
+    *out = (struct http_api *)(void *)&scene;
     return EA_OK;
 }
 
-void pages_changed(struct pages *pages)
+void http_api_leader_changed(struct http_api *pages)
 {
-    struct pages_view view = scene.pages.look(scene.pages.user);
+    struct http_api_view view = scene.pages.get_view(scene.pages.user);
     size_t n = strlen(scene.shown);
     (void)snprintf(scene.shown + n, sizeof scene.shown - n, "%s%s ",
                    view.leader[0] != '\0' ? view.leader : "-", view.leads ? "*" : "");
 }
 
-void pages_close(struct pages *pages, void (*closed)(void *user))
+void http_api_close(struct http_api *pages, void (*closed)(void *user))
 {
     closed(scene.pages.user);
 }
 
-enum err health_open(struct health **out, const struct health_options *options, struct error *error)
+enum err health_open(struct health_check **out, const struct health_options *options, struct error *error)
 {
     scene.health = *options;
     scene.health_open = true;
-    *out = (struct health *)(void *)&scene;
+    *out = (struct health_check *)(void *)&scene;
     return EA_OK;
 }
 
-void health_close(struct health *health)
+void health_close(struct health_check *health)
 {
     scene.health_open = false;
 }
@@ -271,8 +271,8 @@ static void stop(void)
 }
 
 /* Runs it through all steps; `shown` is who subscribers heard of, * where it was us. */
-static struct pages_view run(enum contest_strategy strategy, const char *health, const struct step *steps,
-                             const char *shown)
+static struct http_api_view run(enum contest_strategy strategy, const char *health, const struct step *steps,
+                                const char *shown)
 {
     static struct options options;
     struct elector *elector;
@@ -288,7 +288,7 @@ static struct pages_view run(enum contest_strategy strategy, const char *health,
     (void)snprintf(options.health_file, sizeof options.health_file, "%s", health);
     assert_int_equal(elector_new(&elector, &options, &error), EA_OK);
     elector_run(elector);
-    struct pages_view view = scene.pages.look(scene.pages.user);
+    struct http_api_view view = scene.pages.get_view(scene.pages.user);
     view.leader = NULL; /* not after the elector's end */
     elector_free(elector);
     assert_true(scene.n == STEPS || steps[scene.n].question == NULL); /* all were asked */
@@ -305,7 +305,7 @@ static void an_owner_creates_the_lease_in_the_name_of_its_pod_and_leaves_it_ther
         {"POST " LEASES, "'ownerReferences':[{'apiVersion':'v1','kind':'Pod','name':'me','uid':'pod-1'", 201,
          WRITTEN, stop},
     };
-    struct pages_view view = run(CONTEST_OWNER, "", steps, "me* - "); /* it says no more of itself */
+    struct http_api_view view = run(CONTEST_OWNER, "", steps, "me* - "); /* it says no more of itself */
     assert_int_equal(view.won, 1);
     assert_int_equal(view.written, 1);
     assert_false(view.ready); /* it stops */
@@ -319,7 +319,7 @@ static void a_renewer_creates_the_lease_and_releases_it_at_its_end(void **state)
         {"POST " LEASES, "'holderIdentity':'me','leaseDurationSeconds':16,", 201, WRITTEN, stop},
         {"PUT " LEASES "/e", "'spec':{'leaseDurationSeconds':15,", 200, WRITTEN, NULL}, /* without a holder */
     };
-    struct pages_view view = run(CONTEST_RENEW, "", steps, "me* - ");
+    struct http_api_view view = run(CONTEST_RENEW, "", steps, "me* - ");
     assert_int_equal(view.won, 1);
     assert_int_equal(view.lost, 1);
     assert_int_equal(view.written, 2);

@@ -18,19 +18,19 @@ static void when_a_lease_is_free_its_pod_tells(void **state)
     } rows[] = {
         {{.uid = "p"}, "p", -1},
         {{.uid = "p"}, "", -1}, /* nobody owns it: the name counts */
-        {{.uid = "p", .over = true}, "p", 0},
-        {{.uid = "p", .over = true, .terminating = true, .grace_us = 5 * SECOND}, "p", 0},
+        {{.uid = "p", .terminated = true}, "p", 0},
+        {{.uid = "p", .terminated = true, .terminating = true, .grace_us = 5 * SECOND}, "p", 0},
         {{.uid = "p", .terminating = true, .grace_us = 60 * SECOND}, "p", 90},
         {{.uid = NULL}, "p", 30},
         {{.uid = NULL}, "", 30},
         {{.uid = "q"}, "p", 30}, /* another of the same name */
-        {{.uid = "q", .over = true}, "p", 30},
+        {{.uid = "q", .terminated = true}, "p", 30},
     };
     const struct mono now = {7 * SECOND};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct holder holder;
         holder_init(&holder);
-        holder_see(&holder, &rows[i].pod, rows[i].owner, now);
+        holder_observe(&holder, &rows[i].pod, rows[i].owner, now);
         int64_t us = rows[i].free_after_s < 0 ? INT64_MAX : now.us + rows[i].free_after_s * SECOND;
         if (holder.free_from.us != us) {
             fail_msg("row %zu: %lld", i, (long long)holder.free_from.us);
@@ -44,12 +44,12 @@ static void what_was_seen_first_counts_until_the_pod_lives_again(void **state)
     const struct holder_pod alive = {.uid = "p"};
     struct holder holder;
     holder_init(&holder);
-    holder_see(&holder, &gone, "p", (struct mono){0});
-    holder_see(&holder, &gone, "p", (struct mono){20 * SECOND});
-    assert_false(holder_is_over(&holder, (struct mono){30 * SECOND - 1}));
-    assert_true(holder_is_over(&holder, (struct mono){30 * SECOND}));
-    holder_see(&holder, &alive, "p", (struct mono){31 * SECOND});
-    assert_false(holder_is_over(&holder, (struct mono){3600 * SECOND}));
+    holder_observe(&holder, &gone, "p", (struct mono){0});
+    holder_observe(&holder, &gone, "p", (struct mono){20 * SECOND});
+    assert_false(holder_is_gone(&holder, (struct mono){30 * SECOND - 1}));
+    assert_true(holder_is_gone(&holder, (struct mono){30 * SECOND}));
+    holder_observe(&holder, &alive, "p", (struct mono){31 * SECOND});
+    assert_false(holder_is_gone(&holder, (struct mono){3600 * SECOND}));
 }
 
 int main(void)

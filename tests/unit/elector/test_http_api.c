@@ -24,8 +24,8 @@ static struct {
     struct loop *loop;
     struct clock_fake clock;
     struct options options;
-    struct pages *pages;
-    struct pages_view view;
+    struct http_api *pages;
+    struct http_api_view view;
     struct listener_options listeners[SITES];
     unsigned n_listeners;
     unsigned open_listeners;
@@ -138,7 +138,7 @@ static void expect(const char *text, const char *part)
 
 /* --- the scene --- */
 
-static struct pages_view look(void *user)
+static struct http_api_view look(void *user)
 {
     return scene.view;
 }
@@ -148,7 +148,7 @@ static void lead(const char *name)
     scene.view.leader = name;
     scene.view.known = true;
     scene.view.changed.us++;
-    pages_changed(scene.pages);
+    http_api_leader_changed(scene.pages);
     turn();
 }
 
@@ -158,7 +158,7 @@ static int set_up(void **state)
     log_set_level(LOG_FATAL);
     clock_fake_init(&scene.clock);
     scene.fail_at = -1;
-    scene.view = (struct pages_view){.leader = "", .changed = {CHANGED_US}};
+    scene.view = (struct http_api_view){.leader = "", .changed = {CHANGED_US}};
     if (loop_new(&scene.loop, &(struct loop_options){.clock = &scene.clock.clock, .seed = 1}, NULL) !=
         EA_OK) {
         return -1;
@@ -168,8 +168,8 @@ static int set_up(void **state)
                                      .probe_address.host = "p",
                                      .metrics_address.host = "m",
                                      .metrics_address_given = true};
-    const struct pages_options options = {.loop = scene.loop, .options = &scene.options, .look = look};
-    return pages_open(&scene.pages, &options, &error) == EA_OK ? 0 : -1;
+    const struct http_api_options options = {.loop = scene.loop, .options = &scene.options, .get_view = look};
+    return http_api_open(&scene.pages, &options, &error) == EA_OK ? 0 : -1;
 }
 
 static void on_pages_closed(void *user)
@@ -179,7 +179,7 @@ static void on_pages_closed(void *user)
 
 static void close_pages(void)
 {
-    pages_close(scene.pages, on_pages_closed);
+    http_api_close(scene.pages, on_pages_closed);
     scene.pages = NULL;
     turn();
     if (!scene.closed) { /* a client that does not go is waited for, for a second */
@@ -230,13 +230,13 @@ static void each_page_is_where_it_belongs(void **state)
         {METRICS, "GET /metrics", "200", "# TYPE elector_is_leader gauge\nelector_is_leader 1\n"},
         {METRICS, "GET /sse", "404", ""},
     };
-    scene.view = (struct pages_view){.leader = "a \"b\"",
-                                     .known = true,
-                                     .leads = true,
-                                     .changed = {CHANGED_US},
-                                     .won = 3,
-                                     .lost = 2,
-                                     .written = 7};
+    scene.view = (struct http_api_view){.leader = "a \"b\"",
+                                        .known = true,
+                                        .leads = true,
+                                        .changed = {CHANGED_US},
+                                        .won = 3,
+                                        .lost = 2,
+                                        .written = 7};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         char request[128];
         struct client c;
@@ -265,7 +265,7 @@ static void before_the_first_result_there_is_none(void **state)
     text = heard(&c);
     expect(text, "HTTP/1.1 200 ");
     assert_int_equal(count(text, "data:"), 0);
-    pages_changed(scene.pages); /* there is still none */
+    http_api_leader_changed(scene.pages); /* there is still none */
     turn();
     assert_int_equal(count(heard(&c), "data:"), 0);
     lead("a");
@@ -400,13 +400,14 @@ static void a_close_ends_every_subscription_and_waits_a_second_for_those_who_sta
 static void a_port_in_use_undoes_what_was_opened(void **state)
 {
     for (int at = 0; at < SITES; at++) {
-        struct pages *pages = NULL;
+        struct http_api *pages = NULL;
         struct error error = ERROR_NONE;
-        const struct pages_options options = {.loop = scene.loop, .options = &scene.options, .look = look};
+        const struct http_api_options options = {
+            .loop = scene.loop, .options = &scene.options, .get_view = look};
         unsigned before = scene.open_listeners;
         scene.n_listeners = 0;
         scene.fail_at = at;
-        assert_int_equal(pages_open(&pages, &options, &error), EA_BUSY);
+        assert_int_equal(http_api_open(&pages, &options, &error), EA_BUSY);
         assert_null(pages);
         assert_string_equal(error.text, "the port is in use");
         assert_int_equal(scene.open_listeners, before);
@@ -418,17 +419,17 @@ static void closed(void *user) {}
 static void metrics_may_be_switched_off_or_do_without_their_default_port(void **state)
 {
     for (int off = 0; off < 2; off++) {
-        struct pages *pages = NULL;
+        struct http_api *pages = NULL;
         struct error error = ERROR_NONE;
         struct options wanted = {.http.host = "l", .probe_address.host = "p", .metrics_address.host = "m"};
-        const struct pages_options options = {.loop = scene.loop, .options = &wanted, .look = look};
+        const struct http_api_options options = {.loop = scene.loop, .options = &wanted, .get_view = look};
         unsigned before = scene.open_listeners;
         wanted.metrics_address.host[0] = off ? '\0' : 'm';
         scene.n_listeners = 0;
         scene.fail_at = off ? -1 : SITES - 1;
-        assert_int_equal(pages_open(&pages, &options, &error), EA_OK);
+        assert_int_equal(http_api_open(&pages, &options, &error), EA_OK);
         assert_int_equal(scene.open_listeners, before + 2);
-        pages_close(pages, closed);
+        http_api_close(pages, closed);
         assert_int_equal(scene.open_listeners, before);
     }
 }

@@ -24,12 +24,12 @@ static uint64_t seeds = 6; /* the first argument overrides it */
 struct event {
     uint64_t version;
     bool deleted;
-    struct contest_lease lease;
+    struct lease_snapshot lease;
 };
 
 struct server {
     bool exists;
-    struct contest_lease lease;
+    struct lease_snapshot lease;
     uint64_t version;
     unsigned uids;
     struct mono away_until;
@@ -38,19 +38,19 @@ struct server {
 };
 
 struct elector {
-    struct contest contest;
+    struct lease_election election;
     char name[8];
     char uid[32]; /* of its pod */
     bool pod_gone;
     bool pod_over; /* evicted: the object stays */
-    enum contest_want want;
-    struct contest_write write;
-    char base[CONTEST_UID_BYTES]; /* version that an update is based on */
-    struct mono arrives;          /* the request, at the server */
-    struct mono answers;          /* the answer, at the elector */
+    enum lease_election_action want;
+    struct lease_write write;
+    char base[LEASE_ELECTION_UID_BYTES]; /* version that an update is based on */
+    struct mono arrives;                 /* the request, at the server */
+    struct mono answers;                 /* the answer, at the elector */
     bool arrived;
-    enum contest_outcome outcome;
-    struct contest_lease answer;
+    enum lease_election_outcome outcome;
+    struct lease_snapshot answer;
     char holder_uid[32]; /* the pod that was asked for */
     bool holder_over;
     size_t told; /* events */
@@ -93,57 +93,57 @@ static void commit(struct race *r, bool deleted)
 
 static void write_lease(struct race *r, const struct elector *e)
 {
-    struct contest_lease *l = &r->server.lease;
+    struct lease_snapshot *l = &r->server.lease;
     snprintf(l->holder, sizeof l->holder, "%s", e->write.holder);
     l->transitions = e->write.transitions;
     l->acquired = e->write.acquired;
     l->renewed = e->write.renewed;
-    l->duration_us = r->strategy == CONTEST_RENEW ? e->contest.settings.duration_us : 0;
+    l->duration_us = r->strategy == CONTEST_RENEW ? e->election.settings.duration_us : 0;
     if (r->strategy == CONTEST_OWNER) {
         snprintf(l->owner, sizeof l->owner, "%s", e->write.holder[0] != '\0' ? e->uid : "");
     }
     commit(r, false);
 }
 
-static enum contest_outcome serve_holder(struct race *r, struct elector *e)
+static enum lease_election_outcome serve_holder(struct race *r, struct elector *e)
 {
     const struct elector *holder = r->electors;
-    while (strcmp(holder->name, e->contest.asked) != 0) {
+    while (strcmp(holder->name, e->election.polled_holder) != 0) {
         holder++;
     }
     memcpy(e->holder_uid, holder->uid, sizeof e->holder_uid);
     e->holder_over = holder->pod_over;
-    return holder->pod_gone ? CONTEST_MISSING : CONTEST_DONE;
+    return holder->pod_gone ? LEASE_ELECTION_MISSING : LEASE_ELECTION_DONE;
 }
 
-static enum contest_outcome serve(struct race *r, struct elector *e)
+static enum lease_election_outcome serve(struct race *r, struct elector *e)
 {
     struct server *s = &r->server;
     switch (e->want) {
-    case CONTEST_ASK_POD:
-        return e->pod_gone ? CONTEST_MISSING : CONTEST_DONE;
-    case CONTEST_ASK_HOLDER:
+    case LEASE_ELECTION_GET_POD:
+        return e->pod_gone ? LEASE_ELECTION_MISSING : LEASE_ELECTION_DONE;
+    case LEASE_ELECTION_GET_HOLDER:
         return serve_holder(r, e);
-    case CONTEST_READ:
-        return s->exists ? CONTEST_DONE : CONTEST_MISSING;
-    case CONTEST_CREATE:
+    case LEASE_ELECTION_READ:
+        return s->exists ? LEASE_ELECTION_DONE : LEASE_ELECTION_MISSING;
+    case LEASE_ELECTION_CREATE:
         if (s->exists) {
-            return CONTEST_CONFLICT;
+            return LEASE_ELECTION_CONFLICT;
         }
-        s->lease = (struct contest_lease){.uid = ""};
+        s->lease = (struct lease_snapshot){.uid = ""};
         snprintf(s->lease.uid, sizeof s->lease.uid, "lease-%u", s->uids++);
         write_lease(r, e);
-        return CONTEST_DONE;
-    case CONTEST_UPDATE:
+        return LEASE_ELECTION_DONE;
+    case LEASE_ELECTION_UPDATE:
         if (!s->exists) {
-            return CONTEST_MISSING;
+            return LEASE_ELECTION_MISSING;
         }
         if (strcmp(e->base, s->lease.version) != 0 || chance(r, 20)) {
-            return CONTEST_CONFLICT;
+            return LEASE_ELECTION_CONFLICT;
         }
         write_lease(r, e);
-        return CONTEST_DONE;
-    case CONTEST_NOTHING:
+        return LEASE_ELECTION_DONE;
+    case LEASE_ELECTION_NOTHING:
         break;
     }
     abort();
@@ -163,11 +163,11 @@ static void collect_garbage(struct race *r)
 
 static void send_request(struct race *r, struct elector *e)
 {
-    e->want = contest_next(&e->contest, &e->write, clock_of(r, e), (struct wall){r->now.us});
-    if (e->want == CONTEST_NOTHING) {
+    e->want = lease_election_next_action(&e->election, &e->write, clock_of(r, e), (struct wall){r->now.us});
+    if (e->want == LEASE_ELECTION_NOTHING) {
         return;
     }
-    memcpy(e->base, e->contest.lease.version, sizeof e->base);
+    memcpy(e->base, e->election.lease.version, sizeof e->base);
     int64_t slow = chance(r, 3) ? 20 * SECOND : 40000;
     e->arrives = mono_add_us(r->now, rng_range(&r->rng, 1000, slow));
     e->answers = mono_add_us(e->arrives, rng_range(&r->rng, 1000, slow));
@@ -180,25 +180,26 @@ static void move_request(struct race *r, struct elector *e)
     if (!e->arrived && !mono_before(r->now, e->arrives)) {
         e->arrived = true;
         if (away || chance(r, 3)) {
-            e->outcome = chance(r, 50) ? CONTEST_FAILED : CONTEST_UNKNOWN; /* lost on the way there */
+            e->outcome =
+                chance(r, 50) ? LEASE_ELECTION_FAILED : LEASE_ELECTION_UNKNOWN; /* lost on the way there */
         } else {
             e->outcome = serve(r, e);
             e->answer = r->server.lease;
-            bool lost = e->want != CONTEST_ASK_POD && e->want != CONTEST_ASK_HOLDER &&
+            bool lost = e->want != LEASE_ELECTION_GET_POD && e->want != LEASE_ELECTION_GET_HOLDER &&
                         chance(r, 5); /* on the way back */
-            e->outcome = lost ? CONTEST_UNKNOWN : e->outcome;
+            e->outcome = lost ? LEASE_ELECTION_UNKNOWN : e->outcome;
         }
     }
     if (e->arrived && !mono_before(r->now, e->answers)) {
-        enum contest_want want = e->want;
-        e->want = CONTEST_NOTHING;
-        if (want == CONTEST_ASK_HOLDER) {
-            struct holder_pod pod = {.uid = e->holder_uid, .over = e->holder_over};
-            contest_answer_holder(&e->contest, e->outcome, &pod, clock_of(r, e));
-        } else if (want == CONTEST_ASK_POD) {
-            contest_answer_pod(&e->contest, e->outcome, e->uid, clock_of(r, e));
+        enum lease_election_action want = e->want;
+        e->want = LEASE_ELECTION_NOTHING;
+        if (want == LEASE_ELECTION_GET_HOLDER) {
+            struct holder_pod pod = {.uid = e->holder_uid, .terminated = e->holder_over};
+            lease_election_complete_holder(&e->election, e->outcome, &pod, clock_of(r, e));
+        } else if (want == LEASE_ELECTION_GET_POD) {
+            lease_election_complete_pod(&e->election, e->outcome, e->uid, clock_of(r, e));
         } else {
-            contest_answer(&e->contest, e->outcome, &e->answer, clock_of(r, e));
+            lease_election_complete(&e->election, e->outcome, &e->answer, clock_of(r, e));
         }
     }
 }
@@ -211,13 +212,13 @@ static void hear(struct race *r, struct elector *e)
     while (e->told < r->server.n_events) {
         const struct event *event = &r->server.events[e->told++];
         if (event->deleted) {
-            contest_see_gone(&e->contest, event->lease.uid, clock_of(r, e));
+            lease_election_observe_deleted(&e->election, event->lease.uid, clock_of(r, e));
         } else {
-            contest_see(&e->contest, &event->lease, clock_of(r, e));
+            lease_election_observe(&e->election, &event->lease, clock_of(r, e));
         }
     }
     if (chance(r, 1)) {
-        contest_doubt(&e->contest, clock_of(r, e)); /* a list that did not name it */
+        lease_election_request_read(&e->election, clock_of(r, e)); /* a list that did not name it */
     }
     e->hears = mono_add_us(r->now, rng_range(&r->rng, 1000, chance(r, 1) ? 5 * SECOND : 50000));
 }
@@ -227,14 +228,14 @@ static void run_elector(struct race *r, struct elector *e)
     if (mono_before(r->now, e->paused_until)) {
         return; /* believes what it believed; shows it to nobody */
     }
-    contest_tick(&e->contest, clock_of(r, e));
+    lease_election_tick(&e->election, clock_of(r, e));
     hear(r, e);
-    if (e->want == CONTEST_NOTHING) {
+    if (e->want == LEASE_ELECTION_NOTHING) {
         send_request(r, e);
     } else {
         move_request(r, e);
     }
-    contest_tick(&e->contest, clock_of(r, e));
+    lease_election_tick(&e->election, clock_of(r, e));
 }
 
 /* --- what goes wrong --- */
@@ -246,15 +247,15 @@ static void start(struct race *r, struct elector *e, unsigned incarnation)
         snprintf(e->uid, sizeof e->uid, "pod-%d-%u", (int)(e - r->electors), incarnation);
     }
     e->pod_gone = e->pod_over = false;
-    r->tenures += e->contest.won; /* of the process before */
-    e->want = CONTEST_NOTHING;
+    r->tenures += e->election.won; /* of the process before */
+    e->want = LEASE_ELECTION_NOTHING;
     e->told = r->server.n_events;
     e->hears = r->now;
-    contest_init(&e->contest, &(struct contest_settings){.strategy = r->strategy,
-                                                         .candidate = e->name,
-                                                         .duration_us = 6 * SECOND,
-                                                         .interval_us = 2 * SECOND,
-                                                         .seed = rng_next(&r->rng)});
+    lease_election_init(&e->election, &(struct lease_election_settings){.strategy = r->strategy,
+                                                                        .candidate = e->name,
+                                                                        .duration_us = 6 * SECOND,
+                                                                        .interval_us = 2 * SECOND,
+                                                                        .seed = rng_next(&r->rng)});
 }
 
 static void trouble(struct race *r, unsigned step)
@@ -268,11 +269,11 @@ static void trouble(struct race *r, unsigned step)
         r->server.away_until = mono_add_us(r->now, rng_range(&r->rng, 0, 20 * SECOND));
         break;
     case 2:
-        contest_see_health(&e->contest, chance(r, 70), clock_of(r, e));
+        lease_election_set_health(&e->election, chance(r, 70), clock_of(r, e));
         break;
     case 3:
         /* Not while it waits for an answer: of two processes with one name only tokens protect. */
-        if (e->want == CONTEST_NOTHING) {
+        if (e->want == LEASE_ELECTION_NOTHING) {
             start(r, e, step);
         }
         break;
@@ -280,13 +281,13 @@ static void trouble(struct race *r, unsigned step)
     case 5:
         if (r->strategy == CONTEST_OWNER) {
             /* A pod goes, and with it its process, before its object does, if that does. */
-            contest_stop(&e->contest, clock_of(r, e));
+            lease_election_stop(&e->election, clock_of(r, e));
             e->pod_gone = chance(r, 50);
             e->pod_over = !e->pod_gone;
         }
         break;
     default:
-        contest_stop(&e->contest, clock_of(r, e));
+        lease_election_stop(&e->election, clock_of(r, e));
         break;
     }
 }
@@ -294,11 +295,11 @@ static void trouble(struct race *r, unsigned step)
 static void revive(struct race *r, unsigned step)
 {
     struct elector *e = &r->electors[rng_below(&r->rng, ELECTORS)];
-    if (sm_now(&e->contest.state) == CONTEST_OVER && contest_is_over(&e->contest) &&
-        e->want == CONTEST_NOTHING) {
+    if (sm_now(&e->election.state) == LEASE_ELECTION_STOPPED && lease_election_is_finished(&e->election) &&
+        e->want == LEASE_ELECTION_NOTHING) {
         start(r, e, step);
     }
-    contest_see_health(&e->contest, true, clock_of(r, e));
+    lease_election_set_health(&e->election, true, clock_of(r, e));
 }
 
 /* Who would be shown as the leader by its elector, were it asked now. */
@@ -307,9 +308,9 @@ static bool shows_itself(const struct race *r, struct elector *e)
     if (mono_before(r->now, e->paused_until)) {
         return false;
     }
-    contest_tick(&e->contest, clock_of(r, e));
-    bool shown = strcmp(e->contest.leader, e->name) == 0;
-    assert_int_equal(shown, contest_leads(&e->contest));
+    lease_election_tick(&e->election, clock_of(r, e));
+    bool shown = strcmp(e->election.leader, e->name) == 0;
+    assert_int_equal(shown, lease_election_leads(&e->election));
     return shown;
 }
 
@@ -365,7 +366,7 @@ static void run(enum contest_strategy strategy, uint64_t seed, uint64_t *won)
         run_step(r, seed);
     }
     for (int i = 0; i < ELECTORS; i++) {
-        r->tenures += r->electors[i].contest.won;
+        r->tenures += r->electors[i].election.won;
     }
     *won += r->tenures;
     free(r);

@@ -90,13 +90,13 @@ unsigned played_requests(void)
 
 static void give(struct kube_request *request, struct str text, size_t pieces)
 {
-    if (!request->take(request, str_from(NULL, 0))) {
+    if (!request->on_body(request, str_from(NULL, 0))) {
         return;
     }
     size_t step = pieces != 0 ? pieces : text.n;
     for (size_t at = 0; at < text.n; at += step) {
         size_t n = step < text.n - at ? step : text.n - at;
-        if (!request->take(request, str_from(text.p + at, n))) {
+        if (!request->on_body(request, str_from(text.p + at, n))) {
             return;
         }
     }
@@ -120,15 +120,15 @@ void played_answer(int status, const char *text, size_t pieces)
     }
     request->status = status;
     if (!good) {
-        request->err = kube_judge(status).err;
-        kube_explain(request, request->err, status, buf_str(&body));
-    } else if (request->take != NULL) {
+        request->err = kube_classify_status(status).err;
+        kube_set_status_error(request, request->err, status, buf_str(&body));
+    } else if (request->on_body != NULL) {
         give(request, buf_str(&body), pieces);
     }
     if (status == 0 && request->err == EA_OK) {
         request->err = error_set(&request->error, EA_IO, "%s: the connection broke", request->what);
     }
-    request->answer = good && request->take == NULL ? buf_str(&body) : str_from(NULL, 0);
+    request->response = good && request->on_body == NULL ? buf_str(&body) : str_from(NULL, 0);
     played.request = NULL;
     request->transfer = NULL;
     request->done(request);

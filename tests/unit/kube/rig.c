@@ -119,21 +119,21 @@ void rig_until(struct rig *rig, const bool *flag)
 struct asked {
     struct kube_request request;
     struct rig *rig;
-    struct rig_answer answer;
+    struct rig_answer response;
     bool done;
 };
 
 static void on_done(struct kube_request *request)
 {
     struct asked *asked = CONTAINER_OF(request, struct asked, request);
-    struct rig_answer *answer = &asked->answer;
+    struct rig_answer *answer = &asked->response;
     answer->err = request->err;
     answer->status = request->status;
-    answer->maybe_done = request->maybe_done;
+    answer->maybe_applied = request->maybe_applied;
     memcpy(answer->reason, request->reason, sizeof answer->reason);
     memcpy(answer->error, request->error.text, sizeof answer->error);
-    (void)snprintf(answer->body, sizeof answer->body, "%.*s", (int)request->answer.n,
-                   request->answer.n > 0 ? request->answer.p : "");
+    (void)snprintf(answer->body, sizeof answer->body, "%.*s", (int)request->response.n,
+                   request->response.n > 0 ? request->response.p : "");
     asked->done = true;
 }
 
@@ -158,13 +158,13 @@ struct rig_answer rig_ask(struct rig *rig, enum kube_method method, const char *
                     .path = str_of(path),
                     .body = str_of(body),
                     .deadline = rig_deadline(rig),
-                    .once = rig->once,
+                    .no_retry = rig->no_retry,
                     .done = on_done},
     };
     kube_send(rig->kube, &asked.request);
     assert_false(asked.done);
     rig_until_true(rig, skip_pause_until_done, &asked);
-    return asked.answer;
+    return asked.response;
 }
 
 void rig_order(struct rig *rig, const char *format, ...)
@@ -197,7 +197,7 @@ struct counted {
 static void on_counted(struct kube_request *request)
 {
     struct counted *counted = CONTAINER_OF(request, struct counted, request);
-    json_t *all = json_loadb(request->answer.p, request->answer.n, 0, NULL);
+    json_t *all = json_loadb(request->response.p, request->response.n, 0, NULL);
     assert_true(json_is_array(all));
     counted->logged = json_array_size(all);
     for (size_t i = counted->from; i < counted->logged; i++) {
@@ -242,7 +242,7 @@ int rig_set_up_shared(void **state)
 {
     struct rig *rig = *state;
     rig->deadline_ms = DEADLINE_MS;
-    rig->once = false;
+    rig->no_retry = false;
     rig_reopen(rig, NULL);
     assert_int_equal(nftw(rig->directory, remove_test_file, 8, FTW_DEPTH | FTW_PHYS), 0);
     rig_order(rig, "{'what': 'heal'}");

@@ -29,7 +29,7 @@ struct rig {
     struct kube_server server;
     size_t earlier_requests; /* in the server's log, from earlier tests */
     int64_t deadline_ms;     /* of what rig_ask() asks */
-    bool once;               /* ... and it is not tried again, so that a failure is told at once */
+    bool no_retry;           /* ... and it is not tried again, so that a failure is told at once */
 };
 
 /* argv: further arguments of apiserver.py, ended by NULL; may be NULL. */
@@ -49,7 +49,7 @@ void rig_until_true(struct rig *rig, bool (*is_true)(void *arg), void *arg);
 struct rig_answer {
     enum err err;
     int status;
-    bool maybe_done;
+    bool maybe_applied;
     char reason[KUBE_REASON_BYTES];
     char error[240];
     char body[8192];

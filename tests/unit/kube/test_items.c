@@ -135,7 +135,7 @@ static enum err feed_many(const char *head, char filler, size_t n)
 
 static void sizes_are_bounded(void **state)
 {
-    assert_int_equal(feed_many("{\"a\":\"", 'x', 2 * KUBE_SHELL_BYTES_MAX), EA_TOO_LARGE);
+    assert_int_equal(feed_many("{\"a\":\"", 'x', 2 * KUBE_ENVELOPE_BYTES_MAX), EA_TOO_LARGE);
     assert_int_equal(feed_many("{\"items\":[{\"a\":\"", 'x', 2 * KUBE_ITEM_BYTES_MAX), EA_TOO_LARGE);
     assert_int_equal(feed_many("{\"items\":[", ' ', 2 * KUBE_ITEM_BYTES_MAX), EA_OK); /* kept nowhere */
     assert_int_equal(feed_many("{\"a\":", '[', KUBE_DEPTH_MAX), EA_PROTOCOL);

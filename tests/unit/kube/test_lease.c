@@ -330,9 +330,9 @@ static void what_others_wrote_stays(void **state)
     assert_string_equal(lease.holder, "a\x7f"
                                       "b"); /* nobody's name */
     assert_true(str_eq(kube_lease_owner(&lease), STR("p")));
-    kube_lease_own(&lease, "me", "m");
+    kube_lease_set_owner(&lease, "me", "m");
     assert_true(str_eq(kube_lease_owner(&lease), STR("m")));
-    kube_lease_own(&lease, NULL, NULL);
+    kube_lease_set_owner(&lease, NULL, NULL);
     assert_int_equal(kube_lease_owner(&lease).n, 0);
     struct buf text = BUF_EMPTY;
     kube_lease_encode(&lease, &text);

@@ -23,7 +23,7 @@ static void a_pod_is_over_when_nothing_in_it_will_ever_run(void **state)
     static const struct {
         const char *spec;
         const char *status;
-        bool over;
+        bool terminated;
         int grace_s;
     } rows[] = {
         {"", "'phase': 'Running'", false, 30},
@@ -46,7 +46,7 @@ static void a_pod_is_over_when_nothing_in_it_will_ever_run(void **state)
         assert_int_equal(mine.call.err, EA_OK);
         assert_true(mine.call.uid[0] != '\0');
         assert_false(mine.call.terminating);
-        assert_int_equal(mine.call.over, rows[i].over);
+        assert_int_equal(mine.call.terminated, rows[i].terminated);
         assert_int_equal(mine.call.grace_us, rows[i].grace_s * INT64_C(1000000));
     }
 }

@@ -115,9 +115,9 @@ static struct rig_answer ask(struct rig *rig, const char *cluster, const char *u
 
 static void expect_refused(struct rig *rig, const char *cluster, const char *user, const char *words)
 {
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = ask(rig, cluster, user);
-    rig->once = false;
+    rig->no_retry = false;
     if (answer.err != EA_IO || answer.status != 0 || strstr(answer.error, words) == NULL) {
         fail_msg("%s, %s: %s", cluster, user, answer.error);
     }

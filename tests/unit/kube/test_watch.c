@@ -110,8 +110,8 @@ static void stop(struct scene *s)
 static bool give(const char *bytes, size_t n)
 {
     assert_non_null(fake.request);
-    return fake.request->take(fake.request, str_from(NULL, 0)) &&
-           (n == 0 || fake.request->take(fake.request, str_from(bytes, n)));
+    return fake.request->on_body(fake.request, str_from(NULL, 0)) &&
+           (n == 0 || fake.request->on_body(fake.request, str_from(bytes, n)));
 }
 
 static void finish(enum err err, int status)

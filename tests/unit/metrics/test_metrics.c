@@ -237,7 +237,7 @@ static void equal_names_at_other_addresses_are_one_series(void **state)
 
 struct counter {
     pthread_t thread;
-    struct metrics_worker *worker;
+    struct metrics_worker *workers;
     _Atomic(bool) *done;
 };
 
@@ -245,14 +245,14 @@ static void *count_much(void *arg)
 {
     struct counter *counter = arg;
     for (unsigned i = 0; i < PER_WORKER; i++) {
-        metrics_request_begin(counter->worker, METRICS_CAMPAIGN);
-        metrics_request_end(counter->worker, METRICS_CAMPAIGN, true, (int64_t)i);
+        metrics_request_begin(counter->workers, METRICS_CAMPAIGN);
+        metrics_request_end(counter->workers, METRICS_CAMPAIGN, true, (int64_t)i);
         if (i % SAMPLE_STEP == 0) {
             char kind[16];
             snprintf(kind, sizeof kind, "k%u", i / SAMPLE_STEP);
-            metrics_leader_change(counter->worker, str_of(kind), ACTION_ELECTED);
-            metrics_store_operation(counter->worker, "n", i % 2 == 0 ? "get" : "put", true, 1);
-            metrics_unavailable(counter->worker);
+            metrics_leader_change(counter->workers, str_of(kind), ACTION_ELECTED);
+            metrics_store_operation(counter->workers, "n", i % 2 == 0 ? "get" : "put", true, 1);
+            metrics_unavailable(counter->workers);
         }
     }
     atomic_store(counter->done, true);
@@ -266,7 +266,7 @@ static void workers_count_while_a_scrape_reads(void **state)
     struct counter counters[WORKERS];
     _Atomic(bool) done[WORKERS] = {false};
     for (unsigned i = 0; i < WORKERS; i++) {
-        counters[i].worker = metrics_worker(m, i);
+        counters[i].workers = metrics_worker(m, i);
         counters[i].done = &done[i];
         assert_int_equal(pthread_create(&counters[i].thread, NULL, count_much, &counters[i]), 0);
     }

@@ -8,8 +8,8 @@
 
 static void open_descriptors_are_counted(void **state)
 {
-    struct process_facts before;
-    struct process_facts after;
+    struct process_stats before;
+    struct process_stats after;
     process_read(&before);
     int fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
     int other = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -22,7 +22,7 @@ static void open_descriptors_are_counted(void **state)
 
 static void listing_descriptors_counts_the_same(void **state)
 {
-    struct process_facts facts;
+    struct process_stats facts;
     process_read(&facts);
     assert_int_equal(process_list_fds("/proc/self/fd"), facts.open_fds);
     int fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -34,7 +34,7 @@ static void listing_descriptors_counts_the_same(void **state)
 static void the_limit_of_descriptors_is_the_soft_one(void **state)
 {
     struct rlimit limit;
-    struct process_facts facts;
+    struct process_stats facts;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
     const struct rlimit lower = {.rlim_cur = 100, .rlim_max = limit.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &lower), 0);
@@ -45,8 +45,8 @@ static void the_limit_of_descriptors_is_the_soft_one(void **state)
 
 static void memory_and_time_are_plausible(void **state)
 {
-    struct process_facts before;
-    struct process_facts after;
+    struct process_stats before;
+    struct process_stats after;
     process_read(&before);
     /* Half a megabyte at least, and not more than the largest machines have. */
     assert_in_range(before.resident_bytes, 512 * 1024, (int64_t)1 << 44);

@@ -112,7 +112,7 @@ static void what_is_wrong_in_a_pod_is_named(void **state)
         const char *file; /* that is broken; NULL: none */
         const char *text; /* of it; NULL: it is not there */
         enum err err;
-        const char *words;
+        const char *argv;
     } rows[] = {
         {"X=", "X=", NULL, NULL, EA_NOT_ENABLED, "KUBERNETES_SERVICE_HOST is not set"},
         {"KUBERNETES_SERVICE_HOST=", "X=", NULL, NULL, EA_NOT_ENABLED, "is not set"},
@@ -146,7 +146,7 @@ static void what_is_wrong_in_a_pod_is_named(void **state)
             assert_int_equal(remove(path_of(rows[i].file)), 0);
         }
         enum err err = kube_access_load(&access, &options, &error);
-        if (err != rows[i].err || error.code != rows[i].err || strstr(error.text, rows[i].words) == NULL) {
+        if (err != rows[i].err || error.code != rows[i].err || strstr(error.text, rows[i].argv) == NULL) {
             fail_msg("row %zu: %s", i, error.text);
         }
         kube_access_fini(&access);
@@ -205,7 +205,7 @@ static void no_kubeconfig_says_where_it_was_looked_for(void **state)
     const struct {
         struct kube_options options;
         enum err err;
-        const char *words;
+        const char *argv;
     } rows[] = {
         {{.env = nothing}, EA_NOT_ENABLED, "neither KUBECONFIG nor HOME is set"},
         {{.env = env}, EA_NOT_ENABLED, "missing"},
@@ -219,7 +219,7 @@ static void no_kubeconfig_says_where_it_was_looked_for(void **state)
         struct kube_access access;
         struct error error = ERROR_NONE;
         enum err err = kube_access_load(&access, &rows[i].options, &error);
-        if (err != rows[i].err || strstr(error.text, rows[i].words) == NULL) {
+        if (err != rows[i].err || strstr(error.text, rows[i].argv) == NULL) {
             fail_msg("row %zu: %s", i, error.text);
         }
         kube_access_fini(&access);
@@ -282,7 +282,7 @@ static void base64_is_read_strictly(void **state)
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct buf out = BUF_EMPTY;
-        bool ok = kube_base64(str_of(rows[i].text), &out);
+        bool ok = kube_base64_decode(str_of(rows[i].text), &out);
         if (ok != (rows[i].bytes != NULL) || (ok && !str_eq(buf_str(&out), str_of(rows[i].bytes)))) {
             fail_msg("\"%s\"", rows[i].text);
         }

@@ -98,7 +98,7 @@ static void a_plugin_that_fails_is_quoted(void **state)
 {
     struct rig *rig = *state;
     plugin(rig, "#!/bin/sh\necho 'please log in' >&2\nexit 3\n");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_UNAUTHENTICATED);
     assert_non_null(strstr(answer.error, "the credential plugin failed with exit code 3: please log in"));
@@ -108,7 +108,7 @@ static void a_plugin_that_talks_without_end_is_stopped(void **state)
 {
     struct rig *rig = *state;
     plugin(rig, "#!/bin/sh\nexec yes\n");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_non_null(strstr(answer.error, "the credential plugin produced too much output"));
 }
@@ -117,7 +117,7 @@ static void a_plugin_that_is_not_there_is_named(void **state)
 {
     struct rig *rig = *state;
     use(rig, "exec: {apiVersion: client.authentication.k8s.io/v1, command: /no/such/plugin}");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_non_null(strstr(answer.error, "cannot run the credential plugin /no/such/plugin: "));
 }
@@ -135,7 +135,7 @@ static void a_plugin_is_told_the_cluster_and_its_variables(void **state)
     use(rig, "exec: {apiVersion: client.authentication.k8s.io/v1, command: ./plugin, args: [first], "
              "provideClusterInfo: "
              "true, env: [{name: WORD, value: over}], interactiveMode: Never}");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     if (answer.err != EA_OK) {
         fail_msg("%s", answer.error);
@@ -151,7 +151,7 @@ static void a_token_that_has_expired_is_asked_for_again(void **state)
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
     assert_int_equal(runs(rig), 1);
-    rig->kube->credential.good_until = loop_now(rig->loop); /* the year has come */
+    rig->kube->credential.expires = loop_now(rig->loop); /* the year has come */
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES, NULL).err, EA_OK);
     assert_int_equal(runs(rig), 2);
 }
@@ -173,7 +173,7 @@ static void an_answer_that_has_expired_already_is_none(void **state)
     plugin(rig, SCRIPT_HEAD
            "echo '{\"apiVersion\":\"client.authentication.k8s.io/v1\",\"kind\":\"ExecCredential\","
            "\"status\":{\"token\":\"good\",\"expirationTimestamp\":\"2001-01-01T00:00:00Z\"}}'\n");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_UNAUTHENTICATED);
     assert_non_null(strstr(answer.error, "expired credential"));

@@ -49,9 +49,9 @@ static void client_init(struct client *c, const char *script)
 {
     *c = (struct client){.kube = {.loop = scene.loop}};
     c->plugin.api_version = (char *)"client.authentication.k8s.io/v1";
-    c->plugin.words[0] = (char *)SHELL;
-    c->plugin.words[1] = (char *)"-c";
-    c->plugin.words[2] = (char *)script;
+    c->plugin.argv[0] = (char *)SHELL;
+    c->plugin.argv[1] = (char *)"-c";
+    c->plugin.argv[2] = (char *)script;
     c->env[0] = (char *)"PATH=/usr/bin:/bin";
     c->kube.env = c->env;
     c->kube.access.plugin = &c->plugin;
@@ -142,7 +142,7 @@ static void a_plugin_that_cannot_be_run_is_named(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct client c;
         client_init(&c, "");
-        c.plugin.words[0] = (char *)rows[i].path;
+        c.plugin.argv[0] = (char *)rows[i].path;
         run(&c);
         assert_int_equal(scene.err, EA_UNAUTHENTICATED);
         if (strncmp(scene.error, rows[i].error, strlen(rows[i].error)) != 0) {
@@ -177,7 +177,7 @@ static void who_is_not_wanted_any_more_tells_nothing(void **state)
         for (unsigned steps = 0; steps < 3; steps++) {
             struct client c;
             client_init(&c, commands[i][1]);
-            c.plugin.words[0] = (char *)commands[i][0];
+            c.plugin.argv[0] = (char *)commands[i][0];
             struct kube_exec *exec = kube_exec_start(&c.kube);
             for (unsigned step = 0; step < steps && !scene.told; step++) {
                 (void)loop_step(scene.loop);

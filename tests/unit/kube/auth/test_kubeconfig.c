@@ -60,10 +60,10 @@ static void a_plugin_is_read(void **state)
                        " command: ./get, args: [a, ''], env: [{name: N, value: v}], provideClusterInfo: "
                        "true, interactiveMode: IfAvailable}}}]\n";
     assert_int_equal(load(&access, text, &error), EA_OK);
-    assert_string_equal(access.plugin->words[0], "/dir/./get");
-    assert_string_equal(access.plugin->words[1], "a");
-    assert_string_equal(access.plugin->words[2], "");
-    assert_null(access.plugin->words[3]);
+    assert_string_equal(access.plugin->argv[0], "/dir/./get");
+    assert_string_equal(access.plugin->argv[1], "a");
+    assert_string_equal(access.plugin->argv[2], "");
+    assert_null(access.plugin->argv[3]);
     assert_string_equal(access.plugin->env[0], "N=v");
     assert_true(access.plugin->cluster_info);
     kube_access_fini(&access);
@@ -119,7 +119,7 @@ static void what_is_wrong_is_named(void **state)
 {
     static const struct {
         const char *text;
-        const char *words;
+        const char *argv;
     } rows[] = {
         {"", "current-context is not set"},
         {"a: [", "config:2: "},
@@ -158,7 +158,7 @@ static void what_is_wrong_is_named(void **state)
         struct kube_access access;
         struct error error = ERROR_NONE;
         assert_int_equal(load(&access, rows[i].text, &error), EA_CONFIG);
-        if (strstr(error.text, rows[i].words) == NULL) {
+        if (strstr(error.text, rows[i].argv) == NULL) {
             fail_msg("row %zu: %s", i, error.text);
         }
         kube_access_fini(&access);

@@ -115,7 +115,7 @@ static void what_cannot_be_connected_to_is_refused(void **state)
         const char *server;
         const char *proxy;
         const char *name;
-        const char *words;
+        const char *argv;
     } rows[] = {
         {"api.test", NULL, NULL, "URL is invalid"},
         {"https://", NULL, NULL, "URL is invalid"},
@@ -134,7 +134,7 @@ static void what_cannot_be_connected_to_is_refused(void **state)
         struct kube kube;
         struct error error = ERROR_NONE;
         enum err err = init(&kube, rows[i].server, rows[i].proxy, rows[i].name, NULL, &error);
-        if (err != EA_CONFIG || strstr(error.text, rows[i].words) == NULL) {
+        if (err != EA_CONFIG || strstr(error.text, rows[i].argv) == NULL) {
             fail_msg("row %zu: %s", i, error.text);
         }
         fini(&kube);

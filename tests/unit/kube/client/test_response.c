@@ -9,7 +9,7 @@ static void statuses_mean_errors(void **state)
     static const struct {
         long status;
         enum err err;
-        bool again;
+        bool is_retryable;
     } rows[] = {{200, EA_OK, false},          {201, EA_OK, false},
                 {400, EA_INVALID, false},     {401, EA_UNAUTHENTICATED, false},
                 {403, EA_DENIED, false},      {404, EA_NOT_FOUND, false},
@@ -18,20 +18,20 @@ static void statuses_mean_errors(void **state)
                 {501, EA_UNAVAILABLE, false}, {503, EA_UNAVAILABLE, true},
                 {302, EA_UNAVAILABLE, false}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct kube_verdict verdict = kube_judge(rows[i].status);
+        struct kube_status_class verdict = kube_classify_status(rows[i].status);
         assert_int_equal(verdict.err, rows[i].err);
-        assert_int_equal(verdict.again, rows[i].again);
+        assert_int_equal(verdict.is_retryable, rows[i].is_retryable);
     }
 }
 
 static void the_servers_words_are_kept_but_printable(void **state)
 {
     struct kube_request request = {.what = "list pods"};
-    kube_explain(&request, EA_DENIED, 403,
-                 STR("{\"message\":\"User \\\"bob\\\" cannot\\nlist\",\"reason\":\"Forbidden\"}"));
+    kube_set_status_error(&request, EA_DENIED, 403,
+                          STR("{\"message\":\"User \\\"bob\\\" cannot\\nlist\",\"reason\":\"Forbidden\"}"));
     assert_string_equal(request.error.text, "list pods: User \"bob\" cannot\\nlist");
     assert_string_equal(request.reason, "Forbidden");
-    kube_explain(&request, EA_UNAVAILABLE, 502, STR("<html>bad gateway</html>"));
+    kube_set_status_error(&request, EA_UNAVAILABLE, 502, STR("<html>bad gateway</html>"));
     assert_string_equal(request.error.text, "list pods: the API server returned status 502");
 }
 
@@ -40,11 +40,11 @@ static void pauses_grow_and_differ_and_obey(void **state)
     struct rng rng;
     rng_seed(&rng, 1);
     for (unsigned n = 1; n < 100; n++) {
-        int64_t us = kube_pause_us(n, 0, &rng);
+        int64_t us = kube_backoff_us(n, 0, &rng);
         assert_true(us >= 50000 && us <= 10000000);
         assert_true(n < 10 || us >= 5000000);
     }
-    int64_t told_us = kube_pause_us(1, 7000000, &rng);
+    int64_t told_us = kube_backoff_us(1, 7000000, &rng);
     assert_true(told_us >= 7000000 && told_us <= 8000000);
     assert_int_equal(kube_retry_after_us(0), 0);
     assert_int_equal(kube_retry_after_us(7), 7000000);
@@ -82,14 +82,15 @@ static void times_are_read_and_written(void **state)
     }
 }
 
-static enum err plugin(const char *json, struct kube_plugin_answer *out, struct error *error)
+static enum err plugin(const char *json, struct kube_plugin_output *out, struct error *error)
 {
-    return kube_plugin_read(str_of(json), "client.authentication.k8s.io/v1", (struct wall){0}, out, error);
+    return kube_plugin_parse_output(str_of(json), "client.authentication.k8s.io/v1", (struct wall){0}, out,
+                                    error);
 }
 
 static void a_plugins_answer_is_read(void **state)
 {
-    struct kube_plugin_answer out;
+    struct kube_plugin_output out;
     struct error error = ERROR_NONE;
     assert_int_equal(
         plugin("{\"apiVersion\":\"client.authentication.k8s.io/v1\",\"kind\":\"ExecCredential\",\"status\":"
@@ -97,8 +98,8 @@ static void a_plugins_answer_is_read(void **state)
                &out, &error),
         EA_OK);
     assert_int_equal(out.token.n, 1);
-    assert_int_equal(out.left_us, 60000000);
-    kube_plugin_answer_fini(&out);
+    assert_int_equal(out.expires_in_us, 60000000);
+    kube_plugin_output_fini(&out);
 }
 
 static void a_plugins_nonsense_is_refused(void **state)
@@ -116,10 +117,10 @@ static void a_plugins_nonsense_is_refused(void **state)
         HEAD "{\"token\":\"t\",\"expirationTimestamp\":\"soon\"}}",
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct kube_plugin_answer out;
+        struct kube_plugin_output out;
         struct error error = ERROR_NONE;
         assert_int_equal(plugin(rows[i], &out, &error), EA_PROTOCOL);
-        kube_plugin_answer_fini(&out);
+        kube_plugin_output_fini(&out);
     }
 }
 

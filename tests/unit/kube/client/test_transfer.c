@@ -34,7 +34,7 @@ static void an_error_has_the_servers_own_words(void **state)
     assert_int_equal(answer.status, 404);
     assert_string_equal(answer.reason, "NotFound");
     assert_string_equal(answer.error, "get things: leases.coordination.k8s.io \"none\" not found");
-    assert_false(answer.maybe_done);
+    assert_false(answer.maybe_applied);
 }
 
 static void what_exists_already_is_held(void **state)
@@ -88,7 +88,7 @@ static void a_write_whose_answer_is_lost_may_have_been_done(void **state)
     struct rig_answer answer = rig_ask(rig, KUBE_POST, LEASES, LEASE);
     /* curl itself may have sent it anew, over a kept connection that it took for dead. */
     assert_true(answer.err == EA_IO || answer.err == EA_HELD);
-    assert_true(answer.maybe_done);
+    assert_true(answer.maybe_applied);
     assert_int_equal(rig_ask(rig, KUBE_GET, LEASES "/x", NULL).err, EA_OK);
 }
 
@@ -97,7 +97,7 @@ static void a_server_that_is_not_there_is_no_connection(void **state)
     struct rig *rig = *state;
     rig_reopen(rig, "current-context: c\ncontexts: [{name: c, context: {cluster: k}}]\n"
                     "clusters: [{name: k, cluster: {server: 'http://127.0.0.1:1'}}]\n");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_IO);
     assert_non_null(strstr(answer.error, "get things: http://127.0.0.1:1: "));
@@ -122,7 +122,7 @@ static void a_name_that_does_not_exist_is_told(void **state)
     struct rig *rig = *state;
     rig_reopen(rig, "current-context: c\ncontexts: [{name: c, context: {cluster: k}}]\n"
                     "clusters: [{name: k, cluster: {server: 'http://no-such-host.invalid'}}]\n");
-    rig->once = true;
+    rig->no_retry = true;
     struct rig_answer answer = rig_ask(rig, KUBE_GET, LEASES, NULL);
     assert_int_equal(answer.err, EA_IO);
     assert_non_null(strstr(answer.error, "cannot resolve host no-such-host.invalid"));
@@ -162,7 +162,7 @@ static void a_server_that_hangs_is_given_up_at_the_deadline(void **state)
     rig->skipped_us += rig->deadline_ms * 1000;
     rig_until(rig, &c.done);
     assert_int_equal(c.request.err, EA_TIMEOUT);
-    assert_true(c.request.maybe_done);
+    assert_true(c.request.maybe_applied);
 }
 
 static void a_cancelled_request_is_never_answered(void **state)
@@ -196,7 +196,7 @@ static void an_answer_that_is_too_large_is_refused(void **state)
     c.request = (struct kube_request){.method = KUBE_GET,
                                       .what = "get things",
                                       .path = STR(LEASES),
-                                      .answer_bytes_max = 10,
+                                      .response_bytes_max = 10,
                                       .deadline = rig_deadline(rig),
                                       .done = on_cancelled,
                                       .user = &c};
@@ -225,8 +225,8 @@ static void a_write_resent_on_another_idle_connection_may_have_been_applied(void
     rig_until(rig, &reads[1].done);
     struct rig_answer answer = rig_ask(rig, KUBE_POST, LEASES, LEASE);
     assert_int_equal(answer.err, EA_HELD);
-    assert_true(answer.maybe_done);
-    assert_false(rig_ask(rig, KUBE_POST, LEASES, LEASE).maybe_done);
+    assert_true(answer.maybe_applied);
+    assert_false(rig_ask(rig, KUBE_POST, LEASES, LEASE).maybe_applied);
 }
 
 int main(void)

@@ -110,7 +110,7 @@ static int tear_down(void **state)
 
 static bool looks(struct scene *s)
 {
-    return cache_look(s->cache, "n", &s->view);
+    return cache_get_view(s->cache, "n", &s->view);
 }
 
 /* One Deployment with its ReplicaSet and two pods. */
@@ -214,10 +214,10 @@ static void the_namespace_asked_for_longest_ago_makes_room(void **state)
     char name[16];
     for (unsigned i = 0; i <= NAMESPACES_MAX; i++) {
         (void)snprintf(name, sizeof name, "n%u", i);
-        assert_false(cache_look(s->cache, name, &s->view));
+        assert_false(cache_get_view(s->cache, name, &s->view));
         clock_fake_advance_us(&s->clock, 1000);
         (void)loop_step(loop);
-        assert_false(cache_look(s->cache, "n0", &s->view)); /* the first is asked for again and again */
+        assert_false(cache_get_view(s->cache, "n0", &s->view)); /* the first is asked for again and again */
     }
     assert_non_null(watch_of("n0", "pods"));
     assert_null(watch_of("n1", "pods"));
@@ -239,7 +239,7 @@ static void a_deployment_is_found_by_its_name_and_by_its_pods(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(queries); i++) {
         json_t *deployment;
         struct error error = ERROR_NONE;
-        assert_int_equal(cache_find(&s->view, &queries[i], &deployment, &error), EA_OK);
+        assert_int_equal(cache_find_deployment(&s->view, &queries[i], &deployment, &error), EA_OK);
         assert_string_equal(workload_name(deployment), "d");
         json_decref(deployment);
     }
@@ -250,7 +250,7 @@ static void what_is_not_there_is_told_in_the_api_servers_words(void **state)
     static const struct {
         struct kube_pods_query query;
         enum err err;
-        const char *words;
+        const char *argv;
     } rows[] = {
         {{.deployment = "none"}, EA_NOT_FOUND, "deployments.apps \"none\" not found"},
         {{.pod_name = "none"}, EA_NOT_FOUND, "pods \"none\" not found"},
@@ -267,8 +267,8 @@ static void what_is_not_there_is_told_in_the_api_servers_words(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         json_t *deployment;
         struct error error = ERROR_NONE;
-        assert_int_equal(cache_find(&s->view, &rows[i].query, &deployment, &error), rows[i].err);
-        assert_non_null(strstr(error.text, rows[i].words));
+        assert_int_equal(cache_find_deployment(&s->view, &rows[i].query, &deployment, &error), rows[i].err);
+        assert_non_null(strstr(error.text, rows[i].argv));
         assert_null(deployment);
     }
 }

@@ -148,7 +148,7 @@ static void who_extends_after_a_deletion_makes_the_lease_anew(void **state)
     assert_string_equal(lease.uid, "");
     assert_string_equal(lease.holder, "a");
     assert_int_equal(lease.transitions, 5);
-    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_LAST_NOTE), STR("elected 5")));
+    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_LAST_ANNOTATION), STR("elected 5")));
     kube_lease_fini(&lease);
 }
 
@@ -162,7 +162,7 @@ static void a_resignation_keeps_the_lease_and_its_count(void **state)
     assert_string_equal(lease.version, "7"); /* only while it is that one */
     assert_string_equal(lease.holder, "");
     assert_int_equal(lease.transitions, 5);
-    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_LAST_NOTE), STR("resigned 5")));
+    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_LAST_ANNOTATION), STR("resigned 5")));
     kube_lease_fini(&lease);
 }
 
@@ -250,7 +250,7 @@ static void carry_out(struct rig *rig, const char *version)
 static void expect_options_note(const struct rig *rig, const char *expected)
 {
     struct kube_lease lease = {.meta = json_object_get(rig->view.record.extra, "meta")};
-    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_OPTIONS_NOTE), str_of(expected)));
+    assert_true(str_eq(kube_lease_annotation(&lease, LEASE_OPTIONS_ANNOTATION), str_of(expected)));
 }
 
 static void options_are_written_with_the_first_grant_that_names_any(void **state)

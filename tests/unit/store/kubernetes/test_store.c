@@ -169,7 +169,7 @@ static void what_people_must_mend_is_said_until_it_is_mended(void **state)
 {
     static const struct {
         int status;
-        const char *words;
+        const char *messages;
     } rows[] = {
         {404, "namespaces \"ns\" not found"},
         {403, "cannot create resource \"leases\""},
@@ -180,10 +180,10 @@ static void what_people_must_mend_is_said_until_it_is_mended(void **state)
         list_nothing();
         for (unsigned k = 0; k < 3; k++) {
             expect_asked(CHECK);
-            played_answer(rows[i].status, rows[i].words, 0);
-            expect(STORE_DOWN, rows[i].words);
+            played_answer(rows[i].status, rows[i].messages, 0);
+            expect(STORE_DOWN, rows[i].messages);
             tell(KUBE_RESUMED, NULL); /* the watch has nothing to say about it */
-            expect(STORE_DOWN, rows[i].words);
+            expect(STORE_DOWN, rows[i].messages);
             assert_int_equal(scene.status_changes, 1);
             played_wait_us(1900000);
             assert_false(played_is_asked());
@@ -323,7 +323,7 @@ static void a_failed_call_asks_for_the_check_again(void **state)
 {
     static const struct {
         int status;
-        const char *words;
+        const char *messages;
     } rows[] = {
         {403, "cannot create resource"}, {401, "Unauthorized"}, {503, "it ends, and only its watches go on"}};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
@@ -334,13 +334,13 @@ static void a_failed_call_asks_for_the_check_again(void **state)
         expect(STORE_UP, "");
         campaign(&q, "e");
         expect_asked(LEASES);
-        played_answer(rows[i].status, rows[i].words, 0);
+        played_answer(rows[i].status, rows[i].messages, 0);
         assert_true(q.done);
         assert_int_equal(q.request.err, EA_UNAVAILABLE);
         expect(STORE_UP, ""); /* it is not known yet whether that holds for all */
         expect_asked(CHECK);
-        played_answer(rows[i].status, rows[i].words, 0);
-        expect(STORE_DOWN, rows[i].words);
+        played_answer(rows[i].status, rows[i].messages, 0);
+        expect(STORE_DOWN, rows[i].messages);
         played_wait_us(2100000);
         expect_asked(CHECK);
         played_answer(201, MADE, 0);

@@ -67,7 +67,7 @@ static void see(struct rig *rig, const char *version, const char *holder, int64_
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     (void)snprintf(lease.holder, sizeof lease.holder, "%s", holder);
     if (last != NULL) {
-        kube_lease_annotate(&lease, LEASE_LAST_NOTE, str_of(last));
+        kube_lease_annotate(&lease, LEASE_LAST_ANNOTATION, str_of(last));
     }
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     kube_lease_fini(&lease);
@@ -115,7 +115,7 @@ static void see_noted(struct rig *rig, const char *version, struct wall renewed,
         .ns = "ns", .name = "e", .uid = "u", .holder = "a", .duration_s = 15, .transitions = 5};
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     lease.renewed = lease.acquired = renewed;
-    kube_lease_annotate(&lease, LEASE_OPTIONS_NOTE, str_of(options));
+    kube_lease_annotate(&lease, LEASE_OPTIONS_ANNOTATION, str_of(options));
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
     kube_lease_fini(&lease);
 }
