@@ -16,27 +16,27 @@
 #define LABEL_BYTES_MAX 64
 #define IDENTITY_BYTES  80
 #define KIND_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-#define KIND_LENGTH_MAX 63 /* as in core/names.h */
+#define KIND_LENGTH_MAX 63 /* Must equal KIND_BYTES_MAX in core/names.h. */
 
 struct auth_rule {
-    struct map_node node; /* in auth.index */
+    struct map_node node; /* In auth->index. */
     bool by_cert;
     unsigned char digest[AUTH_DIGEST_BYTES];
-    struct str name; /* by_cert */
+    struct str name; /* The pattern for certificate names, if by_cert is set. */
     enum auth_role role;
     struct str kind;
     struct str election;
-    struct str candidate; /* p NULL: the names of the certificate */
+    struct str candidate; /* The as= pattern. If its pointer is NULL, the certificate's names apply. */
     struct str label;
     unsigned line;
 };
 
 struct auth {
     atomic_uint references;
-    char *text; /* what the rules point to */
+    char *text; /* A copy of the file. The strings in the rules point into it. */
     size_t n;
     struct auth_rule *rules;
-    struct map index; /* by token digest or certificate name */
+    struct map index; /* The rules, keyed by token digest or certificate name. */
 };
 
 static const char *const role_names[] = {
@@ -58,7 +58,10 @@ static char lower(char c)
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
 
-/* Goes back to the last `*` only, so it takes at most pattern.n * text.n steps. */
+/*
+ * Matches a pattern with `*` wildcards. It backtracks only to the last `*`, so it takes at most pattern.n *
+ * text.n steps.
+ */
 static bool matches(struct str pattern, struct str text, bool ignore_case)
 {
     size_t p = 0;
@@ -90,7 +93,10 @@ static bool matches_exact_case(struct str pattern, struct str text)
     return matches(pattern, text, false);
 }
 
-/* URIs, email addresses and names without a dot, such as user names, stay case-sensitive. */
+/*
+ * DNS names are matched without regard to case. URIs, email addresses and names without a dot, such as user
+ * names, stay case-sensitive.
+ */
 static bool is_dns_name(struct str name)
 {
     for (size_t i = 0; i < name.n; i++) {
@@ -104,7 +110,7 @@ static bool is_dns_name(struct str name)
 
 /* --- the index --- */
 
-#define WILDCARD_KEY 0 /* of all certificate rules with a `*`, which are tried one by one */
+#define WILDCARD_KEY 0 /* The key of all certificate rules with a `*`, which are tried one by one. */
 
 /* The lookup time depends only on a hash of the digest, which reveals nothing about a token. */
 static uint64_t digest_key(const unsigned char digest[AUTH_DIGEST_BYTES])
@@ -136,7 +142,7 @@ static void build_index(struct auth *auth)
     }
 }
 
-/* --- reading --- */
+/* --- parsing --- */
 
 static bool next_field(struct str *rest, struct str *field)
 {
@@ -201,7 +207,7 @@ static const char *read_role(struct auth_rule *rule, struct str field)
     return "expected a role: observer, candidate or admin";
 }
 
-/* Words for what is wrong; NULL: nothing. */
+/* Parses the rule's fields. Returns NULL on success, or a description of the problem. */
 static const char *read_rule(struct auth_rule *rule, struct str identity, struct str rest)
 {
     struct str field;
@@ -265,7 +271,7 @@ static enum err read_all(struct auth *auth, const char *file, struct error *erro
 enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error)
 {
     *out = NULL;
-    if (memchr(text.p, '\0', text.n) != NULL) { /* what stands behind it would not count */
+    if (memchr(text.p, '\0', text.n) != NULL) { /* A NUL would silently hide the rules after it. */
         return error_set(error, EA_CONFIG, "%s: file contains NUL characters; save it as plain text", file);
     }
     struct auth *auth = mem_zalloc(sizeof *auth);
@@ -331,7 +337,7 @@ void auth_release(struct auth *auth)
     mem_free(auth);
 }
 
-/* --- judging --- */
+/* --- authorization --- */
 
 static bool may_use_name(const struct auth_rule *rule, const struct auth_caller *caller, struct str candidate)
 {
@@ -353,12 +359,12 @@ struct rule_search {
     const struct auth_caller *caller;
     const struct auth_wish *action;
     bool bind;
-    bool known;         /* some rule names the caller */
-    bool token_known;   /* some rule names its token */
-    bool name_mismatch; /* some rule would allow the request under another candidate name */
+    bool known;         /* Some rule matches the caller's token or certificate. */
+    bool token_known;   /* Some rule matches the caller's token. */
+    bool name_mismatch; /* Some rule would allow the request under another candidate name. */
     enum auth_role role;
-    struct str name;  /* the certificate name that matched; empty if the token did */
-    struct str label; /* of the same rule, or else of another rule for this caller */
+    struct str name;  /* The certificate name that matched. Empty if the token matched. */
+    struct str label; /* The best rule's label, or else that of another rule for this caller. */
 };
 
 static void consider(struct rule_search *search, const struct auth_rule *rule, struct str name)

@@ -1,10 +1,12 @@
 /*
- * Who may do what: rules, read from a file of lines
+ * Authentication and authorization for the agent's API. Each line of auth.tokens_file is a rule:
  *
  *     SHA-256-OF-A-TOKEN | cert:NAME   ROLE   KIND [ELECTION] [as=CANDIDATE] [label=LABEL]     # a comment
  *
- * NAME, KIND, ELECTION and CANDIDATE are patterns: a `*` in them stands for any text. Several lines may be about one caller;
- * what one of them allows is allowed. Deciding code: no I/O, no clock. Rules are immutable and counted; any thread.
+ * NAME, KIND, ELECTION and CANDIDATE are patterns, in which `*` matches any text. A caller can have several
+ * rules, and a request is allowed if any of them allows it.
+ *
+ * Pure logic. A struct auth is immutable and reference-counted, so any thread can use it.
  */
 #pragma once
 
@@ -15,33 +17,40 @@
 #include "base/error.h"
 #include "base/str.h"
 
-/* Each may what those before it may. */
+/* Each role includes the permissions of the roles before it. */
 enum auth_role { AUTH_NOBODY, AUTH_OBSERVER, AUTH_CANDIDATE, AUTH_ADMIN };
 
 const char *auth_role_word(enum auth_role role);
 
 #define AUTH_DIGEST_BYTES 32
 
-/* Who asks, as a request shows it. */
+/* The credentials that a request presented. */
 struct auth_caller {
-    struct str names;                        /* of the client's certificate, each ended by a newline */
-    unsigned char digest[AUTH_DIGEST_BYTES]; /* of the token, if has_token */
+    struct str names; /* The names in the client certificate, each followed by a newline. */
+    unsigned char digest[AUTH_DIGEST_BYTES]; /* The SHA-256 of the bearer token, if has_token is set. */
     bool has_token;
 };
 
-/* Takes the token of an Authorization field ("Bearer TOKEN"; or "Basic", where it is the password, for browsers). False: the
- * field has none. */
+/*
+ * Reads the token from an Authorization header and stores its digest. Accepts "Bearer TOKEN" and, for
+ * browsers, "Basic" with the token as the password. Returns false if the header has no token.
+ */
 bool auth_take_token(struct auth_caller *caller, struct str authorization);
 
 struct auth;
 
-/* `file` is for messages. EA_CONFIG: which line is wrong, and what would be right; never what stands there, since people take
- * the token for its digest. */
+/*
+ * Parses the rules. `file` is used in error messages. EA_CONFIG reports the line number and the expected
+ * syntax, but never the line's text, because users may paste a token instead of its digest.
+ */
 enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error) EA_MUST_CHECK;
 void auth_hold(struct auth *auth);
-void auth_release(struct auth *auth); /* NULL is allowed */
+void auth_release(struct auth *auth); /* Accepts NULL. */
 
-/* Reports each rule that is valid but cannot work as written. `bind`: auth.bind_candidate. `problem` never quotes the rule. */
+/*
+ * Reports each rule that is valid but cannot work as written. `bind` is the setting auth.bind_candidate.
+ * `problem` never quotes the rule.
+ */
 void auth_lint(const struct auth *auth, bool bind,
                void (*report)(void *arg, unsigned line, const char *problem), void *arg);
 
@@ -49,32 +58,41 @@ void auth_lint(const struct auth *auth, bool bind,
  * invent identities. */
 bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 
-/* What is asked for. */
+/* The action to authorize. */
 struct auth_wish {
     enum auth_role role;
-    struct str kind;      /* p NULL: it is about no kind */
-    struct str election;  /* p NULL: about none; a last `*` stands for all that begin so */
-    struct str candidate; /* under this name; p NULL: under none */
+    struct str kind;      /* kind.p is NULL if the action concerns no particular kind. */
+    struct str election;  /* election.p is NULL if there is none. A trailing `*` denotes a prefix. */
+    struct str candidate; /* The candidate that the caller acts as. candidate.p is NULL if there is none. */
 };
 
 enum auth_verdict {
     AUTH_ALLOWED,
-    AUTH_DENIED,     /* no rule gives the role for this kind and election */
-    AUTH_NOT_AS_THIS /* one does, but not under this name */
+    AUTH_DENIED,     /* No rule grants the role for this kind and election. */
+    AUTH_NOT_AS_THIS /* A rule grants the role, but not for this candidate name. */
 };
 
-/* `bind`: a candidate acts under its own name only: that of the rule (as=), else a name of its certificate. Admins act for
- * anybody. *role: what the caller was allowed it as. */
+/*
+ * Decides whether the caller may perform the action, and sets *role to the highest role that allows it. If
+ * `bind` is set, the candidate name must match the rule's as= pattern or, without one, a name in the caller's
+ * certificate. Admins can use any name.
+ */
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
                              const struct auth_wish *action, bool bind, enum auth_role *role);
 
-/* For the log: the identity that gives the caller its highest role for `action`. That is a name in its
- * certificate, or "token" and the first bytes of its digest. If a rule has a label, the form is "LABEL (IDENTITY)". */
+/*
+ * Formats the caller for the log, using the identity that gives it the highest role for the action: a name in
+ * its certificate, or "token" and the first bytes of the digest. If the rule has a label, the form is "LABEL
+ * (IDENTITY)".
+ */
 #define AUTH_SHOWN_BYTES 160
 void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
                char out[AUTH_SHOWN_BYTES]);
 
-/* A token that nobody has yet, and the line that lets it in. */
+/*
+ * Generates a random token, and appends its line for the tokens file, the digest followed by `rule`, to
+ * *line.
+ */
 #define AUTH_TOKEN_BYTES 48
 enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct str rule,
                          struct error *error) EA_MUST_CHECK;

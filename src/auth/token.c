@@ -1,4 +1,4 @@
-/* Tokens: taken from a request, and made. The agent keeps their digests only. */
+/* Reads bearer tokens from requests and generates new ones. The agent stores only their SHA-256 digests. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,12 +8,12 @@
 
 #include "auth/auth.h"
 
-/* A field of HTTP may be 16 KiB; no token is. */
+/* Longer tokens are rejected without being hashed. */
 #define TOKEN_BYTES_MAX 1024
 
-/* Of randomness: nobody guesses it, so a fast digest protects it. */
+/* Random bytes per token. That is too many to guess, so a fast hash is sufficient. */
 #define SECRET_BYTES 32
-#define PREFIX       "ea_" /* by which tools that look for secrets in the open know it */
+#define PREFIX       "ea_" /* Lets secret scanners recognize a leaked token. */
 
 static bool set_token_digest(struct auth_caller *caller, struct str token)
 {
@@ -25,7 +25,7 @@ static bool set_token_digest(struct auth_caller *caller, struct str token)
     return true;
 }
 
-/* The password of "Basic BASE64(user:password)" (RFC 7617). */
+/* Uses the password in "Basic BASE64(user:password)" (RFC 7617) as the token. */
 static bool read_basic_password(struct auth_caller *caller, struct str encoded)
 {
     unsigned char text[TOKEN_BYTES_MAX];
@@ -70,7 +70,8 @@ enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct 
     }
     (void)EVP_EncodeBlock(encoded, secret, sizeof secret);
     (void)snprintf(token, AUTH_TOKEN_BYTES, "%s%.43s", PREFIX, (const char *)encoded);
-    for (char *c = token; *c != '\0'; c++) { /* as URLs, shells and headers take it (RFC 4648, 5) */
+    /* Convert to base64url (RFC 4648, section 5), which needs no quoting. */
+    for (char *c = token; *c != '\0'; c++) {
         *c = *c == '+' ? '-' : *c == '/' ? '_' : *c;
     }
     (void)set_token_digest(&caller, str_of(token));

@@ -5,8 +5,12 @@
 
 #define CALL_TIMEOUT_US INT64_C(5000000)
 #define POLL_US         INT64_C(5000000)
-#define UNREADABLE_US   INT64_C(60000000) /* between polls while the pod or the permission is missing */
-#define GRACE_US        INT64_C(10000000) /* the kubelet restarts a container immediately after its first crash */
+#define UNREADABLE_US   INT64_C(60000000) /* The poll interval while the pod is missing or cannot be read. */
+/*
+ * A leader tolerates a failure this long, because the kubelet restarts a container immediately after its
+ * first crash.
+ */
+#define GRACE_US INT64_C(10000000)
 
 /* The renew strategy needs no pod, so an unreadable pod must not prevent an election. */
 static void observe_unreadable(struct application *a, const struct kube_pod_call *call)
@@ -50,7 +54,7 @@ void application_observe(struct application *a, const struct kube_pod_call *call
         observe_unreadable(a, call);
     }
     if (call->err != EA_OK) {
-        return; /* an outage changes nothing, and the requests for the Lease report it */
+        return; /* An API server outage does not change the result. The requests for the Lease log it. */
     }
     if (a->unreadable != EA_OK) {
         a->unreadable = EA_OK;

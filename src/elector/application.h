@@ -1,9 +1,10 @@
 /*
- * Decides from the state of the pod's containers whether the application can work. Loop thread.
+ * Decides from the state of the pod's containers whether the application can work. The caller owns the
+ * struct, and uses it on the loop's thread.
  *
- * The pod is polled, because `get` is the only permission on pods that existing manifests grant. Only the holder of the
- * Lease and a pod whose application is down poll. Other pods read their state just before they campaign. Polling has
- * its own request, so that a slow response cannot delay a renewal.
+ * The pod is polled, because `get` is the only permission on pods that existing manifests grant. Only the
+ * holder of the Lease and a pod whose application is down poll. Other pods read their state just before they
+ * campaign. Polling has its own request, so that a slow response cannot delay a renewal.
  */
 #pragma once
 
@@ -12,25 +13,25 @@
 struct application_options {
     struct loop *loop;
     struct kube *kube;
-    const char *ns; /* the strings outlive the application */
+    const char *ns; /* The strings must outlive the struct application. */
     const char *pod;
-    const char *container;       /* empty: all */
-    void (*checked)(void *user); /* after each poll */
+    const char *container;       /* The container to check. If empty, all are checked. */
+    void (*checked)(void *user); /* Called after each poll. */
     void *user;
 };
 
 struct application {
-    bool down; /* the result: this pod must not lead */
+    bool down; /* The result. If true, this pod must not lead. */
 
     struct application_options options;
     struct kube_pod_call call;
     struct loop_timer timer;
     struct mono check_at;
-    struct mono failing_since; /* MONO_NEVER: not failing */
+    struct mono failing_since; /* MONO_NEVER while no container is failing. */
     int64_t restarts;
-    enum err unreadable; /* the last error that was logged */
+    enum err unreadable; /* The last logged error from reading the pod, or EA_OK. */
     bool holds;
-    bool polling; /* `call` is in progress */
+    bool polling; /* `call` is in progress. */
     bool warned_of_container;
 };
 
@@ -40,7 +41,10 @@ void application_init(struct application *application, const struct application_
 /* Cancels polling. */
 void application_fini(struct application *application);
 
-/* Takes a completed read of the pod. If the pod `holds` the Lease, a failure counts only after a grace period. */
+/*
+ * Records a completed read of the pod. If the pod `holds` the Lease, a failure counts only after a grace
+ * period.
+ */
 void application_observe(struct application *application, const struct kube_pod_call *call, bool holds);
 
 /* Starts or stops polling. Call it after application_observe() and whenever `holds` may have changed. */

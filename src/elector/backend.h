@@ -1,7 +1,9 @@
 /*
- * Who stands for the pod: by a Lease in Kubernetes (backend_kubernetes.c), or at an election agent (backend_agent.c). Loop thread.
+ * The interface through which the sidecar campaigns, either with a Kubernetes Lease (backend_kubernetes.c) or
+ * at an election agent (backend_agent.c). All functions and callbacks run on the loop's thread.
  *
- *     open ──► start ──► stop ──► finished() ──► close ──► free, when the loop has run on
+ * The caller owns the backend, and calls open, start and stop in that order. It calls close after the
+ * `finished` callback or a timeout, and free after the loop has stopped.
  */
 #pragma once
 
@@ -14,23 +16,23 @@ struct elector_backend;
 struct backend_options {
     struct loop *loop;
     const struct options *options;
-    void (*changed)(void *user);  /* what get_view() tells may have changed */
-    void (*finished)(void *user); /* after stop(): nothing is left to release. Closes it. */
+    void (*changed)(void *user);  /* The result of get_view() may have changed. */
+    void (*finished)(void *user); /* Called after stop(), once nothing is left to release. */
     void *user;
 };
 
-/* What is true now. */
+/* A snapshot of the election. */
 struct backend_view {
-    const char *leader; /* as the application knows it; empty: nobody */
-    bool known;         /* there has been a result */
-    bool unsure;        /* nobody can tell now */
-    bool leads;         /* it is us */
-    bool ineligible;    /* the application is unhealthy or failing */
+    const char *leader; /* The leader's pod name, or empty if there is no leader. */
+    bool known;         /* A leader has been reported at least once. */
+    bool unsure;        /* The current leader cannot be determined. */
+    bool leads;         /* This pod is the leader. */
+    bool ineligible;    /* The application is unhealthy or failing. */
     bool ready;
-    uint64_t changes; /* of `leader` */
+    uint64_t changes; /* How often `leader` has changed. */
     uint64_t won;
     uint64_t lost;
-    uint64_t written; /* Leases */
+    uint64_t written; /* The number of successful Lease writes. */
 };
 
 struct backend_ops {
@@ -38,14 +40,15 @@ struct backend_ops {
                      struct error *error);
     void (*start)(struct elector_backend *backend);
     struct backend_view (*get_view)(struct elector_backend *backend);
-    /* Sick: it does not lead, and does not stand. Also before start(). */
+    /* An unhealthy pod releases its lease and does not campaign. May be called before start(). */
     void (*set_health)(struct elector_backend *backend, bool healthy);
-    /* Time may have passed unseen. */
+    /* Reevaluates the state for the current time, for example after the process was paused. */
     void (*advance)(struct elector_backend *backend);
-    /* Stands no more, and releases what it holds. */
+    /* Stops campaigning and releases the lease. */
     void (*stop)(struct elector_backend *backend);
     void (*close)(struct elector_backend *backend);
-    void (*free)(struct elector_backend *backend); /* closed, or never started */
+    /* The backend must be closed, or never have been started. */
+    void (*free)(struct elector_backend *backend);
 };
 
 extern const struct backend_ops kubernetes_backend_ops;

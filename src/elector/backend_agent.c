@@ -1,6 +1,7 @@
 /*
- * At an election agent: what the candidacy decides is asked here. Two connections at most: one that asks (and waits with a
- * campaign), and a stream that tells who leads. They go to the same agent; when it fails either, both go to the next.
+ * The backend for an election agent. It sends the requests that the candidacy (candidacy.h) chooses, and
+ * passes the results back. It uses at most two connections to the same agent: one for requests, including
+ * waiting campaigns, and one to observe the leader. If either fails, both fail over to the next agent.
  */
 #include "agent_client/agent_client.h"
 #include "base/log.h"
@@ -10,7 +11,7 @@
 #include "elector/candidacy.h"
 #include "net/tls/tls.h"
 
-#define CALL_TIMEOUT_US   INT64_C(3000000) /* an agent answers or refuses in this time */
+#define CALL_TIMEOUT_US   INT64_C(3000000) /* A healthy agent responds within this time. */
 #define RESIGN_TIMEOUT_US INT64_C(1000000)
 
 struct elector_backend {
@@ -32,7 +33,7 @@ static struct mono now_of(const struct elector_backend *self)
     return loop_refresh(self->host.loop);
 }
 
-/* --- who leads --- */
+/* --- leader events --- */
 
 static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
@@ -52,7 +53,7 @@ static void on_event(struct agent_watch *watch, const struct election_event *eve
     advance(self);
 }
 
-/* Perhaps while a question is being answered: what follows from it comes after that. */
+/* This may run while a request is completing, so the next step is deferred to the timer. */
 static void on_disconnected(struct agent_watch *watch)
 {
     struct elector_backend *self = watch->user;
@@ -61,7 +62,7 @@ static void on_disconnected(struct agent_watch *watch)
     loop_timer_start(self->host.loop, &self->timer, now);
 }
 
-/* --- questions --- */
+/* --- requests --- */
 
 static enum candidacy_outcome outcome_of(const struct agent_call *call)
 {
@@ -89,7 +90,10 @@ static void on_response(struct agent_call *call)
     advance(self);
 }
 
-/* An agent that hangs leaves time to extend, or to resign before the process ends, at another one. */
+/*
+ * Returns the timeout of a request. Renewals and resignations have short ones, so that there is time to retry
+ * at another agent if this one hangs.
+ */
 static int64_t timeout_us(const struct candidacy *c, enum candidacy_action action)
 {
     switch (action) {
@@ -124,7 +128,10 @@ static void send_request(struct elector_backend *self, enum candidacy_action act
     agent_client_send(self->client, &self->call);
 }
 
-/* After every piece of news: calls off what is under way in vain, asks what is to be asked, shows what has changed. */
+/*
+ * Runs after every event. Cancels a request that is no longer wanted, sends the next one, reports changes and
+ * sets the timer.
+ */
 static void advance(struct elector_backend *self)
 {
     if (self->closed || !self->started) {
@@ -155,7 +162,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     advance(CONTAINER_OF(timer, struct elector_backend, timer));
 }
 
-/* --- life --- */
+/* --- backend operations --- */
 
 static struct backend_view get_view(struct elector_backend *self)
 {
@@ -242,7 +249,8 @@ static void start(struct elector_backend *self)
              LOG_TEXT("candidate", self->candidacy.name), LOG_TEXT("agent", o->agent));
     self->started = true;
     agent_watch_start(self->client, &self->watch);
-    loop_timer_start(self->host.loop, &self->timer, loop_now(self->host.loop)); /* the first question */
+    /* The timer sends the first campaign. */
+    loop_timer_start(self->host.loop, &self->timer, loop_now(self->host.loop));
 }
 
 static void stop(struct elector_backend *self)

@@ -1,4 +1,7 @@
-/* By a Lease in Kubernetes: what the contest decides is done here, and what the API server says becomes its news. */
+/*
+ * The backend for a Kubernetes Lease. It sends the requests that the state machine in elector/contest.h
+ * chooses, and passes responses and watch events back to it.
+ */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,7 +13,7 @@
 #include "elector/routing.h"
 #include "kube/lease.h"
 
-#define CALL_TIMEOUT_US INT64_C(5000000) /* one question to the API server */
+#define CALL_TIMEOUT_US INT64_C(5000000) /* For one request to the API server. */
 #define DENIED_RETRY_US INT64_C(5000000)
 #define SECOND_US       INT64_C(1000000)
 
@@ -21,26 +24,27 @@ struct elector_backend {
     struct lease_election election;
     struct kube *kube;
     struct kube_lease_watch *watch;
-    struct kube_lease lease; /* the contest's, with what others wrote into it */
-    bool listing;            /* the watch lists, */
-    bool listed;             /* and has named the Lease */
+    /* The full object behind election.lease, so that updates preserve other programs' fields. */
+    struct kube_lease lease;
+    bool listing; /* The watch is listing. */
+    bool listed;  /* The current list has included the Lease. */
     struct kube_lease_call call;
-    struct kube_pod_call pod_call;      /* ours, or the holder's */
-    enum lease_election_action pending; /* under way */
+    struct kube_pod_call pod_call;      /* Reads this pod or the holder's pod. */
+    enum lease_election_action pending; /* The request in progress. */
     const char *pod_namespace;
     struct application application;
-    struct routing *routing; /* NULL without --service */
-    bool unhealthy;          /* by --health-url or --health-file */
+    struct routing *routing; /* NULL without --service. */
+    bool unhealthy;          /* The check of --health-url or --health-file is failing. */
     struct loop_timer timer;
     bool stopping;
     bool closed;
     uint64_t written;
-    struct error logged_error;     /* the last that was logged */
-    struct error logged_pod_error; /* of looking at other pods */
-    uint64_t handled_rollbacks;    /* contest.rollbacks that the watch knows of */
+    struct error logged_error;     /* The last logged error, to suppress repeats. */
+    struct error logged_pod_error; /* The same for errors reading the holder's pod. */
+    uint64_t handled_rollbacks;    /* The value of election.rollbacks at the last forced list. */
 };
 
-/* --- between the Lease object and the contest's --- */
+/* --- conversion from Lease objects --- */
 
 static struct lease_snapshot snapshot_of(const struct kube_lease *lease)
 {
@@ -63,7 +67,7 @@ static struct lease_snapshot snapshot_of(const struct kube_lease *lease)
     return snapshot;
 }
 
-/* Keeps the whole object if the contest took it as the newest. */
+/* Saves the full object if it is the version that the state machine currently knows. */
 static void cache_lease(struct elector_backend *self, const struct kube_lease *lease)
 {
     if (strcmp(self->election.lease.uid, lease->uid) == 0 &&
@@ -74,7 +78,7 @@ static void cache_lease(struct elector_backend *self, const struct kube_lease *l
     }
 }
 
-/* --- trouble is told once, not at every try --- */
+/* --- logging: each failure is logged once, not on every retry --- */
 
 static void log_failure(struct elector_backend *self, const struct error *error)
 {
@@ -92,7 +96,7 @@ static void log_recovery(struct elector_backend *self)
     }
 }
 
-/* --- acts --- */
+/* --- requests --- */
 
 static void advance(struct elector_backend *self);
 
@@ -105,14 +109,17 @@ static enum lease_election_outcome outcome_of(const struct elector_backend *self
     case EA_HELD:
         return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_CONFLICT;
     case EA_NOT_FOUND:
-        /* Of a create: there is no such namespace. */
+        /* For a create, this means that the namespace does not exist. */
         return self->pending == LEASE_ELECTION_CREATE ? LEASE_ELECTION_FAILED : LEASE_ELECTION_MISSING;
     default:
         return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_FAILED;
     }
 }
 
-/* A right that is missing is not there a moment later. */
+/*
+ * Delays the next request as Retry-After specifies. Also delays it after a 403, because a missing permission
+ * is unlikely to appear immediately.
+ */
 static void back_off(struct elector_backend *self, enum err err, int64_t retry_after_us)
 {
     int64_t us = err == EA_DENIED && retry_after_us == 0 ? DENIED_RETRY_US : retry_after_us;
@@ -173,7 +180,9 @@ static void on_pod_response(struct kube_pod_call *call)
         log_failure(self, &call->error);
     }
     if (outcome == LEASE_ELECTION_DONE || !required) {
-        /* A restarted owner learns from this response that the Lease is its own. */
+        /*
+         * With --strategy=owner, a restarted sidecar learns from this response that its pod owns the Lease.
+         */
         bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
         application_observe(&self->application, call, holds);
         update_eligibility(self);
@@ -248,7 +257,10 @@ static void update_lease(struct elector_backend *self, const struct lease_write 
     kube_lease_fini(&lease);
 }
 
-/* One attempt each: when to try again the contest knows better than the client. */
+/*
+ * Sends the state machine's next request. Lease requests are not retried here, because the state machine
+ * schedules retries.
+ */
 static void send_next_request(struct elector_backend *self)
 {
     struct lease_write write;
@@ -289,7 +301,7 @@ static void send_next_request(struct elector_backend *self)
     }
 }
 
-/* After every piece of news: shows it, does what is to be done next, and arms the timer. */
+/* Runs after every event. Reports changes, sends the next request and sets the timer. */
 static void advance(struct elector_backend *self)
 {
     if (self->closed) {
@@ -314,7 +326,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     advance(CONTAINER_OF(timer, struct elector_backend, timer));
 }
 
-/* --- news --- */
+/* --- events --- */
 
 static void observe_lease(struct elector_backend *self, const struct kube_lease *lease)
 {
@@ -322,7 +334,11 @@ static void observe_lease(struct elector_backend *self, const struct kube_lease 
     self->listed = true;
     if (lease_election_observe(&self->election, &snapshot, loop_now(self->loop))) {
         cache_lease(self, lease);
-    } else if (self->listing) { /* the list knows less than we do, or the API server has forgotten */
+    } else if (self->listing) {
+        /*
+         * The list has an older version. Either the list is stale or etcd was restored, and a read decides
+         * which.
+         */
         lease_election_request_read(&self->election, loop_now(self->loop));
     }
 }
@@ -368,7 +384,7 @@ static void set_health(struct elector_backend *self, bool healthy)
     }
 }
 
-/* --- life --- */
+/* --- backend operations --- */
 
 static struct backend_view get_view(struct elector_backend *self)
 {
@@ -413,7 +429,9 @@ static enum err open_backend(struct elector_backend **out, const struct backend_
         mem_free(self);
         return err;
     }
-    /* With renew, the Lease can be in another namespace than the pod and its service account. */
+    /*
+     * With --strategy=renew, the Lease can be in a different namespace from the pod and its service account.
+     */
     bool use_pod_namespace =
         o->strategy == CONTEST_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;
     self->pod_namespace = use_pod_namespace ? kube_namespace(self->kube) : o->election_namespace;
@@ -453,7 +471,7 @@ static void start(struct elector_backend *self)
                                                               .leads = leads_now,
                                                               .user = self});
     }
-    loop_timer_start(self->loop, &self->timer, loop_now(self->loop)); /* the first question */
+    loop_timer_start(self->loop, &self->timer, loop_now(self->loop)); /* The timer sends the first request. */
 }
 
 static void stop(struct elector_backend *self)

@@ -5,8 +5,11 @@
 #include <string.h>
 
 #define VACANCY_DELAY_US INT64_C(1000000)
-#define STALE_AFTER_US \
-    INT64_C(15000000) /* for so long what was heard of others is believed; more than a campaign waits */
+/*
+ * How long the last known leader is reported after the event stream fails. It exceeds a campaign's wait,
+ * because each lost campaign confirms the leader.
+ */
+#define STALE_AFTER_US INT64_C(15000000)
 #define RETRY_FIRST_US INT64_C(100000)
 #define RETRY_MAX_US   INT64_C(2000000)
 
@@ -28,7 +31,7 @@ static void generate_name(struct candidacy *c)
     (void)snprintf(c->name + n, sizeof c->name - n, ".%016llx", (unsigned long long)rng_next(&c->rng));
 }
 
-/* The name of a pod, if it is a candidate's whose name was made here. */
+/* Removes the random suffix that generate_name() adds, if the name has one. */
 static struct str strip_suffix(struct str name)
 {
     if (name.n <= CANDIDACY_ENDING || name.p[name.n - CANDIDACY_ENDING] != '.') {
@@ -42,19 +45,22 @@ static struct str strip_suffix(struct str name)
     return str_from(name.p, name.n - CANDIDACY_ENDING);
 }
 
-/* As pages show it. Only we are shown by our own name: another process that has it, too, keeps its ending. */
+/*
+ * Returns the observed leader as the application should see it while this pod does not lead. The result never
+ * equals this pod's name, so another process with the same pod name keeps its suffix.
+ */
 static struct str reported_name(const struct candidacy *c)
 {
     struct str name = str_of(c->observed_leader);
     struct str pod = strip_suffix(name);
     if (str_eq(name, str_of(c->name)) || str_eq(name, str_of(c->pod))) {
-        return STR(
-            ""); /* we do not lead, or not yet; and whoever takes the plain name must not be taken for us */
+        /* Either this candidate's lease is not usable, or another client uses the pod's plain name. */
+        return STR("");
     }
     return str_eq(pod, str_of(c->pod)) ? name : pod;
 }
 
-/* --- what is shown --- */
+/* --- the reported state --- */
 
 static void report_leader(struct candidacy *c, struct str name)
 {
@@ -81,7 +87,8 @@ static void update_state(struct candidacy *c, struct mono now)
     if (leads) {
         report_leader(c, str_of(c->pod));
     } else if (c->unsure || was_leader) {
-        report_leader(c, STR("")); /* of ourselves nobody may think so a moment longer */
+        /* Stop reporting this pod as the leader immediately, without the vacancy delay. */
+        report_leader(c, STR(""));
     }
     if (!leads && !c->unsure) {
         struct str name = reported_name(c);
@@ -96,7 +103,7 @@ void candidacy_tick(struct candidacy *c, struct mono now)
     update_state(c, now);
 }
 
-/* --- news of others --- */
+/* --- events from the agent --- */
 
 static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
@@ -110,7 +117,7 @@ static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t
     c->observed_token = token;
 }
 
-/* Others know that our tenure is over, or it only seems so: the agent will say. */
+/* An event suggests that this candidate's lease has ended. The event may be stale, so a renewal decides. */
 static void renew_now(struct candidacy *c, struct mono now)
 {
     if (sm_now(&c->state) == CANDIDACY_HOLDING) {
@@ -165,12 +172,13 @@ void candidacy_observe_disconnect(struct candidacy *c, struct mono now)
     update_state(c, now);
 }
 
-/* --- our own tenure --- */
+/* --- this candidate's lease --- */
 
 static void end_lease(struct candidacy *c, struct mono now)
 {
     sm_move(&c->state, CANDIDACY_CAMPAIGNING);
-    if (str_eq(str_of(c->observed_leader), str_of(c->name))) { /* the stream of events has not told yet */
+    /* The event stream has not reported the end of the lease yet. */
+    if (str_eq(str_of(c->observed_leader), str_of(c->name))) {
         c->ended_token = c->token > c->ended_token ? c->token : c->ended_token;
         set_observed_leader(c, STR(""), c->observed_token, now);
     }
@@ -182,7 +190,7 @@ static void end_lease(struct candidacy *c, struct mono now)
     }
 }
 
-/* From now on others may lead, whatever we hear of it. */
+/* Stops leading before the resignation is sent, because it may take effect even if no response arrives. */
 static void begin_resign(struct candidacy *c, struct mono now)
 {
     sm_move(&c->state, CANDIDACY_RESIGNING);
@@ -191,7 +199,10 @@ static void begin_resign(struct candidacy *c, struct mono now)
     c->failures = 0;
 }
 
-/* Ends what should not go on. */
+/*
+ * If the pod is unhealthy or stopping, gives up the lease. A stopping candidate without a lease or request is
+ * finished.
+ */
 static void withdraw_if_needed(struct candidacy *c, struct mono now)
 {
     if (!c->unhealthy && !c->stopped) {
@@ -224,7 +235,7 @@ bool candidacy_should_cancel(const struct candidacy *c)
            (c->pending == CANDIDACY_RENEW && sm_now(&c->state) != CANDIDACY_HOLDING);
 }
 
-/* --- acts --- */
+/* --- requests --- */
 
 static enum candidacy_action choose_action(struct candidacy *c, struct mono now)
 {
@@ -269,7 +280,7 @@ static void schedule_retry(struct candidacy *c, struct mono now)
     c->retry_at = mono_add_us(now, pause / 2 + rng_range(&c->rng, 0, pause / 2));
 }
 
-/* What was granted, counted from before it was asked for. */
+/* Sets the lease deadline and the next renewal, both counted from when the request was sent. */
 static void record_grant(struct candidacy *c, const struct candidacy_result *result)
 {
     int64_t granted_us = result->granted_us < c->term_us ? result->granted_us : c->term_us;
@@ -293,8 +304,8 @@ static void complete_campaign(struct candidacy *c, const struct candidacy_result
             c->disconnected_since = now;
         }
         c->failures = 0;
-        c->retry_at =
-            mono_add_us(c->sent, 1000000); /* an agent that does not wait is not asked all the time */
+        /* Campaign at most once per second, in case the agent responds without waiting. */
+        c->retry_at = mono_add_us(c->sent, 1000000);
         break;
     case CANDIDACY_FAILED:
         schedule_retry(c, now);
@@ -315,7 +326,7 @@ void candidacy_complete(struct candidacy *c, const struct candidacy_result *resu
     if (action == CANDIDACY_CAMPAIGN) {
         complete_campaign(c, result, now);
     } else if (action == CANDIDACY_RENEW && state != CANDIDACY_HOLDING) {
-        /* It was called off, and is resigned next. */
+        /* The renewal was canceled, and a resignation follows. */
     } else if (action == CANDIDACY_RENEW && result->outcome == CANDIDACY_DONE) {
         record_grant(c, result);
     } else if (lease_ended) {
@@ -359,7 +370,7 @@ void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint6
         .valid_until = {INT64_MIN},
         .retry_at = {INT64_MIN},
         .vacant_from = {INT64_MIN},
-        .disconnected_since = {INT64_MIN / 2}, /* nothing has been heard yet */
+        .disconnected_since = {INT64_MIN / 2}, /* The event stream is not connected yet. */
     };
     (void)snprintf(c->pod, sizeof c->pod, "%s", pod);
     sm_init(&c->state, candidacy_states, CANDIDACY_STATES, CANDIDACY_CAMPAIGNING);

@@ -1,20 +1,18 @@
 /*
- * A candidacy at an election agent: what to ask it next, until when we lead, and who else does. Deciding code.
+ * The state machine for campaigning at an election agent. It chooses the next request and tracks the leader.
+ * Pure logic: backend_agent.c owns the struct, performs the I/O and calls it on the loop's thread.
  *
- *               ┌──────────── lost, or the agent cannot tell ─┐
- *               ▼                                             │
- *     ┌──► STANDING ──elected──► HOLDING ──(extends)──► another leads: STANDING
- *     │      │                     │
- *     │      └──no answer──┐       └── sick, or stopped
- *     │                    ▼                │
- *     └──it is over── LEAVING (resigns) ◄───┘
+ *   CAMPAIGNING  Next is HOLDING when elected, or RESIGNING if a campaign's outcome is unknown.
+ *   HOLDING      Renews. Next is CAMPAIGNING if the lease is lost, or RESIGNING if unhealthy or stopped.
+ *   RESIGNING    Next is CAMPAIGNING, once the lease is released or must have expired.
+ *   STOPPED      Follows CAMPAIGNING after candidacy_stop().
  *
- * Each tenure has a name of its own: the pod's, a dot, and 16 hex digits. What has been resigned, or was perhaps granted to
- * somebody who did not hear of it, is never taken for the next one: neither in this life of the process nor in another.
- * Pages show the name without its end, so that an application finds its own.
+ * Each lease uses a new candidate name: the pod's name, a dot and 16 random hex digits. A resigned lease, or
+ * a grant whose response was lost, therefore cannot be confused with a later one, even across restarts. The
+ * HTTP API omits the suffix, so that an application can compare the leader with its pod's name.
  *
- * We lead until what the agent granted is over, counted from before we asked. A grant that comes after a long wait may be
- * over by then: it is extended before we lead.
+ * The lease deadline is counted from when the request was sent. A grant that follows a long wait may
+ * therefore look expired on arrival. It is then renewed before the pod leads.
  */
 #pragma once
 
@@ -26,8 +24,8 @@
 #include "base/sm.h"
 #include "base/str.h"
 
-#define CANDIDACY_NAME_BYTES 254 /* an agent's limit, and a terminator */
-#define CANDIDACY_ENDING     17  /* ".0123456789abcdef" */
+#define CANDIDACY_NAME_BYTES 254 /* The agent's limit on names, plus a NUL. */
+#define CANDIDACY_ENDING     17  /* The length of the suffix ".0123456789abcdef". */
 
 #define CANDIDACY_WAIT_US INT64_C(10000000)
 
@@ -43,88 +41,95 @@ extern const struct sm_state candidacy_states[CANDIDACY_STATES];
 enum candidacy_action { CANDIDACY_NOTHING, CANDIDACY_CAMPAIGN, CANDIDACY_RENEW, CANDIDACY_RESIGN };
 
 enum candidacy_outcome {
-    CANDIDACY_DONE,    /* elected, extended, resigned */
-    CANDIDACY_LOST,    /* another leads; of an extension or resignation: the tenure is over */
-    CANDIDACY_FAILED,  /* nothing was decided */
-    CANDIDACY_UNKNOWN, /* perhaps it was done */
+    CANDIDACY_DONE,    /* The campaign, renewal or resignation succeeded. */
+    CANDIDACY_LOST,    /* Another candidate leads, or the lease no longer exists. */
+    CANDIDACY_FAILED,  /* The request was not applied. */
+    CANDIDACY_UNKNOWN, /* The request may have been applied. */
 };
 
 struct candidacy_result {
     enum candidacy_outcome outcome;
-    struct str leader; /* of a campaign: who leads; empty: nobody is known to */
+    struct str leader; /* The leader that a campaign reported. Empty if unknown. */
     uint64_t token;
-    int64_t granted_us; /* DONE: for how long it was granted */
+    int64_t granted_us; /* With CANDIDACY_DONE: the lease's duration, counted from the request. */
 };
 
 struct candidacy {
-    char pod[CANDIDACY_NAME_BYTES];  /* as the application knows itself */
-    char name[CANDIDACY_NAME_BYTES]; /* as the agent knows us */
+    char pod[CANDIDACY_NAME_BYTES];  /* The pod's name. */
+    char name[CANDIDACY_NAME_BYTES]; /* The candidate name: the pod's name with a random suffix. */
     int64_t term_us;
     struct sm state;
     struct rng rng;
 
-    uint64_t token; /* 0: of a tenure that we know nothing of */
+    uint64_t token; /* The fencing token of this candidate's lease, or 0 if it is unknown. */
     struct mono valid_until;
     struct mono renew_at;
-    struct mono resign_deadline; /* LEAVING: whatever we hear */
-    bool has_led;                /* in this tenure */
+    /* When to stop retrying a resignation, because the lease must have expired. */
+    struct mono resign_deadline;
+    bool has_led; /* The pod has been reported as the leader during this lease. */
 
     enum candidacy_action pending;
     struct mono sent;
     struct mono retry_at;
-    unsigned failures; /* in a row */
+    unsigned failures; /* Consecutive failures, for the backoff. */
     bool unhealthy;
     bool stopped;
 
-    /* --- what is heard of others --- */
-    char observed_leader[CANDIDACY_NAME_BYTES]; /* empty: nobody leads */
+    /* --- the leader according to the agent --- */
+    char observed_leader[CANDIDACY_NAME_BYTES]; /* Empty if there is no leader. */
     uint64_t observed_token;
-    uint64_t ended_token;           /* the greatest token of a tenure that is over */
-    struct mono vacant_from;        /* shown then, so that a quick succession is one change */
-    struct mono disconnected_since; /* nothing has been heard since; MONO_NEVER: we hear */
+    uint64_t ended_token; /* The highest fencing token of a lease that is known to have ended. */
+    /* A vacancy is reported only from this time, so that a quick failover appears as one change. */
+    struct mono vacant_from;
+    struct mono disconnected_since; /* MONO_NEVER while the event stream is connected. */
 
-    /* --- what is shown --- */
+    /* --- the state reported to the application --- */
     char leader[CANDIDACY_NAME_BYTES];
     bool leads;
-    bool known;  /* there has been a leader */
-    bool unsure; /* nobody can tell now */
+    bool known;  /* A leader has been reported at least once. */
+    bool unsure; /* The agent is unreachable, so the current leader is unknown. */
     uint64_t changes;
     uint64_t won;
     uint64_t lost;
 };
 
-/* `pod` has at most CANDIDACY_NAME_BYTES - CANDIDACY_ENDING - 1 bytes; copied. */
+/* Copies `pod`, which must be shorter than CANDIDACY_NAME_BYTES - CANDIDACY_ENDING. */
 void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint64_t seed);
 
-/* --- news --- */
+/* --- events --- */
 
 void candidacy_set_health(struct candidacy *c, bool healthy, struct mono now);
 void candidacy_stop(struct candidacy *c, struct mono now);
-/* The present state, as a stream of events begins with it. */
+/* Records the current leader, which is the first message of each event stream. */
 void candidacy_observe_state(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
-/* Changes. */
+/* Record later events of the stream: a lease began or ended. */
 void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
 void candidacy_observe_ended(struct candidacy *c, uint64_t token, struct mono now);
-/* The stream of events broke. */
+/* Records that the event stream has failed. */
 void candidacy_observe_disconnect(struct candidacy *c, struct mono now);
-/* Time has passed. Call it before anything is shown. */
+/* Updates the reported state for the current time. Call it before reading that state. */
 void candidacy_tick(struct candidacy *c, struct mono now);
 
-/* --- acts --- */
+/* --- requests --- */
 
-/* What to ask now. Anything but CANDIDACY_NOTHING is answered before there is another. */
+/*
+ * Returns the request to send now, if any. No further one is returned until candidacy_complete() is called.
+ */
 enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now);
 void candidacy_complete(struct candidacy *c, const struct candidacy_result *result, struct mono now);
-/* What is under way should not go on, since we lead no more or want to: call it off, and answer CANDIDACY_UNKNOWN. */
+/*
+ * Whether the pending request is obsolete because the pod is unhealthy or stopping. The caller must then
+ * cancel it and call candidacy_complete(), with CANDIDACY_UNKNOWN if it may have been applied.
+ */
 bool candidacy_should_cancel(const struct candidacy *c);
 
-/* For so long a campaign waits at the agent. Then it asks again, perhaps another one: this one may hang. */
+/* How long a campaign waits at the agent. The limit lets the sidecar detect a hung agent and fail over. */
 static inline int64_t candidacy_campaign_wait_us(const struct candidacy *c)
 {
     return c->term_us < CANDIDACY_WAIT_US ? c->term_us : CANDIDACY_WAIT_US;
 }
 
-/* When candidacy_next_action() should be called again, if nothing happens before. */
+/* Returns when to call candidacy_next_action() again if no event occurs first. */
 struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now);
 
 static inline bool candidacy_is_finished(const struct candidacy *c)

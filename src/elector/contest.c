@@ -5,12 +5,12 @@
 
 #include "base/str.h"
 
-/* A follower shows that nobody leads only after so long, so that a quick succession is one change, not two. */
+/* A follower reports a vacancy only after this delay, so that a quick failover appears as one change. */
 #define VACANCY_DELAY_US  INT64_C(1000000)
 #define RETRY_FIRST_US    INT64_C(100000)
 #define RETRY_MAX_US      INT64_C(2000000)
 #define POD_RETRY_US      INT64_C(2000000)
-#define IMMEDIATE_RETRIES 3 /* then they are spread, too */
+#define IMMEDIATE_RETRIES 3 /* After this many consecutive conflicts, retries use backoff. */
 #define RELEASE_TRIES     3
 
 const struct sm_state lease_election_states[LEASE_ELECTION_STATES] = {
@@ -68,14 +68,14 @@ void lease_election_init(struct lease_election *c, const struct lease_election_s
     rng_seed(&c->rng, settings->seed);
 }
 
-/* --- who leads --- */
+/* --- the leader --- */
 
 static bool lease_has_our_name(const struct lease_election *c)
 {
     return lease_exists(c) && strcmp(c->lease.holder, c->settings.candidate) == 0;
 }
 
-/* What we wrote, or what the API server must have made of it. */
+/* Whether this pod owns the Lease or, with --strategy=renew, whether this process acquired it. */
 static bool lease_is_ours(const struct lease_election *c)
 {
     if (!lease_has_our_name(c)) {
@@ -113,7 +113,7 @@ static enum lease_election_state derive_state(const struct lease_election *c, st
     return lease_is_ours(c) && valid ? LEASE_ELECTION_LEADING : LEASE_ELECTION_HELD;
 }
 
-/* Whether anybody may take it: nobody holds it, it has not changed for its whole duration, or its holder is over. */
+/* Whether the Lease can be acquired: it has no holder, it has expired, or its holder's pod is gone. */
 static bool lease_is_free(const struct lease_election *c, struct mono now)
 {
     if (c->lease.holder[0] == '\0') {
@@ -123,7 +123,10 @@ static bool lease_is_free(const struct lease_election *c, struct mono now)
                                      : !mono_before(now, mono_add_us(c->observed, c->lease.duration_us));
 }
 
-/* The first result is looked at before it is shown. */
+/*
+ * The first holder of a Lease without a duration is reported only after a poll of its pod, which may have
+ * terminated.
+ */
 static bool holder_is_reportable(const struct lease_election *c)
 {
     return c->known || c->lease.duration_us > 0 || c->holder.was_polled;
@@ -142,7 +145,7 @@ static void report_leader(struct lease_election *c, const char *leader)
 static void report_vacancy(struct lease_election *c, struct mono now)
 {
     if (strcmp(c->leader, c->settings.candidate) == 0) {
-        report_leader(c, ""); /* of ourselves nobody may think so a moment longer */
+        report_leader(c, ""); /* Stop reporting this pod as the leader immediately, without the delay. */
         return;
     }
     if (c->leader[0] == '\0') {
@@ -156,7 +159,7 @@ static void report_vacancy(struct lease_election *c, struct mono now)
     }
 }
 
-/* The one place that changes the state and what is shown. */
+/* Derives the state and the reported leader from the known facts. Runs after every event. */
 static void update_state(struct lease_election *c, struct mono now)
 {
     enum lease_election_state state = derive_state(c, now);
@@ -181,7 +184,7 @@ void lease_election_tick(struct lease_election *c, struct mono now)
     update_state(c, now);
 }
 
-/* --- news --- */
+/* --- events --- */
 
 static bool is_older(const char *version, const char *than)
 {
@@ -196,7 +199,10 @@ static bool has_same_holder(const struct lease_snapshot *a, const struct lease_s
            strcmp(a->owner, b->owner) == 0 && a->transitions == b->transitions;
 }
 
-/* Who renews changes renewTime; who leaves that and the holder as they were has written annotations, which prolong nothing. */
+/*
+ * A change that keeps renewTime, the duration and the holder, such as a new annotation, does not extend the
+ * Lease.
+ */
 static bool is_renewed(const struct lease_snapshot *now, const struct lease_snapshot *before)
 {
     return now->renewed.us == 0 || now->renewed.us != before->renewed.us ||
@@ -212,7 +218,7 @@ static bool accept_if_current(struct lease_election *c, const struct lease_snaps
     c->confirmed_at = now;
     if (lease_exists(c) && strcmp(lease->uid, c->lease.uid) == 0 &&
         strcmp(lease->version, c->lease.version) == 0) {
-        return true; /* the same: no change, so no new moment */
+        return true; /* This version is already known, so it must not restart the Lease's duration. */
     }
     if (!has_same_holder(lease, &c->lease)) {
         holder_init(&c->holder);
@@ -233,7 +239,10 @@ bool lease_election_observe(struct lease_election *c, const struct lease_snapsho
     return accepted;
 }
 
-/* The Lease is gone, and its holder may not know yet: it counts on its duration. */
+/*
+ * Called when the known Lease disappears. Its holder may not have noticed, so delay acquisition until that
+ * Lease would have expired.
+ */
 static void wait_out_holder(struct lease_election *c)
 {
     if (lease_exists(c) && !lease_is_ours(c) && c->lease.holder[0] != '\0') {
@@ -241,7 +250,10 @@ static void wait_out_holder(struct lease_election *c)
     }
 }
 
-/* What was read after all that we know is true, also if it is older: etcd was restored from a copy. */
+/*
+ * Records the result of a read. A read that was sent after the last confirmed state is authoritative even if
+ * its version is older, which happens after an etcd restore.
+ */
 static bool accept_read(struct lease_election *c, const struct lease_snapshot *lease, struct mono sent,
                         struct mono now)
 {
@@ -254,7 +266,7 @@ static bool accept_read(struct lease_election *c, const struct lease_snapshot *l
     wait_out_holder(c);
     c->rollbacks++;
     c->deleted_uid[0] = '\0';
-    c->lease.version[0] = '\0'; /* compares with nothing */
+    c->lease.version[0] = '\0'; /* Makes accept_if_current() accept any version. */
     return accept_if_current(c, lease, now);
 }
 
@@ -287,8 +299,8 @@ void lease_election_set_health(struct lease_election *c, bool healthy, struct mo
 {
     c->unhealthy = !healthy;
     if (c->unhealthy) {
-        c->valid_until =
-            (struct mono){INT64_MIN}; /* this tenure is over, also when it gets well again at once */
+        /* Invalidate the deadline, so that a quick recovery does not resume leadership. */
+        c->valid_until = (struct mono){INT64_MIN};
     }
     update_state(c, now);
 }
@@ -304,12 +316,12 @@ void lease_election_stop(struct lease_election *c, struct mono now)
     }
 }
 
-/* --- acts --- */
+/* --- requests --- */
 
 static struct lease_write make_write(const struct lease_election *c, const char *holder, bool is_acquisition,
                                      struct wall wall)
 {
-    /* By this time a write is known again whose answer was lost, so two never have the same. */
+    /* Give each write a unique timestamp, by which a read can recognize it if its response is lost. */
     struct wall timestamp = wall.us > c->last_written.us ? wall : (struct wall){c->last_written.us + 1};
     struct lease_write write = {.renewed = timestamp};
     COPY(write.holder, holder);
@@ -318,7 +330,10 @@ static struct lease_write make_write(const struct lease_election *c, const char 
     return write;
 }
 
-/* An owner's Lease never expires, so an owner does not give up on a release. It keeps the Lease at shutdown. */
+/*
+ * With --strategy=owner, the Lease never expires, so a release is retried until it succeeds. The owner keeps
+ * the Lease at shutdown.
+ */
 static bool release_is_due(const struct lease_election *c)
 {
     bool stopped = sm_now(&c->state) == LEASE_ELECTION_STOPPED;
@@ -331,9 +346,13 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
 {
     bool exists = sm_now(&c->state) == LEASE_ELECTION_HELD;
     if (c->pod[0] == '\0') {
-        return LEASE_ELECTION_GET_POD; /* also to know whether a Lease of our name is ours */
+        /* The pod's UID is needed to own a Lease, and to recognize one that this pod already owns. */
+        return LEASE_ELECTION_GET_POD;
     }
-    /* A Lease that is still ours after an unconfirmed release is written again, which invalidates that release. */
+    /*
+     * A Lease that this pod still owns after an unconfirmed release is written again, which invalidates that
+     * release.
+     */
     bool available =
         exists ? lease_is_free(c, now) || lease_is_ours(c) : sm_now(&c->state) == LEASE_ELECTION_FREE;
     if (c->unhealthy || !available || mono_before(now, c->free_at)) {
@@ -343,8 +362,8 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
         return LEASE_ELECTION_GET_POD;
     }
     *write = make_write(c, c->settings.candidate, true, wall);
-    write->transitions = exists ? write->transitions : 0; /* one that it makes has one tenure */
-    write->renewed = (struct wall){0};                    /* and it renews none */
+    write->transitions = exists ? write->transitions : 0; /* A new Lease has had no transitions. */
+    write->renewed = (struct wall){0};                    /* This strategy never renews. */
     return exists ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
 }
 
@@ -366,7 +385,10 @@ static enum lease_election_action renew_action(struct lease_election *c, struct 
         return mono_before(now, c->renew_at) ? LEASE_ELECTION_NOTHING : LEASE_ELECTION_UPDATE;
     case LEASE_ELECTION_HELD:
         *write = make_write(c, c->settings.candidate, true, wall);
-        /* What we let lapse ourselves is ours to take again: its version says that nobody came in between. */
+        /*
+         * This pod can reacquire its own expired Lease immediately. The version check proves that no other
+         * candidate held it in between.
+         */
         if (lease_is_ours(c)) {
             return LEASE_ELECTION_UPDATE;
         }
@@ -427,7 +449,8 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
     *write = (struct lease_write){.holder = ""};
     enum lease_election_action action = choose_action(c, write, now, wall);
     if (!mono_before(now, c->retry_at)) {
-        c->pod_checked = false; /* the application may have failed by the next vacancy */
+        /* Read the pod again before the next campaign, because the application may have failed by then. */
+        c->pod_checked = false;
     }
     if (action != LEASE_ELECTION_NOTHING) {
         c->pending = action;
@@ -440,8 +463,8 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
         c->write = *write;
         c->last_written = write->renewed.us > 0 ? write->renewed : c->last_written;
         if (write->holder[0] == '\0') {
-            c->valid_until =
-                (struct mono){INT64_MIN}; /* from now on others may lead, whatever we hear of it */
+            /* Stop leading now, because the release may take effect even if no response arrives. */
+            c->valid_until = (struct mono){INT64_MIN};
         }
     }
     return action;
@@ -459,7 +482,7 @@ static void schedule_retry(struct lease_election *c, struct mono now)
     c->retry_at = mono_add_us(now, pause / 2 + rng_range(&c->rng, 0, pause / 2));
 }
 
-/* What was written at `sent` stands in the Lease. */
+/* Records that the write sent at `sent` was applied: a release, or else an acquisition or renewal. */
 static void confirm_write(struct lease_election *c, struct mono sent)
 {
     c->write_unconfirmed = false;
@@ -473,13 +496,13 @@ static void confirm_write(struct lease_election *c, struct mono sent)
     COPY(c->acquired_uid, c->lease.uid);
     c->acquired_transitions = c->write.transitions;
     c->acquire_time = c->write.acquired;
-    /* 1 % and 2 ms: what clocks of different speed may differ by. */
+    /* Subtract 1% plus 2 ms to allow for clock drift. */
     int64_t duration = c->settings.duration_us;
     c->valid_until = mono_add_us(sent, duration - duration / 100 - 2000);
     c->renew_at = mono_add_us(sent, c->settings.interval_us);
 }
 
-/* Whether the Lease is what the write of unknown outcome would have made. Only we write our name. */
+/* Whether the Lease matches the unconfirmed write. Only this pod writes its own name as the holder. */
 static bool lease_is_what_we_wrote(const struct lease_election *c)
 {
     return strcmp(c->lease.holder, c->write.holder) == 0 && c->lease.transitions == c->write.transitions &&
@@ -561,7 +584,7 @@ void lease_election_complete(struct lease_election *c, enum lease_election_outco
     } else {
         complete_write(c, outcome, lease, c->sent, now);
         if (c->write.holder[0] == '\0' && outcome != LEASE_ELECTION_DONE && c->failures >= RELEASE_TRIES) {
-            c->released = true; /* it lapses by itself */
+            c->released = true; /* Give up the release, and let the Lease expire. */
         }
     }
     update_state(c, now);
@@ -575,7 +598,8 @@ void lease_election_complete_pod(struct lease_election *c, enum lease_election_o
     bool ours =
         outcome == LEASE_ELECTION_DONE && uid != NULL && (c->pod[0] == '\0' || strcmp(c->pod, uid) == 0);
     if (is_renew(c) && (outcome != LEASE_ELECTION_DONE || uid != NULL)) {
-        c->pod_checked = true; /* renew needs neither a pod nor the permission to read it */
+        /* --strategy=renew works without a pod, or without the permission to read it. */
+        c->pod_checked = true;
     } else if (ours) {
         c->failures = 0;
         COPY(c->pod, uid);
@@ -583,7 +607,10 @@ void lease_election_complete_pod(struct lease_election *c, enum lease_election_o
     } else if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
         schedule_retry(c, now);
     } else {
-        /* Deleted, terminating, or another one has our name: we are not to lead, and may be ended any moment. */
+        /*
+         * This pod is deleted, terminating or replaced by another of the same name. It can be killed at any
+         * time, so it must not campaign.
+         */
         c->retry_at = mono_add_us(now, POD_RETRY_US);
     }
     update_state(c, now);
@@ -595,9 +622,10 @@ void lease_election_complete_holder(struct lease_election *c, enum lease_electio
     struct holder_pod seen = outcome == LEASE_ELECTION_DONE ? *pod : (struct holder_pod){.uid = NULL};
     assert(c->pending == LEASE_ELECTION_GET_HOLDER);
     c->pending = LEASE_ELECTION_NOTHING;
-    /* The Lease may have another holder by now. */
+    /* Ignore the result if the Lease has changed holders since the request. */
     if (needs_holder_poll(c) && strcmp(c->polled_holder, c->lease.holder) == 0) {
-        seen.terminated = seen.terminated || lease_has_our_name(c); /* that is us, and we do not lead by it */
+        /* A Lease with this pod's name that is not this pod's has no live holder. */
+        seen.terminated = seen.terminated || lease_has_our_name(c);
         if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
             holder_observe(&c->holder, &seen, c->lease.owner, now);
         }
@@ -609,12 +637,12 @@ void lease_election_complete_holder(struct lease_election *c, enum lease_electio
 void lease_election_back_off(struct lease_election *c, int64_t us, struct mono now)
 {
     if (is_renew(c) && lease_election_leads(c) && us > c->settings.interval_us) {
-        us = c->settings.interval_us; /* it has something to lose */
+        us = c->settings.interval_us; /* A leader must retry in time to renew its Lease. */
     }
     c->retry_at = mono_max(c->retry_at, mono_add_us(now, us + rng_range(&c->rng, 0, us / 8)));
 }
 
-/* Moments that have passed were acted upon. */
+/* Lowers *wake to `at`, unless that time has passed and was therefore already handled. */
 static void wake_at(struct mono *wake, struct mono at, struct mono now)
 {
     if (mono_before(now, at)) {

@@ -1,20 +1,22 @@
 /*
- * How an elector takes part in one election: what it knows of the Lease, what to ask of the API server next, and who
- * leads. Deciding code: times come in, wants go out; at most one want is under way.
+ * The state machine for an election on one Kubernetes Lease. It tracks the Lease and the leader, and chooses
+ * the next request to the API server. At most one request is pending. Pure logic: backend_kubernetes.c owns
+ * the struct, performs the I/O and calls it on the loop's thread.
  *
- * owner   A Lease that exists is leadership, of the pod that owns it, until the garbage collector removes it with its
- *         pod, that pod is over (holder.h), or the owner releases it because its application is unhealthy. Nothing is
- *         ever renewed and no clock matters. The API server may be away for as long as it likes.
- * renew   A Lease is held for its duration since its last change. The holder counts from before it *sent* the write,
- *         less an allowance for clocks of different speed; the others count from when they *saw* it. So the holder
- *         always stops first, whatever any clock shows. Every write checks the resourceVersion it is based on.
- *         leaseTransitions counts tenures: it is the fencing token.
+ * With --strategy=owner, the pod that owns the Lease leads. It leads until Kubernetes deletes the Lease
+ * together with the pod, the pod terminates (holder.h), or the application becomes unhealthy. There are no
+ * renewals, so neither clocks nor API server outages matter.
  *
- * Either takes a Lease that nobody holds, whoever left it: one without a holder, one whose duration has passed unchanged,
- * and one without a duration whose holder is over.
+ * With --strategy=renew, the Lease expires one duration after its last renewal. The holder counts from when
+ * it sent the write, minus a margin for clock drift. Other candidates count from when they saw the write, so
+ * the holder always stops first. Every write is conditional on the resourceVersion. leaseTransitions
+ * increases with each acquisition and is the fencing token.
  *
- * A Lease that carries our name but is none of our own doing (a pod of the same name before us, this program before it
- * crashed) is not ours: nobody is shown as the leader then.
+ * Both strategies acquire a Lease that has no holder, has expired, or has no duration and a terminated
+ * holder.
+ *
+ * A Lease with this pod's name can come from an earlier pod of that name or, with renew, from before a
+ * restart. Such a Lease grants no leadership, and no leader is reported.
  */
 #pragma once
 
@@ -31,25 +33,28 @@
 
 enum contest_strategy { CONTEST_OWNER, CONTEST_RENEW };
 
-/* A Lease, as far as the contest looks. */
+/* The fields of a Lease that the election uses. */
 struct lease_snapshot {
     char uid[LEASE_ELECTION_UID_BYTES];
-    char version[LEASE_ELECTION_UID_BYTES]; /* opaque; compared as a number where both are numbers */
-    char holder[LEASE_ELECTION_NAME_BYTES]; /* empty: nobody */
-    char owner[LEASE_ELECTION_UID_BYTES];   /* uid of the pod that owns it; empty: none */
-    int64_t duration_us;                    /* 0: held as long as it exists */
+    /* The resourceVersion. Two versions are ordered only if both are numbers. */
+    char version[LEASE_ELECTION_UID_BYTES];
+    char holder[LEASE_ELECTION_NAME_BYTES]; /* Empty if the Lease has no holder. */
+    char owner[LEASE_ELECTION_UID_BYTES];   /* The UID of the pod that owns the Lease, or empty. */
+    int64_t duration_us;                    /* 0 means that the Lease does not expire. */
     int64_t transitions;
-    /* Compared with what we wrote ourselves, for being the same, and with nothing else. */
+    /* These timestamps only identify a write. They are compared for equality, never with a clock. */
     struct wall acquired;
     struct wall renewed;
 };
 
 /*
- *     LOOKING ──► FREE ◄──► HELD          LOOKING  nothing is known yet
- *        │          │▲       │▲           FREE     there is no Lease
- *        │          ▼│       ▼│           HELD     there is one, not ours
- *        ├───────► LEADING ───┘           LEADING  it is ours, and valid
- *        └─────────►└──► OVER             OVER     asked to stop; any state may end here
+ * The states:
+ *
+ *   STARTING  The Lease has not been read yet.
+ *   FREE      The Lease does not exist.
+ *   HELD      The Lease exists, but does not make this pod the leader.
+ *   LEADING   The Lease is this pod's and is valid.
+ *   STOPPED   The sidecar is shutting down. This can follow any state.
  */
 enum lease_election_state {
     LEASE_ELECTION_STARTING,
@@ -64,34 +69,34 @@ extern const struct sm_state lease_election_states[LEASE_ELECTION_STATES];
 
 struct lease_election_settings {
     enum contest_strategy strategy;
-    const char *candidate; /* outlives the contest */
-    int64_t duration_us;   /* renew: of the Lease, whole seconds */
-    int64_t interval_us;   /* renew: between renewals */
-    uint64_t seed;         /* of the jitter */
+    const char *candidate; /* The pod's name. Must outlive the election. */
+    int64_t duration_us;   /* For renew: the Lease's duration, in whole seconds. */
+    int64_t interval_us;   /* For renew: the time between renewals. */
+    uint64_t seed;         /* Seeds the jitter of retries and polls. */
 };
 
 enum lease_election_action {
     LEASE_ELECTION_NOTHING,
-    LEASE_ELECTION_GET_POD,    /* read our own pod; precedes every campaign */
-    LEASE_ELECTION_GET_HOLDER, /* how is the pod that holds the newest known Lease? */
-    LEASE_ELECTION_READ,       /* the Lease */
-    LEASE_ELECTION_CREATE,     /* it, as write says */
-    LEASE_ELECTION_UPDATE      /* the newest known Lease, to what write says, at its version */
+    LEASE_ELECTION_GET_POD,    /* Read this pod. This precedes every campaign. */
+    LEASE_ELECTION_GET_HOLDER, /* Read the pod of the Lease's holder. */
+    LEASE_ELECTION_READ,       /* Read the Lease. */
+    LEASE_ELECTION_CREATE,     /* Create the Lease from the struct lease_write. */
+    LEASE_ELECTION_UPDATE      /* Apply the struct lease_write to the newest known version. */
 };
 
 struct lease_write {
-    char holder[LEASE_ELECTION_NAME_BYTES]; /* empty: release */
+    char holder[LEASE_ELECTION_NAME_BYTES]; /* Empty to release the Lease. */
     int64_t transitions;
     struct wall acquired;
-    struct wall renewed; /* of each write another */
+    struct wall renewed; /* Unique for each write, so that the write can be recognized later. */
 };
 
 enum lease_election_outcome {
-    LEASE_ELECTION_DONE, /* with the Lease as it is now; of a pod: without */
-    LEASE_ELECTION_CONFLICT, /* it exists already, or has changed since: nothing was written by this attempt that we know */
-    LEASE_ELECTION_MISSING, /* there is none */
-    LEASE_ELECTION_FAILED,  /* nothing was done */
-    LEASE_ELECTION_UNKNOWN  /* perhaps it was done */
+    LEASE_ELECTION_DONE,     /* The request succeeded. */
+    LEASE_ELECTION_CONFLICT, /* The write was rejected because the Lease already exists or has changed. */
+    LEASE_ELECTION_MISSING,  /* The object does not exist. */
+    LEASE_ELECTION_FAILED,   /* The request was not applied. */
+    LEASE_ELECTION_UNKNOWN   /* The write may have been applied. */
 };
 
 struct lease_election {
@@ -99,90 +104,110 @@ struct lease_election {
     struct sm state;
     struct rng rng;
 
-    struct lease_snapshot lease; /* the newest known; uid empty: none */
-    struct mono observed;        /* when we saw its last change */
-    struct mono confirmed_at;    /* when we heard last what is true of it, or that there is none */
-    struct holder holder;        /* of a Lease without a duration */
-    uint64_t rollbacks;          /* times that its version did: the API server's memory is an older one */
-    char deleted_uid
-        [LEASE_ELECTION_UID_BYTES]; /* uid of the last Lease that was deleted: old news of it are no news */
-    int64_t transitions_max;        /* ever seen: a new Lease goes on counting here */
-    struct mono free_at;            /* who held a Lease that is gone may believe in it until then */
+    struct lease_snapshot lease; /* The newest known version. Its uid is empty if there is no Lease. */
+    /* When the last renewal or change of holder was seen. The Lease expires relative to this. */
+    struct mono observed;
+    struct mono confirmed_at; /* When the Lease's state, or its absence, was last confirmed. */
+    struct holder holder;     /* The state of the holder's pod, for a Lease without a duration. */
+    uint64_t rollbacks;       /* How often a read returned an older version, as after an etcd restore. */
+    char deleted_uid[LEASE_ELECTION_UID_BYTES]; /* The last deleted Lease. Late events for it are ignored. */
+    int64_t transitions_max; /* The highest leaseTransitions ever seen. A new Lease continues from it. */
+    struct mono free_at;     /* The holder of a deleted Lease may still lead until this time. */
 
-    char pod[LEASE_ELECTION_UID_BYTES]; /* owner: uid of our pod; empty: not known yet */
+    char pod[LEASE_ELECTION_UID_BYTES]; /* For owner: the UID of this pod. Empty until it has been read. */
 
-    char acquired_uid[LEASE_ELECTION_UID_BYTES]; /* the Lease that we wrote, and... */
+    char acquired_uid[LEASE_ELECTION_UID_BYTES]; /* These three identify this candidate's last acquisition. */
     int64_t acquired_transitions;
     struct wall acquire_time;
-    struct mono valid_until; /* renew */
+    struct mono valid_until; /* For renew: the lease deadline. */
     struct mono renew_at;
-    /* Owner: a release that is based on this version may still be applied, so this version grants no leadership. */
+    /*
+     * For owner: a release that is based on this version may still be applied, so this version grants no
+     * leadership.
+     */
     char releasing_version[LEASE_ELECTION_UID_BYTES];
 
-    char polled_holder[LEASE_ELECTION_NAME_BYTES]; /* the holder whose pod is looked at */
-    struct mono sent;                              /* when the want under way was handed out */
-    struct lease_write write;                      /* what it writes */
+    char polled_holder[LEASE_ELECTION_NAME_BYTES]; /* The holder whose pod is being read. */
+    struct mono sent;                              /* When the pending request was sent. */
+    struct lease_write write;                      /* The most recent write. */
     struct wall last_written;
     struct mono unconfirmed_sent;
     struct mono retry_at;
-    unsigned failures;  /* in a row */
-    unsigned conflicts; /* in a row */
+    unsigned failures;  /* Consecutive failures, for the backoff. */
+    unsigned conflicts; /* Consecutive write conflicts, for the backoff. */
     enum lease_election_action pending;
-    bool pod_checked;       /* the pod was read just now, for the write that follows */
-    bool has_acquired;      /* there is one */
-    bool write_unconfirmed; /* the outcome of `write`, sent at unconfirmed_sent, is not known */
+    bool pod_checked;       /* This pod has just been read, so the next write can proceed. */
+    bool has_acquired;      /* acquired_uid, acquired_transitions and acquire_time are valid. */
+    bool write_unconfirmed; /* The outcome of `write`, sent at unconfirmed_sent, is unknown. */
     bool read_needed;
-    bool unhealthy; /* the application is unhealthy: release the Lease and do not campaign */
+    bool unhealthy; /* The application is unhealthy, so release the Lease and do not campaign. */
     bool released;
 
-    /* --- what is shown --- */
-    char leader[LEASE_ELECTION_NAME_BYTES]; /* empty: nobody that we know */
-    bool known;                             /* there has been a leader */
-    uint64_t changes;                       /* of `leader` */
-    struct mono vacant_since;               /* MONO_NEVER: not vacant */
-    uint64_t won;                           /* tenures begun, */
-    uint64_t lost;                          /* and ended */
+    /* --- the state reported to the application --- */
+    char leader[LEASE_ELECTION_NAME_BYTES]; /* Empty if no leader is known. */
+    bool known;                             /* A leader has been reported at least once. */
+    uint64_t changes;                       /* How often `leader` has changed. */
+    struct mono vacant_since; /* The start of a vacancy that is not reported yet, or MONO_NEVER. */
+    uint64_t won;             /* How often this pod has become the leader. */
+    uint64_t lost;            /* How often it has stopped leading. */
 };
 
-/* Looks for the Lease first. The caller's memory, nothing to free; `settings` is copied. */
+/* Copies `settings`. The first action is a read of the Lease. Nothing needs to be freed. */
 void lease_election_init(struct lease_election *election, const struct lease_election_settings *settings);
 
-/* --- news --- */
+/* --- events --- */
 
-/* The Lease was seen so. True if it is news (and not older than what is known). */
+/*
+ * Records a Lease from the watch. Returns false, and ignores the Lease, if it is older than the known one or
+ * was deleted.
+ */
 bool lease_election_observe(struct lease_election *election, const struct lease_snapshot *lease,
                             struct mono now);
-/* The Lease of this uid was deleted. */
+/* Records that the Lease with this UID was deleted. */
 void lease_election_observe_deleted(struct lease_election *election, const char *uid, struct mono now);
-/* A list did not name it, which may be older than what is known: it is read. */
+/*
+ * Schedules a read of the Lease. Call it when a list contradicts the known state, because the list may be
+ * stale.
+ */
 void lease_election_request_read(struct lease_election *election, struct mono now);
 /* An unhealthy candidate stops leading immediately, then releases the Lease. */
 void lease_election_set_health(struct lease_election *election, bool healthy, struct mono now);
-/* No more standing; renew: what is held is released. */
+/* Stops campaigning. With --strategy=renew, a Lease that this pod holds is then released. */
 void lease_election_stop(struct lease_election *election, struct mono now);
-/* Time has passed. Call it before anything is shown. */
+/* Updates the reported state for the current time. Call it before reading that state. */
 void lease_election_tick(struct lease_election *election, struct mono now);
 
-/* --- acts --- */
+/* --- requests --- */
 
-/* What to do now. Anything but LEASE_ELECTION_NOTHING is answered by lease_election_complete() before there is another. */
+/*
+ * Returns the request to send now, if any, and fills *write for a create or update. No further request is
+ * returned until the matching completion function below is called.
+ */
 enum lease_election_action lease_election_next_action(struct lease_election *election,
                                                       struct lease_write *write, struct mono now,
                                                       struct wall wall);
 void lease_election_complete(struct lease_election *election, enum lease_election_outcome outcome,
                              const struct lease_snapshot *lease, struct mono now);
-/* The answer to LEASE_ELECTION_GET_POD: its uid; NULL with LEASE_ELECTION_DONE: it is terminating. With renew, a pod that cannot be
- * read still campaigns. */
+/*
+ * Completes LEASE_ELECTION_GET_POD. On success, `uid` is the pod's UID, or NULL if the pod is terminating.
+ * With --strategy=renew, a pod that cannot be read still campaigns.
+ */
 void lease_election_complete_pod(struct lease_election *election, enum lease_election_outcome outcome,
                                  const char *uid, struct mono now);
 
-/* The answer to LEASE_ELECTION_GET_HOLDER; `pod` with LEASE_ELECTION_DONE. */
+/* Completes LEASE_ELECTION_GET_HOLDER. `pod` is used only on success. */
 void lease_election_complete_holder(struct lease_election *election, enum lease_election_outcome outcome,
                                     const struct holder_pod *pod, struct mono now);
-/* After an answer: the API server wants no other request for so long, or none can help before. */
+/*
+ * Delays the next request by at least `us`, for example after a Retry-After header. A leader that renews
+ * waits at most about one renewal interval.
+ */
 void lease_election_back_off(struct lease_election *election, int64_t us, struct mono now);
 
-/* When lease_election_tick() and lease_election_next_action() should be called again, if nothing happens before; after `now`. */
+/*
+ * Returns when to call lease_election_next_action() again if no event occurs first. The result is after
+ * `now`.
+ */
 struct mono lease_election_next_wakeup(const struct lease_election *election, struct mono now);
 
 static inline bool lease_election_leads(const struct lease_election *election)
@@ -193,10 +218,10 @@ static inline bool lease_election_leads(const struct lease_election *election)
 /* Whether the Lease is this candidate's, even if it does not lead at the moment. */
 bool lease_election_holds(const struct lease_election *election);
 
-/* Stopped, with nothing left to release or to wait for. */
+/* Whether the election has stopped and has nothing left to release or wait for. */
 bool lease_election_is_finished(const struct lease_election *election);
 
-/* Owner: the pod is known. Renew: it needs none. */
+/* Whether this pod's UID is known. Always true for --strategy=renew, which does not need it. */
 static inline bool lease_election_knows_pod(const struct lease_election *election)
 {
     return election->settings.strategy == CONTEST_RENEW || election->pod[0] != '\0';

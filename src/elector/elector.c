@@ -9,7 +9,7 @@
 #include "elector/http_api.h"
 #include "net/loop.h"
 
-#define RELEASE_TIMEOUT_US INT64_C(3000000) /* all of a release, at the end */
+#define RELEASE_TIMEOUT_US INT64_C(3000000) /* How long shutdown waits for the lease to be released. */
 #define SIGNALS            2
 
 static const int signals[SIGNALS] = {SIGTERM, SIGINT};
@@ -19,29 +19,29 @@ struct elector {
     struct loop *loop;
     const struct backend_ops *ops;
     struct elector_backend *backend;
-    struct loop_timer publish_timer; /* subscribers, soon */
+    struct loop_timer publish_timer; /* Publishes a change that get_view() noticed during an HTTP request. */
     struct loop_late late;
     struct http_api *api;
-    struct health_check *health; /* NULL: not asked for */
+    struct health_check *health; /* NULL without --health-url and --health-file. */
     uv_signal_t signals[SIGNALS];
     unsigned open_signals;
     struct loop_timer release_timer;
     bool stopping;
     bool closing;
-    uint64_t seen_changes;      /* changes of the leader that have their time, */
-    uint64_t published_changes; /* and that subscribers were told */
+    uint64_t seen_changes;      /* The backend's count of leader changes when `changed` was last set. */
+    uint64_t published_changes; /* The same count when subscribers were last notified. */
     struct wall changed;
 };
 
-/* --- what is shown --- */
+/* --- the reported state --- */
 
 static struct http_api_view get_view(void *user)
 {
     struct elector *e = user;
-    (void)loop_refresh(e->loop); /* a moment ago is not now */
+    (void)loop_refresh(e->loop); /* The loop's cached time could make an expired lease look valid. */
     struct backend_view view = e->ops->get_view(e->backend);
     if (view.changes != e->seen_changes) {
-        /* Told to subscribers at the end of the turn; its time begins here. */
+        /* Timestamp the change now, and notify subscribers later from the timer. */
         int64_t now = loop_wall(e->loop).us;
         e->changed.us = now > e->changed.us ? now : e->changed.us + 1;
         e->seen_changes = view.changes;
@@ -82,7 +82,7 @@ static void on_publish_timer(struct loop *loop, struct loop_timer *timer)
     e->ops->advance(e->backend);
 }
 
-/* --- the end --- */
+/* --- shutdown --- */
 
 static void close_signals(struct elector *e)
 {
@@ -95,7 +95,7 @@ static void on_api_closed(void *user)
 {
     struct elector *e = user;
     e->api = NULL;
-    close_signals(e); /* not before: a second one must not end the process half-way */
+    close_signals(e); /* Close these last, so that a second signal cannot kill the process during shutdown. */
     loop_stop(e->loop);
 }
 
@@ -112,9 +112,12 @@ static void close_all(void *user)
     http_api_close(e->api, on_api_closed);
 }
 
-/* --- news --- */
+/* --- events --- */
 
-/* The process was stopped for a while. Before anything else is read: what was true may be so no more. */
+/*
+ * Runs after the process was paused, before any input is read, so that an expired lease is not reported as
+ * valid.
+ */
 static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
 {
     log_warning("election", "process was paused; the lease may have expired",
@@ -149,7 +152,7 @@ static void on_signal(uv_signal_t *handle, int number)
     e->ops->stop(e->backend);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static enum err watch_signals(struct elector *e, struct error *error)
 {
@@ -173,7 +176,7 @@ static enum err open_health(struct elector *e, struct error *error)
     if (e->options->health_url[0] == '\0' && e->options->health_file[0] == '\0') {
         return EA_OK;
     }
-    e->ops->set_health(e->backend, false); /* until it is known better */
+    e->ops->set_health(e->backend, false); /* The application is unhealthy until a check succeeds. */
     return health_open(&e->health,
                        &(struct health_options){.loop = e->loop,
                                                 .url = e->options->health_url,
@@ -239,7 +242,7 @@ void elector_run(struct elector *e)
 
 void elector_free(struct elector *e)
 {
-    if (!e->closing) { /* it never ran */
+    if (!e->closing) { /* elector_run() was never called. */
         close_signals(e);
         if (e->health != NULL) {
             health_close(e->health);

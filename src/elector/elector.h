@@ -1,5 +1,6 @@
 /*
- * The elector: what the contest decides is done here, on one loop. No thread but its own.
+ * The sidecar: connects an election backend, the health check and the HTTP API on one event loop. The caller
+ * owns the struct elector and calls every function on the same thread.
  */
 #pragma once
 
@@ -8,12 +9,14 @@
 
 struct elector;
 
-/* Listens, and prepares to reach the API server. `options` outlives it. EA_CONFIG, EA_NOT_ENABLED (no cluster
- * configuration), EA_BUSY (a port in use), EA_IO. */
+/*
+ * Opens the listeners and the backend. `options` must outlive the elector. Fails with EA_CONFIG,
+ * EA_NOT_ENABLED (no cluster configuration), EA_BUSY (a port is in use) or EA_IO.
+ */
 enum err elector_new(struct elector **out, const struct options *options, struct error *error) EA_MUST_CHECK;
 
-/* Until SIGTERM or SIGINT. */
+/* Runs the event loop until SIGTERM or SIGINT. */
 void elector_run(struct elector *elector);
 
-/* After elector_run(), or instead of it. */
+/* Call this after elector_run() has returned, or without having called it. */
 void elector_free(struct elector *elector);

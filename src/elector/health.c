@@ -14,7 +14,7 @@
 
 struct health_check {
     struct health_options options;
-    struct http_client *client; /* NULL: there is no page */
+    struct http_client *client; /* NULL if no URL is checked. */
     const char *path;
     struct http_request request;
     struct loop_timer timer;
@@ -22,7 +22,7 @@ struct health_check {
     bool healthy;
 };
 
-/* http://host[:port][/path] */
+/* Parses http://host[:port][/path] and creates the HTTP client. */
 static enum err read_url(struct health_check *h, const char *url, struct error *error)
 {
     const char *host = url + strlen("http://");
@@ -72,8 +72,6 @@ static void record_result(struct health_check *h, bool passed)
     }
 }
 
-/* --- the page --- */
-
 static void on_response(struct http_request *request)
 {
     struct health_check *h = request->user;
@@ -90,7 +88,7 @@ static void run_check(struct loop *loop, struct loop_timer *timer)
     h->request = (struct http_request){.method = "GET",
                                        .path = str_of(h->path),
                                        .deadline = mono_add_us(loop_now(loop), CHECK_INTERVAL_US),
-                                       .status_only = true, /* the rest does not matter */
+                                       .status_only = true,
                                        .done = on_response,
                                        .user = h};
     http_send(h->client, &h->request);

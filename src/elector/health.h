@@ -1,6 +1,7 @@
 /*
- * Whether the application is well: its health page answers 2xx, its file is touched in time. Looked at every second;
- * three failures in a row make it sick, one success makes it well. It begins sick. Loop thread.
+ * Checks the application's health every second: its URL must return 2xx, and its file must have been modified
+ * recently. The application starts as unhealthy. One success makes it healthy, and three consecutive failures
+ * make it unhealthy. The caller owns the check, and uses it on the loop's thread.
  */
 #pragma once
 
@@ -11,16 +12,16 @@ struct health_check;
 
 struct health_options {
     struct loop *loop;
-    const char *url;     /* http://host[:port][/path]; empty: none. Texts outlive the health. */
-    const char *file;    /* empty: none */
-    int64_t file_age_us; /* the file must be younger */
+    const char *url;     /* http://host[:port][/path], or empty. The strings must outlive the check. */
+    const char *file;    /* Empty if no file is checked. */
+    int64_t file_age_us; /* The maximum time since the file was modified. */
     void (*changed)(void *user, bool healthy);
     void *user;
 };
 
-/* EA_CONFIG: what is wrong with the URL. */
+/* Starts checking. Returns EA_CONFIG if the URL is invalid. */
 enum err health_open(struct health_check **out, const struct health_options *options,
                      struct error *error) EA_MUST_CHECK;
 
-/* The memory goes with the last connection, in one of the loop's next turns. */
+/* Stops checking and frees the check. Its connection closes in a later loop iteration. */
 void health_close(struct health_check *health);

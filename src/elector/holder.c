@@ -2,9 +2,10 @@
 
 #include <string.h>
 
-#define POLL_US      INT64_C(10000000) /* a quarter more or less: there may be many who wait */
-#define NODE_LOST_US INT64_C(30000000) /* beyond the grace period */
-#define GONE_US      INT64_C(30000000) /* the garbage collector needs less than a second */
+#define POLL_US      INT64_C(10000000) /* Varied by up to 25%, because many followers may poll. */
+#define NODE_LOST_US INT64_C(30000000) /* Added to the grace period of a terminating pod. */
+/* Time for the garbage collector, which normally needs under a second. */
+#define GONE_US INT64_C(30000000)
 
 void holder_init(struct holder *holder)
 {

@@ -1,9 +1,12 @@
 /*
- * Whether who holds a Lease without a duration can still lead: its pod tells. Deciding code.
+ * Decides when a Lease without a duration becomes available, from the state of its holder's pod:
  *
- * The pod lives: it leads. It has failed or succeeded: it never runs again, though Kubernetes keeps it, and the Lease that
- * it owns, for as long as it likes. It terminates: its node ends it within its grace period; if it is still there long
- * after, the node is lost. It is gone: the garbage collector removes the Lease that it owned; one that stays is free.
+ *   running              The holder leads.
+ *   failed or succeeded  Available immediately. Kubernetes may keep such a pod and its Lease indefinitely.
+ *   terminating          Available 30 s after the grace period, when the node is assumed to be lost.
+ *   deleted              Available after 30 s, if the garbage collector has not removed the Lease.
+ *
+ * Pure logic. The struct is part of struct lease_election and is used on the loop's thread.
  */
 #pragma once
 
@@ -14,25 +17,25 @@
 #include "base/random.h"
 
 struct holder {
-    bool was_polled;       /* at least once, whatever came of it */
-    struct mono poll_at;   /* the next time */
-    struct mono free_from; /* MONO_NEVER: it lives, as far as we know */
+    bool was_polled;       /* At least one poll has completed, successfully or not. */
+    struct mono poll_at;   /* When to read the pod next. */
+    struct mono free_from; /* When the Lease becomes available. MONO_NEVER while the pod seems alive. */
 };
 
 struct holder_pod {
-    const char *uid; /* NULL: there is no pod of that name */
+    const char *uid; /* NULL if no pod has this name. */
     bool terminated;
     bool terminating;
     int64_t grace_us;
 };
 
-/* Somebody else holds it: nothing is known. */
+/* Resets the state. Call it whenever the Lease has a new holder. */
 void holder_init(struct holder *holder);
 
-/* The pod was looked at. `owner` is the uid of the pod that owns the Lease, empty if none does. */
+/* Records the result of a poll. `owner` is the UID of the pod that owns the Lease, or empty. */
 void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now);
 
-/* It was looked at, or it was tried: not again for some seconds. */
+/* Schedules the next poll. Call it after each poll, including a failed one. */
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng);
 
 static inline bool holder_is_gone(const struct holder *holder, struct mono now)

@@ -12,11 +12,11 @@
 #define KEEPALIVE_US     INT64_C(15000000)
 #define CLOSE_TIMEOUT_US INT64_C(1000000)
 #define ID_BYTES         24
-#define CONNECTIONS_MAX  4096 /* each group of pages */
+#define CONNECTIONS_MAX  4096 /* Per listen address. */
 
 enum route_group { GROUP_LEADER, GROUP_PROBES, GROUP_METRICS, GROUPS };
 
-/* One address. */
+/* The server for one group of routes. */
 struct api_listener {
     struct http_api *api;
     enum route_group group;
@@ -29,8 +29,8 @@ struct sse_subscriber {
     struct exchange *ex;
     struct sse_subscriber *prev;
     struct sse_subscriber *next;
-    bool is_congested;  /* it was sent more than it takes */
-    bool missed_update; /* and has missed something since */
+    bool is_congested;  /* The connection's output buffer is full. */
+    bool missed_update; /* An update was skipped while the buffer was full. */
 };
 
 struct http_api {
@@ -42,7 +42,7 @@ struct http_api {
     void (*closed)(void *user);
 };
 
-/* --- who leads --- */
+/* --- the leader --- */
 
 static void encode_leader(const struct http_api_view *view, struct buf *out)
 {
@@ -54,7 +54,8 @@ static void encode_leader(const struct http_api_view *view, struct buf *out)
     wall_format(view->changed, time);
     buf_add_str(out, STR("{\"name\":"));
     buf_add_json(out, str_of(view->leader));
-    buf_format(out, ",\"last_update\":\"%.19sZ\"}", time); /* whole seconds */
+    /* The precision cuts off the fraction of a second. */
+    buf_format(out, ",\"last_update\":\"%.19sZ\"}", time);
 }
 
 static void respond(struct exchange *ex, int status, struct str type, struct str body)
@@ -72,7 +73,8 @@ static void serve_leader(struct http_api *api, struct exchange *ex)
 {
     struct http_api_view view = api->options.get_view(api->options.user);
     struct buf body = BUF_EMPTY;
-    view.known = view.known && !view.unsure; /* a subscriber is told that nobody is known to lead */
+    /* Polling clients get 503 while the leader is unknown, whereas subscribers receive an empty name. */
+    view.known = view.known && !view.unsure;
     encode_leader(&view, &body);
     respond(ex, view.known ? 200 : 503, STR("application/json"), buf_str(&body));
     buf_fini(&body);
@@ -86,7 +88,7 @@ static void serve_is_leader(struct http_api *api, struct exchange *ex)
 
 /* --- subscribers --- */
 
-/* The id of a state is when it came about, in microseconds. */
+/* The SSE event ID is the time of the leader change, in microseconds. */
 static size_t state_id(const struct http_api_view *view, char out[ID_BYTES])
 {
     return str_from_u64((uint64_t)view->changed.us, out);
@@ -139,7 +141,7 @@ static void subscribe(struct http_api *api, struct exchange *ex)
 {
     struct http_api_view view = api->options.get_view(api->options.user);
     char id[ID_BYTES];
-    /* Who comes back and has seen this state already does not hear of it twice. */
+    /* A client that reconnects with the current Last-Event-ID does not receive that state again. */
     bool seen = view.known && str_eq(sse_last_id(ex), str_from(id, state_id(&view, id)));
     sse_start(ex);
     if (ex->method == HTTP_METHOD_HEAD) {
@@ -160,7 +162,7 @@ static void subscribe(struct http_api *api, struct exchange *ex)
     if (view.known && !seen) {
         send_state(s, &view);
     } else {
-        sse_keep_awake(ex); /* so that the client sees an answer */
+        sse_keep_awake(ex); /* Send a keepalive, so that the client sees the response begin. */
     }
 }
 
@@ -226,10 +228,14 @@ static const struct {
     const char *path;
     void (*serve)(struct http_api *api, struct exchange *ex);
 } routes[] = {
-    {GROUP_LEADER, "/", serve_leader},          {GROUP_LEADER, "/sse", subscribe},
-    {GROUP_PROBES, "/healthz", serve_liveness}, {GROUP_PROBES, "/readyz", serve_readiness},
-    {GROUP_METRICS, "/metrics", serve_metrics}, {GROUP_LEADER, "/leader", serve_is_leader},
-    {GROUP_PROBES, "/leader", serve_is_leader}, /* for load balancers: --http is usually a loopback address */
+    {GROUP_LEADER, "/", serve_leader},
+    {GROUP_LEADER, "/sse", subscribe},
+    {GROUP_PROBES, "/healthz", serve_liveness},
+    {GROUP_PROBES, "/readyz", serve_readiness},
+    {GROUP_METRICS, "/metrics", serve_metrics},
+    {GROUP_LEADER, "/leader", serve_is_leader},
+    /* Also on the probe address for load balancers, because --http is usually a loopback address. */
+    {GROUP_PROBES, "/leader", serve_is_leader},
 };
 
 /* --- serving --- */
@@ -282,7 +288,7 @@ static enum err site_open(struct api_listener *site, const struct address *addre
     struct loop *loop = site->api->options.loop;
     struct http_limits limits = http_limits_default;
     limits.body_bytes = 1024;
-    limits.age_us = 0; /* a subscription lasts as long as its client */
+    limits.age_us = 0; /* No maximum connection age, which would end subscriptions. */
     site->server = http_server_new(
         &(struct http_server_options){.loop = loop, .limits = limits, .handler = &handler, .user = site});
     struct listener_options listen = {
@@ -323,7 +329,7 @@ enum err http_api_open(struct http_api **out, const struct http_api_options *opt
         api->sites[i].api = api;
         api->sites[i].group = (enum route_group)i;
         if (addresses[i]->host[0] == '\0') {
-            continue; /* not wanted */
+            continue; /* This group is disabled. */
         }
         enum err err = site_open(&api->sites[i], addresses[i], error);
         if (err == EA_BUSY && i == GROUP_METRICS && !options->options->metrics_address_given) {
@@ -375,7 +381,7 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
         ex->on_writable = NULL;
         exchange_finish(ex, NULL, 0);
     }
-    api->undrained = 1; /* this function's own */
+    api->undrained = 1; /* Prevents completion until the on_drained() call at the end of this function. */
     for (int i = 0; i < GROUPS; i++) {
         if (api->sites[i].server != NULL) {
             listener_close(api->sites[i].listener);

@@ -1,6 +1,7 @@
 /*
- * What the elector answers: who leads (GET /, /sse, /leader), probes, metrics; each group on an address of its own. One loop,
- * its thread. A subscriber that reads too slowly is sent the newest state when it reads again, not all in between.
+ * The sidecar's HTTP API. It has three groups of routes, each on its own address: the leader (/, /sse and
+ * /leader), probes and metrics. A slow /sse subscriber skips intermediate states and receives the newest one
+ * when it catches up. All functions run on the loop's thread, and http_api_close() frees the memory.
  */
 #pragma once
 
@@ -10,15 +11,15 @@
 
 struct http_api;
 
-/* What there is to tell now. */
+/* A snapshot of the election. */
 struct http_api_view {
-    const char *leader; /* empty: nobody */
-    bool known;         /* there has been a result, */
-    bool unsure;        /* and there is none now */
-    bool leads;         /* it is us */
-    bool ineligible;    /* the application is unhealthy or failing */
+    const char *leader; /* Empty if there is no leader. */
+    bool known;         /* A leader has been reported at least once. */
+    bool unsure;        /* The current leader cannot be determined. */
+    bool leads;         /* This pod is the leader. */
+    bool ineligible;    /* The application is unhealthy or failing. */
     bool ready;
-    struct wall changed; /* when the leader did; no two changes have the same */
+    struct wall changed; /* When the leader last changed. Unique for each change. */
     uint64_t won;
     uint64_t lost;
     uint64_t written;
@@ -26,18 +27,20 @@ struct http_api_view {
 
 struct http_api_options {
     struct loop *loop;
-    const struct options *options; /* the addresses */
-    /* Asked for each answer, so that it is true at that moment. Must not call http_api_leader_changed(). */
+    const struct options *options; /* Provides the listen addresses. */
+    /*
+     * Called for each response, so that the response is never stale. Must not call http_api_leader_changed().
+     */
     struct http_api_view (*get_view)(void *user);
     void *user;
 };
 
-/* Listens. */
+/* Starts listening on the configured addresses. */
 enum err http_api_open(struct http_api **out, const struct http_api_options *options,
                        struct error *error) EA_MUST_CHECK;
 
-/* The leader has changed: every subscriber hears it. */
+/* Sends the current leader to every /sse subscriber. */
 void http_api_leader_changed(struct http_api *api);
 
-/* Ends all subscriptions and connections, within a second; then calls `closed` and is gone. */
+/* Closes all subscriptions and connections within a second, frees the API, and then calls `closed`. */
 void http_api_close(struct http_api *api, void (*closed)(void *user));

@@ -1,7 +1,8 @@
 /*
- * elector: the sidecar that tells its pod who leads.
+ * elector: a sidecar that campaigns for its pod and reports the leader over HTTP.
  *
- * Exit codes: 0 ended as asked; 74 input or output; 75 a port in use; 78 wrong configuration, or none of a cluster.
+ * Exit codes: 0 after a normal shutdown, 74 for an I/O error, 75 if a port is in use, and 78 if the
+ * configuration is invalid or no cluster configuration was found.
  */
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +37,7 @@ int main(int argc, char **argv)
     struct buf text = BUF_EMPTY;
     enum options_action action;
     if (options_read(&options, argc, argv, environ, &action, &error) != EA_OK) {
-        fputs(options.warnings, stderr); /* a misspelt variable is what may be missing */
+        fputs(options.warnings, stderr); /* A warning about a misspelled variable may explain the error. */
         return print_error(&error);
     }
     if (action == OPTIONS_HELP) {

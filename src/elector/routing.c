@@ -10,8 +10,8 @@
 #define LABEL           "election-agent/pod-uid"
 #define CALL_TIMEOUT_US INT64_C(5000000)
 #define RETRY_US        INT64_C(2000000)
-#define REPAIR_US \
-    INT64_C(500000) /* limits the write rate if another controller keeps resetting the selector */
+/* The minimum time between patches, in case another controller keeps resetting the selector. */
+#define REPAIR_US INT64_C(500000)
 
 #define FIX_POD_ACCESS     "grant the service account get and patch on pods"
 #define FIX_POD_NAME       "set POD_NAME to the name of the pod"
@@ -23,15 +23,15 @@ struct routing {
     struct loop *loop;
     struct kube_request request;
     struct loop_timer timer;
-    struct mono next_at;       /* no request starts earlier */
-    struct kube_watch *watch;  /* only while this pod leads */
-    json_t *uid;               /* of the pod; NULL until it was read */
-    json_t *labels;            /* of the pod */
-    json_t *version;           /* of the Service; NULL while the Service is unknown or missing */
-    json_t *selector;          /* of the Service */
-    struct error logged_error; /* the last one that was logged */
-    bool busy;                 /* `request` is in progress */
-    bool routed;               /* the Service has selected this pod during this leadership */
+    struct mono next_at;      /* The earliest time for the next request. */
+    struct kube_watch *watch; /* Watches the Service. NULL unless this pod leads. */
+    json_t *uid;              /* The pod's UID. NULL until the pod has been read. */
+    json_t *labels;           /* The pod's labels. */
+    json_t *version;  /* The Service's resourceVersion. NULL while the Service is unknown or missing. */
+    json_t *selector; /* The Service's selector. */
+    struct error logged_error; /* The last logged error, to suppress repeats. */
+    bool busy;                 /* `request` is in progress. */
+    bool routed;               /* The Service has selected this pod during the current leadership. */
 };
 
 static json_t *at(const json_t *object, const char *part, const char *key)
@@ -70,7 +70,7 @@ static void retry_later(struct routing *r)
     r->next_at = mono_add_us(loop_now(r->loop), us > RETRY_US ? us : RETRY_US);
 }
 
-/* Sends a GET, or a PATCH if there is a `patch`, whose reference it takes. */
+/* Sends a GET, or a PATCH if `patch` is not NULL. Takes ownership of `patch`. */
 static void send_request(struct routing *r, const char *what, const char *resource, const char *name,
                          json_t *patch, void (*done)(struct kube_request *request))
 {
@@ -83,7 +83,8 @@ static void send_request(struct routing *r, const char *what, const char *resour
                                        .path = str_of(path),
                                        .body = str_of(body),
                                        .deadline = mono_add_us(loop_now(r->loop), CALL_TIMEOUT_US),
-                                       .no_retry = true, /* leadership is checked before each attempt */
+                                       /* on_timer() retries, after checking that the pod still leads. */
+                                       .no_retry = true,
                                        .done = done,
                                        .user = r};
     kube_send(r->options.kube, &r->request);
@@ -130,7 +131,10 @@ static void label_pod(struct routing *r)
 
 /* --- the Service's selector --- */
 
-/* Other keys stay, so that deployment tools see no difference, unless they would exclude this pod. */
+/*
+ * Returns the merge patch that makes the selector match only this pod. It removes other keys only if they
+ * would exclude this pod, so that deployment tools see no drift.
+ */
 static json_t *selector_changes(const struct routing *r)
 {
     json_t *changes = json_object();
@@ -148,14 +152,14 @@ static json_t *selector_changes(const struct routing *r)
     return changes;
 }
 
-/* The watch delivers the new state of the Service. */
+/* Ignores the response body, because the watch delivers the Service's new state. */
 static void on_patched(struct kube_request *request)
 {
     struct routing *r = request->user;
     r->busy = false;
     r->next_at = mono_add_us(loop_now(r->loop), REPAIR_US);
     if (request->err == EA_HELD && r->watch != NULL) {
-        kube_watch_relist(r->watch); /* the watch may have stalled */
+        kube_watch_relist(r->watch); /* The conflict may mean that the watch has stalled. */
     } else if (request->err != EA_OK && request->err != EA_HELD) {
         report(r, &request->error, FIX_SERVICE_ACCESS, FIX_SERVICE_NAME);
         retry_later(r);

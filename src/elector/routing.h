@@ -1,9 +1,11 @@
 /*
- * Points a Service at the leader's pod (--service). Loop thread.
+ * Points a Service at the leader's pod (--service). The caller owns the struct routing, and uses it on the
+ * loop's thread.
  *
- * Each sidecar labels its own pod once with the pod's UID. The leader watches the Service and keeps that label in its
- * selector. One selector matches one pod, so a former leader needs no cleanup. Each write is conditional on the
- * Service's resourceVersion, so a delayed write of a former leader cannot replace its successor's.
+ * Each sidecar labels its own pod once with the pod's UID. The leader watches the Service and keeps that
+ * label in its selector. One selector matches one pod, so a former leader needs no cleanup. Each write is
+ * conditional on the Service's resourceVersion, so a delayed write of a former leader cannot replace its
+ * successor's.
  */
 #pragma once
 
@@ -13,10 +15,11 @@ struct routing;
 
 struct routing_options {
     struct kube *kube;
-    const char *ns; /* the strings outlive the routing */
+    const char *ns; /* The strings must outlive the struct routing. */
     const char *pod;
     const char *service;
-    bool (*leads)(void *user); /* called just before each write to the Service; must not call the routing */
+    /* Called just before each write to the Service. Must not call routing functions. */
+    bool (*leads)(void *user);
     void *user;
 };
 

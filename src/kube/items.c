@@ -1,18 +1,14 @@
 /*
- *              '[' behind the key "items"                 '{'
- *   shell ──────────────────────────────────► between ◄────────► in an object
- *         ◄──────────────────────────────────
- *                          ']'
- *
- * Only brackets and strings are followed here; whether it is JSON is said by jansson, of each object and of the shell.
+ * Finds the boundaries of list items by tracking only brackets and strings. jansson then validates each item
+ * and the envelope.
  */
 #include "kube/items.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define ROOT_DEPTH  1 /* depth inside the document's own braces */
-#define ITEMS_DEPTH 2 /* depth inside the array of items */
+#define ROOT_DEPTH  1 /* The nesting depth directly inside the root object. */
+#define ITEMS_DEPTH 2 /* The nesting depth directly inside the array "items". */
 
 void kube_items_init(struct kube_items *items)
 {
@@ -28,7 +24,7 @@ void kube_items_fini(struct kube_items *items)
 enum err kube_json_parse(struct str text, json_t **out, struct error *error)
 {
     json_error_t at;
-    /* Messages of crashed programs and annotations are anybody's bytes, NUL among them. */
+    /* Allow NUL, because annotations and the messages of crashed containers can contain any character. */
     *out = json_loadb(text.p, text.n, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &at);
     if (*out != NULL) {
         return EA_OK;
@@ -36,7 +32,7 @@ enum err kube_json_parse(struct str text, json_t **out, struct error *error)
     return error_set_str(error, EA_PROTOCOL, "the API server's response is not valid JSON", str_of(at.text));
 }
 
-/* Keeps bytes where they belong; between two items they are commas and spaces, which nobody needs. */
+/* Appends bytes to the current item or to the envelope. Commas and spaces between items are discarded. */
 static enum err store_bytes(struct kube_items *items, const char *from, const char *to, struct error *error)
 {
     size_t n = (size_t)(to - from);
@@ -63,7 +59,7 @@ static enum err invalid_list(struct error *error)
     return error_set(error, EA_PROTOCOL, "the API server's response is not a list of objects");
 }
 
-/* Passes over a string; the byte behind it, or `end` if it does not end here. */
+/* Returns the position after the closing quote, or `end` if the string continues in the next chunk. */
 static const char *skip_string(struct kube_items *items, const char *at, const char *end)
 {
     for (; at < end; at++) {
@@ -94,7 +90,9 @@ static enum err finish_item(struct kube_items *items, bool (*on_item)(void *arg,
     return err;
 }
 
-/* A bracket opens. Between items only an object may, and only behind a comma. */
+/*
+ * Returns false if the bracket is too deep or not allowed here. Items must be objects, separated by commas.
+ */
 static bool open_bracket(struct kube_items *items, char bracket)
 {
     if (items->depth == KUBE_DEPTH_MAX ||
@@ -106,7 +104,7 @@ static bool open_bracket(struct kube_items *items, char bracket)
 }
 
 struct items_cursor {
-    const char *from; /* not kept yet */
+    const char *from; /* The first byte that store_bytes() has not received yet. */
     const char *at;
     const char *end;
 };
@@ -138,12 +136,12 @@ static enum err feed_close(struct kube_items *items, struct items_cursor *cursor
     if (items->depth == 0) {
         return invalid_list(error);
     }
-    if (items->in_items && items->depth == ITEMS_DEPTH) { /* of the list */
+    if (items->in_items && items->depth == ITEMS_DEPTH) { /* This bracket closes the array "items". */
         items->in_items = false;
         cursor->from = cursor->at;
     }
     cursor->at++;
-    if (items->in_items && items->depth == ITEMS_DEPTH + 1) { /* of an item */
+    if (items->in_items && items->depth == ITEMS_DEPTH + 1) { /* This brace closes an item. */
         err = store_bytes(items, cursor->from, cursor->at, error);
         cursor->from = cursor->at;
         if (err == EA_OK) {
@@ -158,7 +156,7 @@ static enum err feed_quote(struct kube_items *items, struct items_cursor *cursor
 {
     enum err err = EA_OK;
     bool outermost = items->depth == ROOT_DEPTH;
-    if (!items->in_string) { /* it opens */
+    if (!items->in_string) { /* This is an opening quote. */
         if (items->in_items && items->depth == ITEMS_DEPTH) {
             return invalid_list(error);
         }
@@ -186,7 +184,7 @@ enum err kube_items_feed(struct kube_items *items, struct str bytes,
 {
     enum err err = EA_OK;
     assert(error != NULL);
-    if (bytes.n == 0) { /* and perhaps no pointer either */
+    if (bytes.n == 0) { /* bytes.p may be NULL, which must not be used in arithmetic. */
         return EA_OK;
     }
     struct items_cursor cursor = {bytes.p, bytes.p, bytes.p + bytes.n};

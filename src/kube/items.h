@@ -1,7 +1,10 @@
 /*
- * Takes the JSON text of a list apart while it arrives: each element of the top-level array "items" becomes an object
- * of its own, the rest (kind, metadata) is kept as a small document with an empty array. So a list of 50 MB never is in
- * memory at once, and no turn of the loop decodes more than what has just arrived. Deciding code.
+ * An incremental parser for Kubernetes list responses. It parses each element of the top-level array "items"
+ * as soon as that element is complete. The rest of the document (kind and metadata) is called the envelope,
+ * and is parsed at the end. A large list is therefore never in memory at once, and a loop iteration decodes
+ * only the bytes that have just arrived.
+ *
+ * Pure logic. The caller owns the struct and uses it on one thread.
  */
 #pragma once
 
@@ -11,36 +14,45 @@
 #include "base/error.h"
 #include "base/str.h"
 
-/* etcd takes no object above 1.5 MiB; JSON of one can be larger than its protobuf. */
+/* etcd limits an object to 1.5 MiB of protobuf, and its JSON form can be larger. */
 #define KUBE_ITEM_BYTES_MAX     ((size_t)4 * 1024 * 1024)
 #define KUBE_ENVELOPE_BYTES_MAX ((size_t)64 * 1024)
 #define KUBE_DEPTH_MAX          64
 
 struct kube_items {
-    struct buf item;      /* of the object that is arriving */
-    struct buf envelope;  /* the document without its items */
-    unsigned depth;       /* of open brackets */
-    bool in_items;        /* inside the array "items" */
-    bool after_item;      /* there, and a comma must come before the next */
-    bool in_string;       /* inside a string */
-    bool in_escape;       /* behind its backslash */
-    bool after_items_key; /* the last string of the outermost object was "items" */
-    size_t string_at;     /* where in the shell that string began */
-    size_t n;             /* objects told so far */
+    struct buf item;     /* The text received so far of the current item. */
+    struct buf envelope; /* The text of the document without its items. */
+    unsigned depth;      /* The number of open braces and brackets. */
+    bool in_items;       /* The parser is inside the array "items". */
+    bool after_item;     /* An item has ended, so a comma must precede the next one. */
+    bool in_string;
+    bool in_escape;       /* The previous character was a backslash in a string. */
+    bool after_items_key; /* The last string of the root object was "items". */
+    size_t string_at;     /* The offset of that string in `envelope`. */
+    size_t n;             /* The number of items parsed so far. */
 };
 
-/* Before the first byte of each document; fini frees what has come. */
+/* Call kube_items_init() before each document, and kube_items_fini() after it. */
 void kube_items_init(struct kube_items *items);
 void kube_items_fini(struct kube_items *items);
 
-/* Calls `on_item` for each object that is complete with these bytes; the object is valid during the call. False from
- * `on_item` ends it, with *error set there; else EA_PROTOCOL for what is no JSON, EA_TOO_LARGE over a bound. */
+/*
+ * Parses the next bytes, and calls on_item for each item that they complete. The object is valid only during
+ * that call. To stop parsing, on_item sets *error and returns false. Returns EA_PROTOCOL for invalid JSON and
+ * EA_TOO_LARGE if a limit is exceeded.
+ */
 enum err kube_items_feed(struct kube_items *items, struct str bytes,
                          bool (*on_item)(void *arg, json_t *object), void *arg,
                          struct error *error) EA_MUST_CHECK;
 
-/* After the last byte: the document without its items; json_decref() it. EA_PROTOCOL if it is not complete. */
+/*
+ * Call this after the last byte. Returns the envelope, which the caller releases with json_decref(), or
+ * EA_PROTOCOL if the document is incomplete.
+ */
 enum err kube_items_end(struct kube_items *items, json_t **envelope, struct error *error) EA_MUST_CHECK;
 
-/* Parses one document strictly: no duplicate keys, bounded depth. EA_PROTOCOL with `what` and where. */
+/*
+ * Parses one complete JSON document. Returns EA_PROTOCOL if it is invalid, too deeply nested or has duplicate
+ * keys.
+ */
 enum err kube_json_parse(struct str text, json_t **out, struct error *error) EA_MUST_CHECK;

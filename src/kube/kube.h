@@ -1,12 +1,13 @@
 /*
- * A client of the Kubernetes API server: requests with deadlines, retries and bounded answers.
+ * A client for the Kubernetes API server, with deadlines, retries and limits on response sizes. Lists and
+ * watches (watch.h), Leases (lease.h), the status of one pod (pod.h) and GetPods (pods/pods.h) are built on
+ * it. src/kube/client holds the HTTP transport, and src/kube/auth the configuration and credentials.
  *
- * It runs on one event loop and makes no threads: libcurl's multi interface works on the loop's sockets and timers,
- * host names are looked up by net/dns.h. Everything is called on the loop's thread, callbacks too. On top of it:
- * kube/watch.h (lists in pages, watches), kube/lease.h (Lease objects), kube/pods/pods.h (GetPods).
+ * The client runs libcurl on one event loop and starts no threads of its own. All functions and callbacks run
+ * on that loop's thread.
  *
- * A kube_request is the caller's memory from kube_send() until its `done` is called, exactly once, or until
- * kube_cancel(); `done` is never called inside kube_send().
+ * The caller owns each kube_request, and must keep it valid from kube_send() until `done` or kube_cancel().
+ * `done` is called once, and never from inside kube_send().
  */
 #pragma once
 
@@ -23,101 +24,130 @@
 struct kube;
 struct kube_transfer;
 
-/* Where a pod finds `token`, `ca.crt` and `namespace`; the variable names another place (a projected volume). */
+/*
+ * The directory with a pod's `token`, `ca.crt` and `namespace` files. The environment variable overrides it,
+ * for example for a projected volume.
+ */
 #define KUBE_SERVICE_ACCOUNT          "/var/run/secrets/kubernetes.io/serviceaccount"
 #define KUBE_SERVICE_ACCOUNT_VARIABLE "KUBERNETES_SERVICE_ACCOUNT_DIR"
 
-/* Names of objects are DNS names, those of namespaces DNS labels. */
+/* An object's name is a DNS name, and a namespace is a DNS label. */
 #define KUBE_NAME_BYTES_MAX      253
 #define KUBE_NAMESPACE_BYTES_MAX 63
 
-/* The pod's service account, if there is one, comes before the kubeconfig. */
+/*
+ * Where the configuration comes from: a kubeconfig file, the pod's service account, or the first of pod and
+ * file that exists.
+ */
 enum kube_access_from { KUBE_FROM_FILE, KUBE_FROM_POD, KUBE_FROM_POD_OR_FILE };
 
 struct kube_options {
     struct loop *loop;
-    /* NAME=value, ended by NULL; NULL: the process's own. Read during kube_open() only. */
+    /*
+     * A NULL-terminated array of NAME=value, read only during kube_open(). NULL selects the process's
+     * environment.
+     */
     const char *const *env;
     enum kube_access_from from;
-    const char *kubeconfig; /* NULL: $KUBECONFIG (a list is merged, first value wins), else ~/.kube/config */
-    const char *user_agent; /* NULL: "election-agent" */
+    /*
+     * If NULL, the files in $KUBECONFIG are merged (the first value applies), or else ~/.kube/config is read.
+     */
+    const char *kubeconfig;
+    const char *user_agent; /* Defaults to "election-agent". */
 };
 
 /*
- * Reads the configuration; connects to nothing yet. EA_NOT_ENABLED: there is no cluster configuration, and `error`
- * says where it was looked for. EA_CONFIG: there is one, and what is wrong with it.
+ * Reads the configuration, without connecting. Returns EA_NOT_ENABLED if no cluster configuration was found,
+ * and EA_CONFIG if it is invalid.
  */
 enum err kube_open(struct kube **out, const struct kube_options *options, struct error *error) EA_MUST_CHECK;
 
-/* No request or watch may be left. The memory ends with the last handle, in one of the loop's next turns (which
- * loop_free() runs). */
+/*
+ * All requests must be complete or canceled, and all watches stopped, before this call. The memory is freed
+ * in a later loop iteration, at the latest in loop_free().
+ */
 void kube_close(struct kube *kube);
 
-/* Of the pod or of the kubeconfig's context ("default" if that does not say); NULL: the pod's volume has none. */
+/*
+ * Returns the pod's namespace or that of the kubeconfig's context, which defaults to "default". Returns NULL
+ * if the service account's volume has no namespace file.
+ */
 const char *kube_namespace(const struct kube *kube);
 
-/* "https://10.0.0.1:443", for people. */
+/* Returns the server's URL for use in messages, such as "https://10.0.0.1:443". */
 const char *kube_server(const struct kube *kube);
 
-/* That it runs on. */
 struct loop *kube_loop(const struct kube *kube);
 
 /* The body of KUBE_PATCH is a JSON merge patch (RFC 7386). */
 enum kube_method { KUBE_GET, KUBE_POST, KUBE_PUT, KUBE_PATCH };
 
-#define KUBE_BODY_BYTES   ((size_t)4 * 1024 * 1024) /* default bound; an object has at most 1.5 MiB in etcd */
+/* The default limit for a response. etcd limits an object to 1.5 MiB. */
+#define KUBE_BODY_BYTES   ((size_t)4 * 1024 * 1024)
 #define KUBE_REASON_BYTES 48
 
 struct kube_request {
-    /* --- the question: set by the caller, zeroed before --- */
+    /* --- input: the caller zeroes the struct, then sets these --- */
     enum kube_method method;
-    const char *what; /* verb and resource, "list pods": begins every error; must outlive the request */
-    struct str path;  /* with query, percent-encoded: "/api/v1/namespaces/x/pods?limit=500"; copied */
-    struct str body;  /* JSON; copied */
-    size_t response_bytes_max; /* 0: KUBE_BODY_BYTES */
-    struct mono deadline;      /* all attempts together; MONO_NEVER: none */
-    bool no_retry;             /* never tried again */
-    /* Takes the body of a 2xx answer as it arrives, instead of `response`; once with no bytes, when its head is there.
-     * Called inside the transfer: must not call the client. False ends the request with `err` and `error` as set here. */
+    const char *what; /* The prefix of error messages, such as "list pods". Must outlive the request. */
+    struct str path;  /* Percent-encoded path and query. kube_send() copies it. */
+    struct str body;  /* JSON text. kube_send() copies it. */
+    size_t response_bytes_max; /* 0 selects KUBE_BODY_BYTES. */
+    struct mono deadline;      /* Covers all attempts together. May be MONO_NEVER. */
+    bool no_retry;
+    /*
+     * Optional. Receives the body of a 2xx response as it arrives, in which case `response` stays empty. The
+     * first call has no bytes and marks the end of the headers. It runs inside libcurl, so it must not call
+     * the client. To abort the request, it sets `err` and `error` and returns false.
+     */
     bool (*on_body)(struct kube_request *request, struct str bytes);
     void (*done)(struct kube_request *request);
     void *user;
 
     /*
-     * --- the answer ---
+     * The result, which is set before `done` is called:
      *
-     * EA_OK            2xx
-     * EA_DENIED        403                 EA_UNAUTHENTICATED  401, also with a fresh credential
-     * EA_NOT_FOUND     404                 EA_HELD             409: `reason` is AlreadyExists or Conflict
-     * EA_INVALID       400, 405, 415, 422  EA_EXHAUSTED        429, until the deadline
-     * EA_UNAVAILABLE   5xx, until the deadline; also 410 (`status` tells: list again) and other answers
-     * EA_TIMEOUT       the deadline        EA_IO               no connection, or it broke
-     * EA_TOO_LARGE     more than response_bytes_max
+     *   EA_OK               2xx
+     *   EA_UNAUTHENTICATED  401, even after reloading the credential
+     *   EA_DENIED           403
+     *   EA_NOT_FOUND        404
+     *   EA_HELD             409; `reason` is AlreadyExists or Conflict
+     *   EA_INVALID          400, 405, 415 or 422
+     *   EA_EXHAUSTED        429 on the last attempt
+     *   EA_UNAVAILABLE      5xx on the last attempt, 410 (list again), or any other status
+     *   EA_TIMEOUT          the deadline passed
+     *   EA_IO               the connection failed
+     *   EA_TOO_LARGE        the response exceeds response_bytes_max
      *
-     * `error` is "<what>: " and the API server's own words (Status.message).
+     * `error` contains `what`, followed by the API server's message.
      */
     enum err err;
-    int status;                     /* of HTTP; 0: none */
-    char reason[KUBE_REASON_BYTES]; /* Status.reason; empty if none */
-    int64_t retry_after_us;         /* the API server wants no other before; 0: it did not say */
+    int status;                     /* The HTTP status, or 0 if there was no response. */
+    char reason[KUBE_REASON_BYTES]; /* The field `reason` of the API server's Status object, or empty. */
+    int64_t retry_after_us;         /* The delay from the Retry-After header, or 0. */
     struct error error;
-    struct str response; /* valid during `done` */
-    /* A write was sent and its outcome is not known, at least in one attempt: it may have been done. Then 409
-     * and 404 may be our own doing. */
+    struct str response; /* The body. Valid only during `done`. */
+    /*
+     * Some attempt sent a write whose outcome is unknown. A 409 or 404 on a later attempt may then have been
+     * caused by that write.
+     */
     bool maybe_applied;
 
-    /* --- the client's --- */
+    /* --- private to the client --- */
     struct kube_transfer *transfer;
 };
 
 /*
- * Tries again on 429 and 5xx (Retry-After, else a growing jittered pause), on failed connections, and, for GET, on
- * broken ones, until the deadline.
+ * Sends the request. Until the deadline, it is retried with backoff after 429, 5xx and failures to connect. A
+ * GET is also retried if the connection breaks.
  */
 void kube_send(struct kube *kube, struct kube_request *request);
 
-/* `done` is not called any more. Harmless if it was, or if the request was never sent. A write may have been done. */
+/*
+ * Cancels the request without calling `done`. A write may already have been applied. Does nothing if the
+ * request is complete or was never sent.
+ */
 void kube_cancel(struct kube *kube, struct kube_request *request);
 
-/* Appends s as one path segment or query value. */
+/* Appends `s`, percent-encoded, for use as a path segment or query value. */
 void kube_escape(struct buf *out, struct str s);

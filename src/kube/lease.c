@@ -11,11 +11,11 @@
 #define PATH "/apis/" API "/namespaces/"
 
 #define MARGIN_S 1
-#define MARGIN_ANNOTATION \
-    "election-agent/holder-counts-on" /* "15s from 2026-01-01T12:00:00.123456Z", its renewTime */
-#define MARGIN_BYTES 64
-#define UNLIMITED_S \
-    INT32_MAX /* as good as "as long as it exists", for programs that take no duration for 0 s */
+/* Its value is the duration without the margin, and the renewTime: "15s from 2026-01-01T12:00:00.123456Z". */
+#define MARGIN_ANNOTATION "election-agent/holder-counts-on"
+#define MARGIN_BYTES      64
+/* Stored for a Lease that does not expire, because other programs treat a missing duration as expired. */
+#define UNLIMITED_S INT32_MAX
 
 static const char *const preserved_metadata[] = {"labels", "annotations", "ownerReferences", "finalizers"};
 static const char *const spec_known[] = {"holderIdentity", "leaseDurationSeconds", "leaseTransitions",
@@ -46,7 +46,7 @@ void kube_lease_copy(struct kube_lease *to, const struct kube_lease *from)
 
 /* --- metadata --- */
 
-/* metadata[key], made if need be. */
+/* Returns metadata[key], which is created with make() if it is missing. */
 static json_t *meta_part(struct kube_lease *lease, const char *key, json_t *(*make)(void))
 {
     if (lease->meta == NULL) {
@@ -110,7 +110,7 @@ struct str kube_lease_owner(const struct kube_lease *lease)
     return str_from(NULL, 0);
 }
 
-/* --- the second that others wait longer --- */
+/* --- the one-second margin on the duration (see lease.h) --- */
 
 static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
 {
@@ -119,8 +119,10 @@ static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
     (void)snprintf(out, MARGIN_BYTES, "%ds from %s", (int)lease->duration_s, time);
 }
 
-/* From what the object says to what its holder counts on. Who writes without knowing the annotation leaves it as it is,
- * and changes renewTime. */
+/*
+ * Converts the stored duration to the one that the holder relies on. The margin is subtracted only if the
+ * annotation matches renewTime, because other programs change renewTime and leave a stale annotation.
+ */
 static void remove_margin(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
@@ -135,7 +137,7 @@ static void remove_margin(struct kube_lease *lease)
     }
 }
 
-/* And back, in a copy that is about to be written. */
+/* The inverse of remove_margin(). Modifies `lease`, so pass a copy. */
 static void add_margin(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
@@ -152,7 +154,10 @@ static void add_margin(struct kube_lease *lease)
 
 /* --- from JSON --- */
 
-/* A text of the object; one that is not there is empty. A NUL, which no name has, becomes a DEL, which none has either. */
+/*
+ * Copies a string field. A missing field becomes an empty string. An embedded NUL becomes DEL, so that the
+ * result is not truncated and cannot equal a valid name.
+ */
 static bool get_text(const json_t *object, const char *key, char *out, size_t cap)
 {
     const json_t *value = json_object_get(object, key);
@@ -307,7 +312,8 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out)
     json_t *doc =
         json_pack("{s:s, s:s, s:o, s:o}", "apiVersion", API, "kind", "Lease", "metadata", meta, "spec", spec);
     char *text = json_dumps(doc, JSON_COMPACT);
-    assert(text != NULL); /* all of it is UTF-8: it came from JSON, or from checked names */
+    /* Encoding cannot fail, because every string came from JSON or a validated name and is UTF-8. */
+    assert(text != NULL);
     buf_add_str(out, str_of(text));
     mem_free(text);
     json_decref(doc);
@@ -332,10 +338,10 @@ static void on_response(struct kube_request *request)
             call->err = kube_lease_decode(&call->lease, doc, &call->error);
             json_decref(doc);
         }
-        /* It was done, whatever we make of the answer. */
+        /* A successful write has been applied even if its response cannot be decoded. */
         call->maybe_applied = call->maybe_applied || (call->err != EA_OK && request->method != KUBE_GET);
     }
-    json_t *meta = call->lease.meta; /* the call may be used again, or be gone, afterwards */
+    json_t *meta = call->lease.meta; /* Save these pointers, because `done` may reuse or free the call. */
     json_t *rest = call->lease.rest;
     call->done(call);
     json_decref(meta);
@@ -406,6 +412,7 @@ struct kube_lease_watch {
     struct loop_task free_task;
 };
 
+/* Skips a Lease that cannot be decoded, such as one from another program with an oversized holder. */
 static void on_event(void *user, enum kube_event event, json_t *object)
 {
     struct kube_lease_watch *w = user;
@@ -416,7 +423,7 @@ static void on_event(void *user, enum kube_event event, json_t *object)
     } else if (kube_lease_decode(&lease, object, &error) == EA_OK) {
         w->options.on_event(w->options.user, event, &lease);
         kube_lease_fini(&lease);
-    } /* what is no Lease (a holder longer than any of ours) is not ours to judge */
+    }
 }
 
 struct kube_lease_watch *kube_lease_watch_start(struct kube *kube,

@@ -1,3 +1,4 @@
+/* Lists a collection page by page. See struct kube_list in watch.h. */
 #include <assert.h>
 #include <string.h>
 
@@ -44,7 +45,7 @@ static bool on_body(struct kube_request *request, struct str bytes)
     return request->err == EA_OK;
 }
 
-/* The frame around the items: the version, and whether there is more. */
+/* Reads the list's resourceVersion and the `continue` token for the next page. */
 static enum err read_envelope(struct kube_list *list, bool *more)
 {
     json_t *envelope;

@@ -6,11 +6,14 @@
 #include "base/mem.h"
 #include "kube/items.h"
 
-#define DEFAULT_GRACE_S 30 /* of pods that don't say */
+#define DEFAULT_GRACE_S 30 /* Used if the pod specifies no grace period. */
 #define GRACE_MAX_S     86400
 #define US_PER_S        INT64_C(1000000)
 
-/* A kubelet says Failed or Succeeded before all containers have ended, if it is in a hurry. */
+/*
+ * The phase is not enough, because a kubelet can report Failed or Succeeded while containers are still
+ * running.
+ */
 static bool has_terminated(const json_t *pod)
 {
     const json_t *status = json_object_get(pod, "status");

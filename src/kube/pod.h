@@ -1,5 +1,6 @@
 /*
- * A pod, as far as elections look: whether it still lives. Loop thread.
+ * Reads the status of one pod, so that the elector can check whether a candidate is alive and its application
+ * works. The caller owns the structs. All functions run on the client's loop thread.
  */
 #pragma once
 
@@ -12,10 +13,10 @@
 /* The state of a pod's application, as the kubelet reports it. */
 struct kube_application {
     bool failing;
-    char container[KUBE_NAMESPACE_BYTES_MAX + 1]; /* the first one that is failing, */
-    char reason[KUBE_REASON_BYTES];               /* and its reason, such as ImagePullBackOff */
-    int64_t restarts;                             /* sum over the application's containers */
-    bool unknown_container;                       /* the pod has no container of the requested name */
+    char container[KUBE_NAMESPACE_BYTES_MAX + 1]; /* The first failing container. */
+    char reason[KUBE_REASON_BYTES];               /* The reason for its failure, such as ImagePullBackOff. */
+    int64_t restarts;       /* The total restart count of the application's containers. */
+    bool unknown_container; /* The pod has no container with the requested name. */
 };
 
 /*
@@ -24,10 +25,10 @@ struct kube_application {
  */
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out);
 
-/* GETs a pod and tells whether it still lives. */
+/* A GET request for one pod. The caller sets the first four members, and the others hold the result. */
 struct kube_pod_call {
     struct mono deadline;
-    const char *container; /* see kube_pod_read_application() */
+    const char *container; /* See kube_pod_read_application(). */
     void (*done)(struct kube_pod_call *call);
     void *user;
 
@@ -36,9 +37,9 @@ struct kube_pod_call {
     int64_t retry_after_us;
     struct error error;
     char uid[KUBE_UID_BYTES];
-    bool terminating; /* has a deletion timestamp */
-    bool terminated;  /* Failed or Succeeded, and no container runs: none ever will */
-    int64_t grace_us; /* in which its containers end once they are told to */
+    bool terminating; /* The pod has a deletion timestamp. */
+    bool terminated;  /* The phase is Failed or Succeeded, and no container is running. */
+    int64_t grace_us; /* The pod's termination grace period. */
     struct kube_application application;
 
     struct kube *kube;

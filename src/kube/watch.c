@@ -1,14 +1,12 @@
 /*
- *                      ┌──────────────── 410 Gone ────────────────┐
- *                      ▼                                          │
- *   start ──────► LISTING ──all pages──► STREAMING ◄──────────────┤
- *                   │  ▲                    │  the stream ended   │
- *             failed│  │ not synced         ▼                     │
- *                   └► PAUSING ◄────── failed                     │
- *                        └──────── synced ────────────────────────┘
+ * The states of a watch:
  *
- * Bytes of the stream are stored while curl gives them and told at the end of the turn, a line an event, so that
- * on_event may do as it likes.
+ *   LISTING    reads all pages. Next is STREAMING.
+ *   STREAMING  reads one event per line. It reconnects when the stream ends, and lists again on 410 Gone.
+ *   PAUSING    follows a failure. Next is STREAMING, or LISTING if the last list is no longer usable.
+ *
+ * Data is buffered inside libcurl's callback and delivered at the end of the loop iteration, so that on_event
+ * can call any client function.
  */
 #include "kube/watch.h"
 
@@ -19,12 +17,14 @@
 #include "base/sm.h"
 #include "kube/client/internal.h"
 
-#define STREAM_S        300 /* asked of the server; a fifth more or less */
-#define STREAM_GRACE_S  20  /* it should have ended by then */
-#define LIST_MS         60000
-#define STREAM_MIN_MS   1000 /* a stream that lived less counts as a failure, or we would ask without end */
-#define STATUS_GONE     410
-#define RELIST_AFTER_MS 30000 /* who restores etcd stops the API server for longer */
+#define STREAM_S       300 /* The average timeoutSeconds of a stream. Each request varies it by up to 20%. */
+#define STREAM_GRACE_S 20  /* How much longer the client waits for the server to end the stream. */
+#define LIST_MS        60000
+/* A shorter stream counts as a failure, which prevents a tight reconnect loop. */
+#define STREAM_MIN_MS 1000
+#define STATUS_GONE   410
+/* List again after an outage this long. Restoring etcd takes longer than this. */
+#define RELIST_AFTER_MS 30000
 
 enum { LISTING, STREAMING, PAUSING, STOPPED, WATCH_STATES };
 
@@ -37,22 +37,22 @@ static const struct sm_state states[WATCH_STATES] = {
 
 struct kube_watch {
     struct kube *kube;
-    struct kube_watch_options options; /* strings are the watch's own */
+    struct kube_watch_options options; /* The watch owns its copies of the path and selectors. */
     struct sm sm;
     struct kube_list list;
     struct kube_request request;
-    struct buf bytes; /* of the stream, not yet told */
-    json_t *added;    /* of the list, not yet told; NULL: none */
+    struct buf bytes; /* Stream data that has not been delivered yet. */
+    json_t *added;    /* Listed objects that have not been delivered yet, or NULL. */
     struct loop_task deliver_task;
     struct loop_task free_task;
     struct loop_timer pause;
-    struct mono opened; /* the present stream's head came; 0: not yet */
-    bool open_pending;  /* ... and this is to be told */
+    struct mono opened; /* When the current stream's headers arrived, or 0. */
+    bool open_pending;  /* The headers have arrived, and deliver_stream() has not handled that yet. */
     bool synced;
-    bool broken;              /* and that was told, */
-    struct mono broken_since; /* then */
-    bool needs_relist;        /* the stream said 410, or somebody knows better */
-    unsigned failures;        /* in a row */
+    bool broken; /* KUBE_BROKEN was reported, and the watch has not recovered. */
+    struct mono broken_since;
+    bool needs_relist; /* Set by a 410 Gone or by kube_watch_relist(). */
+    unsigned failures; /* Consecutive failures, for the backoff. */
     char version[KUBE_VERSION_BYTES];
     struct error error;
 };
@@ -72,7 +72,7 @@ static void emit(struct kube_watch *w, enum kube_event event, json_t *object)
     }
 }
 
-/* --- failing --- */
+/* --- failures --- */
 
 static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
@@ -120,7 +120,7 @@ static void mark_restored(struct kube_watch *w)
 
 /* --- the list --- */
 
-/* Inside the transfer: kept, and told at the end of the turn. */
+/* Runs inside libcurl, so it only buffers the object for delivery at the end of the loop iteration. */
 static bool on_listed(struct kube_list *l, json_t *object)
 {
     struct kube_watch *w = l->user;
@@ -152,7 +152,8 @@ static void on_list_done(struct kube_list *l)
     if (is_stopped(w)) {
         return;
     }
-    if (l->status == STATUS_GONE && w->failures == 0) { /* between two pages */
+    /* The list expired between two pages. Restart it without a delay once. */
+    if (l->status == STATUS_GONE && w->failures == 0) {
         w->failures = 1;
         start_list(w);
         return;
@@ -163,7 +164,10 @@ static void on_list_done(struct kube_list *l)
     }
     memcpy(w->version, l->version, sizeof w->version);
     w->synced = true;
-    /* Of a server that calls each list's version gone at once only a stream that lives is a success. */
+    /*
+     * After a forced list, keep the failure count until a stream works. Otherwise a server that rejects every
+     * version with 410 would be listed in a tight loop.
+     */
     w->failures = w->needs_relist ? w->failures : 0;
     w->needs_relist = false;
     mark_restored(w);
@@ -182,7 +186,7 @@ static void start_list(struct kube_watch *w)
         .selector = w->options.selector,
         .field = w->options.field,
         .deadline = mono_add_ms(loop_now(loop), LIST_MS),
-        .no_retry = true, /* how it is tried again is decided here, and told */
+        .no_retry = true, /* The watch does its own retries, so that it can report failures. */
         .item = on_listed,
         .done = on_list_done,
         .user = w,
@@ -204,7 +208,7 @@ static bool set_version(struct kube_watch *w, const json_t *object)
     return true;
 }
 
-/* The stream is over with a Status object in it. */
+/* Converts an ERROR event, which contains a Status object and ends the stream. */
 static enum err read_error_event(struct kube_watch *w, const json_t *status, struct error *error)
 {
     const char *message = json_string_value(json_object_get(status, "message"));
@@ -234,7 +238,8 @@ static enum err deliver_line(struct kube_watch *w, struct str line, struct error
         err = error_set(error, EA_PROTOCOL, "%s: an event without resourceVersion", w->options.what);
     } else {
         w->failures = 0;
-        for (size_t i = 0; i < ARRAY_LENGTH(events); i++) { /* others: bookmarks, and what is not known yet */
+        /* Bookmarks and unknown event types only advance the version. */
+        for (size_t i = 0; i < ARRAY_LENGTH(events); i++) {
             if (strcmp(type, events[i].type) == 0) {
                 emit(w, events[i].event, object);
             }
@@ -248,7 +253,8 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
 {
     struct buf bytes = w->bytes;
     const char *at = bytes.p;
-    const char *end = bytes.n > 0 ? bytes.p + bytes.n : bytes.p; /* there may be no bytes, and no pointer */
+    /* bytes.p may be NULL, which must not be used in arithmetic. */
+    const char *end = bytes.n > 0 ? bytes.p + bytes.n : bytes.p;
     enum err err = EA_OK;
     w->bytes = BUF_EMPTY;
     if (w->open_pending) {
@@ -270,7 +276,7 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
         at = newline + 1;
     }
     if (err == EA_OK && !is_stopped(w) &&
-        at < end) { /* half a line; nothing came meanwhile, curl was not asked */
+        at < end) { /* Keep an incomplete line. libcurl has not run since, so w->bytes is still empty. */
         buf_add(&w->bytes, at, (size_t)(end - at));
     }
     buf_fini(&bytes);
@@ -284,7 +290,10 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
         w->opened = loop_now(kube_loop(w->kube));
         w->open_pending = true;
     }
-    /* All whole lines are told at the end of each turn: what stays is one object, and what one turn reads. */
+    /*
+     * Complete lines are delivered in every loop iteration, so the buffer holds at most one object plus the
+     * data read in one iteration.
+     */
     if (bytes.n > 2 * KUBE_ITEM_BYTES_MAX - w->bytes.n) {
         request->err = error_set(&request->error, EA_TOO_LARGE, "%s: an event has more than %zu bytes",
                                  request->what, 2 * KUBE_ITEM_BYTES_MAX);
@@ -321,7 +330,7 @@ static void on_stream_done(struct kube_request *request)
         w->needs_relist = true;
     }
     if (w->needs_relist && w->failures == 0) {
-        w->failures = 1; /* the next one in a row waits */
+        w->failures = 1; /* List immediately, but back off if the next stream fails too. */
         start_list(w);
     } else if (err != EA_OK || (request->err != EA_OK && !was_stable)) {
         fail(w, err != EA_OK ? &error : &request->error, request->retry_after_us);
@@ -352,13 +361,13 @@ static void start_stream(struct kube_watch *w)
     }
     w->opened = (struct mono){0};
     w->open_pending = false;
-    buf_clear(&w->bytes); /* an event that was cut off comes again */
+    buf_clear(&w->bytes); /* Discard a truncated event. The new stream repeats it. */
     w->request = (struct kube_request){
         .method = KUBE_GET,
         .what = w->options.what,
         .path = buf_str(&path),
         .deadline = mono_add_ms(loop_now(loop), (seconds + STREAM_GRACE_S) * 1000),
-        .no_retry = true, /* how it is tried again is decided here */
+        .no_retry = true, /* The watch does its own retries. */
         .on_body = on_bytes,
         .done = on_stream_done,
     };
@@ -366,7 +375,7 @@ static void start_stream(struct kube_watch *w)
     buf_fini(&path);
 }
 
-/* --- the end of the turn --- */
+/* --- delivery at the end of the loop iteration --- */
 
 static void run_deliver(struct loop *loop, struct loop_task *task)
 {
@@ -392,7 +401,7 @@ static void run_deliver(struct loop *loop, struct loop_task *task)
     }
 }
 
-/* --- life --- */
+/* --- starting and stopping --- */
 
 static const char *copy_optional(const char *text)
 {
@@ -411,14 +420,15 @@ struct kube_watch *kube_watch_start(struct kube *kube, const struct kube_watch_o
     w->deliver_task.run = run_deliver;
     w->pause.fire = on_retry_timer;
     sm_init(&w->sm, states, WATCH_STATES, PAUSING);
-    loop_timer_start(loop, &w->pause, loop_now(loop)); /* nothing is told inside here */
+    /* Start from a timer, so that no event is delivered inside this call. */
+    loop_timer_start(loop, &w->pause, loop_now(loop));
     return w;
 }
 
 static void run_free(struct loop *loop, struct loop_task *task)
 {
     struct kube_watch *w = CONTAINER_OF(task, struct kube_watch, free_task);
-    if (w->deliver_task.queued) { /* in the next turn it will not be */
+    if (w->deliver_task.queued) { /* The queued task still refers to the watch, so free it later. */
         loop_at_end(loop, LOOP_STAGE_FREE, &w->free_task);
         return;
     }

@@ -1,5 +1,7 @@
 /*
- * Lists in pages, and watches that keep a list true. Loop thread.
+ * Paged lists of Kubernetes objects, and watches that report every change after an initial list. The caller
+ * owns a kube_list. A watch is allocated by kube_watch_start() and released by kube_watch_stop(). All
+ * functions run on the client's loop thread.
  */
 #pragma once
 
@@ -9,90 +11,97 @@
 #include "kube/kube.h"
 
 #define KUBE_PATH_BYTES    1024
-#define KUBE_VERSION_BYTES 64 /* of a resourceVersion, which is opaque */
+#define KUBE_VERSION_BYTES 64 /* For a resourceVersion, which is an opaque string. */
 
 /*
- * A list, a page after the other. Objects are decoded one by one as their bytes arrive, so that neither memory nor a
- * turn of the loop grows with the list. The caller's memory until `done`; zero it before use.
+ * A request for all pages of a collection. Objects are decoded one at a time as they arrive, so a long list
+ * neither uses much memory nor stalls the loop. Zero the struct before use, and keep it valid until `done`.
  */
 struct kube_list {
-    /* --- the question --- */
-    const char *what; /* as kube_request.what */
-    const char *path; /* of the collection, without query; at most KUBE_PATH_BYTES; must outlive the list */
-    const char *selector; /* labelSelector, not yet escaped; NULL: all; must outlive the list */
-    const char *field;    /* fieldSelector, likewise */
-    unsigned page_size;   /* 0: KUBE_PAGE_SIZE */
-    bool no_retry;        /* no page is tried again */
+    /* --- input --- */
+    const char *what; /* The prefix of error messages, such as "list pods". */
+    /* The collection's path without a query, at most KUBE_PATH_BYTES. Must outlive the list. */
+    const char *path;
+    const char *selector; /* An optional labelSelector, not escaped. Must outlive the list. */
+    const char *field;    /* An optional fieldSelector, not escaped. Must outlive the list. */
+    unsigned page_size;   /* 0 selects KUBE_PAGE_SIZE. */
+    bool no_retry;
     struct mono deadline;
-    /* An object, valid during the call, which must not call the client. False ends the list with `error` as set
-     * there. */
+    /*
+     * Receives each object, which is valid only during the call. It must not call the client. To abort the
+     * list, it sets `error` and returns false.
+     */
     bool (*item)(struct kube_list *list, json_t *object);
     void (*done)(struct kube_list *list);
     void *user;
 
-    /* --- the answer; status 410: the list has become too old between two pages, begin anew; EA_TOO_LARGE when the objects
-     * are more than KUBE_LIST_ITEMS_MAX or KUBE_LIST_BYTES_MAX --- */
+    /*
+     * The result. Status 410 means that the list's version expired between two pages, and the caller must
+     * start again. EA_TOO_LARGE means that KUBE_LIST_ITEMS_MAX or KUBE_LIST_BYTES_MAX was exceeded.
+     */
     enum err err;
     int status;
     struct error error;
-    char version[KUBE_VERSION_BYTES]; /* of the whole list: where a watch goes on */
+    char version[KUBE_VERSION_BYTES]; /* The list's resourceVersion, from which a watch can continue. */
 
-    /* --- the list's own --- */
+    /* --- private --- */
     struct kube *kube;
     struct kube_request request;
     struct kube_items items;
-    char *next; /* the `continue` token; NULL on the first page */
+    char *next; /* The `continue` token, or NULL on the first page. */
     size_t n_items;
     size_t n_bytes;
 };
 
-#define KUBE_PAGE_SIZE      100 /* pods of 10 KB: a megabyte a page */
+#define KUBE_PAGE_SIZE      100 /* About 1 MB per page, for pods of 10 KB. */
 #define KUBE_LIST_ITEMS_MAX 100000
 #define KUBE_LIST_BYTES_MAX ((size_t)512 * 1024 * 1024)
 
-/* Asks for the first page. `item` and `done` are never called inside. */
+/* Requests the first page. `item` and `done` are never called from inside this function. */
 void kube_list_start(struct kube *kube, struct kube_list *list);
 
-/* `done` is not called any more. Harmless if it was. */
+/* Cancels the list without calling `done`. Does nothing if the list is complete. */
 void kube_list_cancel(struct kube_list *list);
 
 enum kube_event {
-    KUBE_LISTING,  /* what is there follows as KUBE_ADDED; object is NULL */
-    KUBE_ADDED,    /* may be known already */
-    KUBE_MODIFIED, /* may be new */
-    KUBE_DELETED,  /* object is its last state */
-    KUBE_SYNCED,   /* the list is over: what it did not name since KUBE_LISTING is gone; object is NULL */
-    KUBE_BROKEN,   /* nothing is heard for now; it is tried again by itself; kube_watch_error() says why */
-    KUBE_RESUMED,  /* it is heard again, and nothing was missed; object is NULL */
+    KUBE_LISTING,  /* A full list begins, and each object follows as KUBE_ADDED. Has no object. */
+    KUBE_ADDED,    /* The object may have been reported before. */
+    KUBE_MODIFIED, /* The object may not have been reported before. */
+    KUBE_DELETED,  /* Carries the object's last state. */
+    KUBE_SYNCED,   /* The list is complete, so objects that it omitted no longer exist. Has no object. */
+    KUBE_BROKEN,   /* The watch failed and is being retried. See kube_watch_error(). Has no object. */
+    KUBE_RESUMED,  /* The watch works again and has missed no change. Has no object. */
 };
 
 struct kube_watch;
 
 struct kube_watch_options {
-    const char *what;     /* "watch leases" */
-    const char *path;     /* of the collection; copied */
-    const char *selector; /* labelSelector; NULL: all; copied */
-    const char *field;    /* fieldSelector, e.g. "metadata.name=x"; NULL: all; copied */
-    /* Never inside kube_watch_start(). May stop the watch. */
+    const char *what;     /* The prefix of error messages, such as "watch leases". */
+    const char *path;     /* The collection's path. It is copied, as are the selectors. */
+    const char *selector; /* An optional labelSelector. */
+    const char *field;    /* An optional fieldSelector, such as "metadata.name=x". */
+    /* Never called from inside kube_watch_start(). The callback may stop the watch. */
     void (*on_event)(void *user, enum kube_event event, json_t *object);
     void *user;
 };
 
 /*
- * Lists, then watches from there, with bookmarks; reopens from the last resourceVersion when the stream ends; lists
- * again on 410 Gone, and when the API server was away for so long that it may have come back with older versions; waits
- * as long as it is told to, or with a growing jittered pause, between failures.
+ * Lists the collection, then watches it from the list's resourceVersion. When the stream ends, the watch
+ * reconnects from the last version seen. It lists again after 410 Gone, and after an outage long enough that
+ * etcd may have been restored. Failures are retried with backoff, respecting Retry-After.
  */
 struct kube_watch *kube_watch_start(struct kube *kube, const struct kube_watch_options *options);
 
-/* No events afterwards; may be called inside on_event. */
+/* No events are delivered after this call. It may be called from on_event. */
 void kube_watch_stop(struct kube_watch *watch);
 
-/* That it runs on. */
 struct loop *kube_watch_loop(const struct kube_watch *watch);
 
-/* Lists anew: what it knows may be of another past (an etcd that was restored from an older copy). */
+/*
+ * Forces a new list. Use it when the reported objects may be wrong, for example after etcd was restored from
+ * a backup.
+ */
 void kube_watch_relist(struct kube_watch *watch);
 
-/* Why it is broken; words are empty when it is not. */
+/* Returns the reason for KUBE_BROKEN. Its text is empty while the watch works. */
 const struct error *kube_watch_error(const struct kube_watch *watch);

@@ -10,12 +10,12 @@
 
 struct tracked_election {
     struct map_node node;
-    struct list link; /* in table.by_age */
+    struct list link; /* In table->by_age. */
     struct mono first;
     struct mono last;
     const char *reason;
     uint64_t leaders;
-    uint32_t recent[2]; /* leaders in the window of `last`, and in the one before it */
+    uint32_t recent[2]; /* New leaders in the time window that contains `last`, and in the one before. */
     bool is_job;
     struct str kind;
     struct str election;
@@ -25,7 +25,7 @@ struct tracked_election {
 struct tracking_table {
     pthread_mutex_t lock;
     struct map map;
-    struct list by_age; /* least recently updated first */
+    struct list by_age; /* Least recently updated first. */
     atomic_size_t n;
     int64_t retention_us;
     uint64_t seed;
@@ -64,7 +64,7 @@ static void drop(struct tracking_table *table, struct tracked_election *entry)
     mem_free(entry);
 }
 
-/* Drops expired entries, and the oldest ones beyond `max_entries`. */
+/* Drops expired entries, then the oldest ones until at most max_entries remain. */
 static void trim(struct tracking_table *table, struct mono now, size_t max_entries)
 {
     for (struct list *at = table->by_age.next; at != &table->by_age;) {
@@ -153,7 +153,7 @@ void metrics_elections_new_leader(struct metrics_elections *elections, struct st
     }
     entry->recent[0]++;
     entry->leaders++;
-    entry->last = mono_max(entry->last, now); /* each thread has its own reading of the clock */
+    entry->last = mono_max(entry->last, now); /* Another thread may have recorded a later time. */
     pthread_mutex_unlock(&table->lock);
     metrics_elections_led(elections, kind, election);
 }

@@ -1,6 +1,7 @@
 /*
- * The state behind the series that name an election. Clients choose the names, so both the memory and the number of
- * series are bounded, and the series that matter most to an operator are kept. Any thread.
+ * The state behind the metrics that have an election as a label. Clients choose the names, so both the memory
+ * and the number of series are bounded, and the series that matter most to an operator are kept. struct
+ * metrics owns this state. Any thread can call these functions.
  */
 #pragma once
 
@@ -12,8 +13,8 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-#define METRICS_NAMED_MAX   100   /* elections in each of the two families */
-#define METRICS_TRACKED_MAX 10000 /* elections in each of the two tables */
+#define METRICS_NAMED_MAX   100   /* The most elections that one metric family reports. */
+#define METRICS_TRACKED_MAX 10000 /* The most elections that one table tracks. */
 
 /* An election is reported once it has had this many leaders in the current and the previous window together. */
 #define METRICS_RECENT_MIN 5
@@ -32,17 +33,23 @@ void metrics_elections_free(struct metrics_elections *elections);
 void metrics_elections_new_leader(struct metrics_elections *elections, struct str kind, struct str election,
                                   struct mono now);
 
-/* Every run of a job has a new leader, which is not flapping. */
+/* Excludes a job from the flapping metric, because every run of a job elects a new leader. */
 void metrics_elections_mark_job(struct metrics_elections *elections, struct str kind, struct str election);
 
-/* A candidate found no leader and was not elected. `reason` is a literal, or NULL to keep the previous one. */
+/*
+ * Records that a candidate found no leader and was not elected. `reason` is a string literal, or NULL to keep
+ * the previous one.
+ */
 void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
                               const char *reason, struct mono now);
 
-/* The election has a leader. Takes no lock unless some election is vacant. */
+/* Records that the election has a leader. Takes no lock unless some election is vacant. */
 void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election);
 
-/* Whether a shard group with members has a vacant shard. A vacancy is forgotten after METRICS_WAITING_US without a report. */
+/*
+ * Records whether a shard group with members has a vacant shard. A vacancy is forgotten after
+ * METRICS_WAITING_US without a report.
+ */
 void metrics_elections_group(struct metrics_elections *elections, struct str kind, struct str group,
                              bool has_vacancy, struct mono now);
 
@@ -51,7 +58,7 @@ void metrics_elections_group(struct metrics_elections *elections, struct str kin
 struct metrics_election {
     struct str kind;
     struct str election;
-    const char *reason; /* vacant elections only */
+    const char *reason; /* Set only for vacant elections. */
     uint64_t value;
 };
 
@@ -59,17 +66,20 @@ struct metrics_election {
 struct metrics_election_list {
     struct metrics_election rows[METRICS_NAMED_MAX];
     size_t n;
-    size_t total; /* including those that did not fit */
+    size_t total; /* The number of matching elections, including those beyond `rows`. */
 };
 
-/* The elections with the most recent leaders. The value counts leaders since the election was last quiet for two windows. */
+/*
+ * Lists the elections with the most leader changes recently. The value counts leaders since the election last
+ * went two windows without a change.
+ */
 void metrics_elections_changing(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                 struct metrics_election_list *out);
 
-/* The elections that have been vacant longest, at least for a second. The value is in seconds. */
+/* Lists the elections that have been vacant longest, and for at least a second. The value is in seconds. */
 void metrics_elections_leaderless(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                   struct metrics_election_list *out);
 
-/* The same for shard groups, with the group's name in `election`. */
+/* Like metrics_elections_leaderless(), for shard groups. The group's name is in `election`. */
 void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,
                                      struct arena *arena, struct metrics_election_list *out);

@@ -1,5 +1,6 @@
 /*
- * The rows of metrics.def as data, for the page and for the generator of docs/reference/metrics.md.
+ * The rows of metrics.def as a constant table, for /metrics and the generator of docs/reference/metrics.md.
+ * Any thread can read it.
  */
 #pragma once
 
@@ -20,7 +21,10 @@ struct metrics_family {
 
 extern const struct metrics_family metrics_families[METRICS_FAMILY_COUNT];
 
-const char *metrics_type_name(enum metrics_type type); /* "counter" */
+const char *metrics_type_name(enum metrics_type type); /* For example, "counter". */
 
-/* The lines that introduce a family. OpenMetrics names a counter's family without _total, and its unit. */
+/*
+ * Appends a family's HELP, TYPE and UNIT lines. UNIT exists only in OpenMetrics, which also omits a counter's
+ * _total suffix.
+ */
 void metrics_family_head(const struct metrics_family *family, bool openmetrics, struct buf *out);

@@ -1,4 +1,7 @@
-/* The numbers of the metrics, also for stores, which know no more of this room. */
+/*
+ * An ID for each row of metrics.def. This header is separate so that stores can report values without
+ * depending on the rest of this module.
+ */
 #pragma once
 
 enum metrics_id {

@@ -1,6 +1,7 @@
 /*
- * A lane's counters. Its thread alone writes them, a scrape on any thread reads: atomics without order, and a
- * plain add instead of a locked one. Nothing of another lane lies on the same cache line.
+ * The counters behind struct metrics, which owns them. Private to src/metrics. Only a worker's own thread
+ * writes its counters, while a scrape reads them from any thread, so they are relaxed atomics. Padding keeps
+ * different workers off the same cache line.
  */
 #pragma once
 
@@ -14,11 +15,12 @@
 typedef _Atomic(uint64_t) worker_counter;
 
 struct worker_histogram {
-    worker_counter buckets[METRICS_BUCKETS_MAX + 1]; /* not cumulative; the last in use is +Inf */
+    /* Not cumulative. The bucket at index n_bounds is +Inf. */
+    worker_counter buckets[METRICS_BUCKETS_MAX + 1];
     worker_counter sum_us;
 };
 
-/* Durations of one operation on one node of the store, with one outcome. */
+/* The latency of one operation on one store node, with one outcome. */
 struct worker_series {
     const char *node;
     const char *operation;
@@ -30,13 +32,14 @@ struct metrics_worker {
     char padding_before[CACHE_LINE_BYTES];
     struct metrics *metrics;
     worker_counter begun[METRICS_ACTION_COUNT];
-    struct worker_histogram requests[METRICS_ACTION_COUNT][2]; /* [fail, success]; their sum is what ended */
-    worker_counter streams[METRICS_ACTION_COUNT];              /* open now */
+    /* Completed requests, indexed by [action][success]. */
+    struct worker_histogram requests[METRICS_ACTION_COUNT][2];
+    worker_counter streams[METRICS_ACTION_COUNT]; /* Currently open streams. */
     worker_counter unavailable;
     worker_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
     worker_counter reassignments[METRICS_KINDS_MAX + 1];
     atomic_bool has_groups[METRICS_KINDS_MAX + 1];
-    /* Filled in order; a series is complete when n_series counts it. */
+    /* Append-only. n_series is incremented after an entry is initialized, which publishes it to scrapes. */
     struct worker_series *series[METRICS_STORE_SERIES_MAX + 2];
     _Atomic(unsigned) n_series;
     char padding_after[CACHE_LINE_BYTES];
@@ -45,15 +48,14 @@ struct metrics_worker {
 struct metrics {
     unsigned n_workers;
     struct metrics_worker **workers;
-    int64_t
-        bounds_us[METRICS_BUCKETS_MAX]; /* upper bounds: a duration belongs to the first that is not below */
+    int64_t bounds_us[METRICS_BUCKETS_MAX]; /* The inclusive upper bounds of the histogram buckets. */
     double bounds_s[METRICS_BUCKETS_MAX];
     size_t n_bounds;
-    struct str labels; /* the constant ones, escaped: agent="x",zone="y" */
+    struct str labels; /* The constant labels, already escaped: agent="x",zone="y". */
     struct kinds kinds;
     struct metrics_elections *elections;
     pthread_mutex_t jobs_lock;
-    struct metrics_jobs *jobs; /* NULL: not known */
+    struct metrics_jobs *jobs; /* NULL while the jobs are unknown. */
     struct wall started;
     char *version;
     char *commit;
@@ -66,6 +68,9 @@ static inline uint64_t worker_read(const worker_counter *counter)
 
 extern const char *const metrics_action_names[METRICS_ACTION_COUNT];
 
-/* A label's value: backslash, quote and line feed escaped, bytes that are no UTF-8 replaced. */
 struct buf;
+/*
+ * Appends a label value. Escapes backslashes, quotes and newlines, and replaces non-ASCII bytes if the value
+ * is not valid UTF-8.
+ */
 void metrics_add_label_value(struct buf *out, struct str value);

@@ -22,7 +22,7 @@ static bool is_healthy(const struct metrics_job *job)
     return job->state != JOB_OVERDUE && job->failed_attempts == 0;
 }
 
-/* NULL: there is no space for this job. */
+/* Returns a free row or, for an unhealthy job, a healthy job's row. Returns NULL if there is neither. */
 static struct metrics_job *row_for(struct metrics_jobs *jobs, const struct metrics_job *job)
 {
     if (jobs->n < METRICS_JOBS_MAX) {
@@ -48,7 +48,8 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
         job.failed_attempts = attempt->number > 0 ? attempt->number : 1;
         job.failed = (struct wall){attempt->started.us + attempt->duration_ms * 1000};
     } else if (result == JOB_RESULT_RUNNING && attempt->number > 0) {
-        job.failed_attempts = attempt->number - 1; /* a retry must not resolve the alert before it succeeds */
+        /* Count the earlier attempts, so that a retry does not resolve the alert before it succeeds. */
+        job.failed_attempts = attempt->number - 1;
     }
     jobs->total[job.state]++;
     struct metrics_job *row = row_for(jobs, &job);

@@ -1,4 +1,7 @@
-/* The jobs of one listing of the store, reduced to what their series need. One thread at a time. */
+/*
+ * The jobs from one listing of the store, reduced to the fields that their metrics need. The creator owns the
+ * list until it calls metrics_set_jobs(). Only one thread at a time can use it.
+ */
 #pragma once
 
 #include "base/arena.h"
@@ -7,7 +10,7 @@
 #define METRICS_JOBS_MAX   2000
 #define METRICS_JOB_STATES (JOB_OVERDUE + 1)
 
-/* A time of 0 is unknown. */
+/* One job. A timestamp of 0 means that the time is unknown. */
 struct metrics_job {
     struct str kind;
     struct str election;
@@ -22,13 +25,13 @@ struct metrics_jobs {
     struct arena arena;
     struct metrics_job rows[METRICS_JOBS_MAX];
     size_t n;
-    size_t healthy;                     /* no row before this index can be replaced */
-    uint64_t total[METRICS_JOB_STATES]; /* including those that did not fit */
+    size_t healthy;                     /* The search for a healthy row to replace starts at this index. */
+    uint64_t total[METRICS_JOB_STATES]; /* Jobs per state, including those beyond `rows`. */
 };
 
 struct metrics_jobs *metrics_jobs_new(void);
-void metrics_jobs_free(struct metrics_jobs *jobs); /* NULL is allowed */
+void metrics_jobs_free(struct metrics_jobs *jobs); /* Accepts NULL. */
 
-/* If the list is full, a job with a problem replaces a healthy one. */
+/* Adds a job. If the list is full, a failing or overdue job replaces a healthy one. */
 void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str election,
                       const struct job_record *record, bool has_leader, struct wall now);

@@ -22,7 +22,7 @@ void kinds_fini(struct kinds *kinds)
     pthread_mutex_destroy(&kinds->add_lock);
 }
 
-/* The kind, or NULL and the slot where it would go. */
+/* Returns the kind's entry, or NULL with *slot set to the free slot for it. */
 static struct kinds_entry *find(struct kinds *kinds, struct str name, uint64_t hash, size_t *slot)
 {
     for (size_t i = hash & (KINDS_SLOTS - 1);; i = (i + 1) & (KINDS_SLOTS - 1)) {
@@ -36,7 +36,7 @@ static struct kinds_entry *find(struct kinds *kinds, struct str name, uint64_t h
 
 static struct kinds_entry *new_kind(struct str name, uint64_t hash, unsigned index)
 {
-    /* The name lies behind the struct. */
+    /* The name is stored directly after the struct. */
     struct kinds_entry *kind = mem_alloc(sizeof *kind + name.n);
     char *text = (char *)(kind + 1);
     memcpy(text, name.n > 0 ? name.p : "", name.n);
@@ -52,7 +52,7 @@ unsigned kinds_index(struct kinds *kinds, struct str name)
     if (kind != NULL) {
         return kind->index;
     }
-    /* A flood of new kinds comes to this line and no further. */
+    /* Check before locking, so that a flood of new kinds causes no contention. */
     if (atomic_load_explicit(&kinds->count, memory_order_relaxed) == METRICS_KINDS_MAX) {
         return KINDS_OTHER;
     }

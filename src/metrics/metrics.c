@@ -14,7 +14,7 @@ const char *const metrics_action_names[METRICS_ACTION_COUNT] = {
 #undef A
 };
 
-/* The lane's thread is the only one that writes: no locked instruction is needed. */
+/* Only the worker's own thread writes its counters, so an atomic read-modify-write is unnecessary. */
 static inline void count(worker_counter *counter, uint64_t n)
 {
     atomic_store_explicit(counter, worker_read(counter) + n, memory_order_relaxed);
@@ -31,8 +31,10 @@ static void set_bounds(struct metrics *metrics, const double *seconds, size_t n)
     for (size_t i = 0; i < n; i++) {
         assert(seconds[i] > 0 && (i == 0 || seconds[i] > seconds[i - 1]));
         metrics->bounds_s[i] = seconds[i];
-        /* Durations are whole microseconds, so the next whole one below is the same bound; what is added
-         * makes up for 0.0025 being a little less than that in binary. */
+        /*
+         * Durations are integer microseconds, so rounding the bound down changes nothing. Adding 1e-3
+         * corrects for values such as 0.0025, which are slightly smaller in binary.
+         */
         metrics->bounds_us[i] = (int64_t)floor(seconds[i] * 1e6 + 1e-3);
     }
     metrics->n_bounds = n;
@@ -58,7 +60,7 @@ struct metrics *metrics_new(const struct metrics_options *options)
     buf_add_str(&labels, STR("\""));
     metrics->labels = buf_str(&labels);
     metrics->n_workers = options->n_workers;
-    /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
+    /* The elements are pointers. NOLINTNEXTLINE(bugprone-sizeof-expression) */
     metrics->workers = mem_zalloc(options->n_workers * sizeof *metrics->workers);
     for (unsigned i = 0; i < options->n_workers; i++) {
         metrics->workers[i] = mem_zalloc(sizeof **metrics->workers);
@@ -112,7 +114,7 @@ void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs)
 
 static void observe(const struct metrics *metrics, struct worker_histogram *histogram, int64_t duration_us)
 {
-    /* Bounds ascend and most requests are fast: the first comparisons decide. */
+    /* A linear search is fast here, because most requests fall in the first buckets. */
     size_t i = 0;
     while (i < metrics->n_bounds && duration_us > metrics->bounds_us[i]) {
         i++;
@@ -170,8 +172,10 @@ static struct worker_series *add_series(struct metrics_worker *worker, unsigned 
     return worker->series[n];
 }
 
-/* Few and stable: comparing pointers finds them. The same words at another address are another series here,
- * and the scrape adds them up. */
+/*
+ * Finds or adds the series. The labels are few and long-lived, so they are compared by pointer. Equal strings
+ * at different addresses get separate series, which the scrape merges.
+ */
 static struct worker_series *find_series(struct metrics_worker *worker, const char *node,
                                          const char *operation, bool success)
 {
@@ -185,7 +189,7 @@ static struct worker_series *find_series(struct metrics_worker *worker, const ch
     if (n < METRICS_STORE_SERIES_MAX) {
         return add_series(worker, n, node, operation, success);
     }
-    /* The two places behind the last are for all others. */
+    /* Two extra slots, for success and failure, collect all operations beyond the limit. */
     static const char other[] = "other";
     return node == other ? add_series(worker, n, other, other, success)
                          : find_series(worker, other, other, success);

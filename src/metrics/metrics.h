@@ -1,9 +1,10 @@
 /*
- * Metrics: one row of metrics.def a metric, from which code, docs/reference/metrics.md and the tests follow.
+ * The agent's Prometheus metrics. Each is declared in metrics.def, which also generates
+ * docs/reference/metrics.md.
  *
- * Each lane (event loop) counts for itself with plain adds (relaxed atomics, no lock, no contended line); a
- * scrape adds the lanes up. Leaf room: base only; what other rooms know (connections, elections) comes in
- * through the gather hook at the scrape.
+ * Each worker thread updates its own counters without locks, and a scrape sums them. Values that other
+ * modules hold, such as connection counts, are passed to the scrape in struct metrics_gauges. The agent owns
+ * the struct metrics, which owns the workers' counters.
  */
 #pragma once
 
@@ -22,7 +23,7 @@ struct metrics_elections;
 struct metrics_jobs;
 struct metrics_worker;
 
-/* METRICS_ACTION(name, label) */
+/* The API methods that are measured, as A(constant, value of the label `action`). */
 #define METRICS_ACTIONS(A)                 \
     A(CAMPAIGN, "campaign")                \
     A(EXTEND, "extend_elected_term")       \
@@ -46,19 +47,20 @@ enum metrics_action {
     METRICS_ACTIONS(A)
 #undef A
         METRICS_ACTION_COUNT,
-    METRICS_NO_ACTION = METRICS_ACTION_COUNT /* not measured (status, health, reflection) */
+    /* For methods that are not measured: status, health and reflection. */
+    METRICS_NO_ACTION = METRICS_ACTION_COUNT
 };
 
 struct metrics_options {
     unsigned n_workers;
-    struct str agent;      /* the constant labels */
-    struct str zone;       /* empty: none */
-    const double *buckets; /* of request_duration_seconds, ascending, in seconds; copied */
-    size_t n_buckets;      /* at most METRICS_BUCKETS_MAX */
-    struct wall started;   /* of the process */
+    struct str agent;      /* The value of the constant label `agent`. */
+    struct str zone;       /* The value of the constant label `zone`. Empty omits the label. */
+    const double *buckets; /* Ascending bounds of the latency histograms, in seconds. */
+    size_t n_buckets;      /* At most METRICS_BUCKETS_MAX. */
+    struct wall started;   /* The start time of the process. */
     const char *version;
     const char *commit;
-    uint64_t seed; /* for hashing the names of elections */
+    uint64_t seed; /* Seeds the hash of election names. */
 };
 
 #define METRICS_BUCKETS_MAX 32
@@ -66,32 +68,45 @@ struct metrics_options {
 #define METRICS_KINDS_MAX        100
 #define METRICS_STORE_SERIES_MAX 64
 
-/* All counters are 0. Options are copied. Free when no lane counts any more. The lane's counters live as long. */
+/*
+ * Copies the options. Call metrics_free() only after all workers have stopped, because it frees their
+ * counters.
+ */
 struct metrics *metrics_new(const struct metrics_options *options);
 void metrics_free(struct metrics *metrics);
 struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker);
 
-/* Any thread. See elections.h. */
+/* Any thread can call this. See elections.h. */
 struct metrics_elections *metrics_elections(struct metrics *metrics);
-/* Any thread. Replaces the jobs (jobs.h), and takes ownership. NULL: they are not known. */
+/*
+ * Replaces the list of jobs (jobs.h) and takes ownership of it. NULL means that the jobs are unknown. Any
+ * thread can call this.
+ */
 void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs);
 
-/* On the lane's thread. METRICS_NO_ACTION is ignored. */
+/*
+ * Functions that take a metrics_worker must run on that worker's thread. These two ignore METRICS_NO_ACTION.
+ */
 void metrics_request_begin(struct metrics_worker *worker, enum metrics_action action);
 void metrics_request_end(struct metrics_worker *worker, enum metrics_action action, bool success,
                          int64_t duration_us);
 void metrics_unavailable(struct metrics_worker *worker);
-/* A stream of answers has begun (1) or ended (-1); its request has ended with the first of them. */
+/*
+ * Counts a response stream as opened (change is 1) or closed (-1). Its request already ends with the first
+ * response.
+ */
 void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
 /* Adds `n`. With 0 it only creates the series, without which Prometheus would miss the first increase. */
 void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
-/* operation: a literal; node: a store's node name. Both stay where they are as long as the metrics live, and
- * are few: beyond METRICS_STORE_SERIES_MAX combinations they count as "other". */
+/*
+ * Records the latency of a store operation. `node` and `operation` are not copied and must outlive the
+ * metrics. Combinations beyond METRICS_STORE_SERIES_MAX count as "other".
+ */
 void metrics_store_operation(struct metrics_worker *worker, const char *node, const char *operation,
                              bool success, int64_t duration_us);
 
-/* METRICS_LIMIT(name, setting): a limit that calls and connections may meet */
+/* The limits that can reject a request or connection, as L(constant, setting). */
 #define METRICS_LIMITS_TABLE(L)                        \
     L(RATE, "limits.rate")                             \
     L(CALLER_RATE, "limits.caller_rate")               \
@@ -110,27 +125,29 @@ enum metrics_limit {
 
 extern const char *const metrics_limit_names[METRICS_LIMITS];
 
-/* What is read at the scrape. Filled by the caller of metrics_render(). */
+/* Values that the caller of metrics_render() collects for each scrape. */
 struct metrics_gauges {
-    uint64_t connections[2][2];             /* [0: HTTP/1.1, 1: HTTP/2][0: plain, 1: TLS] */
-    uint64_t limited[METRICS_LIMITS];       /* how often each was met */
-    uint64_t numbers[METRICS_FAMILY_COUNT]; /* of the rows that are a NUMBER */
-    /* Calls row() for each kind. */
+    uint64_t connections[2][2];             /* Indexed by [is HTTP/2][uses TLS]. */
+    uint64_t limited[METRICS_LIMITS];       /* Rejections by each limit. */
+    uint64_t numbers[METRICS_FAMILY_COUNT]; /* The values of the NUMBER rows in metrics.def. */
+    /* Calls row() with each kind and its number of elections. */
     void (*elections)(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg);
     void *arg;
     struct mono now;
-    const char *store; /* its type */
-    char store_id[32]; /* empty: not known yet */
-    /* Whether the scraper may see the name of this election. NULL: it may see all. */
+    const char *store; /* The store's type, such as "redis". */
+    char store_id[32]; /* Empty until the ID is known. */
+    /* Whether the scraper may see the name of this election. If NULL, all names are visible. */
     bool (*may_view)(void *viewer, struct str kind, struct str election);
     void *viewer;
     bool store_is_redis;
-    /* Reports each node of the store and its state: 0 up, 1 recovering, 2 down. */
+    /* Calls row() with each store node and its state: 0 for up, 1 for recovering and 2 for down. */
     void (*store_nodes)(void *arg, void (*row)(void *row_arg, const char *node, int state), void *row_arg);
 };
 
-/* The page is appended to out. gauges may be NULL: the families stay empty. `openmetrics` chooses the format
- * (Accept: application/openmetrics-text). Any thread. */
+/*
+ * Appends all metrics to `out`, in the OpenMetrics or the Prometheus text format. If `gauges` is NULL, the
+ * families that depend on it have no samples. Any thread can call this.
+ */
 void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges, bool openmetrics,
                     struct buf *out);
 

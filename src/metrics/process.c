@@ -12,7 +12,7 @@ static int64_t timeval_us(struct timeval t)
     return (int64_t)t.tv_sec * 1000000 + t.tv_usec;
 }
 
-/* The second number of /proc/self/statm, in pages. */
+/* The resident size is the second number in /proc/self/statm, in pages. */
 static int64_t read_resident_bytes(void)
 {
     char text[128];
@@ -49,7 +49,10 @@ int64_t process_list_fds(const char *directory)
 
 static int64_t count_open_fds(void)
 {
-    /* Since Linux 6.2 the directory's size is their number: no list of 100000 connections at every scrape. */
+    /*
+     * Since Linux 6.2, the directory's size is the number of descriptors. That avoids listing every
+     * connection on each scrape.
+     */
     struct stat st;
     if (stat("/proc/self/fd", &st) == 0 && st.st_size > 0) {
         return st.st_size;

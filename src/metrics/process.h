@@ -1,6 +1,4 @@
-/*
- * What the system knows of this process.
- */
+/* Reads the resource usage of this process into the caller's struct. Any thread can call these functions. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,15 +6,17 @@
 
 struct process_stats {
     int64_t cpu_us;
-    /* Below 0: could not be found out. */
+    /* The following values are negative if they could not be read. */
     int64_t resident_bytes;
     int64_t open_fds;
-    int64_t max_fds; /* INT64_MAX: no limit */
+    int64_t max_fds; /* INT64_MAX if there is no limit. */
 };
 
-/* From /proc and getrusage(); any thread. */
+/* Uses /proc, getrusage() and getrlimit(). */
 void process_read(struct process_stats *out);
 
-/* How many file descriptors the directory /proc/self/fd lists, without the one that lists them: what is left
- * before Linux 6.2. Below 0: cannot be listed. */
+/*
+ * Counts the entries of a directory such as /proc/self/fd, excluding the descriptor used to read it. This is
+ * the fallback before Linux 6.2. Returns a negative value on failure.
+ */
 int64_t process_list_fds(const char *directory);

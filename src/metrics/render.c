@@ -1,5 +1,6 @@
 /*
- * The page: a family after the other, in the order of metrics.def, each with the lanes added up.
+ * The state of one scrape, which writes each family in the order of metrics.def and sums the workers'
+ * counters.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,7 +17,7 @@
 
 struct scrape {
     struct metrics *metrics;
-    const struct metrics_gauges *gauges; /* may be NULL */
+    const struct metrics_gauges *gauges; /* May be NULL. */
     const struct process_stats *process;
     bool openmetrics;
     struct buf *out;
@@ -25,7 +26,7 @@ struct scrape {
     struct metrics_election_list vacant_groups;
 };
 
-/* A histogram with its lanes added up. */
+/* The sum of one histogram over all workers. */
 struct histogram_total {
     uint64_t buckets[METRICS_BUCKETS_MAX + 1];
     uint64_t sum_us;
@@ -41,14 +42,14 @@ void metrics_add_label_value(struct buf *out, struct str value)
         } else if (c == '\n') {
             buf_add_str(out, STR("\\n"));
         } else if (!utf8 && (unsigned char)c >= 0x80) {
-            buf_add_str(out, STR("\xef\xbf\xbd")); /* U+FFFD */
+            buf_add_str(out, STR("\xef\xbf\xbd")); /* U+FFFD, the replacement character. */
         } else {
             buf_add(out, &c, 1);
         }
     }
 }
 
-/* name{agent="x" and leaves the braces open for more labels. */
+/* Writes the sample's name and constant labels, and leaves the braces open for more labels. */
 static void begin_sample(struct scrape *scrape, enum metrics_id id, const char *suffix)
 {
     buf_add_str(scrape->out, str_of(metrics_families[id].name));
@@ -71,7 +72,7 @@ static void end_sample(struct scrape *scrape, uint64_t value)
     buf_add_str(scrape->out, STR("\n"));
 }
 
-/* Whole microseconds as seconds, exactly; without zeros at the end. */
+/* Ends the sample with microseconds written exactly as seconds, without trailing zeros. */
 static void end_sample_us(struct scrape *scrape, uint64_t us)
 {
     char text[40];
@@ -91,7 +92,7 @@ static void add_histogram(struct histogram_total *total, const struct worker_his
     total->sum_us += worker_read(&histogram->sum_us);
 }
 
-/* The label `le`. OpenMetrics wants whole numbers with a fraction, so that a bound has one spelling. */
+/* Adds the label `le` for bucket i. OpenMetrics requires a fraction on integer bounds, such as "1.0". */
 static void add_bound(struct scrape *scrape, size_t i)
 {
     if (i == scrape->metrics->n_bounds) {
@@ -112,7 +113,7 @@ static void add_bound(struct scrape *scrape, size_t i)
     add_label(scrape, "le", str_of(text));
 }
 
-/* `labels` writes the labels that tell this histogram from others of its family. */
+/* Writes the buckets, sum and count of one histogram. `labels` holds pairs of name and value. */
 static void histogram_samples(struct scrape *scrape, enum metrics_id id, const struct histogram_total *total,
                               const char *const labels[][2], size_t n_labels)
 {
@@ -173,7 +174,7 @@ static void samples_requests_in_flight(struct scrape *scrape)
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         uint64_t in_flight = 0;
         for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
-            /* Read without order: a request may show as ended before it shows as begun. */
+            /* The reads are unordered, so `ended` can exceed `begun`. */
             uint64_t ended = count_ended(scrape->metrics->workers[i], action);
             uint64_t begun = worker_read(&scrape->metrics->workers[i]->begun[action]);
             in_flight += begun > ended ? begun - ended : 0;
@@ -213,7 +214,10 @@ static struct str kind_label(struct scrape *scrape, unsigned index)
     return index == KINDS_OTHER ? STR("other") : kinds_name(&scrape->metrics->kinds, index);
 }
 
-/* What counts under kind `index` must not be two series when a client has a kind of the name "other". */
+/*
+ * A real kind named "other" must be merged with the overflow counters, or two series would have the same
+ * labels.
+ */
 static bool is_named_other(struct scrape *scrape, unsigned index)
 {
     return index != KINDS_OTHER && str_eq(kinds_name(&scrape->metrics->kinds, index), STR("other"));
@@ -254,7 +258,7 @@ static void samples_elections(struct scrape *scrape)
     }
 }
 
-/* All reasons of a kind, once there was one change. */
+/* Writes a sample for every reason, including zeros, if the kind has had any leader change. */
 static void kind_changes(struct scrape *scrape, struct str kind, const uint64_t changes[ACTION_COUNT])
 {
     uint64_t any = 0;
@@ -355,7 +359,7 @@ static void samples_shard_vacancy(struct scrape *scrape)
     }
 }
 
-/* Adds the kind's reassignments on all lanes to *total. Returns whether the kind has had a shard group. */
+/* Adds the kind's reassignments on all workers to *total. Returns whether the kind has had a shard group. */
 static bool add_reassignments(const struct scrape *scrape, unsigned kind, uint64_t *total)
 {
     bool has_groups = false;
@@ -506,7 +510,7 @@ static bool same_series(const struct worker_series *a, const struct worker_serie
            strcmp(a->node, b->node) == 0;
 }
 
-/* Every series of every lane, in the order they came to be. */
+/* Collects the store operation series of all workers in `out`, and returns their number. */
 static size_t collect_series(const struct metrics *metrics, const struct worker_series **out)
 {
     size_t n = 0;
@@ -523,7 +527,7 @@ static size_t collect_series(const struct metrics *metrics, const struct worker_
 static void samples_store_operation_duration(struct scrape *scrape)
 {
     size_t capacity = scrape->metrics->n_workers * ARRAY_LENGTH(scrape->metrics->workers[0]->series);
-    /* An array of pointers is meant. NOLINTNEXTLINE(bugprone-sizeof-expression) */
+    /* The elements are pointers. NOLINTNEXTLINE(bugprone-sizeof-expression) */
     const struct worker_series **all = mem_alloc(capacity * sizeof *all);
     size_t n = collect_series(scrape->metrics, all);
     for (size_t i = 0; i < n; i++) {
@@ -545,7 +549,8 @@ static void samples_store_operation_duration(struct scrape *scrape)
     mem_free(all);
 }
 
-enum { NODE_UP, NODE_RECOVERING, NODE_DOWN, NODE_STATES }; /* as metrics_gauges says them */
+/* The states that store_nodes() in struct metrics_gauges reports. */
+enum { NODE_UP, NODE_RECOVERING, NODE_DOWN, NODE_STATES };
 
 static void store_node(void *arg, const char *node, int current)
 {
@@ -601,7 +606,7 @@ static void samples_process_cpu(struct scrape *scrape)
     end_sample_us(scrape, (uint64_t)scrape->process->cpu_us);
 }
 
-/* A number that could not be found out is left out. */
+/* Omits the sample if the value is negative, which means that it could not be read. */
 static void process_sample(struct scrape *scrape, enum metrics_id id, int64_t value)
 {
     if (value >= 0) {
@@ -644,7 +649,7 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
 {
     static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape * scrape) = {
 #define METRIC(id, ...) [METRICS_ID_##id] = samples_##id,
-#define NUMBER(...)     /* has no function */
+#define NUMBER(...)     /* Written by sample_number(). */
 #include "metrics/metrics.def"
     };
     struct process_stats process;

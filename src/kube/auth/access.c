@@ -48,7 +48,7 @@ static enum err read_all(int fd, const char *path, size_t max_bytes, struct buf 
 
 enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out, struct error *error)
 {
-    /* A named pipe must not hold the loop up. */
+    /* O_NONBLOCK keeps a named pipe from blocking the event loop. */
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
         enum err code = errno == ENOENT || errno == ENOTDIR ? EA_NOT_FOUND : EA_IO;
@@ -77,7 +77,7 @@ bool kube_base64_decode(struct str text, struct buf *out)
     while (padding < 2 && padding < packed.n && packed.p[packed.n - 1 - padding] == '=') {
         padding++;
     }
-    /* OpenSSL takes the sign of padding for a letter anywhere. */
+    /* OpenSSL accepts '=' in the middle of the text, so check for that here. */
     bool ok = packed.n > 0 && packed.n % 4 == 0 && memchr(packed.p, '=', packed.n - padding) == NULL;
     if (ok) {
         char *dest = buf_reserve(out, packed.n / 4 * 3);
@@ -86,7 +86,7 @@ bool kube_base64_decode(struct str text, struct buf *out)
         out->n += ok ? (size_t)n - padding : 0;
     }
     if (packed.n > 0) {
-        OPENSSL_cleanse(packed.p, packed.n); /* it may be a key */
+        OPENSSL_cleanse(packed.p, packed.n); /* The text may be a private key. */
     }
     buf_fini(&packed);
     return ok;
@@ -100,7 +100,7 @@ static char *join_path(const char *directory, const char *name)
     return path.p;
 }
 
-/* --- in a pod --- */
+/* --- the pod's service account --- */
 
 static bool is_port(const char *text)
 {
@@ -125,7 +125,7 @@ static enum err read_namespace(struct kube_access *access, const char *directory
     char *path = join_path(directory, "namespace");
     struct buf text = BUF_EMPTY;
     enum err err = kube_read_file(path, 4096, &text, error);
-    if (err == EA_NOT_FOUND) { /* a projected volume may have the token alone */
+    if (err == EA_NOT_FOUND) { /* A projected volume need not contain a namespace file. */
         err = EA_OK;
     } else if (err == EA_OK) {
         struct str name = str_trim(buf_str(&text));
@@ -257,7 +257,7 @@ static enum err load_kubeconfig(struct kube_access *access, const struct kube_op
     return err;
 }
 
-/* --- */
+/* --- loading and releasing --- */
 
 enum err kube_access_load(struct kube_access *access, const struct kube_options *options, struct error *error)
 {

@@ -1,6 +1,7 @@
 /*
- * How the API server is reached and who we are there: from a pod's service account or a kubeconfig. Internal to kube/.
- * Reads files; what it reads is bounded.
+ * The API server's address and the client's credentials, loaded from a pod's service account or from
+ * kubeconfig files. Private to src/kube. The caller owns the structs. The functions read size-limited files
+ * synchronously, on the caller's thread.
  */
 #pragma once
 
@@ -16,56 +17,61 @@
 
 /* A credential plugin. */
 struct kube_plugin {
-    char *api_version;                  /* client.authentication.k8s.io/v1 or v1beta1 */
-    char *argv[KUBE_EXEC_ARGS_MAX + 2]; /* the command and its arguments, ended by NULL */
-    char *env[KUBE_EXEC_ARGS_MAX + 1];  /* NAME=value, ended by NULL; over ours */
-    bool cluster_info;                  /* provideClusterInfo */
+    char *api_version;                  /* client.authentication.k8s.io/v1 or v1beta1. */
+    char *argv[KUBE_EXEC_ARGS_MAX + 2]; /* The command and its arguments, NULL-terminated. */
+    /* NAME=value, NULL-terminated. These override the process's variables. */
+    char *env[KUBE_EXEC_ARGS_MAX + 1];
+    bool cluster_info; /* The kubeconfig's provideClusterInfo. */
 };
 
-/* Strings are the access's own; NULL where there is none. */
+/* The struct owns its strings. A setting that is absent is NULL. */
 struct kube_access {
-    char *server; /* http(s)://host[:port][/base], without a slash at its end */
+    char *server; /* http(s)://host[:port][/base], without a trailing slash. */
     char *ns;
     char *proxy;
-    char *server_name; /* that the certificate must have, if not the host's */
-    bool insecure;     /* the certificate is not looked at */
+    char *server_name; /* The name to expect in the server's certificate, instead of the host. */
+    bool insecure;     /* Skip verification of the server's certificate. */
     char *ca_file;
-    struct buf ca; /* PEM; wins over the file, as all data here */
+    struct buf ca; /* PEM data. It overrides ca_file, as `cert` and `key` override their files. */
     char *cert_file;
     struct buf cert;
     char *key_file;
     struct buf key;
     char *token;
-    char *token_file; /* wins over token if it can be read; read again when it changes */
-    char *user;       /* basic */
+    char *token_file; /* Overrides `token` if it is readable. Reloaded when it changes. */
+    char *user;       /* For HTTP basic authentication. */
     char *password;
     struct kube_plugin *plugin;
-    json_t *exec_config; /* the cluster's words to plugins */
+    json_t *exec_config; /* The cluster's extension data for credential plugins. */
 };
 
-/* See kube_open(). *access is zeroed first; fini also after an error. */
+/* Loads the configuration, with the errors of kube_open(). Call kube_access_fini() even after a failure. */
 enum err kube_access_load(struct kube_access *access, const struct kube_options *options,
                           struct error *error) EA_MUST_CHECK;
 void kube_access_fini(struct kube_access *access);
 
-/* NULL if it is not set. */
+/* Returns the value of an environment variable, or NULL. */
 const char *kube_env(const struct kube_options *options, const char *name);
 
-/* The whole file; *out is the caller's. EA_NOT_FOUND; EA_TOO_LARGE; EA_IO. */
+/*
+ * Reads a regular file into *out, which the caller releases. Fails with EA_NOT_FOUND, EA_TOO_LARGE or EA_IO.
+ */
 enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out,
                         struct error *error) EA_MUST_CHECK;
 
-/* Adds the bytes that the base64 text stands for; white space is skipped. False if it is none. */
+/*
+ * Decodes base64, ignoring white space, and appends the bytes to *out. Returns false if the text is invalid.
+ */
 bool kube_base64_decode(struct str text, struct buf *out) EA_MUST_CHECK;
 
 /* --- kubeconfig.c --- */
 
-/* Texts of kubeconfig files in the order in which they win, and the directories that relative paths in them mean. */
+/* The contents of one kubeconfig file. Relative paths in it are resolved against `directory`. */
 struct kubeconfig_text {
     struct str text;
     const char *directory;
-    const char *name; /* for messages */
+    const char *name; /* The file name, for error messages. */
 };
-/* Fills access from the current context. EA_CONFIG. */
+/* Fills `access` from the current context. Earlier files override later ones. Fails with EA_CONFIG. */
 enum err kubeconfig_read(struct kube_access *access, const struct kubeconfig_text *texts, size_t n,
                          struct error *error) EA_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
- * Who we are: a token from a file (read again when the file has changed), from the configuration, or from a plugin (asked
- * again when its answer expires or is refused).
+ * Keeps the client's credential current. It comes from the kubeconfig, from a token file that is reloaded
+ * when it changes, or from a plugin that runs again when its credential expires or is rejected.
  */
 #include <jansson.h>
 #include <string.h>
@@ -11,9 +11,10 @@
 #include "kube/client/internal.h"
 #include "kube/items.h"
 
-#define EXPIRY_MARGIN_US \
-    INT64_C(10000000)               /* so long before its end another is asked for, if it lasts long enough */
-#define MIN_USE_US INT64_C(1000000) /* or the plugin would be asked for each request, again and again */
+/* A credential is refreshed this long before it expires, unless it is valid for less than twice as long. */
+#define EXPIRY_MARGIN_US INT64_C(10000000)
+/* Use a credential at least this long, so that the plugin does not run for every request. */
+#define MIN_USE_US INT64_C(1000000)
 
 static void wipe(struct buf *buf)
 {
@@ -23,7 +24,7 @@ static void wipe(struct buf *buf)
     buf_fini(buf);
 }
 
-/* It becomes a header line. */
+/* The token is sent in an HTTP header, so it may contain only visible ASCII characters. */
 static bool is_token(struct str token)
 {
     for (size_t i = 0; i < token.n; i++) {
@@ -39,7 +40,8 @@ static void set_bearer(struct kube *kube, struct str token)
     struct buf *bearer = &kube->credential.bearer;
     wipe(bearer);
     if (token.n > 0) {
-        (void)buf_reserve(bearer, token.n + 32); /* so that no copy is left behind by growing */
+        /* Reserve the full size, because reallocation would leave a copy of the token in freed memory. */
+        (void)buf_reserve(bearer, token.n + 32);
         buf_add_str(bearer, STR("Authorization: Bearer "));
         buf_add_str(bearer, token);
         buf_add(bearer, "", 1);
@@ -66,7 +68,7 @@ static enum err read_token(struct kube *kube, struct error *error)
     struct buf text = BUF_EMPTY;
     enum err err = kube_read_file(kube->access.token_file, KUBE_TOKEN_BYTES_MAX, &text, error);
     struct str token = buf_str(&text);
-    if (str_starts(token, STR("\xef\xbb\xbf"))) { /* an editor's byte order mark */
+    if (str_starts(token, STR("\xef\xbb\xbf"))) { /* Skip a UTF-8 byte order mark. */
         token = str_from(token.p + 3, token.n - 3);
     }
     token = str_trim(token);
@@ -91,7 +93,10 @@ static enum err get_from_text(struct kube *kube, struct error *error)
     return EA_OK;
 }
 
-/* A file that cannot be read just now (it is being replaced) leaves the old token. */
+/*
+ * Reloads the token file if it has changed. If the file is unreadable, for example while it is being
+ * replaced, the previous token remains in use.
+ */
 static enum err get_from_file(struct kube *kube, struct error *error)
 {
     struct kube_credential *credential = &kube->credential;
@@ -251,7 +256,7 @@ static enum err get_from_plugin(struct kube *kube)
     return EA_AGAIN;
 }
 
-/* --- */
+/* --- from any source --- */
 
 enum err kube_credential_get(struct kube *kube, struct error *error)
 {

@@ -1,6 +1,7 @@
 /*
- * A credential plugin runs as a child: its answer is on its standard output, what it has to complain about on the other.
- * Three handles; the last one that closes frees it. Its time and its output are bounded.
+ * Runs a credential plugin as a child process, with limits on its run time and output. The plugin prints the
+ * credential on stdout and errors on stderr. The state is freed when its three libuv handles (the process and
+ * two pipes) have closed.
  */
 #include <openssl/evp.h>
 #include <signal.h>
@@ -22,13 +23,14 @@ struct plugin_stream {
 };
 
 struct kube_exec {
-    struct kube *kube; /* NULL: nobody wants to know any more */
+    struct kube *kube; /* NULL once the result has been reported or the run was canceled. */
     struct loop *loop;
     uv_process_t process;
-    struct plugin_stream streams[STREAMS]; /* output, complaints */
+    struct plugin_stream streams[STREAMS]; /* stdout and stderr. */
     struct loop_timer timer;
-    struct loop_task spawn_failed; /* it could not be started: said later */
-    int open_handles;              /* handles that libuv has */
+    /* Reports a failure to start the plugin after kube_exec_start() has returned. */
+    struct loop_task spawn_failed;
+    int open_handles;
     bool exited;
     int64_t exit_status;
     int signal;
@@ -37,7 +39,7 @@ struct kube_exec {
     char read_buffer[4096];
 };
 
-/* --- the end --- */
+/* --- finishing --- */
 
 static void free_exec(struct kube_exec *exec)
 {
@@ -76,9 +78,9 @@ static void finish(struct kube_exec *exec, enum err err)
 {
     struct kube *kube = exec->kube;
     exec->kube = NULL;
-    close_pipes(exec); /* nothing is freed before the turn's end */
+    close_pipes(exec); /* The buffers stay valid until the handles close, at the end of the loop iteration. */
     if (exec->exited) {
-        close_process(exec); /* else libuv has to bury it first */
+        close_process(exec); /* A running process is closed in on_exit_status(), after libuv has reaped it. */
     }
     if (kube != NULL) {
         kube_credential_exec_done(kube, err, buf_str(&exec->streams[0].text), &exec->error);
@@ -111,7 +113,7 @@ static void finish_if_complete(struct kube_exec *exec)
     finish(exec, EA_UNAUTHENTICATED);
 }
 
-/* --- its life --- */
+/* --- process events --- */
 
 static void on_exit_status(uv_process_t *process, int64_t status, int signal)
 {
@@ -157,11 +159,11 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
 static void on_spawn_failed(struct loop *loop, struct loop_task *task)
 {
     struct kube_exec *exec = CONTAINER_OF(task, struct kube_exec, spawn_failed);
-    exec->exited = true; /* it never began */
+    exec->exited = true; /* There is no process to wait for. */
     finish(exec, EA_UNAUTHENTICATED);
 }
 
-/* --- the start --- */
+/* --- starting --- */
 
 static void add_text(const char *key, const char *value, struct buf *out)
 {
@@ -171,7 +173,7 @@ static void add_text(const char *key, const char *value, struct buf *out)
     }
 }
 
-/* A plugin may have to speak to the same server. */
+/* Adds the cluster's CA certificate, because the plugin may need to connect to the same server. */
 static void add_ca(const struct kube_access *access, struct buf *out)
 {
     struct buf pem = BUF_EMPTY;
@@ -179,11 +181,12 @@ static void add_ca(const struct kube_access *access, struct buf *out)
         buf_add_str(&pem, buf_str(&access->ca));
     } else if (access->ca_file == NULL ||
                kube_read_file(access->ca_file, KUBE_FILE_BYTES_MAX, &pem, NULL) != EA_OK) {
-        buf_clear(&pem); /* it is not ours to say: the server's certificate will be refused */
+        buf_clear(&pem); /* Omit an unreadable CA. The connection to the API server will report that error. */
     }
     if (pem.n > 0) {
         buf_format(out, ",\"certificate-authority-data\":\"");
-        char *dest = buf_reserve(out, pem.n / 3 * 4 + 5); /* with a terminator */
+        /* Includes the NUL that EVP_EncodeBlock() appends. */
+        char *dest = buf_reserve(out, pem.n / 3 * 4 + 5);
         out->n += (size_t)EVP_EncodeBlock((unsigned char *)dest, (const unsigned char *)pem.p, (int)pem.n);
         buf_format(out, "\"");
     }
@@ -224,7 +227,10 @@ static bool same_name(const char *a, const char *b)
     return n == strcspn(b, "=") && memcmp(a, b, n) == 0;
 }
 
-/* The plugin's variables over ours; the array is the caller's, its strings are not. */
+/*
+ * Returns the process's environment, overridden by the plugin's variables and `info`. The caller frees the
+ * array but not its strings.
+ */
 static char **make_env(const struct kube *kube, char *info)
 {
     const struct kube_plugin *plugin = kube->access.plugin;
@@ -308,11 +314,15 @@ void kube_exec_cancel(struct kube_exec *exec)
 {
     exec->kube = NULL;
     if (exec->spawn_failed.queued) {
-        return; /* that closes it */
+        return; /* on_spawn_failed() will close the handles. */
     }
     if (!exec->exited) {
         (void)uv_process_kill(&exec->process, SIGKILL);
     }
     close_pipes(exec);
-    close_process(exec); /* the loop may end before the child does; then nobody buries it but our own end */
+    /*
+     * Do not wait to reap the child, because the loop may stop first. It can remain a zombie until this
+     * process exits.
+     */
+    close_process(exec);
 }

@@ -1,4 +1,7 @@
-/* Kubeconfig files: the current context's cluster and user. Deciding code but for what the texts say to read later. */
+/*
+ * Extracts the cluster and user of the current context from the text of kubeconfig files. Pure logic: files
+ * that the text refers to are read later.
+ */
 #include <string.h>
 
 #include "base/mem.h"
@@ -13,7 +16,7 @@ struct kubeconfig_docs {
     size_t n;
 };
 
-/* A mapping in one of the documents; whose relative paths and messages belong to that file. */
+/* A YAML mapping, with the file that it came from, which is needed for relative paths and error messages. */
 struct kubeconfig_map {
     yaml_document_t *doc;
     yaml_node_t *node;
@@ -22,14 +25,17 @@ struct kubeconfig_map {
 
 /* --- values --- */
 
-/* A text value: NULL when it is absent, empty or `null`. EA_CONFIG when it is no text, or one with control
- * characters, which could end a header line. */
+/*
+ * Reads a string. *out is NULL if it is absent, empty or `null`. Fails with EA_CONFIG if the value is not a
+ * string or contains control characters, which could inject an HTTP header.
+ */
 static enum err get_text(const struct kubeconfig_map *map, const char *key, char **out, struct error *error)
 {
     yaml_node_t *node = kube_yaml_child(map->doc, map->node, key);
     struct str s = kube_yaml_scalar(node);
     *out = NULL;
-    while (s.n > 0 && (s.p[s.n - 1] == '\n' || s.p[s.n - 1] == '\r')) { /* of a block text */
+    /* A YAML block scalar ends with a newline. */
+    while (s.n > 0 && (s.p[s.n - 1] == '\n' || s.p[s.n - 1] == '\r')) {
         s.n--;
     }
     if (node == NULL) {
@@ -84,9 +90,12 @@ static enum err get_bool(const struct kubeconfig_map *map, const char *key, bool
     return err;
 }
 
-/* --- what the context names --- */
+/* --- contexts and clusters --- */
 
-/* The first of `list` named `name`, in the order of the files: its mapping `inner`. */
+/*
+ * Searches the files in order for the first entry of `list` with this name, and returns its child mapping
+ * `inner`.
+ */
 static bool find_named(struct kubeconfig_docs *docs, const char *list, struct str name, const char *inner,
                        struct kubeconfig_map *out)
 {
@@ -133,7 +142,7 @@ static enum err check_server(struct kube_access *access, const struct kubeconfig
     return EA_OK;
 }
 
-/* What the cluster has for credential plugins, whatever it is. */
+/* Saves the cluster's extension data for credential plugins, without interpreting it. */
 static void read_exec_config(struct kube_access *access, const struct kubeconfig_map *map)
 {
     yaml_node_t *all = kube_yaml_child(map->doc, map->node, "extensions");
@@ -224,7 +233,7 @@ static enum err add_env(struct kube_plugin *plugin, const struct kubeconfig_map 
     return EA_OK;
 }
 
-/* We have no terminal to lend. */
+/* Rejects a plugin that requires user input, because the programs have no terminal to give it. */
 static enum err check_interactive(const struct kubeconfig_map *map, struct error *error)
 {
     char *mode;
@@ -264,7 +273,7 @@ static enum err read_plugin(struct kube_access *access, const struct kubeconfig_
     if (err == EA_OK && plugin->argv[0] == NULL) {
         err = error_set(error, EA_CONFIG, "%s: exec has no command", map.text->name);
     }
-    /* One with a path in it is relative to the file, a bare name is looked up in PATH. */
+    /* A command with a slash is relative to the kubeconfig file. Other commands are searched for in PATH. */
     if (err == EA_OK && plugin->argv[0] != NULL && strchr(plugin->argv[0], '/') != NULL) {
         mem_free(plugin->argv[0]);
         err = get_path(&map, "command", &plugin->argv[0], error);

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NODES_MAX       20000 /* of a document */
+#define NODES_MAX       20000 /* Per document. */
 #define DOCUMENTS_MAX   16
 #define DEPTH_MAX       16
-#define JSON_VALUES_MAX 4096 /* values: aliases make more of few bytes */
+#define JSON_VALUES_MAX 4096 /* Needed because aliases can expand a short text into many values. */
 
 static bool is_plain(const yaml_node_t *node)
 {
@@ -47,7 +47,8 @@ enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
                             parser.problem != NULL ? parser.problem : "is not valid YAML");
             break;
         }
-        bool last = yaml_document_get_root_node(doc) == NULL; /* the stream is over */
+        /* A document without a root marks the end of the input. */
+        bool last = yaml_document_get_root_node(doc) == NULL;
         if (doc->nodes.top - doc->nodes.start > NODES_MAX) {
             err = error_set(error, EA_CONFIG, "%s has more than %d values", name, NODES_MAX);
             yaml_document_delete(doc);
@@ -80,7 +81,8 @@ static yaml_node_t *find_merged_child(yaml_document_t *doc, yaml_node_t *node, c
     if (node == NULL || depth == 0) {
         return NULL;
     }
-    if (node->type == YAML_SEQUENCE_NODE && depth < DEPTH_MAX) { /* of mappings to merge: the first wins */
+    /* A merge key can list several mappings. The first match applies. */
+    if (node->type == YAML_SEQUENCE_NODE && depth < DEPTH_MAX) {
         yaml_node_t *found = NULL;
         for (yaml_node_item_t *p = node->data.sequence.items.start;
              p < node->data.sequence.items.top && p - node->data.sequence.items.start < DEPTH_MAX &&
@@ -134,7 +136,7 @@ static json_t *json_of_scalar(const yaml_node_t *node)
     if (str_to_i64(text, &integer)) {
         return json_integer(integer);
     }
-    char *end; /* libyaml ends texts with a NUL */
+    char *end; /* strtod() is safe here because libyaml terminates scalars with NUL. */
     double real = strtod(text.p, &end);
     bool number = end == text.p + text.n && strspn(text.p, "+-.0123456789eE") == text.n;
     json_t *value = number ? json_real(real) : NULL;

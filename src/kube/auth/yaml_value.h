@@ -1,5 +1,6 @@
 /*
- * What kubeconfigs need of YAML, as kubectl reads it. Internal to kube/. Deciding code.
+ * Helpers for reading kubeconfig files with libyaml, following kubectl's behavior. Private to src/kube. Pure
+ * logic, usable on any thread. The caller owns the document, and nodes and scalars point into it.
  */
 #pragma once
 
@@ -9,19 +10,24 @@
 #include "base/error.h"
 #include "base/str.h"
 
-/* The first document of the text that has anything in it; an empty one if none has. `name` is for messages. EA_CONFIG;
- * else yaml_document_delete() it. */
+/*
+ * Loads the first nonempty document, or an empty one if there is none. `name` is used in error messages.
+ * Fails with EA_CONFIG. On success, release `doc` with yaml_document_delete().
+ */
 enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
                         struct error *error) EA_MUST_CHECK;
 
-/* The text of a scalar; empty for all else. */
+/* Returns the text of a scalar, or an empty string for any other node. */
 struct str kube_yaml_scalar(const yaml_node_t *node);
 
-/* The value of a key of a mapping, its own or one that it merges (<<); NULL if there is none. */
+/* Returns the value of `key` in a mapping, following merge keys (<<), or NULL. */
 yaml_node_t *kube_yaml_child(yaml_document_t *doc, yaml_node_t *node, const char *key);
 
-/* A value as JSON; json_decref() it. NULL: it is none, or nested too deeply. */
+/*
+ * Converts a node to JSON, which the caller releases with json_decref(). Returns NULL if the node is missing,
+ * too large or too deeply nested.
+ */
 json_t *kube_yaml_json(yaml_document_t *doc, yaml_node_t *node);
 
-/* true, yes, on and their opposites, in any case. False if it is no such word. */
+/* Parses true/false, yes/no or on/off, ignoring case. Returns false for any other text. */
 bool kube_yaml_bool(struct str text, bool *out) EA_MUST_CHECK;

@@ -1,6 +1,7 @@
 /*
- * curl's multi interface on the loop: its sockets are uv_poll handles, its timer is a uv_timer. Nothing of ours runs
- * inside curl but what stores bytes (easy.c), so that requests may be sent and cancelled in any callback.
+ * Opens and closes the client, and runs libcurl's multi interface on the event loop with uv_poll handles and
+ * a uv_timer. The only callbacks that run inside libcurl store received bytes (easy.c), so any other callback
+ * can send and cancel requests.
  */
 #include <assert.h>
 #include <string.h>
@@ -10,8 +11,10 @@
 
 extern char **environ;
 
-/* A watch holds one; requests beyond it wait in curl's queue. All stay open between requests: if fewer did, a crowd of
- * requests would shake hands anew for nearly each, which costs more than the request. */
+/*
+ * Each watch occupies one connection. Requests beyond the limit wait in libcurl's queue. All connections stay
+ * open between requests, because a burst would otherwise need a TLS handshake for almost every request.
+ */
 #define CONNECTIONS_MAX 64
 
 struct polled_socket {
@@ -20,7 +23,7 @@ struct polled_socket {
     curl_socket_t fd;
 };
 
-/* --- what curl has done --- */
+/* --- completed transfers --- */
 
 static void complete_transfers(struct kube *kube)
 {
@@ -31,7 +34,7 @@ static void complete_transfers(struct kube *kube)
         if (message->msg == CURLMSG_DONE) {
             CURLcode code = message->data.result;
             (void)curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)(void *)&transfer);
-            kube_transfer_complete(transfer, code); /* the message is gone from here on */
+            kube_transfer_complete(transfer, code); /* This invalidates `message`. */
         }
     }
 }
@@ -61,7 +64,7 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     struct polled_socket *sock = handle->data;
     int what = ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
                ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
-    if (status < 0) { /* curl learns from the socket itself what is wrong with it */
+    if (status < 0) { /* Report both events, so that libcurl reads the error from the socket. */
         what = CURL_CSELECT_IN | CURL_CSELECT_OUT;
     }
     run_curl(sock->kube, sock->fd, what);
@@ -89,7 +92,8 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *so
     if (what == CURL_POLL_REMOVE) {
         if (sock != NULL) {
             (void)curl_multi_assign(kube->multi, fd, NULL);
-            uv_close((uv_handle_t *)&sock->poll, on_sock_closed); /* libuv forgets the descriptor at once */
+            /* libuv stops polling the descriptor immediately, so libcurl can close it. */
+            uv_close((uv_handle_t *)&sock->poll, on_sock_closed);
         }
         return 0;
     }
@@ -101,7 +105,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *so
     return sock != NULL && uv_poll_start(&sock->poll, events, on_poll) == 0 ? 0 : -1;
 }
 
-/* --- time --- */
+/* --- libcurl's timer --- */
 
 static void on_curl_timeout(uv_timer_t *timer)
 {
@@ -122,7 +126,7 @@ static int set_curl_timer(CURLM *multi, long timeout_ms, void *arg)
     return 0;
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static char **copy_env(const struct kube_options *options)
 {
@@ -140,7 +144,7 @@ static char **copy_env(const struct kube_options *options)
 
 static enum err set_up_curl(struct kube *kube, struct error *error)
 {
-    /* Counts its calls; balanced by the cleanup in the end. */
+    /* libcurl counts these calls. run_close() makes the matching curl_global_cleanup() call. */
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         return error_set(error, EA_NOMEM, "cannot initialize libcurl");
     }
@@ -212,7 +216,7 @@ void kube_handle_closed(uv_handle_t *handle)
     kube_release(handle->data);
 }
 
-/* Not inside a callback of ours: curl may still be on the stack there. */
+/* Runs at the end of the loop iteration, because libcurl may be on the stack when kube_close() is called. */
 static void run_close(struct loop *loop, struct loop_task *task)
 {
     struct kube *kube = CONTAINER_OF(task, struct kube, close_task);

@@ -1,4 +1,4 @@
-/* What curl is told about a transfer, and the one function of ours that it calls: it stores bytes. */
+/* Sets libcurl's options for one transfer, and stores the response bytes that libcurl receives. */
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -9,8 +9,9 @@
 
 #define CONNECT_TIMEOUT_MS 5000L
 #define KEEPALIVE_S        15L
-#define UNACKED_MS         20000U /* data that nobody acknowledges that long: the connection is dead */
-#define ERROR_BODY_BYTES   ((size_t)64 * 1024)
+/* The kernel closes the connection if sent data stays unacknowledged this long. */
+#define UNACKED_MS       20000U
+#define ERROR_BODY_BYTES ((size_t)64 * 1024)
 
 static bool reject_large_response(struct kube_transfer *t)
 {
@@ -33,7 +34,8 @@ static bool store_body(struct kube_transfer *t, struct str bytes)
     size_t max_bytes = request->response_bytes_max != 0 ? request->response_bytes_max : KUBE_BODY_BYTES;
     max_bytes = is_success ? max_bytes : ERROR_BODY_BYTES;
     if (bytes.n > max_bytes - t->response.n) {
-        return is_success ? reject_large_response(t) : true; /* of an error's words the head will do */
+        /* An oversized error response is truncated instead of rejected. */
+        return is_success ? reject_large_response(t) : true;
     }
     buf_add_str(&t->response, bytes);
     return true;
@@ -44,7 +46,10 @@ static size_t on_bytes(char *p, size_t size, size_t n, void *arg)
     return store_body(arg, str_from(p, size * n)) ? size * n : 0;
 }
 
-/* The empty line behind the head. */
+/*
+ * Called for each header line. At the empty line that ends the headers of a 2xx response, calls on_body with
+ * no bytes to signal that the body begins.
+ */
 static size_t on_head(char *p, size_t size, size_t n, void *arg)
 {
     struct kube_transfer *t = arg;
@@ -62,7 +67,7 @@ static int on_new_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
 {
     unsigned ms = UNACKED_MS;
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
-    (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* not for a plugin's eyes */
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* A credential plugin must not inherit the socket. */
     return CURL_SOCKOPT_OK;
 }
 
@@ -94,12 +99,13 @@ static void set_tls(struct easy_setter *s, const struct kube *kube)
     SET(s, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     SET(s, CURLOPT_SSL_VERIFYPEER, access->insecure ? 0L : 1L);
     SET(s, CURLOPT_SSL_VERIFYHOST, access->insecure ? 0L : 2L);
-    SET(s, CURLOPT_CA_CACHE_TIMEOUT, 0L); /* a file that was replaced counts for the next connection */
+    /* Do not cache the CA file, so that a replaced file applies to the next connection. */
+    SET(s, CURLOPT_CA_CACHE_TIMEOUT, 0L);
     if (access->ca.n > 0) {
         set_blob(s, CURLOPT_CAINFO_BLOB, &access->ca);
     } else if (access->ca_file != NULL) {
         SET(s, CURLOPT_CAINFO, access->ca_file);
-        SET(s, CURLOPT_CAPATH, NULL); /* the system's authorities have no say here */
+        SET(s, CURLOPT_CAPATH, NULL); /* Trust only this CA, and not the system's. */
     }
     if (credential->cert.n > 0 || access->cert.n > 0) {
         set_blob(s, CURLOPT_SSLCERT_BLOB, credential->cert.n > 0 ? &credential->cert : &access->cert);
@@ -119,7 +125,7 @@ static void set_connection(struct easy_setter *s, const struct kube *kube)
     SET(s, CURLOPT_NOSIGNAL, 1L);
     SET(s, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(s, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    /* "" also keeps curl from looking at http_proxy and its kin. */
+    /* An empty string also stops libcurl from reading http_proxy and similar variables. */
     SET(s, CURLOPT_PROXY, access->proxy != NULL ? access->proxy : "");
     SET(s, CURLOPT_NOPROXY, "");
     SET(s, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_TIMEOUT_MS);
@@ -159,7 +165,8 @@ static bool set_lists(struct easy_setter *s, struct kube_transfer *t)
     struct buf line = BUF_EMPTY;
     bool ok = append_line(&t->headers, "Accept: application/json") && append_line(&t->headers, "Expect:") &&
               (t->body.n == 0 || append_line(&t->headers, type));
-    if (kube->access.server_name != NULL) { /* the URL has that name; the server wants its own */
+    /* The URL contains the TLS server name, so the Host header must carry the real host. */
+    if (kube->access.server_name != NULL) {
         const char *host = strstr(kube->access.server, "://") + 3;
         buf_format(&line, "Host: %.*s", (int)strcspn(host, "/"), host);
         buf_add(&line, "", 1);

@@ -1,4 +1,7 @@
-/* What the files of the client share. Internal to kube/. Loop thread. */
+/*
+ * State and functions that the files of the Kubernetes client share. Private to src/kube. The client owns all
+ * memory declared here, and every function runs on its loop's thread.
+ */
 #pragma once
 
 #include <curl/curl.h>
@@ -10,41 +13,43 @@
 
 struct kube_exec;
 
-/* Who we are at the moment. */
+/* The credential that requests currently use. */
 struct kube_credential {
-    struct buf bearer;      /* "Authorization: Bearer ...", terminated; empty: none */
-    struct buf cert;        /* of a plugin; empty: the access's */
-    struct buf key;         /* its key */
-    bool is_loaded;         /* the plugin or the file has been asked */
-    struct mono expires;    /* the plugin's answer; MONO_NEVER: until it is refused */
-    int64_t file_stamp[4];  /* of the token file when it was read: mtime (s, ns), size, inode */
-    struct kube_exec *exec; /* the plugin runs */
+    struct buf bearer;     /* "Authorization: Bearer ...", NUL-terminated. Empty if there is no token. */
+    struct buf cert;       /* Client certificate from the plugin. If empty, the one in kube_access is used. */
+    struct buf key;        /* The private key of `cert`. */
+    bool is_loaded;        /* The credential has been loaded, and the server has not rejected it since. */
+    struct mono expires;   /* When to run the plugin again. MONO_NEVER: only after a 401. */
+    int64_t file_stamp[4]; /* The token file's mtime (s, ns), size and inode when it was last read. */
+    struct kube_exec *exec; /* The running plugin, or NULL. */
 };
 
-/* The addresses of the host that is connected to; curl would make a thread to find them. */
+/*
+ * Caches the addresses of the API server or proxy, so that libcurl does not start a thread to resolve them.
+ */
 struct kube_resolver {
-    char *host; /* NULL: an address, nothing to resolve */
+    char *host; /* The name to resolve. NULL if the URL contains an IP address. */
     uint16_t port;
-    char *base;       /* begins every URL; its host is what curl asks for: ours, or the certificate's name */
-    char *entry_name; /* that host */
-    struct buf entry; /* CURLOPT_RESOLVE's text, terminated; empty: not known */
+    char *base;       /* The prefix of every URL. Its host is replaced by tls-server-name if that is set. */
+    char *entry_name; /* The host name that libcurl looks up in `entry`. */
+    struct buf entry; /* The value for CURLOPT_RESOLVE, NUL-terminated. Empty until resolved. */
     struct mono expires;
-    struct lookup *lookup; /* NULL: nothing is looked up */
-    uv_poll_t poll;        /* of it */
+    struct lookup *lookup; /* The DNS lookup in progress, or NULL. */
+    uv_poll_t poll;        /* Waits for `lookup` to complete. */
 };
 
 struct kube {
     struct loop *loop;
     struct kube_access access;
-    char **env; /* for the plugin; NULL without one */
+    char **env; /* A copy of the environment for the credential plugin. NULL without a plugin. */
     char *user_agent;
     CURLM *multi;
-    CURL *spare;      /* an easy handle at rest */
-    uv_timer_t timer; /* curl's own; it counts real time whatever the loop's clock is */
+    CURL *spare;      /* An idle handle, saved for the next transfer. */
+    uv_timer_t timer; /* Drives libcurl's timeouts. It uses real time even if the loop has a virtual clock. */
     struct kube_credential credential;
     struct kube_resolver resolver;
     struct kube_transfer *transfers;
-    unsigned handles; /* that libuv still has */
+    unsigned handles; /* Open libuv handles. The client is freed after the last one closes. */
     bool closing;
     struct loop_task close_task;
 };
@@ -53,9 +58,9 @@ struct kube_transfer {
     struct kube *kube;
     struct kube_request *request;
     struct kube_transfer *next;
-    struct kube_transfer **link; /* that points here */
+    struct kube_transfer **link; /* The pointer that points to this transfer, for unlinking. */
     struct sm sm;
-    CURL *easy; /* while RUNNING */
+    CURL *easy; /* Set only in the state KUBE_RUNNING. */
     struct curl_slist *headers;
     struct curl_slist *resolve;
     char *url;
@@ -63,10 +68,10 @@ struct kube_transfer {
     struct buf response;
     struct loop_timer pause;
     struct loop_timer deadline;
-    struct loop_task begin; /* so that nothing is answered inside kube_send() */
+    struct loop_task begin; /* Defers the first attempt, so that `done` never runs inside kube_send(). */
     unsigned attempts;
-    unsigned sends;            /* by libcurl, during the current attempt */
-    bool credential_refreshed; /* 401 was answered with a new credential once */
+    unsigned sends;            /* How often libcurl has sent the request during the current attempt. */
+    bool credential_refreshed; /* The request was already retried with a new credential after a 401. */
     char curl_error[CURL_ERROR_SIZE];
 };
 
@@ -75,32 +80,39 @@ struct kube_transfer {
 enum { KUBE_WAITING, KUBE_RUNNING, KUBE_PAUSING, KUBE_FINISHED, KUBE_TRANSFER_STATES };
 extern const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES];
 
-/* curl is done with it. */
+/* Handles a transfer that libcurl has finished, successfully or not. */
 void kube_transfer_complete(struct kube_transfer *transfer, CURLcode code);
 
-/* The credential or the address that some wait for is there; or it is not, and *error says why. */
+/* Resume or fail the transfers that are waiting for a credential or a DNS lookup. */
 void kube_transfers_resume(struct kube *kube);
 void kube_transfers_fail(struct kube *kube, const struct error *error);
 
-/* --- easy.c: curl's options --- */
+/* --- easy.c --- */
 
-/* False: there is no memory, or curl does not know an option. */
+/*
+ * Sets all libcurl options for the transfer. Returns false if libcurl is out of memory or rejects an option.
+ */
 bool kube_easy_set_up(struct kube_transfer *transfer);
 
 /* --- ../auth/credential.c --- */
 
-/* EA_OK: known. EA_AGAIN: kube_transfers_resume() or _fail() will be called. Else there is none. */
+/*
+ * Makes sure that kube->credential is current, and returns EA_OK if it is. EA_AGAIN means that a plugin is
+ * running and that kube_transfers_resume() or kube_transfers_fail() will be called. Any other result is a
+ * failure.
+ */
 enum err kube_credential_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
-/* It was refused: the next get asks anew. */
+/* Call this after a 401, so that the next kube_credential_get() reloads the credential. */
 void kube_credential_invalidate(struct kube *kube);
 void kube_credential_fini(struct kube *kube);
-/* The plugin's answer; internal to ../auth/credential.c and ../auth/exec.c. Deciding code; `now` is the wall clock. EA_PROTOCOL. */
+/* The credential that a plugin printed. */
 struct kube_plugin_output {
-    struct buf token; /* empty: none */
+    struct buf token; /* Empty if the plugin returned only a certificate. */
     struct buf cert;
     struct buf key;
-    int64_t expires_in_us; /* until it expires; INT64_MAX: never */
+    int64_t expires_in_us; /* INT64_MAX if the credential does not expire. */
 };
+/* Parses an ExecCredential, without I/O. Returns EA_PROTOCOL if it is invalid. */
 enum err kube_plugin_parse_output(struct str json, const char *api_version, struct wall now,
                                   struct kube_plugin_output *out, struct error *error) EA_MUST_CHECK;
 void kube_plugin_output_fini(struct kube_plugin_output *answer);
@@ -108,52 +120,61 @@ void kube_credential_exec_done(struct kube *kube, enum err err, struct str outpu
 
 /* --- ../auth/exec.c --- */
 
-/* Runs the plugin; kube_credential_exec_done() is called later, never inside. */
+/* Starts the credential plugin. kube_credential_exec_done() is called later, never from inside this call. */
 struct kube_exec *kube_exec_start(struct kube *kube);
 void kube_exec_cancel(struct kube_exec *exec);
 
 /* --- resolve.c --- */
 
-/* From access, and the proxy from the environment if the access names none: what is to be connected to. EA_CONFIG. */
+/*
+ * Determines the host to connect to: the kubeconfig's proxy, the environment's proxy, or the API server.
+ * Returns EA_CONFIG if a URL is invalid.
+ */
 enum err kube_resolver_init(struct kube *kube, const struct kube_options *options,
                             struct error *error) EA_MUST_CHECK;
-enum err kube_resolver_get(struct kube *kube,
-                           struct error *error) EA_MUST_CHECK; /* as kube_credential_get() */
-void kube_resolver_invalidate(struct kube *kube);              /* no address answered */
+/* Makes sure that the host is resolved. The results are those of kube_credential_get(). */
+enum err kube_resolver_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
+/* Call this after a failed connection, so that the next request resolves the host again. */
+void kube_resolver_invalidate(struct kube *kube);
 void kube_resolver_cancel(struct kube *kube);
 void kube_resolver_fini(struct kube *kube);
 
-/* --- proxy.c: deciding code --- */
+/* --- proxy.c --- */
 
-/* The environment's proxy for this server, with its scheme; NULL: none. mem_free() it. `host` is without brackets. */
+/*
+ * Returns the URL of the proxy that the environment specifies for this server, or NULL. Release it with
+ * mem_free(). An IPv6 `host` must not have brackets.
+ */
 char *kube_proxy_from_env(const struct kube_options *options, struct str scheme, struct str host,
                           uint16_t port);
 
 /* --- client.c --- */
 
-/* A handle is closed: the last one ends the client. */
+/* Counts one libuv handle as closed. After kube_close(), the last one frees the client. */
 void kube_release(struct kube *kube);
-void kube_handle_closed(
-    uv_handle_t *handle); /* for handles whose data is the kube, and which are part of it */
+/* A uv_close() callback for a handle that is a member of struct kube and whose `data` points to it. */
+void kube_handle_closed(uv_handle_t *handle);
 
-/* --- response.c: deciding code --- */
+/* --- response.c (pure logic) --- */
 
 struct kube_status_class {
     enum err err;
-    bool is_retryable; /* another try may help */
+    bool is_retryable;
 };
 struct kube_status_class kube_classify_status(long status);
 
-/* `error` and `reason` from an answer that is not 2xx. */
+/* Sets request->error and request->reason from the body of a response that is not 2xx. */
 void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body);
 
-/* The pause before attempt n + 1: Retry-After if it was given (0: not) and a little more, else 100 ms doubled each time,
- * up to 10 s, half of it by chance. */
+/*
+ * Returns the delay before the next attempt. If retry_after_us is positive, that is the delay, plus up to an
+ * eighth. Otherwise it starts at 100 ms and doubles up to 10 s, and jitter removes up to half of it.
+ */
 int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
-/* What the header says, within reason. */
+/* Converts the seconds of a Retry-After header to microseconds, limited to one minute. */
 int64_t kube_retry_after_us(int64_t s);
 
-/* RFC 3339 as in metav1.Time and MicroTime. False if it is none. */
+/* Parses an RFC 3339 timestamp, as in metav1.Time and MicroTime. Returns false if the text is invalid. */
 bool kube_time_parse(struct str text, struct wall *out) EA_MUST_CHECK;
 #define KUBE_TIME_BYTES 32
-void kube_time_format(struct wall t, char out[KUBE_TIME_BYTES]); /* MicroTime */
+void kube_time_format(struct wall t, char out[KUBE_TIME_BYTES]); /* Writes a metav1.MicroTime. */

@@ -1,6 +1,6 @@
 /*
- * The proxy that the environment asks for, as other clients of Kubernetes read it: HTTPS_PROXY or HTTP_PROXY by the
- * server's scheme, but for the hosts of NO_PROXY and for this machine itself. Deciding code.
+ * Selects a proxy from the environment as other Kubernetes clients do: HTTPS_PROXY or HTTP_PROXY, depending
+ * on the server's scheme, except for loopback addresses and the hosts in NO_PROXY. Pure logic.
  */
 #include <arpa/inet.h>
 #include <string.h>
@@ -9,9 +9,9 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 
-#define V4_PREFIX_BITS 96 /* of ::ffff:0:0/96 */
+#define V4_PREFIX_BITS 96 /* The prefix length of IPv4-mapped addresses, ::ffff:0:0/96. */
 
-/* Both families in sixteen bytes, so that one comparison serves them. */
+/* An IP address. IPv4 is stored in its IPv6-mapped form, so that one comparison serves both families. */
 struct proxy_ip {
     unsigned char bytes[16];
     bool v4;
@@ -41,7 +41,7 @@ static bool has_same_prefix(const struct proxy_ip *a, const struct proxy_ip *b, 
            (bits % 8 == 0 || ((a->bytes[n_bytes] ^ b->bytes[n_bytes]) & mask) == 0);
 }
 
-/* "10.0.0.0/8" */
+/* Whether `host` is in a CIDR range such as "10.0.0.0/8". */
 static bool is_in_network(struct str network, const struct proxy_ip *host)
 {
     struct str address;
@@ -54,7 +54,10 @@ static bool is_in_network(struct str network, const struct proxy_ip *host)
     return has_same_prefix(&base, host, (unsigned)bits + (base.v4 ? V4_PREFIX_BITS : 0));
 }
 
-/* "example.com" is meant with all below it; ".example.com" and "*.example.com" are what is below alone. */
+/*
+ * "example.com" matches that domain and its subdomains. ".example.com" and "*.example.com" match only
+ * subdomains.
+ */
 static bool is_in_domain(struct str domain, struct str host)
 {
     if (str_starts(domain, STR("*."))) {
@@ -70,7 +73,10 @@ static bool is_in_domain(struct str domain, struct str host)
     return prefix_bytes == 0 ? domain.p[0] != '.' : domain.p[0] == '.' || host.p[prefix_bytes - 1] == '.';
 }
 
-/* Takes ":443" off an entry; false if it is another port. An address of version 6 with a port is in brackets. */
+/*
+ * Removes the port, and the brackets of an IPv6 address, from a NO_PROXY entry. Returns false if the entry
+ * specifies a different port.
+ */
 static bool strip_matching_port(struct str *entry, uint16_t port)
 {
     int32_t wanted;

@@ -1,6 +1,7 @@
 /*
- * curl as Debian builds it starts a thread to resolve a name, and waits for it when it ends. So names are looked up as
- * everywhere here, and handed to curl as addresses (CURLOPT_RESOLVE); in a cluster the API server is an address anyway.
+ * Resolves the host name of the API server or proxy. Debian's libcurl would start a thread for each lookup
+ * and block on it during cleanup. This file uses net/dns.h instead, and passes the addresses to libcurl with
+ * CURLOPT_RESOLVE. Inside a cluster, the API server's URL contains an IP address and needs no lookup.
  */
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -13,12 +14,12 @@
 #define CACHE_MS      60000
 #define ADDRESSES_MAX 16
 
-/* --- what is to be connected to --- */
+/* --- choosing the host to connect to --- */
 
 struct url_parts {
     struct str scheme;
-    struct str host; /* without brackets */
-    struct str rest; /* from the first '/', or empty */
+    struct str host; /* An IPv6 address is stored without its brackets. */
+    struct str rest; /* The path, starting at the first '/'. May be empty. */
     uint16_t port;
     bool brackets;
 };
@@ -36,7 +37,8 @@ static bool parse_url(struct str url, struct url_parts *out)
     size_t n = slash != NULL ? (size_t)(slash - rest.p) : rest.n;
     struct str authority = str_from(rest.p, n);
     out->rest = str_from(rest.p + n, rest.n - n);
-    const char *at = memrchr(authority.p, '@', authority.n); /* a proxy's */
+    /* Skip the user and password that a proxy URL may contain. */
+    const char *at = memrchr(authority.p, '@', authority.n);
     if (at != NULL) {
         authority = str_from(at + 1, authority.n - (size_t)(at + 1 - authority.p));
     }
@@ -61,7 +63,10 @@ static bool is_address(struct str host)
     return inet_pton(AF_INET, text, address) == 1 || inet_pton(AF_INET6, text, address) == 1;
 }
 
-/* curl resolves for socks4 and socks5 itself, and knows more schemes than we want. */
+/*
+ * Accepts only http, https and socks5 proxies. Rewrites socks5 to socks5h, so that the proxy resolves the
+ * server's name instead of libcurl.
+ */
 static enum err parse_proxy(struct kube *kube, struct url_parts *parts, struct error *error)
 {
     struct kube_access *access = &kube->access;
@@ -132,7 +137,7 @@ void kube_resolver_fini(struct kube *kube)
     buf_fini(&kube->resolver.entry);
 }
 
-/* --- asking --- */
+/* --- DNS lookup --- */
 
 static unsigned add_addresses(struct buf *entry, const struct addrinfo *info)
 {
@@ -140,7 +145,7 @@ static unsigned add_addresses(struct buf *entry, const struct addrinfo *info)
     for (; info != NULL && n < ADDRESSES_MAX; info = info->ai_next) {
         char text[INET6_ADDRSTRLEN];
         if (getnameinfo(info->ai_addr, info->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) == 0 &&
-            strchr(text, '%') == NULL) { /* curl takes no scope here */
+            strchr(text, '%') == NULL) { /* CURLOPT_RESOLVE does not accept IPv6 scope IDs. */
             buf_format(entry, info->ai_family == AF_INET6 ? "%s[%s]" : "%s%s", n > 0 ? "," : "", text);
             n++;
         }
@@ -168,7 +173,7 @@ static void store_addresses(struct kube *kube, struct error *error)
     }
 }
 
-/* libuv has let go of the descriptor. */
+/* Completes the lookup. Its descriptor can be closed only now that libuv has stopped polling it. */
 static void on_poll_closed(uv_handle_t *handle)
 {
     struct kube *kube = handle->data;
@@ -214,7 +219,8 @@ enum err kube_resolver_get(struct kube *kube, struct error *error)
         return error_set_errno(error, EA_IO, -rc, "cannot look up the host %s", resolver->host);
     }
     resolver->poll.data = kube;
-    (void)uv_poll_start(&resolver->poll, UV_READABLE, on_lookup_done); /* fails on a closed handle only */
+    /* This can fail only on a closed handle. */
+    (void)uv_poll_start(&resolver->poll, UV_READABLE, on_lookup_done);
     kube->handles++;
     return EA_AGAIN;
 }

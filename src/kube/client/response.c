@@ -1,3 +1,7 @@
+/*
+ * Interprets the API server's responses: status codes, error messages, retry delays and timestamps. Pure
+ * logic.
+ */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
@@ -34,7 +38,7 @@ struct kube_status_class kube_classify_status(long status)
     return (struct kube_status_class){EA_UNAVAILABLE, status >= 500};
 }
 
-/* The API server's words, printable but with its quotes. */
+/* Copies a message from the API server and escapes unprintable characters. Double quotes stay unescaped. */
 static void escape_message(struct str text, char *out, size_t cap)
 {
     size_t n = 0;
@@ -82,7 +86,7 @@ int64_t kube_retry_after_us(int64_t s)
 
 int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng)
 {
-    if (retry_after_us > 0) { /* many were told the same, and are not to come back together */
+    if (retry_after_us > 0) { /* Add jitter, because many clients may have received the same Retry-After. */
         return retry_after_us + rng_range(rng, 0, retry_after_us / 8);
     }
     unsigned doublings = attempts > 0 ? attempts - 1 : 0;
@@ -91,7 +95,7 @@ int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *r
     return rng_range(rng, us / 2, us);
 }
 
-/* --- time --- */
+/* --- timestamps --- */
 
 static bool parse_digits(struct str text, size_t at, size_t n, int *out)
 {
@@ -103,7 +107,7 @@ static bool parse_digits(struct str text, size_t at, size_t n, int *out)
     return true;
 }
 
-/* ".123456789" to microseconds; what it takes of the text. */
+/* Converts a fraction such as ".123456789" to microseconds. Returns the number of characters consumed. */
 static size_t parse_fraction(struct str text, int64_t *us)
 {
     size_t n = 1;
@@ -114,7 +118,7 @@ static size_t parse_fraction(struct str text, int64_t *us)
     return n;
 }
 
-/* "Z", "+01:00": seconds east. */
+/* Converts "Z" or an offset such as "+01:00" to seconds east of UTC. */
 static bool parse_utc_offset(struct str text, int64_t *east_s)
 {
     int hours;

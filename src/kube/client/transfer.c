@@ -1,13 +1,10 @@
 /*
- *                     ┌───────────── the pause is over ──────────────┐
- *                     ▼                                              │
- *   kube_send() ──► WAITING ──credential and address──► RUNNING ──► PAUSING
- *                     │  ▲                               │  │        │
- *                     │  └───────── 401, once ───────────┘  │        │
- *                     └───── cannot be got ──► PAUSING      │        │
- *                     └──────────► OVER ◄───────────────────┴────────┘
+ * The life cycle of one request, including its retries:
  *
- * OVER is the answer: the deadline, a final outcome, or kube_cancel().
+ *   WAITING   for a credential and an address. Next is RUNNING, or PAUSING if either is unavailable.
+ *   RUNNING   in libcurl. Next is PAUSING after a retryable failure, or WAITING after the first 401.
+ *   PAUSING   until the retry delay has passed. Next is WAITING.
+ *   FINISHED  follows any state, on a final result, the deadline or kube_cancel().
  */
 #include <assert.h>
 #include <string.h>
@@ -22,7 +19,7 @@ const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES] = {
     [KUBE_FINISHED] = {"over", 0, true},
 };
 
-/* --- the end --- */
+/* --- finishing --- */
 
 static void release_easy(struct kube_transfer *t)
 {
@@ -66,7 +63,7 @@ static void run_free(struct loop *loop, struct loop_task *task)
     mem_free(t);
 }
 
-/* Its begin task may still be queued: then that frees it. */
+/* Frees the transfer now or, if its `begin` task is still queued, when that task runs. */
 static void free_transfer(struct kube_transfer *t)
 {
     t->begin.run = run_free;
@@ -86,7 +83,7 @@ static void finish(struct kube_transfer *t, enum err err)
     free_transfer(t);
 }
 
-/* --- trying --- */
+/* --- attempts --- */
 
 static bool is_write(const struct kube_request *request)
 {
@@ -102,7 +99,10 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     start_when_ready(t);
 }
 
-/* Waits and tries again, or gives up with what is in request->error: at once, if there is no time for another. */
+/*
+ * Schedules a retry if one is allowed and would start before the deadline. Otherwise finishes the request
+ * with the error that is already in request->error.
+ */
 static void retry_or_finish(struct kube_transfer *t, enum err err, bool is_retryable)
 {
     struct loop *loop = t->kube->loop;
@@ -157,8 +157,10 @@ static void start_when_ready(struct kube_transfer *t)
     }
 }
 
-/* Callbacks may send and cancel, so the list is walked from its head after each. A marker would do too; there are never
- * more than some hundred. */
+/*
+ * Callers search from the head of the list for each transfer, because callbacks can send and cancel requests.
+ * The list has at most a few hundred entries.
+ */
 static struct kube_transfer *first_waiting(struct kube *kube)
 {
     for (struct kube_transfer *t = kube->transfers; t != NULL; t = t->next) {
@@ -197,7 +199,7 @@ void kube_transfers_fail(struct kube *kube, const struct error *error)
     }
 }
 
-/* --- what came of it --- */
+/* --- results --- */
 
 static void handle_response(struct kube_transfer *t, long status)
 {
@@ -240,14 +242,17 @@ static void handle_transport_error(struct kube_transfer *t, CURLcode code)
         kube_resolver_invalidate(t->kube);
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && t->sends > 0);
-    /* What `on_body` has seen of a body cannot be unseen. */
+    /*
+     * Retry if nothing was sent. A GET can also be retried, unless on_body may already have received part of
+     * its body.
+     */
     retry_or_finish(t, EA_IO, sent == 0 || (!is_write(request) && request->on_body == NULL));
 }
 
 void kube_transfer_complete(struct kube_transfer *t, CURLcode code)
 {
     long status = 0;
-    if (t->request->err != EA_OK) { /* the body was not to somebody's liking */
+    if (t->request->err != EA_OK) { /* The body was too large, or on_body rejected it. */
         (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
         t->request->status = (int)status;
         finish(t, t->request->err);
@@ -270,7 +275,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
         (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && sent > 0);
-    if (request->error.text[0] != '\0') { /* of the attempt before */
+    if (request->error.text[0] != '\0') { /* Keep the previous attempt's error as the cause. */
         (void)error_wrap(&request->error, "request timed out");
     } else {
         (void)error_set(&request->error, EA_TIMEOUT, "%s: %s did not respond in time", request->what,

@@ -8,14 +8,14 @@
 #include "kube/client/internal.h"
 #include "kube/pods/selector.h"
 
-/* Clients choose namespaces: more of them than this are not kept, the one asked for longest ago makes room. */
+/* Clients choose the namespaces, so their number is limited. The least recently used one is evicted. */
 #define NAMESPACES_MAX 16
 
 struct resource_cache {
     struct kube_watch *watch;
     struct namespace_cache *ns_cache;
-    json_t *objects; /* name -> trimmed */
-    json_t *listing; /* the list that is under way */
+    json_t *objects; /* Maps names to trimmed objects. */
+    json_t *listing; /* Collects a list in progress, and replaces `objects` when complete. */
     bool is_synced;
 };
 
@@ -35,14 +35,14 @@ struct kube_cache {
 
 static const struct {
     const char *what;
-    const char *path; /* printf's: the namespace */
+    const char *path; /* A printf format that takes the namespace. */
 } resources[WORKLOADS] = {
     [WORKLOAD_POD] = {"watch pods", "/api/v1/namespaces/%s/pods"},
     [WORKLOAD_REPLICA_SET] = {"watch replicasets", "/apis/apps/v1/namespaces/%s/replicasets"},
     [WORKLOAD_DEPLOYMENT] = {"watch deployments", "/apis/apps/v1/namespaces/%s/deployments"},
 };
 
-/* --- what the watches tell --- */
+/* --- watch events --- */
 
 static void apply_change(struct resource_cache *table, enum kube_event event, const json_t *object)
 {
@@ -106,7 +106,7 @@ static void evict_oldest(struct kube_cache *cache)
         oldest = mono_before((*at)->last_used, (*oldest)->last_used) ? at : oldest;
     }
     struct namespace_cache *ns_cache = *oldest;
-    assert(ns_cache != NULL); /* called when all places are taken */
+    assert(ns_cache != NULL); /* Called only when the cache is full. */
     *oldest = ns_cache->next;
     cache->n--;
     free_namespace(ns_cache);
@@ -122,7 +122,8 @@ static struct namespace_cache *add_namespace(struct kube_cache *cache, const cha
     ns_cache->ns = mem_text(str_of(ns));
     for (unsigned i = 0; i < WORKLOADS; i++) {
         char path[KUBE_PATH_BYTES];
-        (void)snprintf(path, sizeof path, resources[i].path, ns); /* a checked name: nothing to escape */
+        /* The caller has validated the namespace, so it needs no escaping. */
+        (void)snprintf(path, sizeof path, resources[i].path, ns);
         ns_cache->tables[i].ns_cache = ns_cache;
         ns_cache->tables[i].watch = kube_watch_start(cache->kube, &(struct kube_watch_options){
                                                                       .what = resources[i].what,
@@ -173,7 +174,7 @@ void kube_cache_free(struct kube_cache *cache)
     mem_free(cache);
 }
 
-/* --- finding --- */
+/* --- lookups --- */
 
 static enum err not_found(const char *what, const char *name, struct error *error)
 {

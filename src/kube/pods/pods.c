@@ -1,10 +1,12 @@
 /*
- *   by pod name: pod ──owner──► ReplicaSet ──owner──► Deployment
- *                                                        │ selector
- *   by deployment: ─────────────────────────────────► Deployment ──► pods, page by page ──► their ReplicaSets ──► answer
+ * Without the cache, a query sends these requests in order:
  *
- * Each arrow is a request, so without the cache the rights needed are get (pods, replicasets, deployments) and list
- * (pods) alone.
+ *   1. If it names a pod: get the pod, then its ReplicaSet, whose owner is the Deployment.
+ *   2. Get the Deployment.
+ *   3. List the pods that match the Deployment's selector.
+ *   4. Get each ReplicaSet that owns one of those pods.
+ *
+ * It therefore needs only the permissions get (pods, replicasets, deployments) and list (pods).
  */
 #include "kube/pods/pods.h"
 
@@ -20,31 +22,31 @@
 
 #define STATUS_GONE        410
 #define LISTS_MAX          5
-#define PODS_PER_ITERATION 128 /* pods that are read in one turn: elections do not wait for thousands */
+#define PODS_PER_ITERATION 128 /* Converting thousands of pods at once would delay elections. */
 
 struct kube_pods {
     struct kube_pods_query *query;
     struct kube_request request;
     void (*on_result)(struct kube_pods *state, json_t *object);
     struct kube_list list;
-    struct loop_task task; /* the start, and each slice of the answer */
+    struct loop_task task; /* Runs the start of the query, and later each batch of convert_batch(). */
     struct buf list_path;
     struct buf selector;
     json_t *deployment;
-    json_t *pods;      /* array, trimmed */
-    bool needs_filter; /* with pods that the Deployment does not select */
-    size_t next_pod;   /* pods that were looked at */
+    json_t *pods;      /* An array of trimmed pods. */
+    bool needs_filter; /* `pods` came from the cache and includes pods of other Deployments. */
+    size_t next_pod;   /* The index in `pods` of the next one to convert. */
     struct kube_pod *results;
     size_t n_results;
-    json_t *replica_sets; /* name -> trimmed, or null while it is not known */
+    json_t *replica_sets; /* Maps names to trimmed ReplicaSets, or to JSON null until they are fetched. */
     unsigned next_replica_set;
-    unsigned list_attempts; /* begun */
+    unsigned list_attempts;
 };
 
 static void get_deployment(struct kube_pods *s, const char *name);
 static void get_next_replica_set(struct kube_pods *s);
 
-/* --- the answer --- */
+/* --- the result --- */
 
 static void free_state(struct kube_pods *s)
 {
@@ -62,7 +64,7 @@ static void finish(struct kube_pods *s)
     struct kube_pods_query *query = s->query;
     query->state = NULL;
     query->error.code = query->err;
-    query->done(query); /* the query's memory may go with it */
+    query->done(query); /* This may free the query. */
     free_state(s);
 }
 
@@ -114,7 +116,7 @@ static void convert_batch(struct loop *loop, struct loop_task *task)
 {
     struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, task);
     size_t n = json_array_size(s->pods);
-    if (s->query == NULL) { /* cancelled */
+    if (s->query == NULL) { /* The query was canceled. */
         free_state(s);
         return;
     }
@@ -129,7 +131,7 @@ static void convert_batch(struct loop *loop, struct loop_task *task)
     }
 }
 
-/* From pods, replica_sets and the Deployment; never inside. */
+/* Starts building the result from the fetched objects, in the next loop iteration. */
 static void start_conversion(struct kube_pods *s)
 {
     s->results = mem_alloc((json_array_size(s->pods) + 1) * sizeof *s->results);
@@ -137,7 +139,7 @@ static void start_conversion(struct kube_pods *s)
     loop_at_start(kube_loop(s->query->kube), &s->task);
 }
 
-/* --- one object --- */
+/* --- fetching one object --- */
 
 static void on_object(struct kube_request *request)
 {
@@ -176,7 +178,7 @@ static void get_object(struct kube_pods *s, const char *what, const char *api, c
     buf_fini(&path);
 }
 
-/* --- by pod name --- */
+/* --- finding the Deployment from a pod name --- */
 
 static void fail_without_owner(struct kube_pods *s, const char *kind)
 {
@@ -221,7 +223,7 @@ static bool on_listed(struct kube_list *list, json_t *object)
     return true;
 }
 
-/* From its first page. */
+/* Starts or restarts the list of pods from its first page. */
 static void list_pods(struct kube_pods *s)
 {
     json_decref(s->pods);
@@ -236,7 +238,7 @@ static void on_list_done(struct kube_list *list)
 {
     struct kube_pods *s = list->user;
     if (list->status == STATUS_GONE &&
-        s->list_attempts < LISTS_MAX) { /* it became too old between two pages */
+        s->list_attempts < LISTS_MAX) { /* The list expired between two pages. */
         list_pods(s);
     } else if (list->err != EA_OK) {
         struct error error = list->error;
@@ -286,7 +288,7 @@ static void get_deployment(struct kube_pods *s, const char *name)
     get_object(s, "get deployments", "/apis/apps/v1", "deployments", name, on_deployment);
 }
 
-/* --- the ReplicaSets, one after the other: there are two at most but in a hurry --- */
+/* --- the ReplicaSets, fetched one at a time because there are rarely more than two --- */
 
 static void on_replica_set(struct kube_pods *s, json_t *replica_set)
 {
@@ -300,7 +302,8 @@ static void on_replica_set(struct kube_pods *s, json_t *replica_set)
 static void on_replica_set_response(struct kube_request *request)
 {
     struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, request);
-    if (request->err == EA_NOT_FOUND) { /* it went away meanwhile; its pods will too */
+    /* The ReplicaSet was deleted after the list. Its pods are reported without its data. */
+    if (request->err == EA_NOT_FOUND) {
         get_next_replica_set(s);
     } else {
         on_object(request);
@@ -324,14 +327,14 @@ static void get_next_replica_set(struct kube_pods *s)
     start_conversion(s);
 }
 
-/* --- the start --- */
+/* --- starting and canceling --- */
 
 static void run_start(struct loop *loop, struct loop_task *task)
 {
     struct kube_pods *s = CONTAINER_OF(task, struct kube_pods, task);
     struct kube_pods_query *query = s->query;
     struct cache_view view;
-    if (query == NULL) { /* cancelled */
+    if (query == NULL) { /* The query was canceled. */
         free_state(s);
         return;
     }
@@ -351,7 +354,8 @@ static void run_start(struct loop *loop, struct loop_task *task)
     }
     const char *name;
     json_t *pod;
-    s->pods = json_array(); /* as they are now: the cache goes on changing, its objects don't */
+    /* Take a snapshot, because the cache changes between batches. The cached objects are immutable. */
+    s->pods = json_array();
     json_object_foreach(view.objects[WORKLOAD_POD], name, pod)
     {
         (void)json_array_append(s->pods, pod);
@@ -383,7 +387,7 @@ void kube_pods_cancel(struct kube_pods_query *query)
     }
     query->state = NULL;
     if (s->task.queued) {
-        s->query = NULL; /* that frees it */
+        s->query = NULL; /* The queued task frees the state. */
         return;
     }
     kube_cancel(query->kube, &s->request);

@@ -1,6 +1,7 @@
 /*
- * The pods of a Deployment, with what a client needs to tell newer ones from older ones in a rolling update.
- * Loop thread.
+ * Implements GetPods: lists the pods of a Deployment, with the ReplicaSet data that a client needs to
+ * distinguish new pods from old ones during a rolling update. The caller owns the query. All functions run on
+ * the Kubernetes client's loop thread.
  */
 #pragma once
 
@@ -29,46 +30,48 @@ struct kube_pod {
     int32_t max_replicas;
 };
 
-/* ReplicaSets that have pods of one Deployment; there are two in a rolling update. */
+/* The limit on ReplicaSets with pods in one Deployment. A rolling update normally has two. */
 #define KUBE_REPLICA_SETS_MAX 64
 
 struct kube_pods;
 struct kube_cache;
 
 /*
- * Finds the pods. A query is the caller's memory until `done`, which is called exactly once, never inside
- * kube_pods_find(); zero it before use.
+ * Zero the query before use, and keep it valid until `done`. `done` is called once, and never from inside
+ * kube_pods_find().
  */
 struct kube_pods_query {
     struct kube *kube;
-    struct kube_cache *cache; /* NULL: ask the API server */
-    const char *ns;           /* names are checked by the caller, and outlive the query */
-    const char *deployment;   /* not looked at if pod_name is given */
-    const char *pod_name;     /* NULL or empty: none; else its Deployment is meant */
+    struct kube_cache *cache; /* Optional. Without it, every query goes to the API server. */
+    const char *ns;           /* The caller validates the names, which must outlive the query. */
+    const char *deployment;   /* Ignored if pod_name is set. */
+    const char *pod_name;     /* Optional. Selects the Deployment that owns this pod. */
     struct mono deadline;
     void (*done)(struct kube_pods_query *query);
     void *user;
 
-    /* Valid during `done`. Errors as in struct kube_request; EA_NOT_FOUND also for a pod without Deployment. */
+    /*
+     * The result, valid only during `done`. Errors are those of struct kube_request. EA_NOT_FOUND is also
+     * used for a pod that no Deployment owns.
+     */
     enum err err;
     struct error error;
     struct str deployment_found;
-    struct kube_pod *pods; /* in byte order of their names */
+    struct kube_pod *pods; /* Sorted by name, in byte order. */
     size_t n_pods;
 
     struct kube_pods *state;
 };
 
-/* Asks; see above. */
 void kube_pods_find(struct kube_pods_query *query);
 
-/* `done` is not called any more. Harmless if it was, or if the query was never made. */
+/* Cancels the query without calling `done`. Does nothing if the query is complete or was never started. */
 void kube_pods_cancel(struct kube_pods_query *query);
 
 /*
- * Keeps pods, ReplicaSets and Deployments of the namespaces that were asked for, by watches; while they are whole an
- * answer costs the API server nothing. Otherwise (the first question, broken watches, missing rights to watch) queries
- * ask the API server.
+ * Creates a cache that watches the pods, ReplicaSets and Deployments of each queried namespace. While its
+ * watches are in sync, a query sends no request. Queries go to the API server before the first sync, while a
+ * watch is broken, and if the permission to watch is missing.
  */
 struct kube_cache *kube_cache_new(struct kube *kube);
 void kube_cache_free(struct kube_cache *cache);

@@ -18,7 +18,10 @@ static enum operator operator_of(const json_t *expression)
     return op;
 }
 
-/* The characters of label keys and values; others could say something else in a selector's text. */
+/*
+ * Accepts only the characters of label keys and values. Others could change the meaning of the selector's
+ * text.
+ */
 static bool is_plain(const json_t *text, bool key)
 {
     const char *s = json_string_value(text);

@@ -1,4 +1,7 @@
-/* Label selectors (metav1.LabelSelector): as text for the API server, and matched here for the cache. Deciding code. */
+/*
+ * Label selectors (metav1.LabelSelector): formats them for the API server, and evaluates them for the cache.
+ * Pure logic, usable on any thread. The caller owns all arguments.
+ */
 #pragma once
 
 #include <jansson.h>
@@ -9,10 +12,13 @@
 #define SELECTOR_TERMS_MAX 256
 
 /*
- * "app=web,tier in (a,b),!old": adds it to *out, terminated (the terminator counts). EA_PROTOCOL for what is no selector, or one
- * that selects everything, which a Deployment may not have.
+ * Appends the selector to *out as text, such as "app=web,tier in (a,b),!old", followed by a NUL. Returns
+ * EA_PROTOCOL if the selector is invalid or empty, which a Deployment does not allow.
  */
 enum err selector_text(const json_t *selector, struct buf *out, struct error *error) EA_MUST_CHECK;
 
-/* Whether an object with these labels (NULL: none) is selected. `selector` has passed selector_text(). */
+/*
+ * Whether the selector matches these labels, which may be NULL. selector_text() must have accepted the
+ * selector.
+ */
 bool selector_matches(const json_t *selector, const json_t *labels);

@@ -49,7 +49,10 @@ static const struct {
     {WORKLOAD_DEPLOYMENT, "spec", {"selector"}},
 };
 
-/* Annotations may be large (the last applied configuration), and only these count. */
+/*
+ * Keeps only the Deployment controller's annotations. Others, such as the last applied configuration, can be
+ * large.
+ */
 static json_t *trim_annotations(const json_t *annotations)
 {
     json_t *out = json_object();

@@ -1,5 +1,6 @@
 /*
- * What GetPods needs of pods, ReplicaSets and Deployments, cut out of their JSON. Deciding code; internal to kube/.
+ * Extracts the fields that GetPods needs from the JSON of pods, ReplicaSets and Deployments. Private to
+ * src/kube/pods. Pure logic, usable on any thread. The caller owns the objects.
  */
 #pragma once
 
@@ -7,14 +8,17 @@
 
 enum workload { WORKLOAD_POD, WORKLOAD_REPLICA_SET, WORKLOAD_DEPLOYMENT, WORKLOADS };
 
-/* A copy with only what is used here, in the same places; 10 KB become some hundred bytes. NULL if it has no name. */
+/*
+ * Returns a new object with only the fields that GetPods uses, at their original paths. This reduces about 10
+ * KB to a few hundred bytes. Returns NULL if the object has no name.
+ */
 json_t *workload_trim(enum workload what, const json_t *object);
 
-/* Texts live as long as the object; NULL if there is none. */
+/* Return the name of the object, or of its owner of this kind, or NULL. The string points into the object. */
 const char *workload_name(const json_t *object);
 const char *workload_owner(const json_t *object, const char *kind);
 
-/* Fills what the pod itself tells; slices point into the object. */
+/* Initializes *out from the pod's own fields. The strings point into `pod`. */
 void workload_read_pod(const json_t *pod, struct kube_pod *out);
-/* ... and what its ReplicaSet tells (NULL: it is gone, its numbers are 0). */
+/* Adds the ReplicaSet's revision and replica counts to *out. They are 0 if replica_set is NULL. */
 void workload_read_replica_set(const json_t *replica_set, struct kube_pod *out);

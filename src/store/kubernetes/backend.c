@@ -111,7 +111,7 @@ const struct cas_backend kubernetes_cas_backend = {
     .share_candidate = candidates_share,
 };
 
-/* --- the watch --- */
+/* --- watch events --- */
 
 static void on_lease(struct kubernetes *store, const struct kube_lease *lease)
 {

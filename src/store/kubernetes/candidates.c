@@ -9,9 +9,10 @@
 
 #include "store/kubernetes/internal.h"
 
-#define HEADING   "candidates "
-#define SEND_MS   1000
-#define BYTES_MAX 16384 /* further candidates wait for their next report */
+#define HEADING "candidates "
+#define SEND_MS 1000
+/* The size limit of a message. Candidates that do not fit are omitted until they are reported again. */
+#define BYTES_MAX 16384
 
 static void send_candidates(struct loop *loop, struct loop_timer *timer)
 {

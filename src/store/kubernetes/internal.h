@@ -1,14 +1,15 @@
 /*
- * The Kubernetes store: the record engine (store/record/DESIGN.md) on Lease objects. Everything here runs on lane 0.
+ * The Kubernetes store: the record engine (store/record/DESIGN.md) on Lease objects. struct kubernetes owns
+ * all state. Everything runs on worker 0 unless stated otherwise.
  *
- *   kubernetes.c    opening and closing
- *   backend.c       reads, writes and the watch
- *   lease_record.c  conversion between Leases and records
- *   name.c          Lease names
+ *   kubernetes.c     settings, opening and closing
+ *   backend.c        reads, writes and the watch
+ *   lease_record.c   conversion between Leases and records
+ *   name.c           Lease names
  *   status.c         permissions, reachability and the store's status
- *   messages.c         messages between agents
- *   candidates.c    messages that list an agent's waiting candidates
- *   standby_state.c          the state shared by agents of one name, and the store ID
+ *   messages.c       messages between agents
+ *   candidates.c     messages that list an agent's waiting candidates
+ *   standby_state.c  the standby state of agents, and the store ID
  */
 #pragma once
 
@@ -21,34 +22,34 @@
 
 struct kubernetes;
 
-/* See status.c. */
+/* A dry run that verifies that Leases can be created in the namespace. See status.c. */
 struct permission_check {
     struct kube_lease_call call;
     struct loop_timer retry_timer;
     bool passed;
-    bool is_recheck;                               /* since it was passed */
-    char failure[sizeof((struct error *)0)->text]; /* what only people can mend; empty: nothing yet */
+    bool is_recheck; /* The check passed earlier, and is being repeated because a call failed. */
+    char failure[sizeof((struct error *)0)->text]; /* The last reported error, or empty. */
 };
 
-/* See status.c. */
+/* A read that detects an unreachable API server while the watch is silent. See status.c. */
 struct reachability_probe {
     struct kube_lease_call call;
     struct loop_timer timer;
-    _Atomic bool wanted;      /* a stream depends on the watch */
-    struct mono last_contact; /* the last sign that the API server is reachable, on the system clock */
-    struct error error;       /* why it is unreachable; EA_OK: it is not */
+    _Atomic bool wanted;      /* A subscriber depends on the watch. Set from any thread. */
+    struct mono last_contact; /* The last watch event or successful probe, on the system clock. */
+    struct error error;       /* Why the API server is unreachable. EA_OK while it is reachable. */
 };
 
-/* See standby_state.c. */
+/* The Lease that stores the agents' standby state. See standby_state.c. */
 struct standby_lease {
-    struct kube_lease lease;               /* as it was seen last; version empty: there is none */
-    struct standby_state_request *request; /* NULL: nobody asks */
+    struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
+    struct standby_state_request *request; /* The request in progress, or NULL. */
     struct mono deadline;
-    bool listed;     /* the list that arrives has it */
-    bool needs_read; /* it is read anew before anything else */
+    bool listed;     /* The current list of all Leases has included this one. */
+    bool needs_read; /* The copy may be stale, and must be read before the next write. */
     bool busy;
-    bool creating;              /* the call creates the Lease for the sake of the store ID */
-    struct mono next_create_at; /* the next attempt at that */
+    bool creating;              /* `call` creates the Lease only to establish the store ID. */
+    struct mono next_create_at; /* The earliest time for another attempt to create it. */
     struct kube_lease_call call;
 };
 
@@ -61,12 +62,12 @@ struct kubernetes {
     struct reachability_probe probe;
     struct message_channel messages;
     struct standby_lease standby_state;
-    struct buf candidates; /* the next message of candidates.c */
+    struct buf candidates; /* The next message that lists waiting candidates. */
     struct loop_timer candidates_timer;
-    uint64_t sender; /* random; identifies this agent's own messages of candidates.c */
+    uint64_t sender; /* A random ID by which the agent recognizes its own candidate messages. */
     struct kube_lease_watch *watch;
-    enum store_state watch_state; /* of the watch alone */
-    bool rolled_back; /* a restore of etcd was logged, and the Leases have not been listed since */
+    enum store_state watch_state; /* The state of the watch, which is one input to the store's status. */
+    bool rolled_back; /* An etcd restore was detected, and the Leases have not been listed since. */
 };
 
 static inline struct kubernetes *kubernetes_of(struct cas_store *store)
@@ -90,21 +91,22 @@ void candidates_close(struct kubernetes *store);
 
 /* --- standby_state.c --- */
 
-#define STANDBY_STATE_LEASE "election-agent--status" /* no election has this name: see name.c */
+#define STANDBY_STATE_LEASE "election-agent--status" /* No election can map to this name. See name.h. */
 
 void standby_state_submit(struct kubernetes *store,
-                          struct standby_state_request *request); /* store_ops.memo */
+                          struct standby_state_request *request); /* Implements store_ops.standby_state. */
 void standby_state_close(struct kubernetes *store);
-/* The Lease was seen so, or was deleted. */
+/* Handle watch events for STANDBY_STATE_LEASE. */
 void standby_state_on_lease(struct kubernetes *store, const struct kube_lease *lease);
 void standby_state_on_deleted(struct kubernetes *store, const struct kube_lease *lease);
-void standby_state_on_list(struct kubernetes *store, bool begins); /* a list of all Leases; or it has ended */
+/* Called when a full list of Leases begins and when it ends. */
+void standby_state_on_list(struct kubernetes *store, bool begins);
 
 /* --- status.c --- */
 
-/* Asks at once, and again until it is passed; close ends that. */
+/* Starts the probe's timer and the permission check, which is retried until it passes. */
 void status_open(struct kubernetes *store);
-/* A call failed. */
+/* Repeats the permission check after a failed call. */
 void status_recheck(struct kubernetes *store);
 void status_close(struct kubernetes *store);
 /* Derives the status from the watch, the check and the probe. */

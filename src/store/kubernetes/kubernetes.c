@@ -1,4 +1,4 @@
-/* The store's operations: see internal.h. */
+/* Opens and closes the Kubernetes store, and defines its operations. See internal.h. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +31,7 @@ static void standby_state(struct store *store, struct standby_state_request *req
     standby_state_submit(self_of(store), request);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static void free_store(struct kubernetes *self)
 {
@@ -50,7 +50,8 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
                              },
                              error);
     if (err != EA_OK) {
-        error->code = err == EA_NOT_ENABLED ? EA_CONFIG : err; /* without a cluster there is no such store */
+        /* This store cannot work without a cluster configuration. */
+        error->code = err == EA_NOT_ENABLED ? EA_CONFIG : err;
         return error_wrap(error, "driver kubernetes");
     }
     const char *ns = options->lease_namespace != NULL ? options->lease_namespace : kube_namespace(self->kube);

@@ -127,8 +127,11 @@ void lease_from_record(const struct cas_record *record, const struct election_id
         kube_lease_annotate(out, LEASE_ELECTION_ANNOTATION, election);
     }
     if (record->holder[0] != '\0' && record->last != read_last(out)) {
-        kube_lease_set_owner(
-            out, NULL, NULL); /* a new leader's Lease must not be collected with a former holder's pod */
+        /*
+         * Remove a former holder's pod from the owners, so that deleting that pod does not delete the new
+         * leader's Lease.
+         */
+        kube_lease_set_owner(out, NULL, NULL);
     }
     write_annotations(record, out);
 }

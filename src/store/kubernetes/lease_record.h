@@ -1,19 +1,23 @@
 /*
- * Conversion between a Lease and the engine's record. Pure logic.
+ * Converts between a Lease and the record engine's record. Pure logic, usable on any thread. The caller owns
+ * the results.
  *
- * The fencing token is leaseTransitions. Everything else that the Lease spec lacks is an annotation. Other programs preserve
- * annotations when they take a Lease, so those that describe one leader include its token.
+ * The fencing token is stored as leaseTransitions. Data for which the Lease spec has no field is stored in
+ * annotations. Other programs preserve annotations when they acquire a Lease, so an annotation that describes
+ * one leader includes that leader's fencing token.
  */
 #pragma once
 
 #include "kube/lease.h"
 #include "store/kubernetes/name.h"
 
-#define LEASE_LAST_ANNOTATION       "election-agent/last"     /* "elected 217003041" */
-#define LEASE_OPTIONS_ANNOTATION    "election-agent/options"  /* "2000 5000 0" */
-#define LEASE_METADATA_ANNOTATION   "election-agent/metadata" /* "217003041 TEXT" */
+/* The last action and its token: "elected 217003041". */
+#define LEASE_LAST_ANNOTATION    "election-agent/last"
+#define LEASE_OPTIONS_ANNOTATION "election-agent/options" /* The election options: "2000 5000 0". */
+/* The token and the metadata: "217003041 TEXT". */
+#define LEASE_METADATA_ANNOTATION   "election-agent/metadata"
 #define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"
-#define LEASE_TOKEN_MAX             INT32_MAX /* leaseTransitions is an int32 */
+#define LEASE_TOKEN_MAX             INT32_MAX /* leaseTransitions is an int32. */
 
 extern const struct cas_format lease_format;
 

@@ -8,7 +8,7 @@
 
 #define MESSAGE_ANNOTATION "election-agent/words"
 
-/* More are not worth waiting for. */
+/* Further messages are dropped, because they would be stale by the time they are written. */
 #define QUEUE_MAX       64
 #define TRIES_MAX       4
 #define CALL_TIMEOUT_MS 1000
@@ -41,9 +41,10 @@ static void on_response(struct kube_lease_call *call)
     channel->busy = false;
     channel->needs_read = false;
     if (call->err == EA_OK) {
-        channel->lease.version[0] =
-            was_read ? '\0' : channel->lease.version[0];  /* it may be an older one's copy */
-        messages_on_lease(store, &call->lease, was_read); /* what it says is old, or ours */
+        /* Accept the result of a read even if its version is older, as after an etcd restore. */
+        channel->lease.version[0] = was_read ? '\0' : channel->lease.version[0];
+        /* Do not deliver a message that was found by a read, because it may be old. */
+        messages_on_lease(store, &call->lease, was_read);
     }
     if (call->err == EA_OK && !was_read) {
         drop_first(channel);
@@ -66,7 +67,8 @@ void write_annotation(struct kubernetes *store, struct kube_lease_call *call, co
     (void)snprintf(lease.ns, sizeof lease.ns, "%s", store->ns);
     (void)snprintf(lease.name, sizeof lease.name, "%s", name);
     lease.duration_s = 1;
-    lease.renewed = loop_wall(store->cas.loop); /* the same words again are a change, too */
+    /* Makes the write a change that watchers see, even if the text is the same. */
+    lease.renewed = loop_wall(store->cas.loop);
     kube_lease_annotate(&lease, annotation, value);
     if (lease.version[0] != '\0') {
         kube_lease_update(store->kube, call, &lease);

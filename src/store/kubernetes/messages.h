@@ -1,36 +1,43 @@
 /*
- * Words between agents (store.h, say) on Kubernetes: an annotation of one Lease that is no election, and that all agents
- * watch with the others. A Lease of an election would not do: whoever sees it change takes that for a renewal. Lane 0.
+ * Messages between agents (store_ops.peers). Each message overwrites an annotation on a reserved Lease, and
+ * the other agents receive it through their watch. An election's Lease cannot carry messages, because other
+ * candidates would take the change for a renewal.
  */
 #pragma once
 
 #include "kube/lease.h"
 
-#define MESSAGES_LEASE "election-agent--words" /* no election has this name: see name.c */
+#define MESSAGES_LEASE "election-agent--words" /* No election can map to this name. See name.h. */
 
 struct kubernetes;
 struct queued_message;
 
 struct message_channel {
-    struct kube_lease lease;      /* as it was seen last; version empty: there is none */
-    struct queued_message *first; /* to be written, one at a time */
+    struct kube_lease lease;      /* The last known copy. Its version is empty if the Lease does not exist. */
+    struct queued_message *first; /* Outgoing messages, which are written one at a time. */
     struct queued_message **end;
     unsigned n;
-    unsigned tries; /* of the first */
+    unsigned tries; /* Requests made for the first message. */
     bool busy;
-    bool needs_read; /* busy: it was changed by others, and is read anew */
+    bool needs_read; /* A write conflicted, so the next call reads the Lease. */
     struct kube_lease_call call;
 };
 
 void messages_open(struct kubernetes *store);
 void messages_close(struct kubernetes *store);
 
-/* store_ops.say, on any lane. */
+/* Queues a copy of the message. Delivery is best effort. Any thread can call this. */
 void messages_publish(struct kubernetes *store, unsigned worker, struct str text);
 
-/* Writes an annotation of a Lease that is no election: into what is known of it, or anew where that has no version. */
+/*
+ * Sets an annotation on a reserved Lease. Updates `known` if it has a version, and creates the Lease
+ * otherwise.
+ */
 void write_annotation(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,
                       const char *name, const char *annotation, struct str value);
 
-/* The Lease was seen so; `skip_message`: it was there before we were. */
+/*
+ * Records a new version of MESSAGES_LEASE and delivers its message. skip_message suppresses the delivery of a
+ * message that may be old.
+ */
 void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease, bool skip_message);

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #define SEPARATOR STR("---")
-#define DIGEST \
-    STR("sha256----") /* four dashes: the readable forms have two, three, or five and more in a row */
+/* The prefix of hashed names. No encoded name contains a run of exactly four dashes. */
+#define DIGEST STR("sha256----")
 
 #define DIGEST_BYTES 32
-/* Every byte escaped, the separator, a "0" in front. */
+/* The longest encoding: every byte escaped, plus the separator and a leading "0". */
 #define FORM_BYTES_MAX ((size_t)4 * (KIND_BYTES_MAX + NAME_BYTES_MAX) + 8)
 
 static const char hex[] = "0123456789abcdef";
@@ -19,7 +19,10 @@ static bool is_plain(char c)
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
 }
 
-/* '-' and '.' may stand between letters and digits only, so that the escapes and the separator are never met. */
+/*
+ * Whether s[i] needs no escaping. '-' and '.' are literal only between letters or digits, so that they cannot
+ * be confused with an escape or the separator.
+ */
 static bool is_literal(struct str s, size_t i, bool dots)
 {
     char c = s.p[i];
@@ -64,7 +67,8 @@ static size_t write_readable(struct str kind, struct str election, char *out)
     n += escape(election, true, body + n);
     struct str rest = str_from(body, n);
     size_t head = 0;
-    if (str_starts(rest, STR("0--"))) { /* this beginning has a meaning of its own */
+    /* A leading "0--" means that the "0" was added, so escape a real one. */
+    if (str_starts(rest, STR("0--"))) {
         out[head++] = '0';
         head += escape_byte('0', out + head);
         rest = str_from(rest.p + 1, rest.n - 1);
@@ -77,7 +81,8 @@ static size_t write_readable(struct str kind, struct str election, char *out)
 
 static void write_digest(struct str kind, struct str election, char *out)
 {
-    char text[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX]; /* no kind has a zero byte */
+    /* A NUL separates the two, because a kind cannot contain one. */
+    char text[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX];
     unsigned char digest[DIGEST_BYTES];
     unsigned length = 0;
     memcpy(text, kind.p, kind.n);
@@ -107,7 +112,7 @@ bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_
     return true;
 }
 
-/* --- back --- */
+/* --- decoding --- */
 
 static int digit(char c)
 {
@@ -115,7 +120,10 @@ static int digit(char c)
     return at != NULL ? (int)(at - hex) : -1;
 }
 
-/* Undoes escape(). What escape() would not have written is found out by writing it again. */
+/*
+ * The inverse of escape(). It also accepts noncanonical input, which lease_name_read() rejects by encoding
+ * the result again.
+ */
 static bool unescape(struct str s, char *out, size_t cap, size_t *n)
 {
     *n = 0;

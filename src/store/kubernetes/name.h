@@ -1,17 +1,18 @@
 /*
- * How an election is named as a Lease, and back (docs/stores/kubernetes.md, "Lease format"). Deciding code.
+ * Maps elections to Lease names and back (docs/stores/kubernetes.md, "Lease format"). Pure logic, usable on
+ * any thread. The caller provides the output buffers.
  *
- * A Lease's name is a DNS name: lower-case letters, digits, '-' and '.', 253 bytes at most. An election whose name
- * is one already, of the kind `default`, keeps it, so that it is the Lease an elector of that name takes part in.
- * All others are written so that no two elections share a Lease:
+ * A Lease name is a DNS name: at most 253 lowercase letters, digits, '-' and '.'. An election of the kind
+ * `default` keeps its name if that is valid, so it uses the same Lease as the elector sidecar would. Other
+ * elections are encoded so that no two share a Lease:
  *
  *   orders                 default, "orders"
  *   billing---orders       billing, "orders"
- *   orders--2feu           default, "orders/eu"     what a name may not have, as "--" and two hexadecimal digits
- *   0--4frders             default, "Orders"        a name must begin with a letter or a digit: "0" before the "--"
- *   sha256----9f86d0...    too long for any of these: a digest; two annotations have the kind and the name
+ *   orders--2feu           default, "orders/eu"     an invalid byte becomes "--" and two hex digits
+ *   0--4frders             default, "Orders"        "0" is added because a name cannot begin with '-'
+ *   sha256----9f86d0...    too long to encode       two annotations hold the kind and the election
  *
- * A name that is read counts only if the election that it means is written exactly so.
+ * A Lease belongs to an election only if encoding that election gives exactly the Lease's name.
  */
 #pragma once
 
@@ -25,9 +26,12 @@
 #define LEASE_KIND_ANNOTATION     "election-agent/kind"
 #define LEASE_ELECTION_ANNOTATION "election-agent/election"
 
-/* False: a digest was needed, and the annotations must be set. */
+/* Returns false if the name had to be hashed. The caller must then set the kind and election annotations. */
 bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_BYTES_MAX + 1]);
 
-/* The election of a Lease of this name and with these annotations (empty: none). False if it is none of ours. */
+/*
+ * Decodes the election from a Lease's name and annotations, which may be empty. Returns false if no election
+ * maps to this name.
+ */
 bool lease_name_read(struct str name, struct str kind_annotation, struct str election_annotation,
                      struct election_id *out) __attribute__((warn_unused_result));

@@ -1,4 +1,7 @@
-/* What the Kubernetes store is told by configuration (docs/reference/configuration.md, EA_KUBE_*). */
+/*
+ * The Kubernetes store's settings (EA_KUBE_* in docs/reference/configuration.md). The store reads them only
+ * while it opens, and the caller owns the strings.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -7,9 +10,9 @@ struct arena;
 struct config;
 
 struct kubernetes_options {
-    bool in_cluster;             /* the pod's service account; false: the kubeconfig file */
-    const char *kubeconfig;      /* NULL: $KUBECONFIG, else ~/.kube/config */
-    const char *lease_namespace; /* NULL: the pod's, or the context's */
+    bool in_cluster;             /* Use the pod's service account instead of a kubeconfig file. */
+    const char *kubeconfig;      /* If NULL, $KUBECONFIG or ~/.kube/config is used. */
+    const char *lease_namespace; /* If NULL, the namespace of the pod or the kubeconfig's context is used. */
 };
 
 void *kubernetes_settings(const struct config *config, struct arena *arena);

@@ -1,9 +1,9 @@
 /*
- * The agents' memo (store.h) on Kubernetes: an annotation of one Lease that is no election, and that all agents watch with the
- * others. So to read it costs no question, and what one agent writes the others hear at once. A line each for the agents of a
- * name: "NAME TEXT". On lane 0.
+ * Stores whether agents are active or in standby (store_ops.standby_state). The state is an annotation on a
+ * reserved Lease, with one line "NAME TEXT" per agent name. Every agent already watches all Leases, so a read
+ * needs no request and a write reaches the other agents immediately.
  *
- * The store ID is derived from the UID of this Lease, so the Lease is created even if no memo is written.
+ * The store ID is derived from the UID of this Lease, so the Lease is created even if no state is written.
  */
 #include <stdio.h>
 #include <string.h>
@@ -12,13 +12,14 @@
 #include "store/kubernetes/internal.h"
 
 #define STATE_ANNOTATION "election-agent/status"
-#define POLL_MS          1000 /* how soon the caller reads the record again, because other agents can write it */
-#define CALL_TIMEOUT_MS  3000
-#define CREATE_RETRY_MS  10000
+/* How soon the caller should read the state again, because other agents can change it. */
+#define POLL_MS         1000
+#define CALL_TIMEOUT_MS 3000
+#define CREATE_RETRY_MS 10000
 
 static void send_next(struct kubernetes *store);
 
-/* "NAME TEXT", of which the text has no space. */
+/* Returns true, and sets *text, if the line has the form "NAME TEXT" with this name and no space in TEXT. */
 static bool read_line(struct str line, struct str name, struct str *text)
 {
     bool matches = line.n > name.n && str_starts(line, name) && line.p[name.n] == ' ';
@@ -39,7 +40,7 @@ static void read_text(const struct standby_lease *standby_state, const char *nam
     }
 }
 
-/* The other names' lines stay. */
+/* Builds the new annotation: the existing lines of other names, then the request's line. */
 static void add_lines(const struct standby_lease *standby_state, struct buf *out)
 {
     struct str rest = kube_lease_annotation(&standby_state->lease, STATE_ANNOTATION);
@@ -96,7 +97,8 @@ void standby_state_on_list(struct kubernetes *store, bool begins)
     if (begins) {
         standby_state->listed = false;
     } else if (!standby_state->listed && standby_state->lease.version[0] != '\0') {
-        standby_state->needs_read = true; /* it is gone, or the list is older */
+        /* Either the Lease was deleted or the list is older than the cached copy. A read decides which. */
+        standby_state->needs_read = true;
         send_next(store);
     }
 }
@@ -107,8 +109,9 @@ static void on_response(struct kube_lease_call *call)
     struct standby_lease *standby_state = &store->standby_state;
     bool was_read = call->request.method == KUBE_GET;
     standby_state->busy = false;
-    standby_state->needs_read = standby_state->needs_read && !was_read; /* else a list has come meanwhile */
-    if (standby_state->creating) { /* if another agent was first, the watch reports its Lease */
+    /* If a list set the flag during a write, it stays set. */
+    standby_state->needs_read = standby_state->needs_read && !was_read;
+    if (standby_state->creating) { /* If another agent created the Lease first, the watch reports it. */
         standby_state->creating = false;
         if (call->err == EA_OK) {
             standby_state_on_lease(store, &call->lease);
@@ -119,12 +122,13 @@ static void on_response(struct kube_lease_call *call)
             complete_request(store, EA_OK, "");
         }
     } else if (call->err == EA_NOT_FOUND && (was_read || standby_state->lease.version[0] != '\0')) {
-        kube_lease_fini(&standby_state->lease); /* else the namespace is */
+        /* The Lease is missing. For a create, EA_NOT_FOUND would mean a missing namespace instead. */
+        kube_lease_fini(&standby_state->lease);
     } else if (call->err == EA_HELD) {
-        standby_state->needs_read = true; /* another agent was first */
+        standby_state->needs_read = true; /* Another agent wrote first. Read its version, then retry. */
     } else {
         standby_state->needs_read =
-            standby_state->needs_read || was_read; /* whoever asks next has it tried again */
+            standby_state->needs_read || was_read; /* The next request retries a failed read. */
         if (standby_state->request != NULL) {
             complete_request(store, EA_UNAVAILABLE, call->error.text);
         }

@@ -1,9 +1,12 @@
 /*
- * Whether elections can be kept in the namespace: a Lease is created as a dry run, which changes nothing and needs no
- * right that a grant does not need. Without it a namespace that is not there would show with the first grant only: a
- * list of its Leases is empty, and no error. What the check finds holds readiness up and is looked at again until it
- * is mended. Afterwards a call that fails asks for the check again: a watch that runs is told nothing of a token that is
- * over, of a right that is gone, or that its API server takes no other request while it ends, for up to a minute.
+ * Derives the store's status from the watch, a permission check and a reachability probe.
+ *
+ * The permission check creates a Lease as a dry run, which stores nothing and needs the same permission as a
+ * grant. Without it, a missing namespace would go unnoticed until the first grant, because listing its Leases
+ * succeeds. The store is not ready until the check passes.
+ *
+ * The check runs again after any failed call. An open watch keeps working when the token expires, when a
+ * permission is revoked, and for up to a minute while its API server shuts down and rejects other requests.
  */
 #include <stdio.h>
 #include <string.h>
@@ -12,11 +15,11 @@
 #include "base/mem.h"
 #include "store/kubernetes/internal.h"
 
-#define CHECK_TIMEOUT_MS 5000 /* in which the client tries again by itself */
+#define CHECK_TIMEOUT_MS 5000 /* Includes the Kubernetes client's own retries. */
 #define CHECK_RETRY_MS   2000
 #define CHECK_LEASE      "election-agent-check"
 
-#define PROBE_AFTER_MS   2000 /* of silence on the watch */
+#define PROBE_AFTER_MS   2000 /* Send a probe after the watch has been silent this long. */
 #define PROBE_TIMEOUT_MS 3000
 
 static void send_check(struct kubernetes *store);
@@ -41,7 +44,7 @@ void status_report(struct kubernetes *store)
     cas_set_status(&store->cas, &status);
 }
 
-/* --- reachability: a partitioned watch looks like an idle one, so a read tells them apart --- */
+/* --- reachability probe: a read distinguishes a partitioned watch from an idle one --- */
 
 static bool is_silent_for(const struct reachability_probe *probe, int64_t ms)
 {
@@ -88,18 +91,18 @@ static void on_probe_timer(struct loop *loop, struct loop_timer *timer)
     kube_lease_get(store->kube, &probe->call, store->ns, CHECK_LEASE);
 }
 
-/* --- permissions --- */
+/* --- permission check --- */
 
 static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     send_check(CONTAINER_OF(timer, struct kubernetes, check.retry_timer));
 }
 
-/* True: the outcome of a real one would be the same, or is left to it. */
+/* Whether the dry run found no reason why creating a real Lease would fail. */
 static bool is_passed(enum err err)
 {
-    return err == EA_OK || err == EA_HELD /* somebody has a Lease of that name */ ||
-           err == EA_INVALID; /* an admission webhook that knows no dry runs */
+    return err == EA_OK || err == EA_HELD /* a Lease with this name exists */ ||
+           err == EA_INVALID; /* An admission webhook may not support dry runs. */
 }
 
 static bool needs_operator(enum err err)
@@ -117,6 +120,7 @@ static void on_check_response(struct kube_lease_call *call)
         status_report(store);
         return;
     }
+    /* Other errors of the first check mean that the API server is unreachable, which the watch reports. */
     if ((needs_operator(call->err) || check->is_recheck) && strcmp(check->failure, call->error.text) != 0) {
         memcpy(check->failure, call->error.text, sizeof check->failure);
         if (needs_operator(call->err)) {
@@ -124,7 +128,7 @@ static void on_check_response(struct kube_lease_call *call)
                       LOG_TEXT("namespace", store->ns), LOG_TEXT("why", check->failure));
         }
         status_report(store);
-    } /* else the API server is away: the watch says so too */
+    }
     loop_timer_start(store->cas.loop, &check->retry_timer,
                      mono_add_ms(loop_now(store->cas.loop), CHECK_RETRY_MS));
 }
@@ -134,7 +138,7 @@ static void send_check(struct kubernetes *store)
     struct kube_lease lease = {.transitions = 0};
     struct kube_lease_call *call = &store->check.call;
     memcpy(lease.name, CHECK_LEASE, sizeof CHECK_LEASE);
-    memcpy(lease.ns, store->ns, strlen(store->ns) + 1); /* bounded when the store was opened */
+    memcpy(lease.ns, store->ns, strlen(store->ns) + 1); /* open_kube() has checked the length. */
     call->deadline = mono_add_ms(loop_now(store->cas.loop), CHECK_TIMEOUT_MS);
     call->dry_run = true;
     call->done = on_check_response;
