@@ -1,3 +1,4 @@
+subdir('model')
 subdir('unit/base')
 subdir('unit/core')
 subdir('unit/auth')

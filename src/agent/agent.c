@@ -475,16 +475,6 @@ static void trim_look(struct loop *loop, struct loop_timer *timer)
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), TRIM_LOOK_MS));
 }
 
-#define SWEEP_MS 20
-
-static void sweep_store(struct loop *loop, struct loop_timer *timer)
-{
-    struct agent *agent = CONTAINER_OF(timer, struct agent, sweep);
-    if (store_sweep(agent->store)) {
-        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), SWEEP_MS));
-    }
-}
-
 void agent_run(struct agent *agent)
 {
     struct store_status status;
@@ -495,14 +485,11 @@ void agent_run(struct agent *agent)
     agent_watch_auth(agent);
     agent_watch_loops(agent);
     agent_begin(agent);
-    agent->sweep.fire = sweep_store;
-    sweep_store(agent->workers[0].loop, &agent->sweep);
     for (unsigned i = 1; i < agent->n_workers; i++) {
         worker_start(&agent->workers[i]);
     }
     loop_run(agent->workers[0].loop);
     loop_timer_stop(agent->workers[0].loop, &agent->trim);
-    loop_timer_stop(agent->workers[0].loop, &agent->sweep);
     loop_timer_stop(agent->workers[0].loop, &agent->auth_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->watchdog_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->begin_timer);

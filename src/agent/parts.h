@@ -89,7 +89,6 @@ struct agent {
     struct agent_signal signals[AGENT_SIGNALS];
     unsigned open_signals;
     struct loop_timer trim;
-    struct loop_timer sweep;   /* see store_sweep() */
     uint64_t most_connections; /* since the heap was trimmed last; loop 0 */
     struct mono drain_deadline;
     struct loop_message drained_message;

@@ -47,7 +47,6 @@ struct store_ops {
     void (*metrics)(struct store *store, const struct store_metrics *out);
     /* NULL: the memo completes unchanged and is not stored. */
     void (*standby_state)(struct store *store, struct standby_state_request *standby_state);
-    void (*sweep)(struct store *store);
     void (*reload)(struct store *store);
 
     struct store_peer_ops peers;

@@ -1,5 +1,5 @@
-# The interface and the table of stores. Each store is a library of its own, that only this one links (and libelection
-# that in redis/, which is built before).
+# The registry of stores, which links the library of every store in stores.def. The root meson.build has already
+# defined the libraries that libelection also links.
 store_deps = [store_interface_dep]
 foreach row : import('fs').read('stores.def').split('\nSTORE(')
   name = row.split(')')[0]

@@ -141,14 +141,6 @@ void store_sync_standby_state(struct store *store, struct standby_state_request 
     }
 }
 
-bool store_sweep(struct store *store)
-{
-    if (store->ops->sweep != NULL) {
-        store->ops->sweep(store);
-    }
-    return store->ops->sweep != NULL;
-}
-
 void store_reload(struct store *store)
 {
     if (store->ops->reload != NULL) {

@@ -46,9 +46,8 @@ struct store_status {
 };
 
 struct store_options {
-    const char *driver; /* a row of stores.def */
-    struct loop *
-        *workers; /* the loops, an array that outlives the store; NULL for stores that need none (memory) */
+    const char *driver;    /* a row of stores.def */
+    struct loop **workers; /* the loops, an array that outlives the store */
     unsigned n_workers;
     const struct clock *clock;
     uint64_t seed;       /* 0: from the kernel */
@@ -141,9 +140,6 @@ void store_metrics(struct store *store, const struct store_metrics *out);
 
 /* Reads or writes a memo; see struct standby_state_request. */
 void store_sync_standby_state(struct store *store, struct standby_state_request *standby_state);
-
-/* Expires leases in a store that has no timers. Call it on lane 0 every few milliseconds while it returns true. */
-bool store_sweep(struct store *store);
 
 /* Rereads the store's certificate files and logs the result. Any thread. */
 void store_reload(struct store *store);

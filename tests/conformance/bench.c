@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "model_store.h"
 #include "net/loop.h"
 
 #define PATIENCE_US    INT64_C(20000000) /* of real time, for what other threads do */
@@ -60,8 +61,8 @@ static void move_time(struct bench *bench, int64_t us)
     if (bench->servers != NULL) {
         servers_advance_us(bench->servers, us);
     }
-    if (bench->store != NULL) {
-        (void)store_sweep(bench->store);
+    if (bench->store != NULL && bench->row->ops == &model_store_ops) {
+        model_store_sweep(bench->store);
     }
 }
 
@@ -153,7 +154,6 @@ static void open_store(struct bench *bench)
 {
     struct error error = ERROR_NONE;
     struct store_options options = {
-        .driver = bench->row->ops->name,
         .workers = bench->row->loops ? bench->loops : NULL,
         .n_workers = bench->workers,
         .clock = &bench->clock.clock,
@@ -164,7 +164,7 @@ static void open_store(struct bench *bench)
         .own = bench->own,
     };
     open_loops(bench);
-    if (store_open(&bench->store, &options, &error) != EA_OK) {
+    if (store_open_driver(&bench->store, bench->row->ops, &options, &error) != EA_OK) {
         fail_msg("%s", error.text);
     }
     wait_until(bench, is_whole, NULL);

@@ -34,10 +34,10 @@ conformance_exe = executable(
   ],
   link_depends: server_clock,
   link_with: kube_test_server,
-  dependencies: [store_dep, store_memory_dep, net_dep, core_dep, base_dep, hiredis_dep, cmocka_dep],
+  dependencies: [store_dep, model_dep, net_dep, core_dep, base_dep, hiredis_dep, cmocka_dep],
 )
 # `make test` runs each store once, and the Redis quorum. The other rows are further configurations of the same stores.
-quick_rows = ['memory', 'embedded-3-lanes', 'embedded-no-file', 'kubernetes-3-lanes', 'postgres', 'redis-1-node', 'redis-3-lanes']
+quick_rows = ['model', 'memory', 'embedded-3-lanes', 'kubernetes-3-lanes', 'postgres', 'redis-1-node', 'redis-3-lanes']
 foreach part : import('fs').read('rows.c').split('{.name = "')
   row = part.split('"')[0]
   if not row.contains('/*') # before the first row

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "bench.h"
+#include "model_store.h"
 #include "store/embedded/options.h"
 
 #define STORE(name) extern const struct store_ops store_##name##_ops;
@@ -76,8 +77,9 @@ static const void *redis_servers(struct bench *bench)
     .lean = true, .late_us = 1000, .excluded = kept_by_servers
 
 static const struct row rows[] = {
-    {.name = "memory", .ops = &store_memory_ops, .workers = 1},
-    {.name = "memory-3-lanes", .ops = &store_memory_ops, .workers = 3},
+    {.name = "model", .ops = &model_store_ops, .workers = 1},
+    {.name = "model-3-lanes", .ops = &model_store_ops, .workers = 3},
+    {.name = "memory", .ops = &store_memory_ops, .workers = 3, .loops = true},
     {.name = "embedded", FILE_KEPT(file), .workers = 1},
     {.name = "embedded-3-lanes", FILE_KEPT(file), .workers = 3},
     {.name = "embedded-power", FILE_KEPT(durable_file), .workers = 2},

@@ -16,6 +16,15 @@ SCENARIOS = [function for module in (test_api_contract, test_hold, test_observe,
              for name, function in vars(module).items() if name.startswith("test_") and list(inspect.signature(function).parameters) == ["pair"]]
 
 
+def test_the_memory_store_keeps_its_name_and_creates_no_file(agents):
+    agent = agents(DRIVER="memory", THREADS=2, EMBEDDED_SYNC="power").start()
+    assert agent.metric("election_agent_store_info", store="memory") == 1
+    assert agent.metric("election_agent_store_node_state", node="memory", state="up") == 1
+    agent.stop()
+    assert not agent.settings["EMBEDDED_PATH"].exists()
+    assert not list(agent.directory.glob("*memory*"))
+
+
 @pytest.mark.thorough
 def test_the_memory_store(agents, clock):
     assert len(SCENARIOS) > 15

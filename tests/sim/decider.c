@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/memory/ledger.h"
+#include "reference_model.h"
 
 #define EXPIRE_MOST 3 /* little, so that a book's sweep is cut often */
 

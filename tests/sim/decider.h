@@ -1,6 +1,6 @@
 /*
  * The rules behind one face, so that a simulation runs with the book (store/embedded/table/lease_table.c) or with the ledger
- * (store/memory/ledger.c). Besides deciding, a decider says what a restart would need: the ledger by
+ * (tests/model/reference_model.c). Besides deciding, a decider says what a restart would need: the ledger by
  * comparing its tenures before and after, the book by its hooks (and then the two ways are compared).
  */
 #ifndef EA_SIM_DECIDER_H

@@ -12,7 +12,7 @@ sim_exe = executable(
   'sim.c',
   'trace.c',
   include_directories: src_inc,
-  dependencies: [store_memory_dep, lease_table_dep, core_dep, base_dep],
+  dependencies: [model_dep, lease_table_dep, core_dep, base_dep],
 )
 # A seed does the same in every build: sanitizers see what the code does in fewer of them, and the mutations have to be noticed once.
 sanitized = get_option('b_sanitize') != 'none'

@@ -12,6 +12,7 @@
 #include "core/names.h"
 #include "store/embedded/internal.h"
 
+#define MEMORY_PATH  ":memory:"
 #define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
 
 static struct embedded *embedded_of(struct store *store)
@@ -178,7 +179,7 @@ static void recall(void *arg, const struct memory_line *line)
 
 static bool keeps_nothing(const struct embedded_options *own)
 {
-    return strcmp(own->path, ":memory:") == 0;
+    return strcmp(own->path, MEMORY_PATH) == 0;
 }
 
 static enum err open_file(struct embedded *self, const struct embedded_seams *seams, struct error *error)
@@ -359,6 +360,26 @@ const struct store_ops store_embedded_ops = {
     .settings = embedded_settings,
     .open = open_store,
     .check = check_options,
+    .submit = submit,
+    .status = status,
+    .count = count,
+    .standby_state = embedded_standby_state,
+    .close = close_store,
+};
+
+static enum err open_memory_store(struct store **out, const struct store_options *options,
+                                  struct error *error)
+{
+    struct store_options without_file = *options;
+    without_file.own = &(struct embedded_options){.path = MEMORY_PATH};
+    return open_store(out, &without_file, error);
+}
+
+/* The `memory` store is the embedded store without persistence. It ignores the embedded.* settings. */
+const struct store_ops store_memory_ops = {
+    .name = "memory",
+    .sharing = STORE_EXCLUSIVE,
+    .open = open_memory_store,
     .submit = submit,
     .status = status,
     .count = count,

@@ -26,3 +26,4 @@ store_embedded_dep = declare_dependency(
   include_directories: src_inc,
   dependencies: [lease_table_dep, store_interface_dep, net_dep, base_dep, lmdb_dep, xxhash_dep],
 )
+store_memory_dep = store_embedded_dep

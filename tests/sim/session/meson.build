@@ -21,7 +21,7 @@ ssim_exe = executable(
   '../trace.c',
   include_directories: src_inc,
   link_args: ssim_faults,
-  dependencies: [api_dep, store_dep, base_dep],
+  dependencies: [api_dep, model_dep, base_dep],
 )
 test('sim-session', ssim_exe, args: ['--seeds', sanitized ? '20' : '100'], suite: 'sim', timeout: 300)
 foreach name, seed : {

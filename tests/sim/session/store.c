@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "model_store.h"
 #include "ssim.h"
 
 #define SWEEP_EVERY  (10 * US_PER_MS)
@@ -327,7 +328,7 @@ void store_disconnect(struct agent *agent)
 
 static void sweep(struct world *world, void *what, uint64_t number)
 {
-    (void)store_sweep(world->store);
+    model_store_sweep(world->store);
     world_at(world, world->now + SWEEP_EVERY, sweep, NULL, 0);
 }
 
@@ -335,13 +336,12 @@ void store_begin(struct world *world)
 {
     struct error error = ERROR_NONE;
     world->clock = (struct clock){.mono = read_mono, .wall = read_wall, .arg = world};
-    struct store_options options = {.driver = "memory",
-                                    .n_workers = 1,
+    struct store_options options = {.n_workers = 1,
                                     .clock = &world->clock,
                                     .max_term_ms = MAX_TERM_MS,
                                     .on_event = on_event,
                                     .user = world};
-    if (store_open(&world->store, &options, &error) != EA_OK) {
+    if (store_open_driver(&world->store, &model_store_ops, &options, &error) != EA_OK) {
         (void)fprintf(stderr, "ssim: %s\n", error.text);
         abort();
     }

@@ -1,4 +1,5 @@
 #include "holders.h"
+#include "model_store.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,13 +86,9 @@ static void set_memory(struct api_options *options)
 struct store *use_memory(struct fixture *fx)
 {
     struct error error = ERROR_NONE;
-    struct store_options options = {.driver = "memory",
-                                    .n_workers = 1,
-                                    .clock = &fx->clock.clock,
-                                    .max_term_ms = 3600000,
-                                    .on_event = on_event,
-                                    .user = fx};
-    if (store_open(&memory, &options, &error) != EA_OK) {
+    struct store_options options = {
+        .n_workers = 1, .clock = &fx->clock.clock, .max_term_ms = 3600000, .on_event = on_event, .user = fx};
+    if (store_open_driver(&memory, &model_store_ops, &options, &error) != EA_OK) {
         abort();
     }
     fixture_restart(fx, set_memory);

@@ -16,7 +16,7 @@ foreach path : [
     executable(
       'test_api_' + name,
       path + '.c',
-      dependencies: [api_dep, memstream_dep, cmocka_dep],
+      dependencies: [api_dep, model_dep, memstream_dep, cmocka_dep],
     ),
     suite: 'unit',
     protocol: 'exitcode',
@@ -28,10 +28,10 @@ api_support_dep = declare_dependency(
   link_with: static_library(
     'api_test_support',
     ['holders.c', 'support.c'],
-    dependencies: [api_dep, memstream_dep.partial_dependency(includes: true), cmocka_dep],
+    dependencies: [api_dep, model_dep, memstream_dep.partial_dependency(includes: true), cmocka_dep],
   ),
   include_directories: include_directories('.'),
-  dependencies: [api_dep, memstream_dep, cmocka_dep],
+  dependencies: [api_dep, model_dep, memstream_dep, cmocka_dep],
 )
 foreach path : [
   'call/test_call',

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "http/server.h"
 #include "memstream.h"
+#include "model_store.h"
 
 #define WORKERS 2
 
@@ -52,13 +53,12 @@ static int setup(void **state)
         const struct loop_options options = {.index = i, .clock = &agent->clock.clock, .seed = 1};
         assert_int_equal(loop_new(&agent->loops[i], &options, NULL), EA_OK);
     }
-    const struct store_options store = {.driver = "memory",
-                                        .workers = agent->loops,
+    const struct store_options store = {.workers = agent->loops,
                                         .n_workers = WORKERS,
                                         .clock = &agent->clock.clock,
                                         .seed = 1,
                                         .max_term_ms = 3600000};
-    assert_int_equal(store_open(&agent->store, &store, NULL), EA_OK);
+    assert_int_equal(store_open_driver(&agent->store, &model_store_ops, &store, NULL), EA_OK);
     agent->metrics = metrics_new(&(struct metrics_options){.workers = WORKERS,
                                                            .agent = STR("a"),
                                                            .buckets = buckets,

@@ -8,6 +8,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "model_store.h"
 #include "scheduler/succession.h"
 #include "store/driver.h"
 
@@ -85,7 +86,7 @@ static void run_ms(int64_t ms)
 {
     for (; ms > 0; ms -= 10) {
         clock_fake_advance_us(&world.clock, 10000);
-        world.ops.sweep(world.store);
+        model_store_sweep(world.store);
         for (size_t i = 0; i < AGENTS; i++) {
             if (!world.agents[i].paused) {
                 step(&world.agents[i]);
@@ -99,12 +100,9 @@ static int setup(void **state)
     world = (struct world){.status = STORE_UP};
     clock_fake_init(&world.clock);
     arena_init(&world.arena, NULL, 0);
-    struct store_options options = {.driver = "memory",
-                                    .n_workers = 1,
-                                    .clock = &world.clock.clock,
-                                    .max_term_ms = 60000,
-                                    .on_event = on_event};
-    assert_int_equal(store_open(&world.store, &options, NULL), EA_OK);
+    struct store_options options = {
+        .n_workers = 1, .clock = &world.clock.clock, .max_term_ms = 60000, .on_event = on_event};
+    assert_int_equal(store_open_driver(&world.store, &model_store_ops, &options, NULL), EA_OK);
     world.ops = *world.store->ops;
     world.ops.sharing = STORE_SHARED;
     world.ops.peers.publish = publish;

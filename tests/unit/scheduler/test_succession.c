@@ -11,6 +11,7 @@
 
 #include "base/str.h"
 #include "holders.h"
+#include "model_store.h"
 #include "store/driver.h"
 
 static struct fake_exchange *hold_with(struct fixture *fx, const char *candidate, int32_t priority)
@@ -27,7 +28,7 @@ static void pass_ms(struct fixture *fx, struct store *store, int64_t ms)
 {
     for (; ms > 0; ms -= 10) {
         fixture_advance_ms(fx, 10);
-        (void)store_sweep(store);
+        model_store_sweep(store);
         fixture_advance_ms(fx, 0);
     }
 }

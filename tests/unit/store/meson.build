@@ -48,7 +48,7 @@ foreach path : [
   )
 endforeach
 
-foreach test : [['ledger', store_memory_dep], ['memory', store_memory_dep], ['store', store_dep]]
+foreach test : [['model_store', model_dep], ['reference_model', model_dep], ['store', store_dep]]
   test(
     'unit-store-' + test[0],
     executable(

@@ -6,16 +6,20 @@
 
 #include <cmocka.h>
 
+#include "net/loop.h"
 #include "store/driver.h"
 
 static void a_store_is_opened_by_its_name(void **state)
 {
     struct store *store = NULL;
+    struct loop *loop = NULL;
+    assert_int_equal(loop_new(&loop, &(struct loop_options){.clock = &clock_system}, NULL), EA_OK);
     struct store_options options = {
-        .driver = "memory", .n_workers = 1, .clock = &clock_system, .max_term_ms = 1000};
+        .driver = "memory", .workers = &loop, .n_workers = 1, .clock = &clock_system, .max_term_ms = 1000};
     assert_int_equal(store_open(&store, &options, NULL), EA_OK);
-    assert_string_equal(store->ops->name, "memory");
+    assert_string_equal(store_name(store), "memory");
     store_close(store);
+    loop_free(loop);
 }
 
 static void a_name_that_is_none_is_refused_with_those_there_are(void **state)

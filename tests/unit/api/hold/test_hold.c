@@ -15,6 +15,7 @@
 #include "base/random.h"
 #include "holders.h"
 #include "http/conn.h"
+#include "model_store.h"
 
 /* --- a store that answers by hand --- */
 
@@ -572,7 +573,7 @@ static void no_weather_makes_two_leaders(void **state)
                 hand_over(w);
             }
             fixture_advance_ms(w->fx, rng_range(&w->rng, 1, 400));
-            (void)store_sweep(store);
+            model_store_sweep(store);
             fixture_advance_ms(w->fx, 0);
             read_all(w);
         }
@@ -583,7 +584,7 @@ static void no_weather_makes_two_leaders(void **state)
         }
         for (int i = 0; i < 100; i++) { /* handovers, too, come to their end */
             fixture_advance_ms(w->fx, 200);
-            (void)store_sweep(store);
+            model_store_sweep(store);
         }
         elected += w->elected;
         drained += w->drained;

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/memory/memory.h"
+#include "model_store.h"
 
 #define WORKERS 3
 #define ROUNDS  300
@@ -22,13 +22,9 @@ open_memory(const struct clock *clock, unsigned workers,
             void (*on_event)(void *user, unsigned worker, const struct election_event *event), void *user)
 {
     struct store *store = NULL;
-    struct store_options options = {.driver = "memory",
-                                    .n_workers = workers,
-                                    .clock = clock,
-                                    .max_term_ms = LONG_MS,
-                                    .on_event = on_event,
-                                    .user = user};
-    assert_int_equal(store_memory_ops.open(&store, &options, NULL), EA_OK);
+    struct store_options options = {
+        .n_workers = workers, .clock = clock, .max_term_ms = LONG_MS, .on_event = on_event, .user = user};
+    assert_int_equal(model_store_ops.open(&store, &options, NULL), EA_OK);
     return store;
 }
 
@@ -120,7 +116,7 @@ static void an_event_is_told_on_the_worker_that_made_it_and_a_sweep_on_the_first
     assert_int_equal(told.worker, 2);
     assert_int_equal(told.action, ACTION_ELECTED);
     clock_fake_advance_us(&clock, 1000 * 1000);
-    memory_sweep(store);
+    model_store_sweep(store);
     assert_int_equal(told.worker, 0);
     assert_int_equal(told.action, ACTION_EXPIRED);
     assert_int_equal(told.times, 2);

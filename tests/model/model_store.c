@@ -1,6 +1,5 @@
-/* The memory store: see memory.h. The rules are the ledger's; here are the lock, the clock and the interface.
- */
-#include "store/memory/memory.h"
+/* Adds a mutex, a clock and the store interface to the reference model. */
+#include "model_store.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -8,7 +7,7 @@
 
 #include "base/mem.h"
 #include "core/names.h"
-#include "store/memory/ledger.h"
+#include "reference_model.h"
 
 struct memory_store {
     struct store store;
@@ -51,7 +50,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
 {
     assert(options->clock != NULL && options->max_term_ms > 0);
     struct memory_store *self = mem_zalloc(sizeof *self);
-    self->store.ops = &store_memory_ops;
+    self->store.ops = &model_store_ops;
     self->options = *options;
     store_id_generate(self->id);
     int failed = pthread_mutex_init(&self->lock, NULL);
@@ -103,7 +102,7 @@ static void submit(struct store *store, unsigned worker, struct election_request
     request->done(request);
 }
 
-void memory_sweep(struct store *store)
+void model_store_sweep(struct store *store)
 {
     struct memory_store *self = memory_of(store);
     lock(self);
@@ -135,14 +134,13 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
     unlock(self);
 }
 
-const struct store_ops store_memory_ops = {
-    .name = "memory",
+const struct store_ops model_store_ops = {
+    .name = "model",
     .sharing = STORE_EXCLUSIVE,
     .open = open_store,
     .submit = submit,
     .status = status,
     .count = count,
     .standby_state = standby_state,
-    .sweep = memory_sweep,
     .close = close_store,
 };

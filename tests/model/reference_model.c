@@ -1,5 +1,5 @@
 /* The rules in their simplest form: see ledger.h, and core/DESIGN.md for the numbers. */
-#include "store/memory/ledger.h"
+#include "reference_model.h"
 
 #include <assert.h>
 #include <stdlib.h>

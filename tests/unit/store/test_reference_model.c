@@ -11,7 +11,7 @@
 
 #include "base/hlc.h"
 #include "base/mem.h"
-#include "store/memory/ledger.h"
+#include "reference_model.h"
 
 #define EVENTS_MAX 64
 
