@@ -73,12 +73,12 @@ struct work {
     const char *who; /* NULL: the leader */
 };
 
-static void decide(struct book *book, const struct work *work, size_t lease, struct mono now,
+static void decide(struct lease_table *table, const struct work *work, size_t lease, struct mono now,
                    struct arena *arena)
 {
     char election[NAME_BYTES + 1];
     char who[NAME_BYTES + 1];
-    struct book_outcome outcome;
+    struct lease_table_outcome outcome;
     struct election_request request = {
         .op = work->op,
         .kind = STR("default"),
@@ -89,10 +89,10 @@ static void decide(struct book *book, const struct work *work, size_t lease, str
         .arena = arena,
     };
     request.after = request.election;
-    book_decide(book, now, (struct wall){now.us + INT64_C(1800000000000000)}, &request, &outcome);
+    lease_table_decide(table, now, (struct wall){now.us + INT64_C(1800000000000000)}, &request, &outcome);
 }
 
-static void measure(struct book *book, const struct work *work, size_t leases, size_t operations)
+static void measure(struct lease_table *table, const struct work *work, size_t leases, size_t operations)
 {
     struct rng rng;
     struct arena arena;
@@ -113,7 +113,7 @@ static void measure(struct book *book, const struct work *work, size_t leases, s
     began = worked_ns();
     for (size_t i = 0; i < operations; i++) {
         int64_t before = work->op == OP_LIST ? worked_ns() : 0;
-        decide(book, work, order[i], (struct mono){2000000}, &arena);
+        decide(table, work, order[i], (struct mono){2000000}, &arena);
         if (work->op == OP_LIST) {
             int64_t took = worked_ns() - before;
             worst_ns = took > worst_ns ? took : worst_ns;
@@ -129,7 +129,7 @@ static void measure(struct book *book, const struct work *work, size_t leases, s
     mem_free(order);
 }
 
-static void bench_book(size_t leases)
+static void bench_lease_table(size_t leases)
 {
     static const struct work works[] = {
         {"losing campaign, first time", OP_CAMPAIGN, "loser"},
@@ -140,14 +140,14 @@ static void bench_book(size_t leases)
     };
     static const struct work grant = {"grant", OP_CAMPAIGN, NULL};
     static const struct work list = {"list, a page of 1000", OP_LIST, NULL};
-    struct book_options options = {.now = {1000000}, .seed = 99, .vacant_kept = 10000};
-    struct book *book = book_new(&options);
+    struct lease_table_options options = {.now = {1000000}, .seed = 99, .vacant_kept = 10000};
+    struct lease_table *table = lease_table_new(&options);
     size_t before = resident();
     int64_t began = worked_ns();
     int64_t worst_ns = 0;
     for (size_t i = 0; i < leases; i++) {
         int64_t one = worked_ns();
-        decide(book, &grant, i, (struct mono){1000000}, NULL);
+        decide(table, &grant, i, (struct mono){1000000}, NULL);
         one = worked_ns() - one;
         worst_ns = one > worst_ns ? one : worst_ns;
     }
@@ -158,18 +158,18 @@ static void bench_book(size_t leases)
            (double)worst_ns / 1e6);
     for (size_t i = 1; i < ARRAY_LENGTH(works); i++) {
         if (works[i].op == OP_CAMPAIGN && works[i].who != NULL) {
-            measure(book, &works[i - 1], 1000, 100000); /* all of them known */
-            measure(book, &works[i], 1000, OPERATIONS);
+            measure(table, &works[i - 1], 1000, 100000); /* all of them known */
+            measure(table, &works[i], 1000, OPERATIONS);
         } else {
-            measure(book, &works[i], 1000, OPERATIONS);
+            measure(table, &works[i], 1000, OPERATIONS);
         }
     }
     printf("the same over all leases, which no cache holds\n");
     for (size_t i = 2; i < ARRAY_LENGTH(works); i++) {
-        measure(book, &works[i], leases, OPERATIONS);
+        measure(table, &works[i], leases, OPERATIONS);
     }
-    measure(book, &list, leases, 1000);
-    book_free(book);
+    measure(table, &list, leases, 1000);
+    lease_table_free(table);
     (void)malloc_trim(0);
 }
 
@@ -363,7 +363,7 @@ int main(int argc, char **argv)
     char directory[] = "/tmp/ea-bench-XXXXXX";
     size_t leases = argc > 1 ? strtoul(argv[1], NULL, 10) : LEASES_DEFAULT;
     log_set_level(LOG_WARNING);
-    bench_book(leases > 0 ? leases : LEASES_DEFAULT);
+    bench_lease_table(leases > 0 ? leases : LEASES_DEFAULT);
     bench_store(":memory:", "in memory");
     if (mkdtemp(directory) == NULL) {
         perror("mkdtemp");

@@ -24,7 +24,7 @@ static void truncate_to_page(struct checkpoint_page *page)
     qsort(page->rows, page->n, sizeof *page->rows, compare_rows);
     if (page->n > page->request->page_size) {
         page->n = page->request->page_size;
-        page->full = true;
+        page->truncated = true;
     }
 }
 
@@ -32,7 +32,7 @@ void checkpoint_page_add(struct checkpoint_page *page, const struct election_lea
 {
     size_t page_size = page->request->page_size;
     if (compare_rows(row, &page->after) <= 0 ||
-        (page->full && compare_rows(row, &page->rows[page_size - 1]) > 0)) {
+        (page->truncated && compare_rows(row, &page->rows[page_size - 1]) > 0)) {
         return;
     }
     page->rows[page->n++] = *row;
@@ -52,7 +52,7 @@ void checkpoint_page_finish(struct checkpoint_page *page)
                                            .leader = arena_str(arena, page->rows[i].leader),
                                            .checkpoint = arena_str(arena, page->rows[i].checkpoint)};
     }
-    page->request->list = (struct election_list){.leaders = rows, .n = page->n, .more = page->full};
+    page->request->list = (struct election_list){.leaders = rows, .n = page->n, .more = page->truncated};
     mem_free(page->rows);
 }
 

@@ -11,7 +11,7 @@ struct checkpoint_page {
     struct election_leader after;
     struct election_leader *rows; /* room for two pages */
     size_t n;
-    bool full; /* rows were discarded; the first page_size rows are sorted */
+    bool truncated; /* rows were discarded; the first page_size rows are sorted */
 };
 
 void checkpoint_page_init(struct checkpoint_page *page, struct election_request *request);

@@ -8,7 +8,7 @@
 /* More than a write adds, so the table shrinks, and few enough not to delay the write. */
 #define EXPIRE_MAX 8
 
-struct checkpoint {
+struct checkpoint_entry {
     struct map_node node;
     struct list age;
     struct wall written;
@@ -23,11 +23,11 @@ static uint64_t hash_of(const struct checkpoints *table, struct str kind, struct
     return str_hash(election, str_hash(kind, table->seed));
 }
 
-static struct checkpoint *find(const struct checkpoints *table, struct str kind, struct str election)
+static struct checkpoint_entry *find(const struct checkpoints *table, struct str kind, struct str election)
 {
     uint64_t hash = hash_of(table, kind, election);
     for (struct map_node *n = map_first(&table->by_name, hash); n != NULL; n = map_next(n, hash)) {
-        struct checkpoint *entry = CONTAINER_OF(n, struct checkpoint, node);
+        struct checkpoint_entry *entry = CONTAINER_OF(n, struct checkpoint_entry, node);
         if (str_eq(entry->election, election) && str_eq(entry->kind, kind)) {
             return entry;
         }
@@ -35,7 +35,7 @@ static struct checkpoint *find(const struct checkpoints *table, struct str kind,
     return NULL;
 }
 
-static void drop(struct checkpoints *table, struct checkpoint *entry)
+static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
 {
     map_remove(&table->by_name, &entry->node);
     list_remove(&entry->age);
@@ -53,7 +53,7 @@ void checkpoints_init(struct checkpoints *table, uint64_t seed)
 void checkpoints_fini(struct checkpoints *table)
 {
     while (table->n > 0) {
-        drop(table, CONTAINER_OF(table->by_age.next, struct checkpoint, age));
+        drop(table, CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age));
     }
     map_fini(&table->by_name);
 }
@@ -66,7 +66,7 @@ static struct str copy(char *to, struct str text)
 void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
                      struct wall now)
 {
-    struct checkpoint *entry = find(table, kind, election);
+    struct checkpoint_entry *entry = find(table, kind, election);
     if (entry != NULL) {
         drop(table, entry);
     }
@@ -84,7 +84,7 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
                         void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
 {
     for (int i = 0; i < EXPIRE_MAX && table->n > 0; i++) {
-        struct checkpoint *oldest = CONTAINER_OF(table->by_age.next, struct checkpoint, age);
+        struct checkpoint_entry *oldest = CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age);
         if (oldest->written.us >= now.us - CHECKPOINT_KEPT_MS * 1000) {
             return;
         }
@@ -108,7 +108,7 @@ enum err checkpoints_set(struct checkpoints *table, struct election_request *req
 
 enum err checkpoints_get(const struct checkpoints *table, struct election_request *request)
 {
-    const struct checkpoint *entry = find(table, request->kind, request->election);
+    const struct checkpoint_entry *entry = find(table, request->kind, request->election);
     if (entry == NULL) {
         return EA_NOT_FOUND;
     }
@@ -121,7 +121,7 @@ void checkpoints_list(const struct checkpoints *table, struct election_request *
     struct checkpoint_page page;
     checkpoint_page_init(&page, request);
     for (struct list *at = table->by_age.next; at != &table->by_age; at = at->next) {
-        const struct checkpoint *entry = CONTAINER_OF(at, struct checkpoint, age);
+        const struct checkpoint_entry *entry = CONTAINER_OF(at, struct checkpoint_entry, age);
         checkpoint_page_add(&page, &(struct election_leader){.kind = entry->kind,
                                                              .election = entry->election,
                                                              .checkpoint = entry->text});

@@ -5,11 +5,11 @@
 
 const char *election_action_name(enum election_action action)
 {
-    static const char *const words[] = {
-#define EVENT(name, word) word,
+    static const char *const names[] = {
+#define EVENT(name, text) text,
         ELECTION_ACTIONS(EVENT)
 #undef EVENT
     };
     assert((unsigned)action < ACTION_COUNT);
-    return words[action];
+    return names[action];
 }

@@ -15,7 +15,7 @@
     EVENT(STEPPED_DOWN, "stepped_down")
 
 enum election_action {
-#define EVENT(name, word) ACTION_##name,
+#define EVENT(name, text) ACTION_##name,
     ELECTION_ACTIONS(EVENT)
 #undef EVENT
         ACTION_COUNT

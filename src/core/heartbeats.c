@@ -2,27 +2,27 @@
 
 #include "base/mem.h"
 
-struct candidate {
+struct heartbeat_candidate {
     char *name;
     int32_t priority;
     struct mono seen;
 };
 
-struct election {
+struct heartbeat_election {
     struct map_node node;
-    struct list heard;
+    struct list by_age;
     struct mono seen;
     char *kind;
     char *name;
     size_t n;
-    struct candidate candidates[HEARTBEAT_CANDIDATES_MAX];
+    struct heartbeat_candidate candidates[HEARTBEAT_CANDIDATES_MAX];
 };
 
-static struct election *find(struct heartbeats *alive, const struct election_heartbeat *heartbeat,
-                             uint64_t hash)
+static struct heartbeat_election *find(struct heartbeats *heartbeats,
+                                       const struct election_heartbeat *heartbeat, uint64_t hash)
 {
-    for (struct map_node *at = map_first(&alive->elections, hash); at != NULL; at = map_next(at, hash)) {
-        struct election *election = CONTAINER_OF(at, struct election, node);
+    for (struct map_node *at = map_first(&heartbeats->elections, hash); at != NULL; at = map_next(at, hash)) {
+        struct heartbeat_election *election = CONTAINER_OF(at, struct heartbeat_election, node);
         if (str_eq(str_of(election->name), heartbeat->election) &&
             str_eq(str_of(election->kind), heartbeat->kind)) {
             return election;
@@ -31,59 +31,60 @@ static struct election *find(struct heartbeats *alive, const struct election_hea
     return NULL;
 }
 
-static void drop_candidate(struct election *election, size_t i)
+static void drop_candidate(struct heartbeat_election *election, size_t i)
 {
     mem_free(election->candidates[i].name);
     election->candidates[i] = election->candidates[--election->n];
 }
 
-static void drop_election(struct heartbeats *alive, struct election *election)
+static void drop_election(struct heartbeats *heartbeats, struct heartbeat_election *election)
 {
     while (election->n > 0) {
         drop_candidate(election, 0);
     }
-    map_remove(&alive->elections, &election->node);
-    list_remove(&election->heard);
+    map_remove(&heartbeats->elections, &election->node);
+    list_remove(&election->by_age);
     mem_free(election->kind);
     mem_free(election->name);
     mem_free(election);
 }
 
-static void forget(struct heartbeats *alive, struct mono now)
+static void evict_elections(struct heartbeats *heartbeats, struct mono now)
 {
-    while (!list_is_empty(&alive->heard)) {
-        struct election *oldest = CONTAINER_OF(alive->heard.next, struct election, heard);
+    while (!list_is_empty(&heartbeats->by_age)) {
+        struct heartbeat_election *oldest =
+            CONTAINER_OF(heartbeats->by_age.next, struct heartbeat_election, by_age);
         if (mono_sub(now, oldest->seen) < HEARTBEAT_KEPT_US &&
-            alive->elections.nodes <= HEARTBEAT_ELECTIONS_MAX) {
+            heartbeats->elections.nodes <= HEARTBEAT_ELECTIONS_MAX) {
             return;
         }
-        drop_election(alive, oldest);
+        drop_election(heartbeats, oldest);
     }
 }
 
-static struct election *add_election(struct heartbeats *alive, const struct election_heartbeat *heartbeat,
-                                     uint64_t hash)
+static struct heartbeat_election *add_election(struct heartbeats *heartbeats,
+                                               const struct election_heartbeat *heartbeat, uint64_t hash)
 {
-    struct election *election = mem_zalloc(sizeof *election);
+    struct heartbeat_election *election = mem_zalloc(sizeof *election);
     election->kind = mem_text(heartbeat->kind);
     election->name = mem_text(heartbeat->election);
-    list_init(&election->heard);
-    map_add(&alive->elections, &election->node, hash);
+    list_init(&election->by_age);
+    map_add(&heartbeats->elections, &election->node, hash);
     return election;
 }
 
 /* The silent ones, and the speaker, who says anew what it is. */
-static void forget_candidates(struct election *election, struct str speaker, struct mono now)
+static void drop_stale_candidates(struct heartbeat_election *election, struct str sender, struct mono now)
 {
     for (size_t i = election->n; i > 0; i--) {
-        const struct candidate *candidate = &election->candidates[i - 1];
-        if (mono_sub(now, candidate->seen) >= HEARTBEAT_KEPT_US || str_eq(str_of(candidate->name), speaker)) {
+        const struct heartbeat_candidate *candidate = &election->candidates[i - 1];
+        if (mono_sub(now, candidate->seen) >= HEARTBEAT_KEPT_US || str_eq(str_of(candidate->name), sender)) {
             drop_candidate(election, i - 1);
         }
     }
 }
 
-static void add_candidate(struct election *election, const struct election_heartbeat *heartbeat,
+static void add_candidate(struct heartbeat_election *election, const struct election_heartbeat *heartbeat,
                           struct mono now)
 {
     if (election->n == HEARTBEAT_CANDIDATES_MAX) {
@@ -96,45 +97,46 @@ static void add_candidate(struct election *election, const struct election_heart
         drop_candidate(election, oldest);
     }
     election->candidates[election->n++] =
-        (struct candidate){mem_text(heartbeat->candidate), heartbeat->priority, now};
+        (struct heartbeat_candidate){mem_text(heartbeat->candidate), heartbeat->priority, now};
 }
 
-void heartbeats_record(struct heartbeats *alive, const struct election_heartbeat *heartbeat, struct mono now)
+void heartbeats_record(struct heartbeats *heartbeats, const struct election_heartbeat *heartbeat,
+                       struct mono now)
 {
-    uint64_t hash = str_hash(heartbeat->election, str_hash(heartbeat->kind, alive->seed));
-    struct election *election = find(alive, heartbeat, hash);
+    uint64_t hash = str_hash(heartbeat->election, str_hash(heartbeat->kind, heartbeats->seed));
+    struct heartbeat_election *election = find(heartbeats, heartbeat, hash);
     if (election == NULL && heartbeat->stands) {
-        election = add_election(alive, heartbeat, hash);
+        election = add_election(heartbeats, heartbeat, hash);
     }
     if (election != NULL) {
-        forget_candidates(election, heartbeat->candidate, now);
+        drop_stale_candidates(election, heartbeat->candidate, now);
         if (heartbeat->stands) {
             add_candidate(election, heartbeat, now);
         }
         for (size_t i = 0; i < election->n; i++) {
-            const struct candidate *candidate = &election->candidates[i];
+            const struct heartbeat_candidate *candidate = &election->candidates[i];
             int64_t age_us = mono_sub(now, candidate->seen);
             if (age_us <= heartbeat->live_us) {
                 heartbeat->seen(heartbeat->user, str_of(candidate->name), candidate->priority, age_us);
             }
         }
         election->seen = now;
-        list_move(&alive->heard, &election->heard);
+        list_move(&heartbeats->by_age, &election->by_age);
     }
-    forget(alive, now);
+    evict_elections(heartbeats, now);
 }
 
-void heartbeats_init(struct heartbeats *alive, uint64_t seed)
+void heartbeats_init(struct heartbeats *heartbeats, uint64_t seed)
 {
-    map_init(&alive->elections);
-    list_init(&alive->heard);
-    alive->seed = seed;
+    map_init(&heartbeats->elections);
+    list_init(&heartbeats->by_age);
+    heartbeats->seed = seed;
 }
 
-void heartbeats_fini(struct heartbeats *alive)
+void heartbeats_fini(struct heartbeats *heartbeats)
 {
-    while (!list_is_empty(&alive->heard)) {
-        drop_election(alive, CONTAINER_OF(alive->heard.next, struct election, heard));
+    while (!list_is_empty(&heartbeats->by_age)) {
+        drop_election(heartbeats, CONTAINER_OF(heartbeats->by_age.next, struct heartbeat_election, by_age));
     }
-    map_fini(&alive->elections);
+    map_fini(&heartbeats->elections);
 }

@@ -17,12 +17,13 @@
 
 struct heartbeats {
     struct map elections;
-    struct list heard; /* the one that was heard of last is the last */
-    uint64_t seed;     /* of hashes */
+    struct list by_age; /* the one that was heard of last is the last */
+    uint64_t seed;      /* of hashes */
 };
 
-void heartbeats_init(struct heartbeats *alive, uint64_t seed);
-void heartbeats_fini(struct heartbeats *alive);
+void heartbeats_init(struct heartbeats *heartbeats, uint64_t seed);
+void heartbeats_fini(struct heartbeats *heartbeats);
 
 /* As a server of store_heartbeat(): takes the sign, and tells of all who gave one lately, the candidate among them. */
-void heartbeats_record(struct heartbeats *alive, const struct election_heartbeat *heartbeat, struct mono now);
+void heartbeats_record(struct heartbeats *heartbeats, const struct election_heartbeat *heartbeat,
+                       struct mono now);

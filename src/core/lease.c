@@ -31,8 +31,8 @@ int64_t lease_left_ms(struct mono valid_until, struct mono now)
     return mono_before(now, valid_until) ? mono_sub(valid_until, now) / US_PER_MS : 0;
 }
 
-struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono present)
+struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono current)
 {
     assert(term_ms > 0);
-    return mono_max(mono_add_ms(now, term_ms), present); /* L3 */
+    return mono_max(mono_add_ms(now, term_ms), current); /* L3 */
 }

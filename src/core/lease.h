@@ -21,4 +21,4 @@ int64_t lease_left_ms(struct mono valid_until, struct mono now);
 
 /* An operation never shortens what was promised: the later of now + term and the present expiry (invariant
  * L3). */
-struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono present);
+struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono current);

@@ -12,11 +12,11 @@ static bool is_kind_char(char c)
 
 enum err name_check_kind(struct str kind, struct error *error)
 {
-    bool good = kind.n >= 1 && kind.n <= KIND_BYTES_MAX;
-    for (size_t i = 0; good && i < kind.n; i++) {
-        good = is_kind_char(kind.p[i]);
+    bool valid = kind.n >= 1 && kind.n <= KIND_BYTES_MAX;
+    for (size_t i = 0; valid && i < kind.n; i++) {
+        valid = is_kind_char(kind.p[i]);
     }
-    if (!good) {
+    if (!valid) {
         return error_set(error, EA_INVALID, "kind: must be 1 to %d characters of A-Z a-z 0-9 . _ -",
                          KIND_BYTES_MAX);
     }

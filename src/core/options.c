@@ -3,10 +3,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-size_t election_options_format(const struct election_options *strategy, char out[ELECTION_OPTIONS_TEXT_BYTES])
+size_t election_options_format(const struct election_options *options, char out[ELECTION_OPTIONS_TEXT_BYTES])
 {
     int n = snprintf(out, ELECTION_OPTIONS_TEXT_BYTES, "%" PRId32 " %" PRId32 " %" PRId32,
-                     strategy->fail_back_delay_ms, strategy->min_tenure_ms, strategy->lock_delay_ms);
+                     options->fail_back_delay_ms, options->min_tenure_ms, options->lock_delay_ms);
     return (size_t)n;
 }
 
@@ -22,20 +22,20 @@ bool election_options_parse(struct str text, struct election_options *out)
         }
         ms[i] = (int32_t)number;
     }
-    struct election_options strategy = {ms[0], ms[1], ms[2]};
-    if (text.p != NULL || !election_options_are_set(&strategy)) {
+    struct election_options options = {ms[0], ms[1], ms[2]};
+    if (text.p != NULL || !election_options_are_set(&options)) {
         return false;
     }
-    *out = strategy;
+    *out = options;
     return true;
 }
 
-struct mono preemption_time(const struct election_options *strategy, const struct seniority *leader,
-                            const struct seniority *rival)
+struct mono preemption_time(const struct election_options *options, const struct seniority *leader,
+                            const struct seniority *challenger)
 {
-    if (rival->priority >= leader->priority) {
+    if (challenger->priority >= leader->priority) {
         return MONO_NEVER;
     }
-    return mono_max(mono_add_ms(rival->since, strategy->fail_back_delay_ms),
-                    mono_add_ms(leader->since, strategy->min_tenure_ms));
+    return mono_max(mono_add_ms(challenger->since, options->fail_back_delay_ms),
+                    mono_add_ms(leader->since, options->min_tenure_ms));
 }

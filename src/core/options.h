@@ -17,17 +17,16 @@ struct election_options {
     int32_t lock_delay_ms;      /* after an expiry nobody else is elected for so long */
 };
 
-static inline bool election_options_are_set(const struct election_options *strategy)
+static inline bool election_options_are_set(const struct election_options *options)
 {
-    return strategy->fail_back_delay_ms > 0 || strategy->min_tenure_ms > 0 || strategy->lock_delay_ms > 0;
+    return options->fail_back_delay_ms > 0 || options->min_tenure_ms > 0 || options->lock_delay_ms > 0;
 }
 
 #define ELECTION_OPTION_MS_MAX 3600000 /* of each */
 
 /* As shared stores keep them: "2000 5000 0", in the order of the struct. Returns the length, without the terminator. */
 #define ELECTION_OPTIONS_TEXT_BYTES 36
-size_t election_options_format(const struct election_options *strategy,
-                               char out[ELECTION_OPTIONS_TEXT_BYTES]);
+size_t election_options_format(const struct election_options *options, char out[ELECTION_OPTIONS_TEXT_BYTES]);
 
 /* False, and *out untouched, if that is not what stands there, or none of them is set. */
 bool election_options_parse(struct str text, struct election_options *out)
@@ -39,6 +38,6 @@ struct seniority {
     struct mono since;
 };
 
-/* When `leader` is to be asked to make place for `rival`, if both are still there then; MONO_NEVER: it is not. */
-struct mono preemption_time(const struct election_options *strategy, const struct seniority *leader,
-                            const struct seniority *rival);
+/* When `leader` is to be asked to make place for `challenger`, if both are still there then; MONO_NEVER: it is not. */
+struct mono preemption_time(const struct election_options *options, const struct seniority *leader,
+                            const struct seniority *challenger);

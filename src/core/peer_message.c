@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define PARTS 10
+#define REQUIRED_FIELDS 10
 
-static const char *const words[] = {
+static const char *const type_names[] = {
     [PEER_STEP_DOWN] = "move", [PEER_LEADER_PRIORITY] = "who", [PEER_TAKE_OVER] = "take",
     [PEER_TRANSFER] = "give",  [PEER_STREAM_MOVED] = "here",   [PEER_HANDOVER_DONE] = "done",
     [PEER_WAITING] = "wait",   [PEER_WITHDRAWN] = "gone",
@@ -17,7 +17,7 @@ static const char *const words[] = {
 void peer_message_format(const struct peer_message *message, struct buf *out)
 {
     buf_format(out, "plea\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
-               words[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
+               type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
                STR_ARG(message->candidate), message->priority, message->named, message->alive_ms,
                message->drain_ms);
     if (message->version.by != 0) { /* who does not know of it takes nothing */
@@ -25,7 +25,7 @@ void peer_message_format(const struct peer_message *message, struct buf *out)
     }
 }
 
-static bool read_number(struct str text, int32_t *out)
+static bool parse_number(struct str text, int32_t *out)
 {
     int64_t number;
     if (!str_to_i64(text, &number) || number < 0 || number > INT32_MAX) {
@@ -35,10 +35,10 @@ static bool read_number(struct str text, int32_t *out)
     return true;
 }
 
-static bool read_what(struct str text, enum peer_message_type *out)
+static bool parse_type(struct str text, enum peer_message_type *out)
 {
-    for (unsigned i = 0; i < ARRAY_LENGTH(words); i++) {
-        if (str_eq(text, str_of(words[i]))) {
+    for (unsigned i = 0; i < ARRAY_LENGTH(type_names); i++) {
+        if (str_eq(text, str_of(type_names[i]))) {
             *out = (enum peer_message_type)i;
             return true;
         }
@@ -47,7 +47,7 @@ static bool read_what(struct str text, enum peer_message_type *out)
 }
 
 /* What is left of the text: nothing, or both numbers. */
-static bool read_version(struct str text, struct lease_version *out)
+static bool parse_version(struct str text, struct lease_version *out)
 {
     struct str at;
     *out = (struct lease_version){0};
@@ -57,24 +57,25 @@ static bool read_version(struct str text, struct lease_version *out)
 
 bool peer_message_parse(struct str text, struct peer_message *out)
 {
-    struct str part[PARTS];
+    struct str fields[REQUIRED_FIELDS];
     struct error ignored = ERROR_NONE;
-    int32_t named;
-    for (unsigned i = 0; i < PARTS; i++) {
-        if (!str_split(&text, '\t', &part[i])) {
+    int32_t by_handover;
+    for (unsigned i = 0; i < REQUIRED_FIELDS; i++) {
+        if (!str_split(&text, '\t', &fields[i])) {
             return false;
         }
     }
-    if (!read_version(text, &out->version) || !str_eq(part[0], STR("plea")) ||
-        !read_what(part[1], &out->what) || !str_to_u64(part[2], &out->token) || out->token == 0 ||
-        out->token >= HLC_LIMIT || !read_number(part[6], &out->priority) || !read_number(part[7], &named) ||
-        named > 1 || !read_number(part[8], &out->alive_ms) || !read_number(part[9], &out->drain_ms)) {
+    if (!parse_version(text, &out->version) || !str_eq(fields[0], STR("plea")) ||
+        !parse_type(fields[1], &out->what) || !str_to_u64(fields[2], &out->token) || out->token == 0 ||
+        out->token >= HLC_LIMIT || !parse_number(fields[6], &out->priority) ||
+        !parse_number(fields[7], &by_handover) || by_handover > 1 ||
+        !parse_number(fields[8], &out->alive_ms) || !parse_number(fields[9], &out->drain_ms)) {
         return false;
     }
-    out->kind = part[3];
-    out->election = part[4];
-    out->candidate = part[5];
-    out->named = named == 1;
+    out->kind = fields[3];
+    out->election = fields[4];
+    out->candidate = fields[5];
+    out->named = by_handover == 1;
     return name_check_kind(out->kind, &ignored) == EA_OK &&
            name_check("election", out->election, &ignored) == EA_OK &&
            (out->what == PEER_LEADER_PRIORITY ? out->candidate.n == 0

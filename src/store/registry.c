@@ -17,20 +17,20 @@ static const struct {
 };
 
 /* NULL, and EA_CONFIG with the names there are. */
-static const struct store_ops *find(const char *driver, struct error *error)
+static const struct store_ops *find_driver(const char *driver, struct error *error)
 {
     for (size_t i = 0; i < ARRAY_LENGTH(stores); i++) {
         if (str_eq(str_of(stores[i].name), str_of(driver))) {
             return stores[i].ops;
         }
     }
-    char shown[64];
+    char escaped[64];
     struct buf names = BUF_EMPTY;
     for (size_t i = 0; i < ARRAY_LENGTH(stores); i++) {
         buf_format(&names, "%s%s", i > 0 ? ", " : "", stores[i].name);
     }
-    (void)str_escape(str_of(driver), shown, sizeof shown);
-    (void)error_set(error, EA_CONFIG, "unknown store \"%s\"; valid stores: %.*s", shown,
+    (void)str_escape(str_of(driver), escaped, sizeof escaped);
+    (void)error_set(error, EA_CONFIG, "unknown store \"%s\"; valid stores: %.*s", escaped,
                     STR_ARG(buf_str(&names)));
     buf_fini(&names);
     return NULL;
@@ -38,19 +38,19 @@ static const struct store_ops *find(const char *driver, struct error *error)
 
 void *store_settings(const char *driver, const struct config *config, struct arena *arena)
 {
-    const struct store_ops *ops = find(driver, NULL);
+    const struct store_ops *ops = find_driver(driver, NULL);
     return ops != NULL && ops->settings != NULL ? ops->settings(config, arena) : NULL;
 }
 
 enum err store_open(struct store **out, const struct store_options *options, struct error *error)
 {
-    const struct store_ops *ops = find(options->driver, error);
+    const struct store_ops *ops = find_driver(options->driver, error);
     return ops != NULL ? store_open_driver(out, ops, options, error) : EA_CONFIG;
 }
 
 enum err store_check(const struct store_options *options, struct error *error)
 {
-    const struct store_ops *ops = find(options->driver, error);
+    const struct store_ops *ops = find_driver(options->driver, error);
     if (ops == NULL) {
         return EA_CONFIG;
     }

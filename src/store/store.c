@@ -17,7 +17,7 @@
 
 struct local_heartbeats {
     pthread_mutex_t lock;
-    struct heartbeats alive;
+    struct heartbeats table;
 };
 
 void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock)
@@ -30,14 +30,14 @@ void store_init(struct store *store, const struct store_ops *ops, const struct c
         rng_seed_system(&rng);
         store->local_heartbeats = mem_alloc(sizeof *store->local_heartbeats);
         *store->local_heartbeats = (struct local_heartbeats){.lock = PTHREAD_MUTEX_INITIALIZER};
-        heartbeats_init(&store->local_heartbeats->alive, rng_next(&rng));
+        heartbeats_init(&store->local_heartbeats->table, rng_next(&rng));
     }
 }
 
 void store_fini(struct store *store)
 {
     if (store->local_heartbeats != NULL) {
-        heartbeats_fini(&store->local_heartbeats->alive);
+        heartbeats_fini(&store->local_heartbeats->table);
         mem_free(store->local_heartbeats);
         store->local_heartbeats = NULL;
     }
@@ -177,7 +177,7 @@ void store_heartbeat(struct store *store, unsigned worker, const struct election
         return;
     }
     (void)pthread_mutex_lock(&store->local_heartbeats->lock);
-    heartbeats_record(&store->local_heartbeats->alive, heartbeat, clock_mono(store->clock));
+    heartbeats_record(&store->local_heartbeats->table, heartbeat, clock_mono(store->clock));
     (void)pthread_mutex_unlock(&store->local_heartbeats->lock);
     if (heartbeat->done != NULL) {
         heartbeat->done(heartbeat->user);
@@ -210,21 +210,21 @@ bool store_id_parse(struct str text, char out[STORE_ID_BYTES])
 
 /* --- elections led, per kind --- */
 
-struct count {
-    uint64_t led;
+struct store_kind_count {
+    uint64_t elections;
     uint8_t kind_bytes;
     char kind[KIND_BYTES_MAX];
 };
 
-static void take_count(void *arg, struct str kind, uint64_t led)
+static void collect_count(void *arg, struct str kind, uint64_t elections)
 {
     assert(kind.n <= KIND_BYTES_MAX);
-    struct count count = {.led = led, .kind_bytes = (uint8_t)kind.n};
+    struct store_kind_count count = {.elections = elections, .kind_bytes = (uint8_t)kind.n};
     memcpy(count.kind, kind.p, kind.n);
     buf_add(arg, &count, sizeof count);
 }
 
-static struct str kind_of(const struct count *count)
+static struct str kind_of(const struct store_kind_count *count)
 {
     return (struct str){count->kind, count->kind_bytes};
 }
@@ -237,19 +237,19 @@ static int by_kind(const void *a, const void *b)
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
     struct buf rows = BUF_EMPTY;
-    store->ops->count(store, take_count, &rows);
-    struct count *counts = (struct count *)(void *)rows.p;
+    store->ops->count(store, collect_count, &rows);
+    struct store_kind_count *counts = (struct store_kind_count *)(void *)rows.p;
     size_t n = rows.n / sizeof *counts;
     if (n > 0) {
         qsort(counts, n, sizeof *counts, by_kind);
     }
     for (size_t i = 0; i < n;) {
         struct str kind = kind_of(&counts[i]);
-        uint64_t led = 0;
+        uint64_t elections = 0;
         for (; i < n && str_eq(kind_of(&counts[i]), kind); i++) {
-            led += counts[i].led;
+            elections += counts[i].elections;
         }
-        row(arg, kind, led);
+        row(arg, kind, elections);
     }
     buf_fini(&rows);
 }

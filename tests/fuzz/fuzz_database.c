@@ -18,21 +18,21 @@ static void on_header(void *arg, const struct database_header *header)
 {
     char value[HEADER_VALUE_BYTES];
     struct database_header back;
-    header_value(header, value);
-    enum err err = header_read((struct str){value, sizeof value}, &back, NULL);
+    header_encode(header, value);
+    enum err err = header_decode((struct str){value, sizeof value}, &back, NULL);
     assert(err == EA_OK && back.ceiling == header->ceiling && back.longest_ms == header->longest_ms);
     (void)err;
     *(bool *)arg = true;
 }
 
-static void on_lease(void *arg, struct str key, struct str value, const struct book_record *record)
+static void on_lease(void *arg, struct str key, struct str value, const struct stored_lease *record)
 {
     char key_bytes[RECORD_KEY_BYTES_MAX];
     char value_bytes[RECORD_VALUE_BYTES_MAX];
-    struct str again = {key_bytes, record_key(record->kind, record->election, key_bytes)};
+    struct str again = {key_bytes, record_encode_key(record->kind, record->election, key_bytes)};
     assert(*(bool *)arg && str_eq(key, again));
     assert(record->token > 0 && record->token < HLC_LIMIT && record->term_ms > 0);
-    assert(str_eq(value, (struct str){value_bytes, record_value(record, again, value_bytes)}));
+    assert(str_eq(value, (struct str){value_bytes, record_encode_value(record, again, value_bytes)}));
 }
 
 static void feed(const uint8_t *data, size_t size, size_t step)
@@ -49,17 +49,17 @@ static void feed(const uint8_t *data, size_t size, size_t step)
     record_stream_fini(&stream);
 }
 
-static void on_memory(void *arg, const struct memory_line *line)
+static void on_memory(void *arg, const struct journal_entry *line)
 {
-    memory_line_write(line, arg);
+    journal_entry_format(line, arg);
 }
 
 static void remember(struct str text)
 {
     struct buf once = BUF_EMPTY;
     struct buf again = BUF_EMPTY;
-    memory_lines_each(text, on_memory, &once);
-    memory_lines_each(buf_str(&once), on_memory, &again);
+    journal_for_each_entry(text, on_memory, &once);
+    journal_for_each_entry(buf_str(&once), on_memory, &again);
     assert(str_eq(buf_str(&once), buf_str(&again)));
     buf_fini(&once);
     buf_fini(&again);
@@ -68,17 +68,17 @@ static void remember(struct str text)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct database_header header;
-    struct book_record record;
+    struct stored_lease record;
     struct str all = {(const char *)data, size};
     remember(all);
     feed(data, size, size + 1);
     feed(data, size, 1 + size % 7);
-    enum err err = header_read(all, &header, NULL);
+    enum err err = header_decode(all, &header, NULL);
     if (size > 0) {
         /* a byte that says how long the key is, key, value */
         size_t key = data[0] < size ? data[0] : size - 1;
-        err = record_read((struct str){all.p + 1, key}, (struct str){all.p + 1 + key, size - 1 - key},
-                          &record, NULL);
+        err = record_decode((struct str){all.p + 1, key}, (struct str){all.p + 1 + key, size - 1 - key},
+                            &record, NULL);
     }
     (void)err;
     return 0;

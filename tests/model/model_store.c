@@ -14,7 +14,7 @@ struct memory_store {
     struct store_options options;
     char id[STORE_ID_BYTES];
     pthread_mutex_t lock; /* guards everything below */
-    struct ledger *ledger;
+    struct reference_model *model;
     unsigned worker; /* on which the ledger is asked now */
     char standby_state[STORE_STANDBY_STATE_BYTES];
 };
@@ -58,8 +58,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
         mem_free(self);
         return error_set_errno(error, EA_IO, failed, "cannot create a mutex");
     }
-    self->ledger = ledger_new(
-        &(struct ledger_options){.vacant_kept = MEMORY_VACANT_KEPT, .event = tell_event, .arg = self});
+    self->model = model_new(
+        &(struct model_options){.vacant_kept = MEMORY_VACANT_KEPT, .event = tell_event, .arg = self});
     *out = &self->store;
     return EA_OK;
 }
@@ -67,7 +67,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
 static void close_store(struct store *store)
 {
     struct memory_store *self = memory_of(store);
-    ledger_free(self->ledger);
+    model_free(self->model);
     (void)pthread_mutex_destroy(&self->lock);
     mem_free(self);
 }
@@ -84,7 +84,7 @@ static void submit(struct store *store, unsigned worker, struct election_request
     struct mono now = clock_mono(self->options.clock);
     self->worker = worker;
     if (mono_before(now, request->deadline)) {
-        ledger_decide(self->ledger, now, clock_wall(self->options.clock), request);
+        model_decide(self->model, now, clock_wall(self->options.clock), request);
         if (request->lease.leader.n > 0) {
             memcpy(leader, request->lease.leader.p, request->lease.leader.n);
             request->lease.leader.p = leader;
@@ -107,7 +107,7 @@ void model_store_sweep(struct store *store)
     struct memory_store *self = memory_of(store);
     lock(self);
     self->worker = 0;
-    ledger_sweep(self->ledger, clock_mono(self->options.clock), clock_wall(self->options.clock));
+    model_sweep(self->model, clock_mono(self->options.clock), clock_wall(self->options.clock));
     unlock(self);
 }
 
@@ -130,7 +130,7 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 {
     struct memory_store *self = memory_of(store);
     lock(self);
-    ledger_count(self->ledger, clock_mono(self->options.clock), row, arg);
+    model_count(self->model, clock_mono(self->options.clock), row, arg);
     unlock(self);
 }
 

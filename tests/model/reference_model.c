@@ -54,7 +54,7 @@ struct election {
     struct tenure lease; /* of the present leader, or of the last one */
     struct buf metadata; /* the current leader's */
     struct election_options options;
-    struct mono locked;           /* not led: until then only the last leader is elected */
+    struct mono locked_until;     /* not led: until then only the last leader is elected */
     uint64_t vacated;             /* not led: its place in the order in which elections became vacant */
     struct candidate *candidates; /* without the leader, most recently seen first */
     size_t n_candidates;
@@ -62,8 +62,8 @@ struct election {
     size_t n_events;
 };
 
-struct ledger {
-    struct ledger_options options;
+struct reference_model {
+    struct model_options options;
     struct hlc tokens;
     struct election **elections;
     size_t n;
@@ -93,13 +93,13 @@ static bool same(const struct text *text, struct str s)
     return str_eq(str_of_text(text), s);
 }
 
-struct ledger *ledger_new(const struct ledger_options *options)
+struct reference_model *model_new(const struct model_options *options)
 {
-    struct ledger *ledger = mem_zalloc(sizeof *ledger);
-    ledger->options = *options;
-    ledger->tokens.last = options->first_token;
-    checkpoints_init(&ledger->checkpoints, 0);
-    return ledger;
+    struct reference_model *model = mem_zalloc(sizeof *model);
+    model->options = *options;
+    model->tokens.last = options->first_token;
+    checkpoints_init(&model->checkpoints, 0);
+    return model;
 }
 
 static void free_election(struct election *election)
@@ -110,20 +110,20 @@ static void free_election(struct election *election)
     mem_free(election);
 }
 
-void ledger_free(struct ledger *ledger)
+void model_free(struct reference_model *model)
 {
-    for (size_t i = 0; i < ledger->n; i++) {
-        free_election(ledger->elections[i]);
+    for (size_t i = 0; i < model->n; i++) {
+        free_election(model->elections[i]);
     }
-    mem_free(ledger->elections);
-    checkpoints_fini(&ledger->checkpoints);
-    mem_free(ledger);
+    mem_free(model->elections);
+    checkpoints_fini(&model->checkpoints);
+    mem_free(model);
 }
 
-static struct election *find(const struct ledger *ledger, struct str kind, struct str name)
+static struct election *find(const struct reference_model *model, struct str kind, struct str name)
 {
-    for (size_t i = 0; i < ledger->n; i++) {
-        struct election *election = ledger->elections[i];
+    for (size_t i = 0; i < model->n; i++) {
+        struct election *election = model->elections[i];
         if (same(&election->kind, kind) && same(&election->name, name)) {
             return election;
         }
@@ -131,32 +131,32 @@ static struct election *find(const struct ledger *ledger, struct str kind, struc
     return NULL;
 }
 
-static struct election *add(struct ledger *ledger, struct str kind, struct str name)
+static struct election *add(struct reference_model *model, struct str kind, struct str name)
 {
     struct election *election = mem_zalloc(sizeof *election);
     election->kind = text_of(kind);
     election->name = text_of(name);
-    ledger->elections = mem_realloc(ledger->elections, (ledger->n + 1) * sizeof(struct election *));
-    ledger->elections[ledger->n++] = election;
+    model->elections = mem_realloc(model->elections, (model->n + 1) * sizeof(struct election *));
+    model->elections[model->n++] = election;
     return election;
 }
 
 /* V3: of the vacant elections the ones that became vacant last are remembered. */
-static void forget_vacant(struct ledger *ledger)
+static void forget_vacant(struct reference_model *model)
 {
     size_t vacant = 0;
     size_t oldest = 0;
-    for (size_t i = 0; i < ledger->n; i++) {
-        const struct election *election = ledger->elections[i];
+    for (size_t i = 0; i < model->n; i++) {
+        const struct election *election = model->elections[i];
         if (!election->led) {
-            if (vacant++ == 0 || election->vacated < ledger->elections[oldest]->vacated) {
+            if (vacant++ == 0 || election->vacated < model->elections[oldest]->vacated) {
                 oldest = i;
             }
         }
     }
-    if (vacant > ledger->options.vacant_kept) {
-        free_election(ledger->elections[oldest]);
-        ledger->elections[oldest] = ledger->elections[--ledger->n];
+    if (vacant > model->options.vacant_kept) {
+        free_election(model->elections[oldest]);
+        model->elections[oldest] = model->elections[--model->n];
     }
 }
 
@@ -208,7 +208,7 @@ static void put_candidate(struct election *election, struct mono now, const stru
 
 /* --- beginning and ending a tenure: the only sources of events (V1) --- */
 
-static void tell(struct ledger *ledger, struct election *election, enum election_action action,
+static void tell(struct reference_model *model, struct election *election, enum election_action action,
                  struct wall at, const struct text *previous)
 {
     if (election->n_events == ELECTION_EVENTS_KEPT) {
@@ -220,14 +220,14 @@ static void tell(struct ledger *ledger, struct election *election, enum election
     happening->leader = election->lease.leader;
     happening->previous = *previous;
     happening->event = (struct election_event){.at = at, .action = action, .token = election->lease.token};
-    if (ledger->options.event != NULL) {
+    if (model->options.event != NULL) {
         struct election_event event = happening->event;
         event.kind = str_of_text(&election->kind);
         event.election = str_of_text(&election->name);
         event.leader = str_of_text(&happening->leader);
         event.previous = str_of_text(&happening->previous);
         event.metadata = buf_str(&election->metadata);
-        ledger->options.event(ledger->options.arg, &event);
+        model->options.event(model->options.arg, &event);
     }
 }
 
@@ -249,7 +249,7 @@ static void seat(struct election *election, struct mono now, struct wall wall, s
     forget_candidates(election, now);
     int32_t priority = take_candidate(election, leader);
     election->led = true;
-    election->locked = (struct mono){0};
+    election->locked_until = (struct mono){0};
     election->lease = (struct tenure){
         .leader = text_of(leader),
         .token = token,
@@ -263,19 +263,19 @@ static void seat(struct election *election, struct mono now, struct wall wall, s
     };
 }
 
-static void grant(struct ledger *ledger, struct election *election, struct mono now, struct wall wall,
+static void grant(struct reference_model *model, struct election *election, struct mono now, struct wall wall,
                   struct str leader, uint64_t token, int32_t term_ms)
 {
     struct text previous = election->lease.leader;
     seat(election, now, wall, leader, token, term_ms, now);
-    tell(ledger, election, ACTION_ELECTED, wall, &previous);
+    tell(model, election, ACTION_ELECTED, wall, &previous);
 }
 
-static void end(struct ledger *ledger, struct election *election, struct mono now, struct wall at,
+static void end(struct reference_model *model, struct election *election, struct mono now, struct wall at,
                 enum election_action action)
 {
     unseat(election, now);
-    tell(ledger, election, action, at, &(struct text){0});
+    tell(model, election, action, at, &(struct text){0});
 }
 
 static void set_options(struct election *election, const struct election_options *options)
@@ -285,12 +285,12 @@ static void set_options(struct election *election, const struct election_options
     }
 }
 
-static void vacate(struct ledger *ledger, struct election *election, struct mono now, struct wall at,
+static void vacate(struct reference_model *model, struct election *election, struct mono now, struct wall at,
                    enum election_action action)
 {
-    end(ledger, election, now, at, action);
-    election->vacated = ++ledger->vacations;
-    forget_vacant(ledger); /* the election itself may be gone now */
+    end(model, election, now, at, action);
+    election->vacated = ++model->vacations;
+    forget_vacant(model); /* the election itself may be gone now */
 }
 
 /* L5: over at exactly `expires`. */
@@ -299,19 +299,20 @@ static bool is_over(const struct election *election, struct mono now)
     return election->led && !mono_before(now, election->lease.expires);
 }
 
-static void expire(struct ledger *ledger, struct election *election, struct mono now, struct wall wall)
+static void expire(struct reference_model *model, struct election *election, struct mono now,
+                   struct wall wall)
 {
     struct wall at = {wall.us - mono_sub(now, election->lease.expires)};
-    election->locked = mono_add_ms(election->lease.expires, election->options.lock_delay_ms);
-    vacate(ledger, election, now, at, ACTION_EXPIRED);
+    election->locked_until = mono_add_ms(election->lease.expires, election->options.lock_delay_ms);
+    vacate(model, election, now, at, ACTION_EXPIRED);
 }
 
-void ledger_sweep(struct ledger *ledger, struct mono now, struct wall wall)
+void model_sweep(struct reference_model *model, struct mono now, struct wall wall)
 {
     for (;;) {
         struct election *first = NULL;
-        for (size_t i = 0; i < ledger->n; i++) {
-            struct election *election = ledger->elections[i];
+        for (size_t i = 0; i < model->n; i++) {
+            struct election *election = model->elections[i];
             if (is_over(election, now) &&
                 (first == NULL || mono_before(election->lease.expires, first->lease.expires))) {
                 first = election;
@@ -320,14 +321,14 @@ void ledger_sweep(struct ledger *ledger, struct mono now, struct wall wall)
         if (first == NULL) {
             return;
         }
-        expire(ledger, first, now, wall);
+        expire(model, first, now, wall);
     }
 }
 
 /* --- the operations; `election` is NULL when nothing is known of it --- */
 
 struct question {
-    struct ledger *ledger;
+    struct reference_model *model;
     struct election *election;
     struct mono now;
     struct wall wall;
@@ -371,7 +372,7 @@ static enum err show_tenure(const struct question *q, enum err err)
 /* T5: 0 when there are no more; then nothing may change. */
 static uint64_t next_token(const struct question *q)
 {
-    uint64_t token = hlc_next(&q->ledger->tokens, q->wall);
+    uint64_t token = hlc_next(&q->model->tokens, q->wall);
     if (token == 0) {
         q->request->reason = STR("the range of fencing tokens is exhausted");
     }
@@ -405,11 +406,11 @@ static enum err campaign(struct question *q)
 {
     struct election_request *request = q->request;
     request->renewed = false;
-    if (q->election != NULL && !is_led(q) && mono_before(q->now, q->election->locked) && !request->named &&
-        !same(&q->election->lease.leader, request->candidate)) { /* E10 */
-        request->lease.expires = q->election->locked;
+    if (q->election != NULL && !is_led(q) && mono_before(q->now, q->election->locked_until) &&
+        !request->named && !same(&q->election->lease.leader, request->candidate)) { /* E10 */
+        request->lease.expires = q->election->locked_until;
         request->lease.options = q->election->options;
-        election_request_block(request, BLOCK_LOCK_DELAY, q->election->locked);
+        election_request_block(request, BLOCK_LOCK_DELAY, q->election->locked_until);
         return EA_OK;
     }
     if (is_led(q)) {
@@ -429,12 +430,12 @@ static enum err campaign(struct question *q)
             return EA_UNAVAILABLE;
         }
         if (is_led(q)) { /* T4 */
-            end(q->ledger, q->election, q->now, q->wall, ACTION_RESIGNED);
+            end(q->model, q->election, q->now, q->wall, ACTION_RESIGNED);
         } else if (q->election == NULL) {
-            q->election = add(q->ledger, request->kind, request->election);
+            q->election = add(q->model, request->kind, request->election);
         }
         take_metadata(q);
-        grant(q->ledger, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
+        grant(q->model, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
         set_options(q->election, &request->options);
     }
     q->election->lease.priority = request->priority;
@@ -468,7 +469,7 @@ static enum err resign(struct question *q)
     if (!led || other || promised) {
         return EA_NOT_FOUND; /* E5 */
     }
-    vacate(q->ledger, q->election, q->now, q->wall, ACTION_RESIGNED);
+    vacate(q->model, q->election, q->now, q->wall, ACTION_RESIGNED);
     return EA_OK;
 }
 
@@ -488,10 +489,10 @@ static enum err handover(struct question *q)
     }
     if (!is_led(q)) {
         if (q->election == NULL) {
-            q->election = add(q->ledger, request->kind, request->election);
+            q->election = add(q->model, request->kind, request->election);
         }
         take_metadata(q);
-        grant(q->ledger, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
+        grant(q->model, q->election, q->now, q->wall, request->candidate, token, request->term_ms);
         return show_tenure(q, EA_OK);
     }
     /* E7: in one step, and not shorter than what the old leader was promised. */
@@ -509,7 +510,7 @@ static enum err handover(struct question *q)
         q->election->lease.priority = old_priority;
     }
     take_metadata(q);
-    tell(q->ledger, q->election, ACTION_HANDED_OVER, q->wall, &previous);
+    tell(q->model, q->election, ACTION_HANDED_OVER, q->wall, &previous);
     return show_tenure(q, EA_OK);
 }
 
@@ -522,15 +523,15 @@ static enum err replace_options(struct question *q)
 {
     const struct election_request *request = q->request;
     struct election *election =
-        q->election != NULL ? q->election : add(q->ledger, request->kind, request->election);
-    if (mono_before(q->now, election->locked)) {
-        election->locked =
-            mono_add_ms(election->locked, request->options.lock_delay_ms - election->options.lock_delay_ms);
+        q->election != NULL ? q->election : add(q->model, request->kind, request->election);
+    if (mono_before(q->now, election->locked_until)) {
+        election->locked_until = mono_add_ms(election->locked_until, request->options.lock_delay_ms -
+                                                                         election->options.lock_delay_ms);
     }
     election->options = request->options;
     if (!election->led) {
-        election->vacated = ++q->ledger->vacations;
-        forget_vacant(q->ledger);
+        election->vacated = ++q->model->vacations;
+        forget_vacant(q->model);
     }
     return EA_OK;
 }
@@ -541,13 +542,13 @@ static enum err set_checkpoint(struct question *q)
     if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->lease.token)) {
         return show_tenure(q, is_led(q) ? EA_HELD : EA_NOT_FOUND);
     }
-    checkpoints_expire(&q->ledger->checkpoints, q->wall, NULL, NULL);
-    return checkpoints_set(&q->ledger->checkpoints, q->request, q->wall);
+    checkpoints_expire(&q->model->checkpoints, q->wall, NULL, NULL);
+    return checkpoints_set(&q->model->checkpoints, q->request, q->wall);
 }
 
 static enum err get_checkpoint(struct question *q)
 {
-    return checkpoints_get(&q->ledger->checkpoints, q->request);
+    return checkpoints_get(&q->model->checkpoints, q->request);
 }
 
 /* --- the large answers, copied into the request's arena --- */
@@ -590,8 +591,8 @@ static enum err info(struct question *q)
     struct arena *arena = q->request->arena;
     forget_candidates(q->election, q->now);
     answer->options = q->election->options;
-    if (!is_led(q) && mono_before(q->now, q->election->locked)) {
-        election_request_block(q->request, BLOCK_LOCK_DELAY, q->election->locked);
+    if (!is_led(q) && mono_before(q->now, q->election->locked_until)) {
+        election_request_block(q->request, BLOCK_LOCK_DELAY, q->election->locked_until);
     }
     show_candidates(q);
     answer->n_events = q->election->n_events;
@@ -616,12 +617,12 @@ static int compare_leaders(const void *a, const void *b)
 
 static enum err list(struct question *q)
 {
-    const struct ledger *ledger = q->ledger;
+    const struct reference_model *model = q->model;
     const struct election_request *request = q->request;
     struct election_list *answer = &q->request->list;
-    answer->leaders = arena_zalloc(request->arena, (ledger->n + 1) * sizeof answer->leaders[0]);
-    for (size_t i = 0; i < ledger->n; i++) {
-        const struct election *election = ledger->elections[i];
+    answer->leaders = arena_zalloc(request->arena, (model->n + 1) * sizeof answer->leaders[0]);
+    for (size_t i = 0; i < model->n; i++) {
+        const struct election *election = model->elections[i];
         if (election->led && !is_over(election, q->now) && same(&election->kind, request->kind) &&
             str_cmp(str_of_text(&election->name), request->after) > 0) {
             answer->leaders[answer->n++] = (struct election_leader){
@@ -642,10 +643,10 @@ static enum err list(struct question *q)
 
 static enum err list_checkpoints(struct question *q)
 {
-    checkpoints_list(&q->ledger->checkpoints, q->request);
+    checkpoints_list(&q->model->checkpoints, q->request);
     for (size_t i = 0; i < q->request->list.n; i++) {
         struct election_leader *row = &q->request->list.leaders[i];
-        const struct election *election = find(q->ledger, row->kind, row->election);
+        const struct election *election = find(q->model, row->kind, row->election);
         if (election != NULL && election->led && !is_over(election, q->now)) {
             row->leader = arena_str(q->request->arena, str_of_text(&election->lease.leader));
         }
@@ -653,7 +654,8 @@ static enum err list_checkpoints(struct question *q)
     return EA_OK;
 }
 
-void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall, struct election_request *request)
+void model_decide(struct reference_model *model, struct mono now, struct wall wall,
+                  struct election_request *request)
 {
     static enum err (*const operations[OP_COUNT])(struct question *) = {
         [OP_CAMPAIGN] = campaign,
@@ -668,13 +670,13 @@ void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall, str
         [OP_GET_CHECKPOINT] = get_checkpoint,
         [OP_LIST_CHECKPOINTS] = list_checkpoints,
     };
-    struct question q = {.ledger = ledger, .now = now, .wall = wall, .request = request};
+    struct question q = {.model = model, .now = now, .wall = wall, .request = request};
     election_request_clear(request, EA_OK, (struct str){0});
     if (!election_op_is_paged(request->op)) {
-        struct election *election = find(ledger, request->kind, request->election);
+        struct election *election = find(model, request->kind, request->election);
         if (election != NULL && is_over(election, now)) {
-            expire(ledger, election, now, wall); /* before whatever follows (V2) */
-            election = find(ledger, request->kind, request->election);
+            expire(model, election, now, wall); /* before whatever follows (V2) */
+            election = find(model, request->kind, request->election);
         }
         q.election = election;
     }
@@ -684,26 +686,26 @@ void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall, str
 
 /* --- restarts, counts, checks --- */
 
-bool ledger_restore(struct ledger *ledger, struct mono now, const struct book_record *record)
+bool model_restore(struct reference_model *model, struct mono now, const struct stored_lease *record)
 {
-    if (find(ledger, record->kind, record->election) != NULL) {
+    if (find(model, record->kind, record->election) != NULL) {
         return false;
     }
-    struct election *election = add(ledger, record->kind, record->election);
+    struct election *election = add(model, record->kind, record->election);
     seat(election, now, record->elected_at, record->leader, record->token, record->term_ms, now); /* S3 */
-    if (ledger->tokens.last < record->token) {
-        ledger->tokens.last = record->token;
+    if (model->tokens.last < record->token) {
+        model->tokens.last = record->token;
     }
     return true;
 }
 
-void ledger_each(const struct ledger *ledger, void (*visit)(void *arg, const struct book_record *record),
-                 void *arg)
+void model_each(const struct reference_model *model,
+                void (*visit)(void *arg, const struct stored_lease *record), void *arg)
 {
-    for (size_t i = 0; i < ledger->n; i++) {
-        const struct election *election = ledger->elections[i];
+    for (size_t i = 0; i < model->n; i++) {
+        const struct election *election = model->elections[i];
         if (election->led) {
-            struct book_record record = {
+            struct stored_lease record = {
                 .kind = str_of_text(&election->kind),
                 .election = str_of_text(&election->name),
                 .leader = str_of_text(&election->lease.leader),
@@ -716,38 +718,39 @@ void ledger_each(const struct ledger *ledger, void (*visit)(void *arg, const str
     }
 }
 
-static uint64_t count_kind(const struct ledger *ledger, struct mono now, size_t from, size_t to,
+static uint64_t count_kind(const struct reference_model *model, struct mono now, size_t from, size_t to,
                            struct str kind)
 {
     uint64_t found = 0;
     for (size_t i = from; i < to; i++) {
-        const struct election *election = ledger->elections[i];
+        const struct election *election = model->elections[i];
         found += election->led && !is_over(election, now) && same(&election->kind, kind);
     }
     return found;
 }
 
-void ledger_count(const struct ledger *ledger, struct mono now,
-                  void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
+void model_count(const struct reference_model *model, struct mono now,
+                 void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
-    for (size_t i = 0; i < ledger->n; i++) {
-        struct str kind = str_of_text(&ledger->elections[i]->kind);
-        bool is_first = count_kind(ledger, now, 0, i, kind) == 0;
-        uint64_t elections = count_kind(ledger, now, i, ledger->n, kind);
-        if (is_first && elections > 0 && count_kind(ledger, now, i, i + 1, kind) == 1) {
+    for (size_t i = 0; i < model->n; i++) {
+        struct str kind = str_of_text(&model->elections[i]->kind);
+        bool is_first = count_kind(model, now, 0, i, kind) == 0;
+        uint64_t elections = count_kind(model, now, i, model->n, kind);
+        if (is_first && elections > 0 && count_kind(model, now, i, i + 1, kind) == 1) {
             row(arg, kind, elections);
         }
     }
 }
 
-static void check_election(const struct ledger *ledger, const struct election *election, struct mono now)
+static void check_election(const struct reference_model *model, const struct election *election,
+                           struct mono now)
 {
     const struct tenure *tenure = &election->lease;
-    assert(find(ledger, str_of_text(&election->kind), str_of_text(&election->name)) == election); /* N2, E1 */
+    assert(find(model, str_of_text(&election->kind), str_of_text(&election->name)) == election); /* N2, E1 */
     if (!election->led && tenure->token == 0) {
         return; /* it has options, and never had a leader */
     }
-    assert(tenure->token > 0 && tenure->token < HLC_LIMIT && tenure->token <= ledger->tokens.last); /* T5 */
+    assert(tenure->token > 0 && tenure->token < HLC_LIMIT && tenure->token <= model->tokens.last); /* T5 */
     assert(tenure->term_ms > 0 && tenure->term_ms <= tenure->recorded_ms);
     assert(!election->led ||
            mono_sub(tenure->expires, now) <= (int64_t)tenure->recorded_ms * US_PER_MS);              /* L4 */
@@ -759,12 +762,12 @@ static void check_election(const struct ledger *ledger, const struct election *e
     }
 }
 
-void ledger_check(const struct ledger *ledger, struct mono now)
+void model_check(const struct reference_model *model, struct mono now)
 {
     size_t vacant = 0;
-    for (size_t i = 0; i < ledger->n; i++) {
-        vacant += !ledger->elections[i]->led;
-        check_election(ledger, ledger->elections[i], now);
+    for (size_t i = 0; i < model->n; i++) {
+        vacant += !model->elections[i]->led;
+        check_election(model, model->elections[i], now);
     }
-    assert(vacant <= ledger->options.vacant_kept); /* V3 */
+    assert(vacant <= model->options.vacant_kept); /* V3 */
 }

@@ -17,9 +17,9 @@
 #include "core/request.h"
 #include "store/embedded/table/lease_table.h"
 
-struct ledger;
+struct reference_model;
 
-struct ledger_options {
+struct model_options {
     uint64_t first_token; /* tokens are greater than this */
     size_t vacant_kept;   /* elections without a leader that are remembered */
     /* Every change of leader; slices are valid during the call, which must not touch the ledger. May be NULL.
@@ -29,31 +29,31 @@ struct ledger_options {
 };
 
 /* Options are copied; free ends no tenure and tells nobody. */
-struct ledger *ledger_new(const struct ledger_options *options);
-void ledger_free(struct ledger *ledger);
+struct reference_model *model_new(const struct model_options *options);
+void model_free(struct reference_model *model);
 
 /*
  * Decides one request and fills its answer; `done` is not called. Slices point into the ledger (until the
  * next call) or into the request's arena.
  */
-void ledger_decide(struct ledger *ledger, struct mono now, struct wall wall,
-                   struct election_request *request);
+void model_decide(struct reference_model *model, struct mono now, struct wall wall,
+                  struct election_request *request);
 
 /* Ends every tenure whose time has come, earliest first. Decisions do not depend on it, only when events are
  * told. */
-void ledger_sweep(struct ledger *ledger, struct mono now, struct wall wall);
+void model_sweep(struct reference_model *model, struct mono now, struct wall wall);
 
 /* Puts a tenure back after a restart (S3). False if the election is there already. */
-bool ledger_restore(struct ledger *ledger, struct mono now, const struct book_record *record);
+bool model_restore(struct reference_model *model, struct mono now, const struct stored_lease *record);
 
 /* Visits every tenure that is not ended, in the form in which a store would keep it. */
-void ledger_each(const struct ledger *ledger, void (*visit)(void *arg, const struct book_record *record),
-                 void *arg);
+void model_each(const struct reference_model *model,
+                void (*visit)(void *arg, const struct stored_lease *record), void *arg);
 
 /* Elections led at `now`, per kind. */
-void ledger_count(const struct ledger *ledger, struct mono now,
-                  void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
+void model_count(const struct reference_model *model, struct mono now,
+                 void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
 /* Asserts the invariants that a look at everything can tell; `now` is the time of the last call, or later
  * after a sweep. */
-void ledger_check(const struct ledger *ledger, struct mono now);
+void model_check(const struct reference_model *model, struct mono now);

@@ -11,8 +11,8 @@
 
 struct decider {
     struct decider_options options;
-    struct book *book;
-    struct ledger *ledger;
+    struct lease_table *table;
+    struct reference_model *model;
     struct sim_records kept; /* what the writes add up to */
 };
 
@@ -27,7 +27,7 @@ static void set_words(char *out, size_t cap, struct str s)
     out[s.n] = '\0';
 }
 
-void sim_record_set(struct sim_record *out, const struct book_record *record)
+void sim_record_set(struct sim_record *out, const struct stored_lease *record)
 {
     set_words(out->kind, sizeof out->kind, record->kind);
     set_words(out->election, sizeof out->election, record->election);
@@ -37,10 +37,10 @@ void sim_record_set(struct sim_record *out, const struct book_record *record)
     out->elected_at = record->elected_at;
 }
 
-struct book_record sim_record_get(const struct sim_record *record)
+struct stored_lease sim_record_get(const struct sim_record *record)
 {
-    return (struct book_record){str_of(record->kind), str_of(record->election), str_of(record->leader),
-                                record->token,        record->term_ms,          record->elected_at};
+    return (struct stored_lease){str_of(record->kind), str_of(record->election), str_of(record->leader),
+                                 record->token,        record->term_ms,          record->elected_at};
 }
 
 const struct sim_record *sim_records_find(const struct sim_records *records, const char *kind,
@@ -95,7 +95,7 @@ void sim_records_fini(struct sim_records *records)
     *records = (struct sim_records){0};
 }
 
-static void add_record(void *arg, const struct book_record *record)
+static void add_record(void *arg, const struct stored_lease *record)
 {
     struct sim_record copy;
     sim_record_set(&copy, record);
@@ -105,10 +105,10 @@ static void add_record(void *arg, const struct book_record *record)
 void decider_records(const struct decider *decider, struct sim_records *out)
 {
     *out = (struct sim_records){0};
-    if (decider->book != NULL) {
-        book_each(decider->book, add_record, out);
+    if (decider->table != NULL) {
+        lease_table_for_each(decider->table, add_record, out);
     } else {
-        ledger_each(decider->ledger, add_record, out);
+        model_each(decider->model, add_record, out);
     }
 }
 
@@ -126,17 +126,17 @@ static void write_record(struct decider *decider, bool drop, const struct sim_re
     }
 }
 
-static void book_keeps(void *arg, const struct book_record *record)
+static void lease_table_keeps(void *arg, const struct stored_lease *record)
 {
     struct sim_record copy;
     sim_record_set(&copy, record);
     write_record(arg, false, &copy);
 }
 
-static void book_drops(void *arg, struct str kind, struct str election, bool answered)
+static void lease_table_drops(void *arg, struct str kind, struct str election, bool answered)
 {
     struct sim_record copy;
-    sim_record_set(&copy, &(struct book_record){.kind = kind, .election = election});
+    sim_record_set(&copy, &(struct stored_lease){.kind = kind, .election = election});
     write_record(arg, true, &copy);
 }
 
@@ -178,29 +178,32 @@ struct decider *decider_new(const struct decider_options *options)
 {
     struct decider *decider = mem_zalloc(sizeof *decider);
     decider->options = *options;
-    if (options->rules == RULES_BOOK) {
-        decider->book = book_new(&(struct book_options){
+    if (options->rules == RULES_LEASE_TABLE) {
+        decider->table = lease_table_new(&(struct lease_table_options){
             .now = options->now,
             .seed = options->seed,
             .first_token = options->first_token,
             .vacant_kept = options->vacant_kept,
-            .hooks = {.keep = book_keeps, .drop = book_drops, .event = pass_event, .arg = decider},
+            .hooks = {.put_lease = lease_table_keeps,
+                      .delete_lease = lease_table_drops,
+                      .event = pass_event,
+                      .arg = decider},
         });
     } else {
-        decider->ledger = ledger_new(&(struct ledger_options){.first_token = options->first_token,
-                                                              .vacant_kept = options->vacant_kept,
-                                                              .event = pass_event,
-                                                              .arg = decider});
+        decider->model = model_new(&(struct model_options){.first_token = options->first_token,
+                                                           .vacant_kept = options->vacant_kept,
+                                                           .event = pass_event,
+                                                           .arg = decider});
     }
     return decider;
 }
 
 void decider_free(struct decider *decider)
 {
-    if (decider->book != NULL) {
-        book_free(decider->book);
+    if (decider->table != NULL) {
+        lease_table_free(decider->table);
     } else {
-        ledger_free(decider->ledger);
+        model_free(decider->model);
     }
     sim_records_fini(&decider->kept);
     mem_free(decider);
@@ -209,63 +212,63 @@ void decider_free(struct decider *decider)
 void decider_decide(struct decider *decider, struct mono now, struct wall wall,
                     struct election_request *request)
 {
-    if (decider->book != NULL) {
-        struct book_outcome outcome = {0};
-        book_decide(decider->book, now, wall, request, &outcome);
+    if (decider->table != NULL) {
+        struct lease_table_outcome outcome = {0};
+        lease_table_decide(decider->table, now, wall, request, &outcome);
     } else {
-        ledger_decide(decider->ledger, now, wall, request);
+        model_decide(decider->model, now, wall, request);
         write_difference(decider);
     }
 }
 
 void decider_expire(struct decider *decider, struct mono now, struct wall wall)
 {
-    if (decider->book != NULL) {
-        while (book_expire(decider->book, now, wall, EXPIRE_MOST)) {
+    if (decider->table != NULL) {
+        while (lease_table_expire(decider->table, now, wall, EXPIRE_MOST)) {
         }
     } else {
-        ledger_sweep(decider->ledger, now, wall);
+        model_sweep(decider->model, now, wall);
         write_difference(decider);
     }
 }
 
 bool decider_restore(struct decider *decider, struct mono now, const struct sim_record *record)
 {
-    struct book_record restored = sim_record_get(record);
+    struct stored_lease restored = sim_record_get(record);
     sim_records_put(&decider->kept, record);
-    return decider->book != NULL ? book_restore(decider->book, now, &restored)
-                                 : ledger_restore(decider->ledger, now, &restored);
+    return decider->table != NULL ? lease_table_restore(decider->table, now, &restored)
+                                  : model_restore(decider->model, now, &restored);
 }
 
 bool decider_can_freeze(const struct decider *decider)
 {
-    return decider->book != NULL;
+    return decider->table != NULL;
 }
 
 void decider_freeze(struct decider *decider, const char *reason)
 {
-    book_freeze(decider->book, reason);
+    lease_table_freeze(decider->table, reason);
 }
 
 void decider_withdraw(struct decider *decider, struct mono now, struct wall wall,
                       const struct sim_record *record)
 {
-    (void)book_withdraw(decider->book, now, wall, str_of(record->kind), str_of(record->election),
-                        record->token);
+    (void)lease_table_roll_back(decider->table, now, wall, str_of(record->kind), str_of(record->election),
+                                record->token);
 }
 
 struct mono decider_next(const struct decider *decider, struct mono poll)
 {
-    return decider->book != NULL ? book_next(decider->book) : poll;
+    return decider->table != NULL ? lease_table_next_expiry(decider->table) : poll;
 }
 
 bool decider_check(const struct decider *decider, struct mono now)
 {
     struct sim_records present;
-    if (decider->book != NULL) {
-        book_check(decider->book);
+    if (decider->table != NULL) {
+        lease_table_check(decider->table);
     } else {
-        ledger_check(decider->ledger, now);
+        model_check(decider->model, now);
     }
     decider_records(decider, &present);
     bool equal = sim_records_equal(&present, &decider->kept);

@@ -16,7 +16,7 @@
 #include "core/request.h"
 #include "store/embedded/table/lease_table.h"
 
-enum decider_rules { RULES_LEDGER, RULES_BOOK };
+enum decider_rules { RULES_MODEL, RULES_LEASE_TABLE };
 
 /* A record with its words. */
 struct sim_record {
@@ -33,8 +33,8 @@ struct sim_records {
     size_t n;
 };
 
-void sim_record_set(struct sim_record *out, const struct book_record *record);
-struct book_record sim_record_get(const struct sim_record *record);
+void sim_record_set(struct sim_record *out, const struct stored_lease *record);
+struct stored_lease sim_record_get(const struct sim_record *record);
 void sim_records_put(struct sim_records *records, const struct sim_record *record);
 bool sim_records_drop(struct sim_records *records, const struct sim_record *record);
 const struct sim_record *sim_records_find(const struct sim_records *records, const char *kind,
@@ -63,7 +63,7 @@ void decider_decide(struct decider *decider, struct mono now, struct wall wall,
 void decider_expire(struct decider *decider, struct mono now, struct wall wall);
 bool decider_restore(struct decider *decider, struct mono now, const struct sim_record *record);
 
-/* A store that cannot write: book_freeze() and book_withdraw(). The ledger has neither. */
+/* A store that cannot write: lease_table_freeze() and lease_table_roll_back(). The ledger has neither. */
 bool decider_can_freeze(const struct decider *decider);
 void decider_freeze(struct decider *decider, const char *reason);
 void decider_withdraw(struct decider *decider, struct mono now, struct wall wall,

@@ -52,7 +52,7 @@ struct differ {
 };
 
 static const char *const kinds[KINDS] = {"default", "batch-jobs_2.x"};
-static const enum decider_rules rules[2] = {RULES_LEDGER, RULES_BOOK};
+static const enum decider_rules rules[2] = {RULES_MODEL, RULES_LEASE_TABLE};
 
 static bool chance(struct differ *d, uint64_t percent)
 {
@@ -127,29 +127,29 @@ static void collect_event(void *arg, const struct election_event *event)
 static void check_same_events(struct differ *d)
 {
     for (size_t i = 0; i < KINDS * ELECTIONS; i++) {
-        struct buf *ledger = &d->sides[0].events[i];
-        struct buf *book = &d->sides[1].events[i];
-        if (!str_eq(buf_str(ledger), buf_str(book))) {
-            trace_note(d->trace, d->now, "ledger: %.*s", STR_ARG(buf_str(ledger)));
-            trace_note(d->trace, d->now, "book:   %.*s", STR_ARG(buf_str(book)));
+        struct buf *model = &d->sides[0].events[i];
+        struct buf *table = &d->sides[1].events[i];
+        if (!str_eq(buf_str(model), buf_str(table))) {
+            trace_note(d->trace, d->now, "ledger: %.*s", STR_ARG(buf_str(model)));
+            trace_note(d->trace, d->now, "book:   %.*s", STR_ARG(buf_str(table)));
             trace_fail(d->trace, "check_same_events", "election %zu: the events differ", i % ELECTIONS);
         }
-        buf_clear(ledger);
-        buf_clear(book);
+        buf_clear(model);
+        buf_clear(table);
     }
 }
 
 static void check_same_records(struct differ *d)
 {
-    struct sim_records ledger;
-    struct sim_records book;
-    decider_records(d->sides[0].decider, &ledger);
-    decider_records(d->sides[1].decider, &book);
-    if (!sim_records_equal(&ledger, &book)) {
+    struct sim_records model;
+    struct sim_records table;
+    decider_records(d->sides[0].decider, &model);
+    decider_records(d->sides[1].decider, &table);
+    if (!sim_records_equal(&model, &table)) {
         trace_fail(d->trace, "check_same_records", "what a restart would find differs");
     }
-    sim_records_fini(&ledger);
-    sim_records_fini(&book);
+    sim_records_fini(&model);
+    sim_records_fini(&table);
     for (size_t i = 0; i < 2; i++) {
         if (!decider_check(d->sides[i].decider, d->now)) {
             trace_fail(d->trace, "check_hooks_tell_records",
@@ -172,10 +172,10 @@ static void note_difference(struct differ *d, struct str a, struct str b)
 
 static void check_same_answers(struct differ *d)
 {
-    struct str ledger = buf_str(&d->sides[0].answer);
-    struct str book = buf_str(&d->sides[1].answer);
-    if (!str_eq(ledger, book)) {
-        note_difference(d, ledger, book);
+    struct str model = buf_str(&d->sides[0].answer);
+    struct str table = buf_str(&d->sides[1].answer);
+    if (!str_eq(model, table)) {
+        note_difference(d, model, table);
         trace_fail(d->trace, "check_same_answers", "the answers differ");
     }
 }

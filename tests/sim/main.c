@@ -50,8 +50,8 @@ static bool count(const void *user)
     bool all = true;
 #define COUNTER(name) all = front_count(#name, game->counters.name) && all;
     SIM_COUNTERS(COUNTER)
-    if (game->rules == RULES_BOOK) {
-        SIM_BOOK_COUNTERS(COUNTER)
+    if (game->rules == RULES_LEASE_TABLE) {
+        SIM_LEASE_TABLE_COUNTERS(COUNTER)
     }
 #undef COUNTER
     return all;
@@ -61,7 +61,7 @@ static bool run_mutations(const struct front *front, enum decider_rules rules)
 {
     bool all = true;
     for (unsigned m = MUTATION_NONE + 1; m < MUTATION_COUNT; m++) {
-        if (rules == RULES_LEDGER && m == MUTATION_FAILURE_FORGETS_LATER) {
+        if (rules == RULES_MODEL && m == MUTATION_FAILURE_FORGETS_LATER) {
             continue; /* the ledger has no disk that could fail */
         }
         all = front_catch(front, m) && all;
@@ -106,7 +106,8 @@ int main(int argc, char **argv)
     };
     bool good = front_read(&front, own, argc, argv);
     bool both = strcmp(rules, "both") == 0;
-    bool one = strcmp(rules, rules_names[RULES_LEDGER]) == 0 || strcmp(rules, rules_names[RULES_BOOK]) == 0;
+    bool one =
+        strcmp(rules, rules_names[RULES_MODEL]) == 0 || strcmp(rules, rules_names[RULES_LEASE_TABLE]) == 0;
     if (!good || (!both && !one)) {
         (void)fprintf(stderr,
                       "usage: sim [--differ | --mutations] [--rules ledger|book|both] " FRONT_USAGE "\n");

@@ -165,15 +165,15 @@ struct due {
     COUNTER(beliefs_checked)
 
 /* What only the book can do. */
-#define SIM_BOOK_COUNTERS(COUNTER) \
-    COUNTER(failed_writes)         \
-    COUNTER(refusals)              \
+#define SIM_LEASE_TABLE_COUNTERS(COUNTER) \
+    COUNTER(failed_writes)                \
+    COUNTER(refusals)                     \
     COUNTER(withdrawals)
 
 struct sim_counters {
 #define COUNTER(name) uint64_t name;
     SIM_COUNTERS(COUNTER)
-    SIM_BOOK_COUNTERS(COUNTER)
+    SIM_LEASE_TABLE_COUNTERS(COUNTER)
 #undef COUNTER
 };
 

@@ -28,21 +28,21 @@ struct database {
 struct database_txn {
     MDB_txn *txn;
     MDB_dbi dbi;
-    int failed; /* LMDB's or errno's code of the first failure */
+    int error_code; /* LMDB's or errno's code of the first failure */
 };
 
-static enum err fail(const struct database *db, struct error *error, const char *doing, int code)
+static enum err fail(const struct database *db, struct error *error, const char *action, int code)
 {
     switch (code) {
     case ENOSPC:
     case EDQUOT:
     case EFBIG:
-        return error_set(error, EA_FULL, "cannot %s %s: %s", doing, db->path, mdb_strerror(code));
+        return error_set(error, EA_FULL, "cannot %s %s: %s", action, db->path, mdb_strerror(code));
     case EIO: /* LMDB's word also for a write that was taken in part */
-        return error_set(error, EA_FULL, "cannot %s %s: %s, or the disk is full", doing, db->path,
+        return error_set(error, EA_FULL, "cannot %s %s: %s, or the disk is full", action, db->path,
                          mdb_strerror(code));
     default:
-        return error_set(error, EA_IO, "cannot %s %s: %s", doing, db->path, mdb_strerror(code));
+        return error_set(error, EA_IO, "cannot %s %s: %s", action, db->path, mdb_strerror(code));
     }
 }
 
@@ -132,8 +132,8 @@ static int write_once(struct database *db, enum err (*fill)(struct database_txn 
     }
     if (fill(&txn, arg) != EA_OK) {
         mdb_txn_abort(txn.txn);
-        assert(txn.failed != 0); /* fill fails only with what failed here */
-        return txn.failed;
+        assert(txn.error_code != 0); /* fill fails only with what failed here */
+        return txn.error_code;
     }
     return mdb_txn_commit(txn.txn);
 }
@@ -169,12 +169,12 @@ enum err database_write(struct database *db, enum err (*fill)(struct database_tx
     return err;
 }
 
-static enum err note(struct database_txn *txn, int code)
+static enum err check_result(struct database_txn *txn, int code)
 {
     if (code == 0) {
         return EA_OK;
     }
-    txn->failed = code;
+    txn->error_code = code;
     return EA_IO;
 }
 
@@ -187,14 +187,14 @@ enum err database_put(struct database_txn *txn, struct str key, struct str value
 {
     MDB_val k = val_of(key);
     MDB_val v = val_of(value);
-    return note(txn, mdb_put(txn->txn, txn->dbi, &k, &v, 0));
+    return check_result(txn, mdb_put(txn->txn, txn->dbi, &k, &v, 0));
 }
 
 enum err database_delete(struct database_txn *txn, struct str key)
 {
     MDB_val k = val_of(key);
     int code = mdb_del(txn->txn, txn->dbi, &k, NULL);
-    return note(txn, code == MDB_NOTFOUND ? 0 : code);
+    return check_result(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 
 enum err database_sync(struct database *db, struct error *error)
@@ -214,9 +214,10 @@ void database_set_sync(struct database *db, bool sync)
     }
 }
 
-enum err database_each(struct database *db,
-                       enum err (*visit)(void *arg, struct str key, struct str value, struct error *error),
-                       void *arg, struct error *error)
+enum err database_for_each(struct database *db,
+                           enum err (*visit)(void *arg, struct str key, struct str value,
+                                             struct error *error),
+                           void *arg, struct error *error)
 {
     MDB_txn *txn = NULL;
     MDB_cursor *cursor = NULL;

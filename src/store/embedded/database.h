@@ -46,6 +46,7 @@ enum err database_sync(struct database *db, struct error *error) EA_MUST_CHECK;
 void database_set_sync(struct database *db, bool sync);
 
 /* Visits every record in order of keys, until `visit` fails. EA_IO, or what visit returned. */
-enum err database_each(struct database *db,
-                       enum err (*visit)(void *arg, struct str key, struct str value, struct error *error),
-                       void *arg, struct error *error) EA_MUST_CHECK;
+enum err database_for_each(struct database *db,
+                           enum err (*visit)(void *arg, struct str key, struct str value,
+                                             struct error *error),
+                           void *arg, struct error *error) EA_MUST_CHECK;

@@ -22,26 +22,26 @@ static struct embedded *embedded_of(struct store *store)
 
 /* --- answers --- */
 
-bool embedded_promises(const struct election_request *request)
+bool embedded_confirms_lease(const struct election_request *request)
 {
     return request->err == EA_OK &&
            (request->op == OP_RENEW || request->op == OP_HANDOVER || request->elected);
 }
 
-void embedded_refuse(struct election_request *request, struct str reason)
+void embedded_reject(struct election_request *request, struct str reason)
 {
     election_request_clear(request, EA_UNAVAILABLE, reason);
 }
 
-void embedded_answer(struct embedded *store, struct election_request *request)
+void embedded_complete(struct embedded *store, struct election_request *request)
 {
     if (request->err != EA_UNAVAILABLE) {
         struct mono now = loop_now(store->workers[request->worker].loop);
         if (!mono_before(now, request->deadline)) {
-            embedded_refuse(request, STR("the request completed too late; if it granted a lease, that lease "
+            embedded_reject(request, STR("the request completed too late; if it granted a lease, that lease "
                                          "expires after its term"));
-        } else if (embedded_promises(request) && !mono_before(now, request->lease.expires)) {
-            embedded_refuse(request, STR("the lease expired before the response could be sent"));
+        } else if (embedded_confirms_lease(request) && !mono_before(now, request->lease.expires)) {
+            embedded_reject(request, STR("the lease expired before the response could be sent"));
         }
     }
     request->done(request);
@@ -49,7 +49,7 @@ void embedded_answer(struct embedded *store, struct election_request *request)
 
 /* --- status --- */
 
-static void tell_status(struct embedded *self)
+static void report_status(struct embedded *self)
 {
     if (self->options.on_status != NULL && !self->closing) {
         self->options.on_status(self->options.user);
@@ -60,10 +60,10 @@ static void on_status_message(struct loop *loop, struct loop_message *message)
 {
     struct embedded *self = CONTAINER_OF(message, struct embedded, status_message);
     atomic_store_explicit(&self->status_posted, false, memory_order_release);
-    tell_status(self);
+    report_status(self);
 }
 
-void embedded_worker_state(struct embedded_worker *worker, const char *reason)
+void embedded_report_write_state(struct embedded_worker *worker, const char *reason)
 {
     struct embedded *self = worker->store;
     uv_mutex_lock(&self->status_lock);
@@ -82,7 +82,7 @@ void embedded_worker_state(struct embedded_worker *worker, const char *reason)
         log_info("store", "the database is writable again", LOG_UINT("lane", worker->index));
     }
     if (worker->index == 0) {
-        tell_status(self);
+        report_status(self);
     } else if (!atomic_exchange_explicit(&self->status_posted, true, memory_order_acq_rel)) {
         loop_post(self->workers[0].loop, &self->status_message);
     }
@@ -107,19 +107,19 @@ static void status(struct store *store, struct store_status *out)
     uv_mutex_unlock(&self->status_lock);
 }
 
-static void on_quarantine_over(struct loop *loop, struct loop_timer *timer)
+static void on_quarantine_end(struct loop *loop, struct loop_timer *timer)
 {
     struct embedded *self = CONTAINER_OF(timer, struct embedded, quarantine);
     log_info("store", "leases from before the host restart have expired; elections resume");
-    writer_settle(self->writer);
-    tell_status(self);
+    writer_end_quarantine(self->writer);
+    report_status(self);
 }
 
 static void count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)
 {
     struct embedded *self = embedded_of(store);
     for (unsigned i = 0; i < self->n_workers; i++) {
-        tally_tell(&self->workers[i].tally, row, arg);
+        kind_counts_report(&self->workers[i].counts, row, arg);
     }
 }
 
@@ -141,7 +141,7 @@ static void submit(struct store *store, unsigned index, struct election_request 
     if (self->closing) { /* the last turns of the loops: nothing new comes in, or they would never be the last
                           */
         request->decided = request->start;
-        embedded_refuse(request, STR("the agent is shutting down"));
+        embedded_reject(request, STR("the agent is shutting down"));
         request->done(request);
         return;
     }
@@ -157,46 +157,46 @@ static void submit(struct store *store, unsigned index, struct election_request 
     if (owner == worker) {
         embedded_worker_decide(worker, request);
     } else {
-        hop_ask(worker, owner, request);
+        forward_request(worker, owner, request);
     }
 }
 
 /* --- open and close --- */
 
-static void restore(void *arg, const struct book_record *record)
+static void restore_lease(void *arg, const struct stored_lease *record)
 {
     struct embedded *self = arg;
     struct embedded_worker *owner = owner_of(self, record->kind, record->election);
     embedded_worker_restore(owner, clock_mono(self->options.clock), record);
 }
 
-static void recall(void *arg, const struct memory_line *line)
+static void replay_journal_entry(void *arg, const struct journal_entry *entry)
 {
     struct embedded *self = arg;
-    embedded_worker_recall(owner_of(self, line->kind, line->election), clock_mono(self->options.clock),
-                           clock_wall(self->options.clock), line);
+    embedded_worker_replay_journal(owner_of(self, entry->kind, entry->election),
+                                   clock_mono(self->options.clock), clock_wall(self->options.clock), entry);
 }
 
-static bool keeps_nothing(const struct embedded_options *own)
+static bool is_in_memory(const struct embedded_options *settings)
 {
-    return strcmp(own->path, MEMORY_PATH) == 0;
+    return strcmp(settings->path, MEMORY_PATH) == 0;
 }
 
 static enum err open_file(struct embedded *self, const struct embedded_seams *seams, struct error *error)
 {
     struct startup_options options = {
-        .directory = self->own.path,
+        .directory = self->settings.path,
         .clock = self->options.clock,
-        .sync_power = self->own.sync_power,
+        .sync_power = self->settings.sync_power,
         .boot_id_file = seams->boot_id_file,
     };
     return startup_run(&self->startup, &options, error);
 }
 
 /* The leases back into memory, and the thread. */
-static enum err resume(struct embedded *self, struct error *error)
+static enum err recover(struct embedded *self, struct error *error)
 {
-    enum err err = startup_restore(&self->startup, restore, self, error);
+    enum err err = startup_restore(&self->startup, restore_lease, self, error);
     if (err != EA_OK) {
         return err;
     }
@@ -204,24 +204,25 @@ static enum err resume(struct embedded *self, struct error *error)
     if (err != EA_OK) {
         return err;
     }
-    memories_open(&self->startup.memories, self->own.path, self->own.sync_power, recall, self);
+    journal_open(&self->startup.journal, self->settings.path, self->settings.sync_power, replay_journal_entry,
+                 self);
     if (self->startup.quarantine_ms > 0) {
         self->quarantine_until = mono_add_ms(clock_mono(self->options.clock), self->startup.quarantine_ms);
-        self->quarantine.fire = on_quarantine_over;
+        self->quarantine.fire = on_quarantine_end;
         loop_timer_start(self->workers[0].loop, &self->quarantine, self->quarantine_until);
         log_warning(
             "store",
             "host restarted after an unclean shutdown; elections are paused until earlier leases expire",
             LOG_INT("ms", self->startup.quarantine_ms));
     }
-    if (self->startup.lacks[0] != '\0') {
+    if (self->startup.create_error[0] != '\0') {
         /* Ready all the same: whoever leads must reach us to go on. */
         log_error("store", "disk is full; existing leases are renewed, but no new leader is elected",
-                  LOG_TEXT("why", self->startup.lacks));
+                  LOG_TEXT("why", self->startup.create_error));
     }
     log_info("store", "opened", LOG_TEXT("path", self->startup.path),
              LOG_UINT("leases", self->startup.leases),
-             LOG_TEXT("sync", self->own.sync_power ? "power" : "process"));
+             LOG_TEXT("sync", self->settings.sync_power ? "power" : "process"));
     return EA_OK;
 }
 
@@ -232,10 +233,10 @@ static void free_workers(struct embedded *self, unsigned n)
     }
 }
 
-static bool is_quiet(struct embedded *self)
+static bool is_idle(struct embedded *self)
 {
     for (unsigned i = 0; i < self->n_workers; i++) {
-        if (!embedded_worker_is_quiet(&self->workers[i])) {
+        if (!embedded_worker_is_idle(&self->workers[i])) {
             return false;
         }
     }
@@ -247,15 +248,15 @@ static bool is_quiet(struct embedded *self)
  * hand until none is left: what the writer has finished is answered as it deserves, what comes to a lane now
  * is refused.
  */
-static void settle_loops(struct embedded *self)
+static void drain_loops(struct embedded *self)
 {
-    while (!is_quiet(self)) {
+    while (!is_idle(self)) {
         for (unsigned i = 0; i < self->n_workers; i++) {
             (void)loop_step(self->workers[i].loop);
         }
     }
     for (unsigned i = 0; i < self->n_workers; i++) {
-        embedded_worker_abandon(&self->workers[i]);
+        embedded_worker_fail_waiting(&self->workers[i]);
     }
 }
 
@@ -268,10 +269,10 @@ static void close_store(struct store *store)
         loop_timer_stop(self->workers[0].loop, &self->quarantine);
         writer_stop(self->writer);
     }
-    settle_loops(self);
+    drain_loops(self);
     if (self->writer != NULL) {
         for (unsigned i = 0; i < self->n_workers; i++) {
-            complete = embedded_worker_write_last(&self->workers[i]) && complete;
+            complete = embedded_worker_write_remaining(&self->workers[i]) && complete;
         }
         writer_free(self->writer, complete);
     }
@@ -301,26 +302,26 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     enum err err = EA_OK;
     self->store.ops = &store_embedded_ops;
     self->options = *options;
-    self->own = *(const struct embedded_options *)options->own;
+    self->settings = *(const struct embedded_options *)options->own;
     self->n_workers = options->n_workers;
     self->seed = seed_of(options);
     self->quarantine_until = (struct mono){INT64_MIN / 2};
     self->startup.lock_fd = -1;
-    self->startup.memories.fd = -1;
+    self->startup.journal.fd = -1;
     self->status_message.deliver = on_status_message;
     int failed = uv_mutex_init(&self->status_lock);
     if (failed != 0) {
         mem_free(self);
         return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
     }
-    if (!keeps_nothing(&self->own)) {
+    if (!is_in_memory(&self->settings)) {
         err = open_file(self, seams, error);
     }
     for (; err == EA_OK && ready < self->n_workers; ready += err == EA_OK) {
         err = embedded_worker_init(&self->workers[ready], self, ready, error);
     }
-    if (err == EA_OK && !keeps_nothing(&self->own)) {
-        err = resume(self, error);
+    if (err == EA_OK && !is_in_memory(&self->settings)) {
+        err = recover(self, error);
     }
     if (err != EA_OK) {
         goto out;
@@ -331,7 +332,7 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     }
     self->options.workers = NULL; /* the caller's array; each lane knows its loop */
     self->options.own = NULL;
-    self->own.path = NULL;
+    self->settings.path = NULL;
     *out = &self->store;
     return EA_OK;
 out:
@@ -350,8 +351,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
 
 static enum err check_options(const struct store_options *options, struct error *error)
 {
-    const struct embedded_options *own = options->own;
-    return keeps_nothing(own) ? EA_OK : startup_check(own->path, error);
+    const struct embedded_options *settings = options->own;
+    return is_in_memory(settings) ? EA_OK : startup_check(settings->path, error);
 }
 
 const struct store_ops store_embedded_ops = {

@@ -19,51 +19,51 @@
 #define SCRATCH_METADATA 2
 #define IN_PLACE         UINT64_MAX /* the slice is the asker's own memory, or empty */
 
-struct hop {
+struct forward_batch {
     struct loop_message message;
-    struct hop *next; /* of the box */
+    struct forward_batch *next; /* of the box */
     struct embedded_worker *from;
     struct embedded_worker *to;
     atomic_bool is_free;
-    struct requests questions;
-    struct requests answers;
-    struct buf texts;
+    struct embedded_queue requests;
+    struct embedded_queue results;
+    struct buf strings;
 };
 
-static void box_init(struct box *box)
+static void outbox_init(struct forward_outbox *outbox)
 {
-    *box = (struct box){.texts = BUF_EMPTY};
-    requests_init(&box->questions);
-    requests_init(&box->answers);
+    *outbox = (struct forward_outbox){.strings = BUF_EMPTY};
+    requests_init(&outbox->requests);
+    requests_init(&outbox->results);
 }
 
-void hop_init(struct embedded_worker *worker)
+void forward_init(struct embedded_worker *worker)
 {
     unsigned n = worker->store->n_workers;
     if (n > 1) {
-        worker->boxes = mem_alloc(n * sizeof *worker->boxes);
+        worker->outboxes = mem_alloc(n * sizeof *worker->outboxes);
         for (unsigned i = 0; i < n; i++) {
-            box_init(&worker->boxes[i]);
+            outbox_init(&worker->outboxes[i]);
         }
     }
 }
 
-void hop_fini(struct embedded_worker *worker)
+void forward_fini(struct embedded_worker *worker)
 {
-    for (unsigned i = 0; worker->boxes != NULL && i < worker->store->n_workers; i++) {
-        struct box *box = &worker->boxes[i];
-        while (box->hops != NULL) {
-            struct hop *hop = box->hops;
-            box->hops = hop->next;
-            buf_fini(&hop->texts);
-            mem_free(hop);
+    for (unsigned i = 0; worker->outboxes != NULL && i < worker->store->n_workers; i++) {
+        struct forward_outbox *outbox = &worker->outboxes[i];
+        while (outbox->pool != NULL) {
+            struct forward_batch *batch = outbox->pool;
+            outbox->pool = batch->next;
+            buf_fini(&batch->strings);
+            mem_free(batch);
         }
-        buf_fini(&box->texts);
+        buf_fini(&outbox->strings);
     }
-    mem_free(worker->boxes);
+    mem_free(worker->outboxes);
 }
 
-static void requests_move(struct requests *from, struct requests *to)
+static void requests_move(struct embedded_queue *from, struct embedded_queue *to)
 {
     *to = *from;
     if (to->first == NULL) {
@@ -72,7 +72,7 @@ static void requests_move(struct requests *from, struct requests *to)
     requests_init(from);
 }
 
-static struct election_request *requests_take(struct requests *list)
+static struct election_request *requests_take(struct embedded_queue *list)
 {
     struct election_request *first = list->first;
     requests_init(list);
@@ -81,32 +81,33 @@ static struct election_request *requests_take(struct requests *list)
 
 /* --- packing --- */
 
-void hop_ask(struct embedded_worker *from, struct embedded_worker *to, struct election_request *request)
+void forward_request(struct embedded_worker *from, struct embedded_worker *to,
+                     struct election_request *request)
 {
-    requests_push(&from->boxes[to->index].questions, request);
-    from->boxes_filled = true;
+    requests_push(&from->outboxes[to->index].requests, request);
+    from->has_outgoing = true;
     embedded_worker_queue_flush(from);
 }
 
-static uint64_t pack(struct buf *texts, struct str *slice)
+static uint64_t pack(struct buf *strings, struct str *slice)
 {
     if (slice->n == 0) {
         return IN_PLACE;
     }
-    uint64_t offset = texts->n;
-    buf_add_str(texts, *slice);
+    uint64_t offset = strings->n;
+    buf_add_str(strings, *slice);
     slice->p = NULL;
     return offset;
 }
 
-static void unpack(const struct buf *texts, uint64_t offset, struct str *slice)
+static void unpack(const struct buf *strings, uint64_t offset, struct str *slice)
 {
     if (offset != IN_PLACE) {
-        slice->p = texts->p + offset;
+        slice->p = strings->p + offset;
     }
 }
 
-static void own_info(struct election_request *request)
+static void copy_info_to_arena(struct election_request *request)
 {
     struct arena *arena = request->arena;
     struct election_info *info = &request->info;
@@ -122,96 +123,97 @@ static void own_info(struct election_request *request)
     }
 }
 
-void hop_answer(struct embedded_worker *from, struct election_request *request)
+void forward_result(struct embedded_worker *from, struct election_request *request)
 {
-    struct box *box = &from->boxes[request->worker];
-    bool own_name = request->lease.leader.p == request->candidate.p;
-    request->scratch[SCRATCH_LEADER] = own_name ? IN_PLACE : pack(&box->texts, &request->lease.leader);
-    request->scratch[SCRATCH_REASON] = pack(&box->texts, &request->reason);
-    request->scratch[SCRATCH_METADATA] = pack(&box->texts, &request->lease.metadata);
+    struct forward_outbox *outbox = &from->outboxes[request->worker];
+    bool is_candidate = request->lease.leader.p == request->candidate.p;
+    request->scratch[SCRATCH_LEADER] =
+        is_candidate ? IN_PLACE : pack(&outbox->strings, &request->lease.leader);
+    request->scratch[SCRATCH_REASON] = pack(&outbox->strings, &request->reason);
+    request->scratch[SCRATCH_METADATA] = pack(&outbox->strings, &request->lease.metadata);
     if (request->op == OP_INFO) {
-        own_info(request);
+        copy_info_to_arena(request);
     }
-    requests_push(&box->answers, request);
-    from->boxes_filled = true;
+    requests_push(&outbox->results, request);
+    from->has_outgoing = true;
     embedded_worker_queue_flush(from);
 }
 
 /* --- delivery --- */
 
-static void deliver_answers(struct hop *hop)
+static void deliver_results(struct forward_batch *batch)
 {
-    struct election_request *request = requests_take(&hop->answers);
+    struct election_request *request = requests_take(&batch->results);
     while (request != NULL) {
         struct election_request *next = request->next;
-        unpack(&hop->texts, request->scratch[SCRATCH_LEADER], &request->lease.leader);
-        unpack(&hop->texts, request->scratch[SCRATCH_REASON], &request->reason);
-        unpack(&hop->texts, request->scratch[SCRATCH_METADATA], &request->lease.metadata);
-        embedded_answer(hop->to->store, request);
+        unpack(&batch->strings, request->scratch[SCRATCH_LEADER], &request->lease.leader);
+        unpack(&batch->strings, request->scratch[SCRATCH_REASON], &request->reason);
+        unpack(&batch->strings, request->scratch[SCRATCH_METADATA], &request->lease.metadata);
+        embedded_complete(batch->to->store, request);
         request = next;
     }
 }
 
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct hop *hop = CONTAINER_OF(message, struct hop, message);
-    struct election_request *request = requests_take(&hop->questions);
-    assert(loop == hop->to->loop);
+    struct forward_batch *batch = CONTAINER_OF(message, struct forward_batch, message);
+    struct election_request *request = requests_take(&batch->requests);
+    assert(loop == batch->to->loop);
     while (request != NULL) {
         struct election_request *next = request->next;
-        embedded_worker_decide(hop->to, request);
+        embedded_worker_decide(batch->to, request);
         request = next;
     }
-    deliver_answers(hop);
-    atomic_store_explicit(&hop->is_free, true, memory_order_release);
+    deliver_results(batch);
+    atomic_store_explicit(&batch->is_free, true, memory_order_release);
 }
 
-static struct hop *hop_obtain(struct embedded_worker *from, unsigned to)
+static struct forward_batch *get_free_batch(struct embedded_worker *from, unsigned to)
 {
-    struct box *box = &from->boxes[to];
-    for (struct hop *hop = box->hops; hop != NULL; hop = hop->next) {
-        if (atomic_load_explicit(&hop->is_free, memory_order_acquire)) {
-            return hop;
+    struct forward_outbox *outbox = &from->outboxes[to];
+    for (struct forward_batch *batch = outbox->pool; batch != NULL; batch = batch->next) {
+        if (atomic_load_explicit(&batch->is_free, memory_order_acquire)) {
+            return batch;
         }
     }
-    struct hop *hop = mem_zalloc(sizeof *hop);
-    hop->message.deliver = deliver;
-    hop->from = from;
-    hop->to = &from->store->workers[to];
-    hop->next = box->hops;
-    box->hops = hop;
-    return hop;
+    struct forward_batch *batch = mem_zalloc(sizeof *batch);
+    batch->message.deliver = deliver;
+    batch->from = from;
+    batch->to = &from->store->workers[to];
+    batch->next = outbox->pool;
+    outbox->pool = batch;
+    return batch;
 }
 
-void hop_send(struct embedded_worker *worker)
+void forward_flush(struct embedded_worker *worker)
 {
-    worker->boxes_filled = false;
+    worker->has_outgoing = false;
     for (unsigned i = 0; i < worker->store->n_workers; i++) {
-        struct box *box = &worker->boxes[i];
-        if (box->questions.first == NULL && box->answers.first == NULL) {
+        struct forward_outbox *outbox = &worker->outboxes[i];
+        if (outbox->requests.first == NULL && outbox->results.first == NULL) {
             continue;
         }
-        struct hop *hop = hop_obtain(worker, i);
-        struct buf used = hop->texts;
-        requests_move(&box->questions, &hop->questions);
-        requests_move(&box->answers, &hop->answers);
-        hop->texts = box->texts;
-        box->texts = used;
-        buf_clear(&box->texts);
-        atomic_store_explicit(&hop->is_free, false, memory_order_relaxed);
-        loop_post(hop->to->loop, &hop->message);
+        struct forward_batch *batch = get_free_batch(worker, i);
+        struct buf used = batch->strings;
+        requests_move(&outbox->requests, &batch->requests);
+        requests_move(&outbox->results, &batch->results);
+        batch->strings = outbox->strings;
+        outbox->strings = used;
+        buf_clear(&outbox->strings);
+        atomic_store_explicit(&batch->is_free, false, memory_order_relaxed);
+        loop_post(batch->to->loop, &batch->message);
     }
 }
 
-bool hop_is_quiet(const struct embedded_worker *worker)
+bool forward_is_idle(const struct embedded_worker *worker)
 {
-    for (unsigned i = 0; worker->boxes != NULL && i < worker->store->n_workers; i++) {
-        const struct box *box = &worker->boxes[i];
-        if (box->questions.first != NULL || box->answers.first != NULL) {
+    for (unsigned i = 0; worker->outboxes != NULL && i < worker->store->n_workers; i++) {
+        const struct forward_outbox *outbox = &worker->outboxes[i];
+        if (outbox->requests.first != NULL || outbox->results.first != NULL) {
             return false;
         }
-        for (const struct hop *hop = box->hops; hop != NULL; hop = hop->next) {
-            if (!atomic_load_explicit(&hop->is_free, memory_order_acquire)) {
+        for (const struct forward_batch *batch = outbox->pool; batch != NULL; batch = batch->next) {
+            if (!atomic_load_explicit(&batch->is_free, memory_order_acquire)) {
                 return false;
             }
         }

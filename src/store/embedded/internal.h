@@ -31,54 +31,54 @@
 #define EMBEDDED_VACANT_BYTES ((size_t)32 * 1024 * 1024)
 
 /* Leases ended in one turn: some 2 us each, so that a turn stays short. */
-#define EMBEDDED_EXPIRE_PER_TURN 500
+#define EMBEDDED_EXPIRIES_PER_ITERATION 500
 
 /* Changes that wait for the writer; beyond that no more leases are ended (a decision sees that they are over
  * all the same), or a grant in the middle of a crowd of expiries would wait for the deletion of all of them.
  */
-#define EMBEDDED_BEHIND_MAX 1000
+#define EMBEDDED_BACKLOG_CHANGES 1000
 
 /* A disk that hangs does not make memory grow: with so much waiting in a lane behind a batch that is being
  * written, nothing more is taken that would have to be written. Some 100,000 grants. */
-#define EMBEDDED_BEHIND_BYTES ((size_t)16 * 1024 * 1024)
+#define EMBEDDED_BACKLOG_BYTES ((size_t)16 * 1024 * 1024)
 
 #define EMBEDDED_RETRY_MS 1000
 
 /* A list of requests by their `next`, in order. */
-struct requests {
+struct embedded_queue {
     struct election_request *first;
     struct election_request **end;
 };
 
-struct hop;
+struct forward_batch;
 
 /* What goes from one lane to another; the sending lane's. */
-struct box {
-    struct requests questions;
-    struct requests answers;
-    struct buf texts; /* of the answers: what their slices will point into */
-    struct hop *hops; /* all made for this box */
+struct forward_outbox {
+    struct embedded_queue requests;
+    struct embedded_queue results;
+    struct buf strings;         /* of the answers: what their slices will point into */
+    struct forward_batch *pool; /* all made for this box */
 };
 
 struct embedded_worker {
     struct embedded *store;
     unsigned index;
     struct loop *loop;
-    struct book *book;
+    struct lease_table *table;
     struct mono now; /* of the last decision: a book's time never goes back */
     uint64_t last_token;
 
-    struct tally tally;
-    struct box *boxes; /* one per lane; NULL for a single lane */
-    bool boxes_filled;
+    struct kind_counts counts;
+    struct forward_outbox *outboxes; /* one per lane; NULL for a single lane */
+    bool has_outgoing;
 
     /* Durability; unused when the store keeps nothing. One batch is with the writer at a time, so that
      * changes become durable in the order of their decisions (S2), whatever fails. */
-    struct batch batches[2];
-    struct batch *filling;
-    struct batch *flying; /* NULL: none */
-    uint64_t durable;     /* the last sequence that is in the file */
-    bool down;            /* the last batch failed */
+    struct write_batch batches[2];
+    struct write_batch *filling;
+    struct write_batch *in_flight; /* NULL: none */
+    uint64_t durable_sequence;     /* the last sequence that is in the file */
+    bool down;                     /* the last batch failed */
     char reason[sizeof((struct error *)0)->text];
 
     struct loop_task flush;
@@ -92,7 +92,7 @@ struct embedded_worker {
 struct embedded {
     struct store store;
     struct store_options options;
-    struct embedded_options own;
+    struct embedded_options settings;
     uint64_t seed; /* which lane owns an election */
     struct startup startup;
     struct writer *writer; /* NULL: keeps nothing */
@@ -115,13 +115,13 @@ struct embedded {
 
 /* --- lists of requests --- */
 
-static inline void requests_init(struct requests *list)
+static inline void requests_init(struct embedded_queue *list)
 {
     list->first = NULL;
     list->end = &list->first;
 }
 
-static inline void requests_push(struct requests *list, struct election_request *request)
+static inline void requests_push(struct embedded_queue *list, struct election_request *request)
 {
     request->next = NULL;
     *list->end = request;
@@ -138,25 +138,25 @@ void embedded_load_id(struct embedded *self);
 
 /* Answers a request on its own lane, in which nothing of it is left: checks that it is not too late for what
  * it says. */
-void embedded_answer(struct embedded *store, struct election_request *request);
+void embedded_complete(struct embedded *store, struct election_request *request);
 
 /* The answer promises that the candidate leads. */
-bool embedded_promises(const struct election_request *request);
+bool embedded_confirms_lease(const struct election_request *request);
 
-void embedded_refuse(struct election_request *request, struct str reason);
+void embedded_reject(struct election_request *request, struct str reason);
 
 /* A lane went down (why) or came up again (NULL). On that lane. */
-void embedded_worker_state(struct embedded_worker *worker, const char *reason);
+void embedded_report_write_state(struct embedded_worker *worker, const char *reason);
 
 /* --- worker.c --- */
 
 enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *store, unsigned index,
                               struct error *error) EA_MUST_CHECK;
 void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
-                             const struct book_record *record);
+                             const struct stored_lease *record);
 /* After all tenures. */
-void embedded_worker_recall(struct embedded_worker *worker, struct mono now, struct wall wall,
-                            const struct memory_line *line);
+void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono now, struct wall wall,
+                                    const struct journal_entry *entry);
 void embedded_worker_start(struct embedded_worker *worker);
 
 /* On the owner's thread: decides, and answers now or when it is durable. */
@@ -165,24 +165,25 @@ void embedded_worker_decide(struct embedded_worker *worker, struct election_requ
 void embedded_worker_queue_flush(struct embedded_worker *worker);
 
 /* Nothing of it is under way: no message, no task, no batch. */
-bool embedded_worker_is_quiet(const struct embedded_worker *worker);
+bool embedded_worker_is_idle(const struct embedded_worker *worker);
 
 /* At the end: answers what still waits. */
-void embedded_worker_abandon(struct embedded_worker *worker);
+void embedded_worker_fail_waiting(struct embedded_worker *worker);
 
 /* After the writer has stopped: writes what is left. False if it can't. */
-bool embedded_worker_write_last(struct embedded_worker *worker);
+bool embedded_worker_write_remaining(struct embedded_worker *worker);
 void embedded_worker_fini(struct embedded_worker *worker);
 
 /* --- forward.c --- */
 
-void hop_init(struct embedded_worker *worker);
-void hop_ask(struct embedded_worker *from, struct embedded_worker *to, struct election_request *request);
+void forward_init(struct embedded_worker *worker);
+void forward_request(struct embedded_worker *from, struct embedded_worker *to,
+                     struct election_request *request);
 /* `request` was asked on another lane: sends its answer there. */
-void hop_answer(struct embedded_worker *from, struct election_request *request);
-void hop_send(struct embedded_worker *worker);
-bool hop_is_quiet(const struct embedded_worker *worker);
-void hop_fini(struct embedded_worker *worker);
+void forward_result(struct embedded_worker *from, struct election_request *request);
+void forward_flush(struct embedded_worker *worker);
+bool forward_is_idle(const struct embedded_worker *worker);
+void forward_fini(struct embedded_worker *worker);
 
 /* --- list.c --- */
 

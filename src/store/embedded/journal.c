@@ -15,8 +15,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#define CHECK_DIGITS 16
-#define FILE_MODE    0600
+#define CHECKSUM_DIGITS 16
+#define FILE_MODE       0600
 
 /* Written anew when it is larger than this, and than twice what was left the last time. */
 #define COMPACT_BYTES ((size_t)1024 * 1024)
@@ -29,16 +29,17 @@ _Static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share on
 
 /* --- lines --- */
 
-static void check_of(struct str text, char out[CHECK_DIGITS + 1])
+static void compute_checksum(struct str text, char out[CHECKSUM_DIGITS + 1])
 {
-    (void)snprintf(out, CHECK_DIGITS + 1, "%016" PRIx64, (uint64_t)XXH64(text.p, text.n, 0));
+    (void)snprintf(out, CHECKSUM_DIGITS + 1, "%016" PRIx64, (uint64_t)XXH64(text.p, text.n, 0));
 }
 
-static void write_attachment(const struct memory_line *line, struct buf *out)
+static void write_attachment(const struct journal_entry *entry, struct buf *out)
 {
-    buf_format(out, "%s\t%" PRIu64 " ", line->type == BOOK_METADATA ? "metadata" : "checkpoint", line->stamp);
-    for (size_t i = 0; i < line->text.n; i++) {
-        uint8_t byte = (uint8_t)line->text.p[i];
+    buf_format(out, "%s\t%" PRIu64 " ", entry->type == ATTACHMENT_METADATA ? "metadata" : "checkpoint",
+               entry->stamp);
+    for (size_t i = 0; i < entry->text.n; i++) {
+        uint8_t byte = (uint8_t)entry->text.p[i];
         if (byte < ' ' || byte == '%') {
             buf_format(out, "%%%02X", byte);
         } else {
@@ -47,145 +48,149 @@ static void write_attachment(const struct memory_line *line, struct buf *out)
     }
 }
 
-static bool read_attachment(struct str stamp, struct str text, struct memory_line *line)
+static bool read_attachment(struct str stamp, struct str text, struct journal_entry *entry)
 {
     char decoded[ENCODED_BYTES_MAX];
-    line->text = text;
-    return str_to_u64(stamp, &line->stamp) && text.n <= sizeof decoded &&
+    entry->text = text;
+    return str_to_u64(stamp, &entry->stamp) && text.n <= sizeof decoded &&
            str_percent_decode(text, decoded) <= METADATA_BYTES_MAX;
 }
 
-static bool read_options(struct str options, struct str locked, struct str leader, struct memory_line *line)
+static bool read_options(struct str options, struct str locked, struct str leader,
+                         struct journal_entry *entry)
 {
-    line->leader = leader;
-    return name_check("leader", leader, NULL) == EA_OK && str_to_i64(locked, &line->locked.us) &&
-           line->locked.us >= 0 && (options.n == 0 || election_options_parse(options, &line->options));
+    entry->leader = leader;
+    return name_check("leader", leader, NULL) == EA_OK && str_to_i64(locked, &entry->locked_until.us) &&
+           entry->locked_until.us >= 0 &&
+           (options.n == 0 || election_options_parse(options, &entry->options));
 }
 
-void memory_line_write(const struct memory_line *line, struct buf *out)
+void journal_entry_format(const struct journal_entry *entry, struct buf *out)
 {
     char options[ELECTION_OPTIONS_TEXT_BYTES];
-    char check[CHECK_DIGITS + 1];
+    char checksum[CHECKSUM_DIGITS + 1];
     size_t at = out->n;
-    buf_format(out, "%*s %.*s/%.*s\t", CHECK_DIGITS, "", STR_ARG(line->kind), STR_ARG(line->election));
-    if (line->type == MEMORY_OPTIONS) {
-        int n = election_options_are_set(&line->options)
-                    ? (int)election_options_format(&line->options, options)
+    buf_format(out, "%*s %.*s/%.*s\t", CHECKSUM_DIGITS, "", STR_ARG(entry->kind), STR_ARG(entry->election));
+    if (entry->type == JOURNAL_OPTIONS) {
+        int n = election_options_are_set(&entry->options)
+                    ? (int)election_options_format(&entry->options, options)
                     : 0;
-        buf_format(out, "%.*s\t%" PRId64 " %.*s", n, options, line->locked.us, STR_ARG(line->leader));
+        buf_format(out, "%.*s\t%" PRId64 " %.*s", n, options, entry->locked_until.us, STR_ARG(entry->leader));
     } else {
-        write_attachment(line, out);
+        write_attachment(entry, out);
     }
-    size_t from = at + CHECK_DIGITS + 1;
-    check_of((struct str){out->p + from, out->n - from}, check);
-    memcpy(out->p + at, check, CHECK_DIGITS);
+    size_t from = at + CHECKSUM_DIGITS + 1;
+    compute_checksum((struct str){out->p + from, out->n - from}, checksum);
+    memcpy(out->p + at, checksum, CHECKSUM_DIGITS);
     buf_add(out, "\n", 1);
 }
 
-bool memory_line_read(struct str text, struct memory_line *out)
+bool journal_entry_parse(struct str text, struct journal_entry *out)
 {
-    char check[CHECK_DIGITS + 1];
-    struct memory_line line = {.locked = {0}};
-    struct str said;
+    char checksum[CHECKSUM_DIGITS + 1];
+    struct journal_entry entry = {.locked_until = {0}};
+    struct str stored_checksum;
     struct str options;
     struct str locked;
-    if (!str_split(&text, ' ', &said) || text.p == NULL) {
+    if (!str_split(&text, ' ', &stored_checksum) || text.p == NULL) {
         return false;
     }
-    check_of(text, check);
-    if (!str_eq(said, str_of(check)) || !str_split(&text, '/', &line.kind) ||
-        !str_split(&text, '\t', &line.election) || !str_split(&text, '\t', &options) ||
+    compute_checksum(text, checksum);
+    if (!str_eq(stored_checksum, str_of(checksum)) || !str_split(&text, '/', &entry.kind) ||
+        !str_split(&text, '\t', &entry.election) || !str_split(&text, '\t', &options) ||
         !str_split(&text, ' ', &locked) || text.p == NULL) {
         return false;
     }
-    line.type = str_eq(options, STR("metadata"))     ? BOOK_METADATA
-                : str_eq(options, STR("checkpoint")) ? BOOK_CHECKPOINT
-                                                     : MEMORY_OPTIONS;
-    bool valid = line.type == MEMORY_OPTIONS ? read_options(options, locked, text, &line)
-                                             : read_attachment(locked, text, &line);
-    if (!valid || name_check_kind(line.kind, NULL) != EA_OK ||
-        name_check("election", line.election, NULL) != EA_OK) {
+    entry.type = str_eq(options, STR("metadata"))     ? ATTACHMENT_METADATA
+                 : str_eq(options, STR("checkpoint")) ? ATTACHMENT_CHECKPOINT
+                                                      : JOURNAL_OPTIONS;
+    bool valid = entry.type == JOURNAL_OPTIONS ? read_options(options, locked, text, &entry)
+                                               : read_attachment(locked, text, &entry);
+    if (!valid || name_check_kind(entry.kind, NULL) != EA_OK ||
+        name_check("election", entry.election, NULL) != EA_OK) {
         return false;
     }
-    *out = line;
+    *out = entry;
     return true;
 }
 
-struct place {
-    struct memory_line line;
-    size_t at;
+struct numbered_entry {
+    struct journal_entry entry;
+    size_t position;
 };
 
 static int by_election(const void *a, const void *b)
 {
-    const struct place *x = a;
-    const struct place *y = b;
-    int order = str_cmp(x->line.kind, y->line.kind);
-    order = order == 0 ? str_cmp(x->line.election, y->line.election) : order;
-    order = order == 0 ? (int)x->line.type - (int)y->line.type : order;
-    return order != 0 ? order : x->at < y->at ? -1 : 1;
+    const struct numbered_entry *x = a;
+    const struct numbered_entry *y = b;
+    int order = str_cmp(x->entry.kind, y->entry.kind);
+    order = order == 0 ? str_cmp(x->entry.election, y->entry.election) : order;
+    order = order == 0 ? (int)x->entry.type - (int)y->entry.type : order;
+    return order != 0 ? order : x->position < y->position ? -1 : 1;
 }
 
-static int by_place(const void *a, const void *b)
+static int by_position(const void *a, const void *b)
 {
-    return ((const struct place *)a)->at < ((const struct place *)b)->at ? -1 : 1;
+    return ((const struct numbered_entry *)a)->position < ((const struct numbered_entry *)b)->position ? -1
+                                                                                                       : 1;
 }
 
-static size_t leave_last(struct place *places, size_t n)
+static size_t keep_latest(struct numbered_entry *items, size_t n)
 {
-    size_t left = 0;
+    size_t n_kept = 0;
     for (size_t i = 0; i < n; i++) {
-        const struct memory_line *line = &places[i].line;
-        bool last = i + 1 == n || places[i + 1].line.type != line->type ||
-                    !str_eq(places[i + 1].line.kind, line->kind) ||
-                    !str_eq(places[i + 1].line.election, line->election);
-        if (last && (election_options_are_set(&line->options) || line->text.n > 0)) {
-            places[left++] = places[i];
+        const struct journal_entry *entry = &items[i].entry;
+        bool last = i + 1 == n || items[i + 1].entry.type != entry->type ||
+                    !str_eq(items[i + 1].entry.kind, entry->kind) ||
+                    !str_eq(items[i + 1].entry.election, entry->election);
+        if (last && (election_options_are_set(&entry->options) || entry->text.n > 0)) {
+            items[n_kept++] = items[i];
         }
     }
-    return left;
+    return n_kept;
 }
 
-void memory_lines_each(struct str text, void (*visit)(void *arg, const struct memory_line *line), void *arg)
+void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
+                            void *arg)
 {
     struct buf buf = BUF_EMPTY;
-    struct str one;
-    for (size_t at = 0; str_split(&text, '\n', &one); at++) {
-        struct place place = {.at = at};
-        if (memory_line_read(one, &place.line)) {
-            buf_add(&buf, &place, sizeof place);
+    struct str line;
+    for (size_t at = 0; str_split(&text, '\n', &line); at++) {
+        struct numbered_entry item = {.position = at};
+        if (journal_entry_parse(line, &item.entry)) {
+            buf_add(&buf, &item, sizeof item);
         }
     }
-    struct place *places = (struct place *)(void *)buf.p;
-    size_t n = buf.n / sizeof *places;
+    struct numbered_entry *items = (struct numbered_entry *)(void *)buf.p;
+    size_t n = buf.n / sizeof *items;
     if (n > 0) {
-        qsort(places, n, sizeof *places, by_election);
-        n = leave_last(places, n);
-        qsort(places, n, sizeof *places, by_place);
+        qsort(items, n, sizeof *items, by_election);
+        n = keep_latest(items, n);
+        qsort(items, n, sizeof *items, by_position);
     }
     for (size_t i = 0; i < n; i++) {
         char decoded[ENCODED_BYTES_MAX];
-        struct memory_line line = places[i].line;
-        line.text = str_from(decoded, str_percent_decode(line.text, decoded));
-        visit(arg, &line);
+        struct journal_entry entry = items[i].entry;
+        entry.text = str_from(decoded, str_percent_decode(entry.text, decoded));
+        visit(arg, &entry);
     }
     buf_fini(&buf);
 }
 
 /* --- the file --- */
 
-static int fail(struct memories *memories, const char *doing)
+static int report_failure(struct journal *journal, const char *action)
 {
     int errnum = errno;
-    char words[128];
-    if (!memories->failed) {
+    char message[128];
+    if (!journal->failed) {
         log_warning("store",
                     "cannot access the options file; election options, metadata and checkpoints may be lost "
                     "at the next restart",
-                    LOG_TEXT("file", memories->path), LOG_TEXT("doing", doing),
-                    LOG_TEXT("why", strerror_r(errnum, words, sizeof words)));
+                    LOG_TEXT("file", journal->path), LOG_TEXT("doing", action),
+                    LOG_TEXT("why", strerror_r(errnum, message, sizeof message)));
     }
-    memories->failed = true;
+    journal->failed = true;
     return errnum;
 }
 
@@ -203,126 +208,125 @@ static bool write_all(int fd, struct str text)
 }
 
 /* Empty if there is none. */
-static bool read_file(struct memories *memories, struct buf *out)
+static bool read_file(struct journal *journal, struct buf *out)
 {
-    struct stat stat_of;
-    int fd = open(memories->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    struct stat info;
+    int fd = open(journal->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
         return errno == ENOENT;
     }
-    bool good = fstat(fd, &stat_of) == 0 && S_ISREG(stat_of.st_mode) && stat_of.st_size <= FILE_BYTES_MAX;
-    while (good) {
-        char *room = buf_reserve(out, 65536);
-        ssize_t n = read(fd, room, 65536);
+    bool ok = fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && info.st_size <= FILE_BYTES_MAX;
+    while (ok) {
+        char *buffer = buf_reserve(out, 65536);
+        ssize_t n = read(fd, buffer, 65536);
         if (n <= 0 && !(n < 0 && errno == EINTR)) {
-            good = n == 0;
+            ok = n == 0;
             break;
         }
         out->n += n > 0 ? (size_t)n : 0;
     }
     (void)close(fd);
-    return good;
+    return ok;
 }
 
-static void add_line(void *arg, const struct memory_line *line)
+static void format_entry(void *arg, const struct journal_entry *entry)
 {
-    memory_line_write(line, arg);
+    journal_entry_format(entry, arg);
 }
 
 /* The last lines alone, in a new file that takes the old one's place. */
-static void compact(struct memories *memories, struct str text)
+static void compact(struct journal *journal, struct str text)
 {
-    char made[sizeof memories->path + 8];
+    char new_path[sizeof journal->path + 8];
     struct buf lines = BUF_EMPTY;
-    memory_lines_each(text, add_line, &lines);
-    (void)snprintf(made, sizeof made, "%s.new", memories->path);
-    int fd = open(made, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    if (fd >= 0 && write_all(fd, buf_str(&lines)) && fsync(fd) == 0 && rename(made, memories->path) == 0) {
-        if (memories->fd >= 0) {
-            (void)close(memories->fd);
+    journal_for_each_entry(text, format_entry, &lines);
+    (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
+    int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
+    if (fd >= 0 && write_all(fd, buf_str(&lines)) && fsync(fd) == 0 && rename(new_path, journal->path) == 0) {
+        if (journal->fd >= 0) {
+            (void)close(journal->fd);
         }
-        memories->fd = fd;
-        memories->linked = false;
-        memories->bytes = lines.n;
-        memories->bytes_compact = lines.n;
+        journal->fd = fd;
+        journal->directory_synced = false;
+        journal->bytes = lines.n;
+        journal->compacted_bytes = lines.n;
     } else {
-        fail(memories, "compact");
-        memories->bytes_compact = memories->bytes; /* not with each line */
+        report_failure(journal, "compact");
+        journal->compacted_bytes = journal->bytes; /* not with each line */
         if (fd >= 0) {
             (void)close(fd);
-            (void)unlink(made);
+            (void)unlink(new_path);
         }
     }
     buf_fini(&lines);
 }
 
-void memories_open(struct memories *memories, const char *directory, bool sync,
-                   void (*visit)(void *arg, const struct memory_line *line), void *arg)
+void journal_open(struct journal *journal, const char *directory, bool sync,
+                  void (*visit)(void *arg, const struct journal_entry *entry), void *arg)
 {
     struct buf text = BUF_EMPTY;
-    *memories = (struct memories){.fd = -1, .sync = sync};
-    (void)snprintf(memories->path, sizeof memories->path, "%s/leases.options", directory);
-    if (!read_file(memories, &text)) {
-        fail(memories, "read");
+    *journal = (struct journal){.fd = -1, .sync = sync};
+    (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
+    if (!read_file(journal, &text)) {
+        report_failure(journal, "read");
     } else if (text.n > 0) {
-        memories->bytes = text.n;
-        memory_lines_each(buf_str(&text), visit, arg);
-        compact(memories, buf_str(&text));
+        journal->bytes = text.n;
+        journal_for_each_entry(buf_str(&text), visit, arg);
+        compact(journal, buf_str(&text));
     }
     buf_fini(&text);
 }
 
 /* A file that was created or renamed survives a power failure only once its directory is synced. */
-static bool sync_file(struct memories *memories)
+static bool sync_file(struct journal *journal)
 {
-    if (!memories->linked) {
-        char path[sizeof memories->path];
-        int fd = open(dirname(memcpy(path, memories->path, sizeof path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (!journal->directory_synced) {
+        char path[sizeof journal->path];
+        int fd = open(dirname(memcpy(path, journal->path, sizeof path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         if (fd >= 0) {
-            memories->linked = fsync(fd) == 0;
+            journal->directory_synced = fsync(fd) == 0;
             (void)close(fd);
         }
     }
-    return memories->linked && fdatasync(memories->fd) == 0;
+    return journal->directory_synced && fdatasync(journal->fd) == 0;
 }
 
-static bool open_file(struct memories *memories)
+static bool open_file(struct journal *journal)
 {
-    struct stat stat_of;
-    if (memories->fd < 0) {
-        memories->fd = open(memories->path, O_WRONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
-        memories->bytes =
-            memories->fd >= 0 && fstat(memories->fd, &stat_of) == 0 ? (size_t)stat_of.st_size : 0;
+    struct stat info;
+    if (journal->fd < 0) {
+        journal->fd = open(journal->path, O_WRONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
+        journal->bytes = journal->fd >= 0 && fstat(journal->fd, &info) == 0 ? (size_t)info.st_size : 0;
     }
-    return memories->fd >= 0 && lseek(memories->fd, (off_t)memories->bytes, SEEK_SET) >= 0;
+    return journal->fd >= 0 && lseek(journal->fd, (off_t)journal->bytes, SEEK_SET) >= 0;
 }
 
-int memories_add(struct memories *memories, struct str lines)
+int journal_append(struct journal *journal, struct str lines)
 {
-    if (!open_file(memories)) {
-        return fail(memories, "open");
+    if (!open_file(journal)) {
+        return report_failure(journal, "open");
     }
-    if (!write_all(memories->fd, lines) || (memories->sync && !sync_file(memories))) {
-        int errnum = fail(memories, "write");
-        (void)!ftruncate(memories->fd, (off_t)memories->bytes); /* what is half a line would spoil the next */
+    if (!write_all(journal->fd, lines) || (journal->sync && !sync_file(journal))) {
+        int errnum = report_failure(journal, "write");
+        (void)!ftruncate(journal->fd, (off_t)journal->bytes); /* what is half a line would spoil the next */
         return errnum;
     }
-    memories->failed = false;
-    memories->bytes += lines.n;
-    if (memories->bytes > COMPACT_BYTES && memories->bytes > 2 * memories->bytes_compact) {
+    journal->failed = false;
+    journal->bytes += lines.n;
+    if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
         struct buf text = BUF_EMPTY;
-        if (read_file(memories, &text)) {
-            compact(memories, buf_str(&text));
+        if (read_file(journal, &text)) {
+            compact(journal, buf_str(&text));
         }
         buf_fini(&text);
     }
     return 0;
 }
 
-void memories_close(struct memories *memories)
+void journal_close(struct journal *journal)
 {
-    if (memories->fd >= 0) {
-        (void)close(memories->fd);
-        memories->fd = -1;
+    if (journal->fd >= 0) {
+        (void)close(journal->fd);
+        journal->fd = -1;
     }
 }

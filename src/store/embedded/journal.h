@@ -26,40 +26,41 @@
 #include "core/options.h"
 #include "store/embedded/table/lease_table.h"
 
-#define MEMORY_OPTIONS 0 /* the type of a line that is not an attachment */
+#define JOURNAL_OPTIONS 0 /* the type of a line that is not an attachment */
 
-struct memory_line {
+struct journal_entry {
     struct str kind;
     struct str election;
     struct election_options options; /* all 0: forgotten */
-    struct wall locked;              /* 0: it is not */
+    struct wall locked_until;        /* 0: it is not */
     struct str leader;               /* the last */
-    enum book_attachment_type type;
+    enum attachment_type type;
     uint64_t stamp;
     struct str text;
 };
 
-void memory_line_write(const struct memory_line *line, struct buf *out);
+void journal_entry_format(const struct journal_entry *entry, struct buf *out);
 /* `text` without its end. Slices point into it, so out->text is still encoded. */
-bool memory_line_read(struct str text, struct memory_line *out) __attribute__((warn_unused_result));
+bool journal_entry_parse(struct str text, struct journal_entry *out) __attribute__((warn_unused_result));
 
 /* Visits the last line of each election and type in `text` that is not forgotten, in their order. */
-void memory_lines_each(struct str text, void (*visit)(void *arg, const struct memory_line *line), void *arg);
+void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
+                            void *arg);
 
 /* The file. One thread at a time. What fails is said in the log, once, and tried again with what comes next. */
-struct memories {
+struct journal {
     char path[4096 + 32];
     int fd; /* -1: not open yet */
     size_t bytes;
-    size_t bytes_compact; /* after it was written anew */
-    bool sync;            /* each write to the disk */
-    bool linked;          /* the directory entry is on the disk */
-    bool failed;          /* and that was said */
+    size_t compacted_bytes; /* after it was written anew */
+    bool sync;              /* each write to the disk */
+    bool directory_synced;  /* the directory entry is on the disk */
+    bool failed;            /* and that was said */
 };
 
 /* Reads what is there. */
-void memories_open(struct memories *memories, const char *directory, bool sync,
-                   void (*visit)(void *arg, const struct memory_line *line), void *arg);
-/* Whole lines, as memory_line_write() writes them. Returns 0 or an errno. */
-int memories_add(struct memories *memories, struct str lines);
-void memories_close(struct memories *memories);
+void journal_open(struct journal *journal, const char *directory, bool sync,
+                  void (*visit)(void *arg, const struct journal_entry *entry), void *arg);
+/* Whole lines, as journal_entry_format() writes them. Returns 0 or an errno. */
+int journal_append(struct journal *journal, struct str lines);
+void journal_close(struct journal *journal);

@@ -11,19 +11,20 @@
 #include "base/error.h"
 #include "base/str.h"
 
-struct tally_row;
+struct kind_count_row;
 
-struct tally {
+struct kind_counts {
     uv_mutex_t lock; /* guards the list */
-    struct tally_row *rows;
+    struct kind_count_row *rows;
 };
 
 /* The caller's memory. EA_IO: there is no mutex to be had. Fini when no lane counts any more. */
-enum err tally_init(struct tally *tally, struct error *error) EA_MUST_CHECK;
-void tally_fini(struct tally *tally);
+enum err kind_counts_init(struct kind_counts *counts, struct error *error) EA_MUST_CHECK;
+void kind_counts_fini(struct kind_counts *counts);
 
-/* book_hooks.kind, but for its first argument. On the lane's thread. */
-void tally_set(struct tally *tally, void **slot, struct str kind, uint64_t led);
+/* lease_table_hooks.kind, but for its first argument. On the lane's thread. */
+void kind_counts_set(struct kind_counts *counts, void **slot, struct str kind, uint64_t elections);
 
 /* A row for each kind. Any thread. */
-void tally_tell(struct tally *tally, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
+void kind_counts_report(struct kind_counts *counts,
+                        void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);

@@ -9,36 +9,37 @@
 #define SLOTS 2
 
 /* Read by the boot that wrote it, so by the same machine. */
-struct slot {
+struct last_token_slot {
     uint64_t token;
     uint64_t ceiling;
     char boot_id[BOOT_ID_BYTES + 4];
-    uint64_t check;
+    uint64_t checksum;
 };
-_Static_assert(sizeof(struct slot) == 64, "records don't overlap, and none crosses a page");
+_Static_assert(sizeof(struct last_token_slot) == 64, "records don't overlap, and none crosses a page");
 
-static uint64_t check_of(const struct slot *slot)
+static uint64_t compute_checksum(const struct last_token_slot *slot)
 {
-    return XXH64(slot, offsetof(struct slot, check), 0);
+    return XXH64(slot, offsetof(struct last_token_slot, checksum), 0);
 }
 
-void last_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES])
+void last_token_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES])
 {
     static const char unknown[BOOT_ID_BYTES];
     *last = (struct last_token){.fd = fd};
     memcpy(last->boot_id, boot_id, BOOT_ID_BYTES);
-    last->off = memcmp(boot_id, unknown, BOOT_ID_BYTES) == 0;
+    last->disabled = memcmp(boot_id, unknown, BOOT_ID_BYTES) == 0;
 }
 
-uint64_t last_read(struct last_token *last, uint64_t ceiling)
+uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
 {
-    struct slot slots[SLOTS];
+    struct last_token_slot slots[SLOTS];
     uint64_t token = 0;
     bool found = false;
-    for (unsigned i = 0; i < SLOTS && !last->off; i++) {
-        struct slot *slot = &slots[i];
+    for (unsigned i = 0; i < SLOTS && !last->disabled; i++) {
+        struct last_token_slot *slot = &slots[i];
         if (pread(last->fd, slot, sizeof *slot, (off_t)(i * sizeof *slot)) != (ssize_t)sizeof *slot ||
-            slot->check != check_of(slot) || memcmp(slot->boot_id, last->boot_id, BOOT_ID_BYTES) != 0) {
+            slot->checksum != compute_checksum(slot) ||
+            memcmp(slot->boot_id, last->boot_id, BOOT_ID_BYTES) != 0) {
             continue;
         }
         token = slot->token > token ? slot->token : token;
@@ -52,15 +53,15 @@ uint64_t last_read(struct last_token *last, uint64_t ceiling)
     return found && token < ceiling ? token : ceiling;
 }
 
-enum err last_note(struct last_token *last, uint64_t token, uint64_t ceiling, struct error *error)
+enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling, struct error *error)
 {
-    if (last->off || (token == last->token && ceiling == last->ceiling)) {
+    if (last->disabled || (token == last->token && ceiling == last->ceiling)) {
         return EA_OK;
     }
-    struct slot slot = {.token = token, .ceiling = ceiling};
+    struct last_token_slot slot = {.token = token, .ceiling = ceiling};
     unsigned at = ceiling == last->ceiling ? last->slot : (last->slot + 1) % SLOTS;
     memcpy(slot.boot_id, last->boot_id, BOOT_ID_BYTES);
-    slot.check = check_of(&slot);
+    slot.checksum = compute_checksum(&slot);
     if (pwrite(last->fd, &slot, sizeof slot, (off_t)(at * sizeof slot)) == (ssize_t)sizeof slot) {
         last->slot = at;
         last->token = token;
@@ -68,7 +69,7 @@ enum err last_note(struct last_token *last, uint64_t token, uint64_t ceiling, st
         return EA_OK;
     }
     if (ftruncate(last->fd, 0) == 0) { /* no record is better than an old one */
-        last->off = true;
+        last->disabled = true;
         return EA_OK;
     }
     return error_set_errno(error, EA_IO, errno, "cannot record the last fencing token in leases.lock");

@@ -20,18 +20,18 @@ struct last_token {
     uint64_t token; /* as written */
     uint64_t ceiling;
     unsigned slot; /* of the record that was written last */
-    bool off;      /* the file system takes no records */
+    bool disabled; /* the file system takes no records */
 };
 
-void last_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES]);
+void last_token_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES]);
 
 /* The greatest token that can have been given out by whoever left a database with this ceiling: from a record, else the
  * ceiling itself. */
-uint64_t last_read(struct last_token *last, uint64_t ceiling);
+uint64_t last_token_read(struct last_token *last, uint64_t ceiling);
 
 /*
  * Before a write to the database that gives out tokens up to `token` and leaves it with `ceiling`. EA_IO if an outdated record
  * can neither be replaced nor removed: then nothing may be given out.
  */
-enum err last_note(struct last_token *last, uint64_t token, uint64_t ceiling,
-                   struct error *error) EA_MUST_CHECK;
+enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling,
+                          struct error *error) EA_MUST_CHECK;

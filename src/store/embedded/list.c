@@ -12,67 +12,67 @@ struct list_part {
     struct election_request request;
     struct arena arena;
     struct list_job *job;
-    size_t at; /* merged so far */
+    size_t n_merged; /* merged so far */
 };
 
 struct list_job {
     struct embedded *store;
-    struct election_request *asked;
-    unsigned open; /* parts without an answer, and one while they are being sent */
+    struct election_request *request;
+    unsigned n_pending; /* parts without an answer, and one while they are being sent */
     unsigned n;
     struct list_part parts[];
 };
 
 static const struct election_leader *part_head(const struct list_part *part)
 {
-    return part->at < part->request.list.n ? &part->request.list.leaders[part->at] : NULL;
+    return part->n_merged < part->request.list.n ? &part->request.list.leaders[part->n_merged] : NULL;
 }
 
 /* The part with the least name left; NULL when all are used up. */
-static struct list_part *least_part(struct list_job *job)
+static struct list_part *smallest_part(struct list_job *job)
 {
-    struct list_part *least = NULL;
+    struct list_part *smallest = NULL;
     for (unsigned i = 0; i < job->n; i++) {
         struct list_part *part = &job->parts[i];
         if (part_head(part) != NULL &&
-            (least == NULL || str_cmp(part_head(part)->election, part_head(least)->election) < 0)) {
-            least = part;
+            (smallest == NULL || str_cmp(part_head(part)->election, part_head(smallest)->election) < 0)) {
+            smallest = part;
         }
     }
-    return least;
+    return smallest;
 }
 
-static void merge(struct list_job *job)
+static void merge_leaders(struct list_job *job)
 {
-    struct election_request *asked = job->asked;
-    struct election_list *list = &asked->list;
-    size_t most = 0;
+    struct election_request *request = job->request;
+    struct election_list *list = &request->list;
+    size_t limit = 0;
     for (unsigned i = 0; i < job->n; i++) {
-        most += job->parts[i].request.list.n;
+        limit += job->parts[i].request.list.n;
         list->more = list->more || job->parts[i].request.list.more;
     }
     size_t page = job->parts[0].request.page_size;
-    most = most < page ? most : page;
-    list->leaders = arena_alloc(asked->arena, (most + 1) * sizeof *list->leaders);
-    while (list->n < most) {
-        struct list_part *part = least_part(job);
+    limit = limit < page ? limit : page;
+    list->leaders = arena_alloc(request->arena, (limit + 1) * sizeof *list->leaders);
+    while (list->n < limit) {
+        struct list_part *part = smallest_part(job);
         const struct election_leader *leader = part_head(part);
         list->leaders[list->n++] = (struct election_leader){
-            .election = arena_str(asked->arena, leader->election),
-            .leader = arena_str(asked->arena, leader->leader),
+            .election = arena_str(request->arena, leader->election),
+            .leader = arena_str(request->arena, leader->leader),
             .token = leader->token,
-            .metadata = arena_str(asked->arena, leader->metadata),
+            .metadata = arena_str(request->arena, leader->metadata),
         };
-        part->at++;
+        part->n_merged++;
     }
-    list->more = list->more || least_part(job) != NULL;
+    list->more = list->more || smallest_part(job) != NULL;
 }
 
 static void merge_checkpoints(struct list_job *job)
 {
     struct checkpoint_page page;
     bool more = false;
-    checkpoint_page_init(&page, job->asked);
+    checkpoint_page_init(&page, job->request);
     for (unsigned i = 0; i < job->n; i++) {
         const struct election_list *part = &job->parts[i].request.list;
         more = more || part->more;
@@ -81,32 +81,32 @@ static void merge_checkpoints(struct list_job *job)
         }
     }
     checkpoint_page_finish(&page);
-    job->asked->list.more |= more;
+    job->request->list.more |= more;
 }
 
 static void job_release(struct list_job *job)
 {
-    if (--job->open > 0) {
+    if (--job->n_pending > 0) {
         return;
     }
-    struct election_request *asked = job->asked;
+    struct election_request *request = job->request;
     struct embedded *store = job->store;
-    asked->err = EA_OK;
-    for (unsigned i = 0; i < job->n && asked->err == EA_OK; i++) {
+    request->err = EA_OK;
+    for (unsigned i = 0; i < job->n && request->err == EA_OK; i++) {
         if (job->parts[i].request.err != EA_OK) {
-            embedded_refuse(asked, arena_str(asked->arena, job->parts[i].request.reason));
+            embedded_reject(request, arena_str(request->arena, job->parts[i].request.reason));
         }
     }
-    if (asked->err == EA_OK && asked->op == OP_LIST) {
-        merge(job);
-    } else if (asked->err == EA_OK) {
+    if (request->err == EA_OK && request->op == OP_LIST) {
+        merge_leaders(job);
+    } else if (request->err == EA_OK) {
         merge_checkpoints(job);
     }
     for (unsigned i = 0; i < job->n; i++) {
         arena_reset(&job->parts[i].arena);
     }
     mem_free(job);
-    embedded_answer(store, asked);
+    embedded_complete(store, request);
 }
 
 static void part_done(struct election_request *request)
@@ -123,9 +123,9 @@ void list_submit(struct embedded_worker *worker, struct election_request *reques
     struct embedded *store = worker->store;
     struct list_job *job = mem_zalloc(sizeof *job + store->n_workers * sizeof job->parts[0]);
     job->store = store;
-    job->asked = request;
+    job->request = request;
     job->n = store->n_workers;
-    job->open = job->n + 1;
+    job->n_pending = job->n + 1;
     request->decided = request->start;
     election_request_clear(request, EA_OK, STR(""));
     for (unsigned i = 0; i < job->n; i++) {
@@ -136,8 +136,9 @@ void list_submit(struct embedded_worker *worker, struct election_request *reques
             .op = request->op,
             .kind = request->kind,
             .after = request->after,
-            .page_size = request->op == OP_LIST && request->page_size > BOOK_PAGE_MAX ? BOOK_PAGE_MAX
-                                                                                      : request->page_size,
+            .page_size = request->op == OP_LIST && request->page_size > LEASE_TABLE_PAGE_MAX
+                             ? LEASE_TABLE_PAGE_MAX
+                             : request->page_size,
             .start = request->start,
             .deadline = request->deadline,
             .arena = &part->arena,
@@ -148,7 +149,7 @@ void list_submit(struct embedded_worker *worker, struct election_request *reques
         if (i == worker->index) {
             embedded_worker_decide(worker, &part->request);
         } else {
-            hop_ask(worker, &store->workers[i], &part->request);
+            forward_request(worker, &store->workers[i], &part->request);
         }
     }
     job_release(job);

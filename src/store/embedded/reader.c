@@ -25,34 +25,34 @@
 #define LIMIT_BYTES_PER_MS 4096 /* 4 MiB a second: the slowest disk worth waiting for */
 #define STREAM_BYTES_MIN   ((size_t)64 * 1024)
 #define CHUNK_BYTES        ((size_t)64 * 1024)
-#define MAP_BYTES_MORE     ((size_t)1024 * 1024)
+#define MAP_EXTRA_BYTES    ((size_t)1024 * 1024)
 
 /* A file that sends LMDB round in circles costs processor time, a slow disk or a paused machine only time. */
 #define WAIT_FACTOR 6
 
 /* How the child ends; the words are the parent's. */
-#define CHILD_ENDS(END)                          \
-    END(DONE, "")                                \
-    END(META, "its meta pages are inconsistent") \
-    END(OPEN, "it is not an LMDB database")      \
-    END(READ, "LMDB cannot iterate over it")     \
-    END(COUNT, "its record count is incorrect")  \
-    END(PIPE, "the reader process cannot write to its pipe")
+#define CHILD_EXITS(EXIT)                         \
+    EXIT(DONE, "")                                \
+    EXIT(META, "its meta pages are inconsistent") \
+    EXIT(OPEN, "it is not an LMDB database")      \
+    EXIT(READ, "LMDB cannot iterate over it")     \
+    EXIT(COUNT, "its record count is incorrect")  \
+    EXIT(PIPE, "the reader process cannot write to its pipe")
 
-enum child_end {
-#define END(name, words) CHILD_##name,
-    CHILD_ENDS(END)
-#undef END
-        CHILD_END_COUNT
+enum child_exit {
+#define EXIT(name, message) CHILD_##name,
+    CHILD_EXITS(EXIT)
+#undef EXIT
+        CHILD_EXIT_COUNT
 };
 
 /* Behind these: CHILD_SYSTEM + errno, when the machine lacks something. That says nothing about the file. */
 #define CHILD_SYSTEM 100
 
-static const char *const child_words[] = {
-#define END(name, words) words,
-    CHILD_ENDS(END)
-#undef END
+static const char *const child_errors[] = {
+#define EXIT(name, message) message,
+    CHILD_EXITS(EXIT)
+#undef EXIT
 };
 
 /* --- the child --- */
@@ -69,7 +69,7 @@ static const char *const child_words[] = {
 #define META_VERSION          1
 
 /* `code` is LMDB's or errno's. */
-static int child_end(int code, enum child_end damage)
+static int exit_status_for(int code, enum child_exit damage)
 {
     switch (code) {
     case EMFILE:
@@ -85,7 +85,7 @@ static int child_end(int code, enum child_end damage)
     }
 }
 
-static bool metas_fit(int fd)
+static bool meta_pages_are_consistent(int fd)
 {
     uint64_t txn[2];
     uint32_t page_bytes = 0;
@@ -128,7 +128,7 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
     uint64_t records = 0;
     int code;
     if ((code = mdb_stat(txn, dbi, &stat)) != 0 || (code = mdb_cursor_open(txn, dbi, &cursor)) != 0) {
-        return child_end(code, CHILD_READ);
+        return exit_status_for(code, CHILD_READ);
     }
     while ((code = mdb_cursor_get(cursor, &k, &v, MDB_NEXT)) == 0) {
         if (k.mv_size == 0 || k.mv_size > RECORD_KEY_BYTES_MAX || v.mv_size > RECORD_VALUE_BYTES_MAX) {
@@ -141,7 +141,7 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
         }
     }
     if (code != MDB_NOTFOUND || records != stat.ms_entries) {
-        return code != MDB_NOTFOUND ? child_end(code, CHILD_READ) : CHILD_COUNT;
+        return code != MDB_NOTFOUND ? exit_status_for(code, CHILD_READ) : CHILD_COUNT;
     }
     record_stream_add_end(&out, records > 0 ? records - 1 : 0);
     return write_all(fd, &out) ? CHILD_DONE : CHILD_PIPE;
@@ -150,7 +150,7 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
 /* A damaged meta page can ask for a map that no machine has. */
 static bool can_map(int file, size_t bytes)
 {
-    return mmap(NULL, bytes + MAP_BYTES_MORE, PROT_READ, MAP_SHARED, file, 0) != MAP_FAILED;
+    return mmap(NULL, bytes + MAP_EXTRA_BYTES, PROT_READ, MAP_SHARED, file, 0) != MAP_FAILED;
 }
 
 static int read_file(const char *path, int file, size_t bytes, int fd)
@@ -161,15 +161,15 @@ static int read_file(const char *path, int file, size_t bytes, int fd)
     unsigned flags = MDB_NOSUBDIR | MDB_NOLOCK | MDB_NOTLS | MDB_RDONLY;
     int code;
     errno = 0;
-    if (!metas_fit(file)) {
-        return child_end(errno, CHILD_META);
+    if (!meta_pages_are_consistent(file)) {
+        return exit_status_for(errno, CHILD_META);
     }
     if ((code = mdb_env_create(&env)) != 0 ||
-        (code = mdb_env_set_mapsize(env, bytes + MAP_BYTES_MORE)) != 0 ||
+        (code = mdb_env_set_mapsize(env, bytes + MAP_EXTRA_BYTES)) != 0 ||
         (code = mdb_env_open(env, path, flags, 0)) != 0 ||
         (code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn)) != 0 ||
         (code = mdb_dbi_open(txn, NULL, 0, &dbi)) != 0) {
-        return code == ENOMEM && can_map(file, bytes) ? CHILD_OPEN : child_end(code, CHILD_OPEN);
+        return code == ENOMEM && can_map(file, bytes) ? CHILD_OPEN : exit_status_for(code, CHILD_OPEN);
     }
     return stream_records(txn, dbi, fd); /* the process ends: nothing is freed */
 }
@@ -180,7 +180,7 @@ static _Noreturn void out_of_memory(struct mem_source *source)
 }
 
 /* A crash here is an answer, not news: no report, no core file, no handlers of the parent's. */
-static void expect_crash(int64_t limit_ms, pid_t parent)
+static void prepare_for_crash(int64_t limit_ms, pid_t parent)
 {
     static const int signals[] = {SIGSEGV, SIGBUS,  SIGILL, SIGFPE, SIGABRT,
                                   SIGPIPE, SIGTERM, SIGINT, SIGXCPU};
@@ -204,19 +204,19 @@ static void expect_crash(int64_t limit_ms, pid_t parent)
 
 /* --- the parent --- */
 
-struct reading {
+struct reader_pipe {
     int fd;
     pid_t child;
-    struct mono until;
+    struct mono deadline;
     size_t bytes_left;
 };
 
-static enum err receive(struct reading *reading, struct record_stream *stream, struct error *error)
+static enum err receive(struct reader_pipe *reader, struct record_stream *stream, struct error *error)
 {
     char chunk[16 * 1024];
     for (;;) {
-        int64_t left_us = mono_sub(reading->until, clock_mono(&clock_system));
-        struct pollfd poll_fd = {.fd = reading->fd, .events = POLLIN};
+        int64_t left_us = mono_sub(reader->deadline, clock_mono(&clock_system));
+        struct pollfd poll_fd = {.fd = reader->fd, .events = POLLIN};
         int ready = left_us > 0 ? poll(&poll_fd, 1, (int)(left_us / 1000) + 1) : 0;
         if (ready < 0 && errno == EINTR) {
             continue;
@@ -225,7 +225,7 @@ static enum err receive(struct reading *reading, struct record_stream *stream, s
             return error_set(error, EA_TIMEOUT,
                              "read timed out; the disk may be slow, or the host may have been paused");
         }
-        ssize_t n = read(reading->fd, chunk, sizeof chunk);
+        ssize_t n = read(reader->fd, chunk, sizeof chunk);
         if (n < 0 && errno == EINTR) {
             continue;
         }
@@ -235,10 +235,10 @@ static enum err receive(struct reading *reading, struct record_stream *stream, s
         if (n == 0) {
             return EA_OK;
         }
-        if ((size_t)n > reading->bytes_left) {
+        if ((size_t)n > reader->bytes_left) {
             return error_set(error, EA_CORRUPT, "its records exceed the file size");
         }
-        reading->bytes_left -= (size_t)n;
+        reader->bytes_left -= (size_t)n;
         enum err err = record_stream_feed(stream, chunk, (size_t)n, error);
         if (err != EA_OK) {
             return err;
@@ -259,7 +259,8 @@ static bool is_crash(int number)
 }
 
 /* How the child ended goes before what it sent: the crash is the cause. */
-static enum err judge(int status, enum err err, const struct record_stream *stream, struct error *error)
+static enum err check_child_exit(int status, enum err err, const struct record_stream *stream,
+                                 struct error *error)
 {
     if (err != EA_OK) {
         return err;
@@ -278,7 +279,7 @@ static enum err judge(int status, enum err err, const struct record_stream *stre
     }
     if (end != CHILD_DONE) {
         return error_set(error, EA_CORRUPT, "%s",
-                         end < CHILD_END_COUNT ? child_words[end] : child_words[CHILD_READ]);
+                         end < CHILD_EXIT_COUNT ? child_errors[end] : child_errors[CHILD_READ]);
     }
     return record_stream_end(stream, error);
 }
@@ -299,7 +300,7 @@ static enum err run_child(const char *path, int file, size_t bytes, struct recor
         struct mem_source source = {&none, out_of_memory};
         (void)mem_use(&source);
         (void)close(ends[0]);
-        expect_crash(limit_ms, parent);
+        prepare_for_crash(limit_ms, parent);
         _exit(read_file(path, file, bytes, ends[1])); /* no exit handlers: they are the parent's */
     }
     int errnum = errno;
@@ -308,17 +309,18 @@ static enum err run_child(const char *path, int file, size_t bytes, struct recor
     if (child < 0) {
         err = error_set_errno(error, EA_IO, errnum, "cannot start a process to read %s", path);
     } else {
-        struct reading reading = {.fd = ends[0],
-                                  .child = child,
-                                  .until = mono_add_ms(clock_mono(&clock_system), WAIT_FACTOR * limit_ms),
-                                  .bytes_left = 2 * bytes + STREAM_BYTES_MIN};
-        err = receive(&reading, stream, error);
+        struct reader_pipe reader = {.fd = ends[0],
+                                     .child = child,
+                                     .deadline =
+                                         mono_add_ms(clock_mono(&clock_system), WAIT_FACTOR * limit_ms),
+                                     .bytes_left = 2 * bytes + STREAM_BYTES_MIN};
+        err = receive(&reader, stream, error);
         if (err != EA_OK) {
             (void)kill(child, SIGKILL);
         }
         while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
         }
-        err = judge(status, err, stream, error);
+        err = check_child_exit(status, err, stream, error);
     }
     (void)close(ends[0]);
     return err;
@@ -330,8 +332,8 @@ enum err reader_run(const char *path, struct record_stream *stream, struct error
     enum err err;
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (file < 0) {
-        bool lacks = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
-        return error_set_errno(error, lacks ? EA_IO : EA_CONFIG, errno, "cannot read %s", path);
+        bool is_resource_error = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
+        return error_set_errno(error, is_resource_error ? EA_IO : EA_CONFIG, errno, "cannot read %s", path);
     }
     if (fstat(file, &stat) != 0) {
         err = error_set_errno(error, EA_IO, errno, "cannot access %s", path);

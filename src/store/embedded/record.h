@@ -41,21 +41,22 @@ struct database_header {
 extern const struct str header_key;
 
 /* Writes a lease's key and returns its length. */
-size_t record_key(struct str kind, struct str election, char out[RECORD_KEY_BYTES_MAX]);
+size_t record_encode_key(struct str kind, struct str election, char out[RECORD_KEY_BYTES_MAX]);
 
-/* Writes a lease's value and returns its length; `key` is record_key()'s. */
-size_t record_value(const struct book_record *record, struct str key, char out[RECORD_VALUE_BYTES_MAX]);
+/* Writes a lease's value and returns its length; `key` is record_encode_key()'s. */
+size_t record_encode_value(const struct stored_lease *record, struct str key,
+                           char out[RECORD_VALUE_BYTES_MAX]);
 
 /* The record's slices point into key and value. EA_CORRUPT. */
-enum err record_read(struct str key, struct str value, struct book_record *out,
-                     struct error *error) EA_MUST_CHECK;
+enum err record_decode(struct str key, struct str value, struct stored_lease *out,
+                       struct error *error) EA_MUST_CHECK;
 
 /* Splits a lease's key; false if it is none. */
-bool record_split(struct str key, struct str *kind, struct str *election);
+bool record_split_key(struct str key, struct str *kind, struct str *election);
 
 /* The header as it stands in the database, and back: EA_CORRUPT, with what is wrong with it. */
-void header_value(const struct database_header *header, char out[HEADER_VALUE_BYTES]);
-enum err header_read(struct str value, struct database_header *out, struct error *error) EA_MUST_CHECK;
+void header_encode(const struct database_header *header, char out[HEADER_VALUE_BYTES]);
+enum err header_decode(struct str value, struct database_header *out, struct error *error) EA_MUST_CHECK;
 
 /*
  * The receiving end of the stream: fed with bytes as they come, it calls back for the header, then for each
@@ -63,16 +64,16 @@ enum err header_read(struct str value, struct database_header *out, struct error
  */
 struct record_stream {
     void (*header)(void *arg, const struct database_header *header);
-    void (*lease)(void *arg, struct str key, struct str value, const struct book_record *record);
+    void (*lease)(void *arg, struct str key, struct str value, const struct stored_lease *record);
     void *arg;
     struct buf bytes; /* an incomplete frame */
     size_t at;
     bool has_header;
     bool ended;
-    struct database_header known;
+    struct database_header parsed_header;
     uint64_t leases;
-    size_t last_bytes;
-    char last[RECORD_KEY_BYTES_MAX];
+    size_t last_key_bytes;
+    char last_key[RECORD_KEY_BYTES_MAX];
 };
 
 /* Zero the struct and set the callbacks before. EA_CORRUPT. */

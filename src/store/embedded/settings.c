@@ -4,10 +4,10 @@
 
 void *embedded_settings(const struct config *config, struct arena *arena)
 {
-    struct embedded_options *own = arena_alloc(arena, sizeof *own);
-    *own = (struct embedded_options){
+    struct embedded_options *settings = arena_alloc(arena, sizeof *settings);
+    *settings = (struct embedded_options){
         .path = config->embedded_path,
         .sync_power = config->embedded_sync == CONFIG_SYNC_POWER,
     };
-    return own;
+    return settings;
 }

@@ -14,19 +14,19 @@
 
 #define FILE_MODE 0640
 
-struct paths {
+struct state_file_paths {
     char directory[PATH_MAX];
     char file[PATH_MAX + 16];
-    char made[PATH_MAX + 16];
+    char new_path[PATH_MAX + 16];
 };
 
-static void name(struct paths *paths, const char *database, const char *file)
+static void build_paths(struct state_file_paths *paths, const char *database, const char *file)
 {
     const char *slash = strrchr(database, '/');
     size_t n = slash != NULL ? (size_t)(slash - database) : 0;
     (void)snprintf(paths->directory, sizeof paths->directory, "%.*s", (int)n, database);
     (void)snprintf(paths->file, sizeof paths->file, "%s/%s", paths->directory, file);
-    (void)snprintf(paths->made, sizeof paths->made, "%s/%s.new", paths->directory, file);
+    (void)snprintf(paths->new_path, sizeof paths->new_path, "%s/%s.new", paths->directory, file);
 }
 
 static bool write_line(const char *path, const char *text)
@@ -34,30 +34,30 @@ static bool write_line(const char *path, const char *text)
     char line[STORE_STANDBY_STATE_BYTES + 1];
     int n = snprintf(line, sizeof line, "%s\n", text);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    bool good = fd >= 0 && write(fd, line, (size_t)n) == n && fsync(fd) == 0;
-    int failed = errno;
+    bool ok = fd >= 0 && write(fd, line, (size_t)n) == n && fsync(fd) == 0;
+    int errnum = errno;
     if (fd >= 0) {
         (void)close(fd);
     }
-    errno = failed;
-    return good;
+    errno = errnum;
+    return ok;
 }
 
 static bool sync_directory(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = fd >= 0 && fsync(fd) == 0;
-    int failed = errno;
+    bool ok = fd >= 0 && fsync(fd) == 0;
+    int errnum = errno;
     if (fd >= 0) {
         (void)close(fd);
     }
-    errno = failed;
-    return good;
+    errno = errnum;
+    return ok;
 }
 
-static bool replace_file(const struct paths *paths, const char *text)
+static bool replace_file(const struct state_file_paths *paths, const char *text)
 {
-    return write_line(paths->made, text) && rename(paths->made, paths->file) == 0 &&
+    return write_line(paths->new_path, text) && rename(paths->new_path, paths->file) == 0 &&
            sync_directory(paths->directory);
 }
 
@@ -71,9 +71,9 @@ static bool read_line(const char *path, char text[STORE_STANDBY_STATE_BYTES])
         return errno == ENOENT;
     }
     ssize_t n = read(fd, line, sizeof line - 1);
-    int failed = errno;
+    int errnum = errno;
     (void)close(fd);
-    errno = failed;
+    errno = errnum;
     line[strcspn(line, "\r\n")] = '\0';
     (void)snprintf(text, STORE_STANDBY_STATE_BYTES, "%.*s", STORE_STANDBY_STATE_BYTES - 1, line);
     return n >= 0;
@@ -82,18 +82,18 @@ static bool read_line(const char *path, char text[STORE_STANDBY_STATE_BYTES])
 void embedded_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
     struct embedded *self = CONTAINER_OF(store, struct embedded, store);
-    struct paths paths = {.file = ""};
-    bool good = true;
+    struct state_file_paths paths = {.file = ""};
+    bool ok = true;
     if (self->writer == NULL) {
         memcpy(standby_state->write ? self->standby_state : standby_state->text,
                standby_state->write ? standby_state->text : self->standby_state, STORE_STANDBY_STATE_BYTES);
     } else {
-        name(&paths, self->startup.path, "status");
-        good = standby_state->write ? replace_file(&paths, standby_state->text)
-                                    : read_line(paths.file, standby_state->text);
+        build_paths(&paths, self->startup.path, "status");
+        ok = standby_state->write ? replace_file(&paths, standby_state->text)
+                                  : read_line(paths.file, standby_state->text);
     }
-    standby_state->err = good ? EA_OK : EA_UNAVAILABLE;
-    if (!good) {
+    standby_state->err = ok ? EA_OK : EA_UNAVAILABLE;
+    if (!ok) {
         (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%.400s: %.80s", paths.file,
                        strerror(errno));
     }
@@ -102,15 +102,15 @@ void embedded_standby_state(struct store *store, struct standby_state_request *s
 
 void embedded_load_id(struct embedded *self)
 {
-    struct paths paths;
+    struct state_file_paths paths;
     char text[STORE_STANDBY_STATE_BYTES];
     store_id_generate(self->id);
     if (self->writer == NULL) {
         return;
     }
-    name(&paths, self->startup.path, "id");
+    build_paths(&paths, self->startup.path, "id");
     if (read_line(paths.file, text) && !store_id_parse(str_of(text), self->id) &&
         !replace_file(&paths, self->id)) {
-        (void)unlink(paths.made);
+        (void)unlink(paths.new_path);
     }
 }

@@ -22,9 +22,9 @@
 
 /* --- the directory and its lock --- */
 
-static enum err directory_error(struct error *error, int errnum, const char *doing, const char *directory)
+static enum err directory_error(struct error *error, int errnum, const char *action, const char *directory)
 {
-    const char *cure = "";
+    const char *advice = "";
     enum err err = EA_CONFIG;
     switch (errnum) {
     case EMFILE:
@@ -37,33 +37,33 @@ static enum err directory_error(struct error *error, int errnum, const char *doi
         break;
     case EACCES:
     case EPERM:
-        cure = "; make it writable by the agent's user, or set embedded.path to another directory";
+        advice = "; make it writable by the agent's user, or set embedded.path to another directory";
         break;
     case EROFS:
-        cure = "; set embedded.path to a writable directory, such as a mounted volume";
+        advice = "; set embedded.path to a writable directory, such as a mounted volume";
         break;
     case ENOENT:
     case ENOTDIR:
-        cure = "; create its parent directory first";
+        advice = "; create its parent directory first";
         break;
     default:
         break;
     }
-    char words[128];
-    return error_set(error, err, "cannot %s %s: %s%s", doing, directory,
-                     strerror_r(errnum, words, sizeof words), cure);
+    char message[128];
+    return error_set(error, err, "cannot %s %s: %s%s", action, directory,
+                     strerror_r(errnum, message, sizeof message), advice);
 }
 
 static enum err make_directory(const char *directory, struct error *error)
 {
-    struct stat stat_of;
+    struct stat info;
     if (mkdir(directory, DIRECTORY_MODE) == 0) {
         return EA_OK;
     }
     if (errno != EEXIST) {
         return directory_error(error, errno, "create the directory", directory);
     }
-    if (stat(directory, &stat_of) != 0 || !S_ISDIR(stat_of.st_mode)) {
+    if (stat(directory, &info) != 0 || !S_ISDIR(info.st_mode)) {
         return error_set(error, EA_CONFIG, "%s is not a directory", directory);
     }
     return EA_OK;
@@ -71,10 +71,10 @@ static enum err make_directory(const char *directory, struct error *error)
 
 enum err startup_check(const char *directory, struct error *error)
 {
-    struct stat stat_of;
-    char above[4096];
-    if (stat(directory, &stat_of) == 0) {
-        if (!S_ISDIR(stat_of.st_mode)) {
+    struct stat info;
+    char parent[4096];
+    if (stat(directory, &info) == 0) {
+        if (!S_ISDIR(info.st_mode)) {
             return error_set(error, EA_CONFIG, "%s is not a directory", directory);
         }
         return faccessat(AT_FDCWD, directory, W_OK | X_OK, AT_EACCESS) == 0
@@ -82,8 +82,8 @@ enum err startup_check(const char *directory, struct error *error)
                    : directory_error(error, errno, "write in the directory", directory);
     }
     if (errno == ENOENT) {
-        (void)snprintf(above, sizeof above, "%s", directory);
-        if (faccessat(AT_FDCWD, dirname(above), W_OK | X_OK, AT_EACCESS) == 0) {
+        (void)snprintf(parent, sizeof parent, "%s", directory);
+        if (faccessat(AT_FDCWD, dirname(parent), W_OK | X_OK, AT_EACCESS) == 0) {
             return EA_OK;
         }
     }
@@ -135,10 +135,10 @@ static enum err sync_directory(const char *directory, struct error *error)
 
 /* --- from the old file to the new one --- */
 
-struct load {
+struct startup_load {
     struct startup *startup;
     struct buf records; /* not written yet, as a stream */
-    bool keep;          /* all of them: there is no file to write them to */
+    bool in_memory;     /* all of them: there is no file to write them to */
     bool found;
     struct database_header old;
     int32_t longest_ms; /* of the leases in the file */
@@ -159,21 +159,21 @@ static void next_record(const struct buf *records, size_t *at, struct str *key, 
 }
 
 /* As many as one transaction takes, from `at` on. */
-struct portion {
+struct load_chunk {
     const struct buf *records;
     size_t at;
     size_t end; /* set by the last filling */
 };
 
-static enum err put_portion(struct database_txn *txn, void *arg)
+static enum err put_chunk(struct database_txn *txn, void *arg)
 {
-    struct portion *portion = arg;
+    struct load_chunk *chunk = arg;
     enum err err = EA_OK;
-    portion->end = portion->at;
-    while (portion->end < portion->records->n && portion->end - portion->at < LOAD_BYTES && err == EA_OK) {
+    chunk->end = chunk->at;
+    while (chunk->end < chunk->records->n && chunk->end - chunk->at < LOAD_BYTES && err == EA_OK) {
         struct str key;
         struct str value;
-        next_record(portion->records, &portion->end, &key, &value);
+        next_record(chunk->records, &chunk->end, &key, &value);
         err = database_put(txn, key, value);
     }
     return err;
@@ -182,16 +182,16 @@ static enum err put_portion(struct database_txn *txn, void *arg)
 static enum err put_records(struct database *db, const struct buf *records, struct error *error)
 {
     enum err err = EA_OK;
-    for (struct portion portion = {.records = records}; portion.at < records->n && err == EA_OK;
-         portion.at = portion.end) {
-        err = database_write(db, put_portion, &portion, error);
+    for (struct load_chunk chunk = {.records = records}; chunk.at < records->n && err == EA_OK;
+         chunk.at = chunk.end) {
+        err = database_write(db, put_chunk, &chunk, error);
     }
     return err;
 }
 
-static void load_write(struct load *load)
+static void load_write(struct startup_load *load)
 {
-    if (load->keep) {
+    if (load->in_memory) {
         return;
     }
     if (load->err == EA_OK) {
@@ -202,14 +202,14 @@ static void load_write(struct load *load)
 
 static void load_header(void *arg, const struct database_header *header)
 {
-    struct load *load = arg;
+    struct startup_load *load = arg;
     load->found = true;
     load->old = *header;
 }
 
-static void load_lease(void *arg, struct str key, struct str value, const struct book_record *record)
+static void load_lease(void *arg, struct str key, struct str value, const struct stored_lease *record)
 {
-    struct load *load = arg;
+    struct startup_load *load = arg;
     const uint16_t sizes[2] = {(uint16_t)key.n, (uint16_t)value.n};
     load->startup->leases++;
     load->longest_ms = record->term_ms > load->longest_ms ? record->term_ms : load->longest_ms;
@@ -222,7 +222,7 @@ static void load_lease(void *arg, struct str key, struct str value, const struct
     }
 }
 
-static enum err load_old(struct load *load, const char *path, struct error *error)
+static enum err load_old(struct startup_load *load, const char *path, struct error *error)
 {
     struct record_stream stream = {.header = load_header, .lease = load_lease, .arg = load};
     load->startup->leases = 0;
@@ -257,7 +257,7 @@ static void read_boot_id(const char *path, char out[BOOT_ID_BYTES])
  * Whether what was answered last may be missing from the file: the machine went down, and the file had been
  * neither closed nor synced with every commit. A boot id that cannot be read counts as another one.
  */
-static bool may_have_lost(const struct database_header *old, const char boot_id[BOOT_ID_BYTES])
+static bool may_have_lost_writes(const struct database_header *old, const char boot_id[BOOT_ID_BYTES])
 {
     static const char unknown[BOOT_ID_BYTES];
     bool same_boot =
@@ -276,14 +276,14 @@ uint64_t startup_ceiling(uint64_t token, struct wall now)
     return ceiling;
 }
 
-static void judge_past(struct startup *s, const struct load *load)
+static void recover_header(struct startup *s, const struct startup_load *load)
 {
-    uint64_t last = load->found ? last_read(&s->last, load->old.ceiling) : 0;
+    uint64_t last = load->found ? last_token_read(&s->last, load->old.ceiling) : 0;
     s->first_token = load->max_token > last ? load->max_token : last;
     s->header =
         (struct database_header){.ceiling = startup_ceiling(s->first_token, clock_wall(s->clock)), /* S4 */
                                  .longest_ms = load->longest_ms};
-    if (load->found && may_have_lost(&load->old, s->boot_id)) {
+    if (load->found && may_have_lost_writes(&load->old, s->boot_id)) {
         s->quarantine_ms = load->old.longest_ms;
         s->header.longest_ms = load->old.longest_ms;
     }
@@ -296,7 +296,7 @@ static void judge_past(struct startup *s, const struct load *load)
 static enum err put_header(struct database_txn *txn, void *arg)
 {
     char value[HEADER_VALUE_BYTES];
-    header_value(arg, value);
+    header_encode(arg, value);
     return database_put(txn, header_key, (struct str){value, sizeof value});
 }
 
@@ -306,110 +306,110 @@ static void path_of_new(const struct startup *s, char out[sizeof s->path + 16])
 }
 
 /* The new file has its records: the header, and it takes the old one's place. */
-static enum err finish(struct startup *s, struct error *error)
+static enum err install_new_file(struct startup *s, struct error *error)
 {
-    char made[sizeof s->path + 16];
-    path_of_new(s, made);
+    char new_path[sizeof s->path + 16];
+    path_of_new(s, new_path);
     enum err err = database_write(s->db, put_header, &s->header, error);
     if (err == EA_OK) {
         err = database_sync(s->db, error);
     }
     if (err == EA_OK) {
-        err = last_note(&s->last, s->first_token, s->header.ceiling, error);
+        err = last_token_write(&s->last, s->first_token, s->header.ceiling, error);
     }
     if (err != EA_OK) {
         return err;
     }
-    if (rename(made, s->path) != 0) {
-        return error_set_errno(error, EA_IO, errno, "cannot rename %s", made);
+    if (rename(new_path, s->path) != 0) {
+        return error_set_errno(error, EA_IO, errno, "cannot rename %s", new_path);
     }
     database_renamed(s->db, s->path);
     database_set_sync(s->db, s->sync_power);
     return sync_directory(s->directory, error);
 }
 
-static void give_up(struct startup *s)
+static void discard_new_file(struct startup *s)
 {
-    char made[sizeof s->path + 16];
-    path_of_new(s, made);
+    char new_path[sizeof s->path + 16];
+    path_of_new(s, new_path);
     if (s->db != NULL) {
         database_free(s->db);
         s->db = NULL;
     }
-    (void)unlink(made);
+    (void)unlink(new_path);
 }
 
-static enum err build(struct startup *s, bool there, size_t bytes, struct error *error)
+static enum err rebuild_file(struct startup *s, bool exists, size_t bytes, struct error *error)
 {
-    struct load load = {.startup = s};
-    char made[sizeof s->path + 16];
-    path_of_new(s, made);
-    enum err err = database_new(&s->db, made, bytes * MAP_FACTOR, false, error);
-    if (err == EA_OK && there) {
+    struct startup_load load = {.startup = s};
+    char new_path[sizeof s->path + 16];
+    path_of_new(s, new_path);
+    enum err err = database_new(&s->db, new_path, bytes * MAP_FACTOR, false, error);
+    if (err == EA_OK && exists) {
         err = load_old(&load, s->path, error);
     }
     if (err == EA_OK) {
-        judge_past(s, &load);
-        err = finish(s, error);
+        recover_header(s, &load);
+        err = install_new_file(s, error);
     }
     if (err != EA_OK) {
-        give_up(s);
+        discard_new_file(s);
     }
     buf_fini(&load.records);
     return err;
 }
 
-/* There is no room for a new file: what the old one has is kept in memory, until startup_make() finds room. */
-static enum err keep(struct startup *s, bool there, struct error *error)
+/* There is no room for a new file: what the old one has is kept in memory, until startup_retry_create() finds room. */
+static enum err load_into_memory(struct startup *s, bool exists, struct error *error)
 {
-    struct load load = {.startup = s, .keep = true};
-    enum err err = there ? load_old(&load, s->path, error) : EA_OK;
+    struct startup_load load = {.startup = s, .in_memory = true};
+    enum err err = exists ? load_old(&load, s->path, error) : EA_OK;
     if (err != EA_OK) {
         buf_fini(&load.records);
         return err;
     }
-    judge_past(s, &load);
-    s->kept = load.records;
+    recover_header(s, &load);
+    s->records = load.records;
     return EA_OK;
 }
 
 /* Whether it is worth trying: a large database is not written once a second for nothing. */
-static bool has_room(const struct startup *s)
+static bool has_disk_space(const struct startup *s)
 {
     struct statvfs fs;
-    return statvfs(s->directory, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize > s->kept.n;
+    return statvfs(s->directory, &fs) != 0 || (uint64_t)fs.f_bavail * fs.f_frsize > s->records.n;
 }
 
-enum err startup_make(struct startup *s, struct error *error)
+enum err startup_retry_create(struct startup *s, struct error *error)
 {
-    char made[sizeof s->path + 16];
-    path_of_new(s, made);
-    if (!has_room(s)) {
-        return error_set(error, EA_FULL, "cannot create %s: %s", made, strerrordesc_np(ENOSPC));
+    char new_path[sizeof s->path + 16];
+    path_of_new(s, new_path);
+    if (!has_disk_space(s)) {
+        return error_set(error, EA_FULL, "cannot create %s: %s", new_path, strerrordesc_np(ENOSPC));
     }
-    enum err err = database_new(&s->db, made, s->kept.n * MAP_FACTOR, false, error);
+    enum err err = database_new(&s->db, new_path, s->records.n * MAP_FACTOR, false, error);
     if (err == EA_OK) {
-        err = put_records(s->db, &s->kept, error);
+        err = put_records(s->db, &s->records, error);
     }
     if (err == EA_OK) {
-        err = finish(s, error);
+        err = install_new_file(s, error);
     }
     if (err != EA_OK) {
-        give_up(s);
+        discard_new_file(s);
         return err;
     }
-    buf_fini(&s->kept);
-    s->kept = BUF_EMPTY;
+    buf_fini(&s->records);
+    s->records = BUF_EMPTY;
     return EA_OK;
 }
 
 enum err startup_run(struct startup *out, const struct startup_options *options, struct error *error)
 {
     enum err err;
-    struct stat stat_of;
-    struct error full = ERROR_NONE;
+    struct stat info;
+    struct error build_error = ERROR_NONE;
     *out = (struct startup){
-        .lock_fd = -1, .memories = {.fd = -1}, .clock = options->clock, .sync_power = options->sync_power};
+        .lock_fd = -1, .journal = {.fd = -1}, .clock = options->clock, .sync_power = options->sync_power};
     int n = snprintf(out->path, sizeof out->path, "%s/leases.mdb", options->directory);
     if (n < 0 || (size_t)n >= sizeof out->path) {
         return error_set(error, EA_CONFIG, "embedded.path is too long");
@@ -420,18 +420,18 @@ enum err startup_run(struct startup *out, const struct startup_options *options,
         goto out;
     }
     read_boot_id(options->boot_id_file, out->boot_id);
-    last_open(&out->last, out->lock_fd, out->boot_id);
-    bool there = stat(out->path, &stat_of) == 0;
-    if (!there && errno != ENOENT) { /* what cannot be seen is not taken for absent */
+    last_token_open(&out->last, out->lock_fd, out->boot_id);
+    bool exists = stat(out->path, &info) == 0;
+    if (!exists && errno != ENOENT) { /* what cannot be seen is not taken for absent */
         err = error_set_errno(error, EA_CONFIG, errno, "cannot access %s", out->path);
         goto out;
     }
-    err = build(out, there, there ? (size_t)stat_of.st_size : 0, &full);
+    err = rebuild_file(out, exists, exists ? (size_t)info.st_size : 0, &build_error);
     if (err == EA_FULL) {
-        (void)snprintf(out->lacks, sizeof out->lacks, "%s", full.text);
-        err = keep(out, there, error);
+        (void)snprintf(out->create_error, sizeof out->create_error, "%s", build_error.text);
+        err = load_into_memory(out, exists, error);
     } else if (err != EA_OK && error != NULL) {
-        *error = full;
+        *error = build_error;
     }
 out:
     if (err != EA_OK) {
@@ -444,9 +444,9 @@ void startup_fini(struct startup *startup)
 {
     database_free(startup->db);
     startup->db = NULL;
-    memories_close(&startup->memories);
-    buf_fini(&startup->kept);
-    startup->kept = BUF_EMPTY;
+    journal_close(&startup->journal);
+    buf_fini(&startup->records);
+    startup->records = BUF_EMPTY;
     if (startup->lock_fd >= 0) {
         (void)close(startup->lock_fd);
         startup->lock_fd = -1;
@@ -455,38 +455,38 @@ void startup_fini(struct startup *startup)
 
 /* --- back into memory --- */
 
-struct restore {
-    void (*visit)(void *arg, const struct book_record *record);
+struct restore_visitor {
+    void (*visit)(void *arg, const struct stored_lease *record);
     void *arg;
 };
 
 static enum err restore_record(void *arg, struct str key, struct str value, struct error *error)
 {
-    const struct restore *restore = arg;
-    struct book_record record;
+    const struct restore_visitor *restore = arg;
+    struct stored_lease record;
     if (str_eq(key, header_key)) {
         return EA_OK;
     }
-    enum err err = record_read(key, value, &record, error);
+    enum err err = record_decode(key, value, &record, error);
     if (err == EA_OK) {
         restore->visit(restore->arg, &record);
     }
     return err;
 }
 
-enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct book_record *record),
+enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct stored_lease *record),
                          void *arg, struct error *error)
 {
-    struct restore restore = {visit, arg};
+    struct restore_visitor restore = {visit, arg};
     if (startup->db == NULL) {
         enum err err = EA_OK;
-        for (size_t at = 0; at < startup->kept.n && err == EA_OK;) {
+        for (size_t at = 0; at < startup->records.n && err == EA_OK;) {
             struct str key;
             struct str value;
-            next_record(&startup->kept, &at, &key, &value);
+            next_record(&startup->records, &at, &key, &value);
             err = restore_record(&restore, key, value, error);
         }
         return err;
     }
-    return database_each(startup->db, restore_record, &restore, error);
+    return database_for_each(startup->db, restore_record, &restore, error);
 }

@@ -35,7 +35,8 @@ struct startup_options {
 struct startup {
     int lock_fd;
     const struct clock *clock;
-    struct database *db; /* NULL: there is no room for the new file, and the old one stands; see `lacks` */
+    struct database
+        *db; /* NULL: there is no room for the new file, and the old one stands; see `create_error` */
     /* As it stands in the new file. In quarantine it has no boot id and does not claim `power`, so that a restart meanwhile
      * begins the quarantine anew. */
     struct database_header header;
@@ -45,9 +46,9 @@ struct startup {
     int64_t quarantine_ms;       /* so long nothing may be confirmed; 0: no reason to */
     uint64_t leases;
     struct last_token last;
-    struct memories memories;                    /* opened by embedded.c, added to by the writer */
-    struct buf kept;                             /* the old file's records, while there is no new one */
-    char lacks[sizeof((struct error *)0)->text]; /* why not */
+    struct journal journal; /* opened by embedded.c, added to by the writer */
+    struct buf records;     /* the old file's records, while there is no new one */
+    char create_error[sizeof((struct error *)0)->text]; /* why not */
     char directory[4096];
     char path[4096]; /* of the file */
 };
@@ -60,10 +61,10 @@ enum err startup_run(struct startup *out, const struct startup_options *options,
 enum err startup_check(const char *directory, struct error *error) EA_MUST_CHECK;
 
 /* Tries again to make the new file, while `db` is NULL. EA_FULL, EA_IO. */
-enum err startup_make(struct startup *startup, struct error *error) EA_MUST_CHECK;
+enum err startup_retry_create(struct startup *startup, struct error *error) EA_MUST_CHECK;
 
 /* Visits every lease that was there. */
-enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct book_record *record),
+enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct stored_lease *record),
                          void *arg, struct error *error) EA_MUST_CHECK;
 
 /* Closes what startup_run() opened. */

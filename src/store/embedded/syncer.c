@@ -17,31 +17,31 @@ struct syncer {
     uv_thread_t thread;
     uv_mutex_t lock; /* guards what follows; never held while the disk works */
     uv_cond_t wake;
-    uint64_t asked;
-    uint64_t done;
+    uint64_t requested;
+    uint64_t completed;
     bool stopping;
 };
 
 /* The number up to which to sync; 0: it ends. */
-static uint64_t take_work(struct syncer *syncer, bool failed)
+static uint64_t wait_for_request(struct syncer *syncer, bool failed)
 {
     uv_mutex_lock(&syncer->lock);
     if (failed && !syncer->stopping) {
         (void)uv_cond_timedwait(&syncer->wake, &syncer->lock, RETRY_AFTER_NS);
     }
-    while (syncer->asked == syncer->done && !syncer->stopping) {
+    while (syncer->requested == syncer->completed && !syncer->stopping) {
         uv_cond_wait(&syncer->wake, &syncer->lock);
     }
-    uint64_t number = syncer->stopping ? 0 : syncer->asked;
+    uint64_t ticket = syncer->stopping ? 0 : syncer->requested;
     uv_mutex_unlock(&syncer->lock);
-    return number;
+    return ticket;
 }
 
 static void run(void *arg)
 {
     struct syncer *syncer = arg;
     bool failed = false;
-    for (uint64_t number; (number = take_work(syncer, failed)) != 0;) {
+    for (uint64_t ticket; (ticket = wait_for_request(syncer, failed)) != 0;) {
         failed = fdatasync(syncer->fd) != 0;
         if (failed) {
             log_warning("store", "database sync failed; a power failure may lose recent changes",
@@ -49,7 +49,7 @@ static void run(void *arg)
             continue;
         }
         uv_mutex_lock(&syncer->lock);
-        syncer->done = number;
+        syncer->completed = ticket;
         uv_mutex_unlock(&syncer->lock);
     }
 }
@@ -86,21 +86,21 @@ out:
     return error_set(error, EA_IO, "cannot start the syncing thread: %s", uv_strerror(failed));
 }
 
-uint64_t syncer_ask(struct syncer *syncer)
+uint64_t syncer_request(struct syncer *syncer)
 {
     uv_mutex_lock(&syncer->lock);
-    uint64_t number = ++syncer->asked;
+    uint64_t ticket = ++syncer->requested;
     uv_cond_signal(&syncer->wake);
     uv_mutex_unlock(&syncer->lock);
-    return number;
+    return ticket;
 }
 
-uint64_t syncer_done(struct syncer *syncer)
+uint64_t syncer_completed(struct syncer *syncer)
 {
     uv_mutex_lock(&syncer->lock);
-    uint64_t done = syncer->done;
+    uint64_t completed = syncer->completed;
     uv_mutex_unlock(&syncer->lock);
-    return done;
+    return completed;
 }
 
 void syncer_stop(struct syncer *syncer)

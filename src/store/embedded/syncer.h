@@ -16,9 +16,9 @@ struct syncer;
 enum err syncer_start(struct syncer **out, const char *path, struct error *error) EA_MUST_CHECK;
 
 /* Everything written to the file before this call shall be on the disk. Returns a number: it is done when
- * syncer_done() has reached it. Of one thread at a time, as is the next. */
-uint64_t syncer_ask(struct syncer *syncer);
-uint64_t syncer_done(struct syncer *syncer);
+ * syncer_completed() has reached it. Of one thread at a time, as is the next. */
+uint64_t syncer_request(struct syncer *syncer);
+uint64_t syncer_completed(struct syncer *syncer);
 
 /* Does not do what is still asked for. NULL is fine. */
 void syncer_stop(struct syncer *syncer);

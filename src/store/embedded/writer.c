@@ -14,14 +14,14 @@
 #define SYNC_AFTER_NS UINT64_C(2000000000)
 
 /* How often an idle writer looks whether the ceiling is still far enough ahead. */
-#define LOOK_AFTER_NS UINT64_C(60000000000)
+#define CEILING_CHECK_NS UINT64_C(60000000000)
 
 /* A batch that grew beyond this gives its memory back. */
 #define BATCH_KEEP_BYTES ((size_t)1024 * 1024)
 
 /* --- batches --- */
 
-enum change_kind { CHANGE_DROP, CHANGE_LONGER, CHANGE_BEGIN, CHANGE_MEMORY, CHANGE_CHECKPOINT };
+enum change_kind { CHANGE_DELETE, CHANGE_LONGER_TERM, CHANGE_GRANT, CHANGE_JOURNAL, CHANGE_CHECKPOINT };
 
 struct change_head {
     uint16_t key_bytes;
@@ -30,26 +30,26 @@ struct change_head {
     uint8_t unused;
 };
 
-struct change {
+struct batch_change {
     enum change_kind kind;
     struct str key;
     struct str value;
 };
 
-void batch_init(struct batch *batch, struct loop *loop,
+void batch_init(struct write_batch *batch, struct loop *loop,
                 void (*deliver)(struct loop *loop, struct loop_message *message))
 {
-    *batch = (struct batch){.loop = loop};
+    *batch = (struct write_batch){.loop = loop};
     batch->message.deliver = deliver;
     batch->waiting_end = &batch->waiting;
 }
 
-void batch_fini(struct batch *batch)
+void batch_fini(struct write_batch *batch)
 {
     buf_fini(&batch->changes);
 }
 
-void batch_clear(struct batch *batch)
+void batch_clear(struct write_batch *batch)
 {
     assert(batch->waiting == NULL);
     if (batch->changes.cap > BATCH_KEEP_BYTES) {
@@ -63,7 +63,7 @@ void batch_clear(struct batch *batch)
     batch->outcome = ERROR_NONE;
 }
 
-static void batch_add(struct batch *batch, enum change_kind kind, struct str key, struct str value)
+static void batch_add(struct write_batch *batch, enum change_kind kind, struct str key, struct str value)
 {
     struct change_head head = {(uint16_t)key.n, (uint16_t)value.n, (uint8_t)kind, 0};
     buf_add(&batch->changes, &head, sizeof head);
@@ -72,33 +72,34 @@ static void batch_add(struct batch *batch, enum change_kind kind, struct str key
     batch->n_changes++;
 }
 
-void batch_keep(struct batch *batch, const struct book_record *record, bool begins)
+void batch_put_lease(struct write_batch *batch, const struct stored_lease *record, bool is_grant)
 {
     char key_bytes[RECORD_KEY_BYTES_MAX];
     char value_bytes[RECORD_VALUE_BYTES_MAX];
-    struct str key = {key_bytes, record_key(record->kind, record->election, key_bytes)};
-    struct str value = {value_bytes, record_value(record, key, value_bytes)};
-    batch_add(batch, begins ? CHANGE_BEGIN : CHANGE_LONGER, key, value);
+    struct str key = {key_bytes, record_encode_key(record->kind, record->election, key_bytes)};
+    struct str value = {value_bytes, record_encode_value(record, key, value_bytes)};
+    batch_add(batch, is_grant ? CHANGE_GRANT : CHANGE_LONGER_TERM, key, value);
     batch->max_token = record->token > batch->max_token ? record->token : batch->max_token;
     batch->max_term_ms = record->term_ms > batch->max_term_ms ? record->term_ms : batch->max_term_ms;
 }
 
-void batch_drop(struct batch *batch, struct str kind, struct str election)
+void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election)
 {
     char key[RECORD_KEY_BYTES_MAX];
-    batch_add(batch, CHANGE_DROP, (struct str){key, record_key(kind, election, key)}, (struct str){NULL, 0});
+    batch_add(batch, CHANGE_DELETE, (struct str){key, record_encode_key(kind, election, key)},
+              (struct str){NULL, 0});
 }
 
-void batch_remember(struct batch *batch, const struct memory_line *line)
+void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry)
 {
     struct buf text = BUF_EMPTY;
-    memory_line_write(line, &text);
-    batch_add(batch, line->type == BOOK_CHECKPOINT ? CHANGE_CHECKPOINT : CHANGE_MEMORY, (struct str){NULL, 0},
-              buf_str(&text));
+    journal_entry_format(entry, &text);
+    batch_add(batch, entry->type == ATTACHMENT_CHECKPOINT ? CHANGE_CHECKPOINT : CHANGE_JOURNAL,
+              (struct str){NULL, 0}, buf_str(&text));
     buf_fini(&text);
 }
 
-void batch_prepend(struct batch *batch, struct batch *earlier)
+void batch_prepend(struct write_batch *batch, struct write_batch *earlier)
 {
     buf_add_str(&earlier->changes, buf_str(&batch->changes));
     struct buf joined = earlier->changes;
@@ -111,7 +112,7 @@ void batch_prepend(struct batch *batch, struct batch *earlier)
     batch_clear(earlier);
 }
 
-static struct change change_at(const struct batch *batch, size_t *at)
+static struct batch_change change_at(const struct write_batch *batch, size_t *at)
 {
     struct change_head head;
     assert(batch->changes.n - *at >= sizeof head);
@@ -119,28 +120,28 @@ static struct change change_at(const struct batch *batch, size_t *at)
     const char *p = batch->changes.p + *at + sizeof head;
     *at += sizeof head + head.key_bytes + head.value_bytes;
     assert(*at <= batch->changes.n);
-    return (struct change){
+    return (struct batch_change){
         (enum change_kind)head.kind, {p, head.key_bytes}, {p + head.key_bytes, head.value_bytes}};
 }
 
-void batch_waive_checkpoints(struct batch *batch)
+void batch_make_checkpoints_optional(struct write_batch *batch)
 {
     for (size_t at = 0; at < batch->changes.n;) {
         char *kind = batch->changes.p + at + offsetof(struct change_head, kind);
         if (change_at(batch, &at).kind == CHANGE_CHECKPOINT) {
-            *kind = CHANGE_MEMORY;
+            *kind = CHANGE_JOURNAL;
         }
     }
 }
 
-void batch_each_begun(const struct batch *batch, void (*visit)(void *arg, const struct book_record *record),
-                      void *arg)
+void batch_for_each_grant(const struct write_batch *batch,
+                          void (*visit)(void *arg, const struct stored_lease *record), void *arg)
 {
     for (size_t at = 0; at < batch->changes.n;) {
-        struct change change = change_at(batch, &at);
-        struct book_record record;
-        if (change.kind == CHANGE_BEGIN) {
-            enum err err = record_read(change.key, change.value, &record, NULL);
+        struct batch_change change = change_at(batch, &at);
+        struct stored_lease record;
+        if (change.kind == CHANGE_GRANT) {
+            enum err err = record_decode(change.key, change.value, &record, NULL);
             assert(err == EA_OK); /* it was written here */
             (void)err;
             visit(arg, &record);
@@ -156,7 +157,7 @@ struct writer {
     const struct clock *clock;
     struct database_header header; /* as it stands on the disk */
     uint64_t ceiling;              /* as it stands in the file; above the header's: on its way to the disk */
-    uint64_t ceiling_ask;          /* the syncer's number for it */
+    uint64_t ceiling_ticket;       /* the syncer's number for it */
     struct syncer *syncer;         /* NULL in power mode */
     char boot_id[BOOT_ID_BYTES];
     bool power;
@@ -166,68 +167,68 @@ struct writer {
     uv_thread_t thread;
     uv_mutex_t lock; /* guards what follows; held for a few instructions, once a turn of a lane */
     uv_cond_t wake;
-    struct batch *first;
-    struct batch **end;
-    bool settling;
+    struct write_batch *first;
+    struct write_batch **end;
+    bool ends_quarantine;
     bool stopping;
 };
 
 /* What one transaction writes. */
-struct transaction {
-    const struct batch *batches;
+struct writer_transaction {
+    const struct write_batch *batches;
     struct database_header header;
     bool with_header;
 };
 
-static enum err fill(struct database_txn *txn, void *arg)
+static enum err fill_transaction(struct database_txn *txn, void *arg)
 {
-    const struct transaction *t = arg;
+    const struct writer_transaction *t = arg;
     enum err err = EA_OK;
-    for (const struct batch *batch = t->batches; batch != NULL; batch = batch->next) {
+    for (const struct write_batch *batch = t->batches; batch != NULL; batch = batch->next) {
         for (size_t at = 0; at < batch->changes.n && err == EA_OK;) {
-            struct change change = change_at(batch, &at);
-            if (change.kind != CHANGE_MEMORY && change.kind != CHANGE_CHECKPOINT) {
-                err = change.kind == CHANGE_DROP ? database_delete(txn, change.key)
-                                                 : database_put(txn, change.key, change.value);
+            struct batch_change change = change_at(batch, &at);
+            if (change.kind != CHANGE_JOURNAL && change.kind != CHANGE_CHECKPOINT) {
+                err = change.kind == CHANGE_DELETE ? database_delete(txn, change.key)
+                                                   : database_put(txn, change.key, change.value);
             }
         }
     }
     if (t->with_header && err == EA_OK) {
         char value[HEADER_VALUE_BYTES];
-        header_value(&t->header, value);
+        header_encode(&t->header, value);
         err = database_put(txn, header_key, (struct str){value, sizeof value});
     }
     return err;
 }
 
 /* Only a checkpoint that cannot be written fails the batch. Candidates send options and metadata again. */
-static enum err remember(struct writer *writer, const struct batch *batches, struct error *error)
+static enum err write_journal(struct writer *writer, const struct write_batch *batches, struct error *error)
 {
     bool required = false;
     struct buf lines = BUF_EMPTY;
-    for (const struct batch *batch = batches; batch != NULL; batch = batch->next) {
+    for (const struct write_batch *batch = batches; batch != NULL; batch = batch->next) {
         for (size_t at = 0; at < batch->changes.n;) {
-            struct change change = change_at(batch, &at);
-            if (change.kind == CHANGE_MEMORY || change.kind == CHANGE_CHECKPOINT) {
+            struct batch_change change = change_at(batch, &at);
+            if (change.kind == CHANGE_JOURNAL || change.kind == CHANGE_CHECKPOINT) {
                 required = required || change.kind == CHANGE_CHECKPOINT;
                 buf_add_str(&lines, change.value);
             }
         }
     }
-    struct memories *memories = &writer->startup->memories;
-    int errnum = lines.n > 0 ? memories_add(memories, buf_str(&lines)) : 0;
+    struct journal *journal = &writer->startup->journal;
+    int errnum = lines.n > 0 ? journal_append(journal, buf_str(&lines)) : 0;
     buf_fini(&lines);
-    return required && errnum != 0 ? error_set_errno(error, EA_IO, errnum, "cannot write %s", memories->path)
+    return required && errnum != 0 ? error_set_errno(error, EA_IO, errnum, "cannot write %s", journal->path)
                                    : EA_OK;
 }
 
 /* Makes the file that the start found no room for. */
-static enum err need_file(struct writer *writer, struct error *error)
+static enum err ensure_file(struct writer *writer, struct error *error)
 {
     if (writer->db != NULL) {
         return EA_OK;
     }
-    enum err err = startup_make(writer->startup, error);
+    enum err err = startup_retry_create(writer->startup, error);
     if (err != EA_OK) {
         return err;
     }
@@ -244,18 +245,18 @@ static enum err need_file(struct writer *writer, struct error *error)
  * the header promises (S4: no token above the ceiling; after a power cut no lease longer than the longest)
  * has to hold even if the leases themselves are lost.
  */
-static enum err commit(struct writer *writer, const struct transaction *t, struct error *error)
+static enum err commit(struct writer *writer, const struct writer_transaction *t, struct error *error)
 {
-    enum err err = need_file(writer, error);
+    enum err err = ensure_file(writer, error);
     if (err == EA_OK) {
-        err = last_note(&writer->startup->last, writer->max_token,
-                        t->with_header ? t->header.ceiling : writer->ceiling, error);
+        err = last_token_write(&writer->startup->last, writer->max_token,
+                               t->with_header ? t->header.ceiling : writer->ceiling, error);
     }
     if (err == EA_OK) {
-        err = database_write(writer->db, fill, (void *)t, error);
+        err = database_write(writer->db, fill_transaction, (void *)t, error);
     }
     if (err == EA_OK) {
-        err = remember(writer, t->batches, error);
+        err = write_journal(writer, t->batches, error);
     }
     if (err != EA_OK) {
         return err;
@@ -273,17 +274,17 @@ static enum err commit(struct writer *writer, const struct transaction *t, struc
 }
 
 /* What a transaction that changes the header begins with. */
-static struct database_header present_header(const struct writer *writer)
+static struct database_header current_header(const struct writer *writer)
 {
     struct database_header header = writer->header;
     header.ceiling = writer->ceiling;
     return header;
 }
 
-static struct transaction transaction_of(struct writer *writer, const struct batch *batches)
+static struct writer_transaction transaction_of(struct writer *writer, const struct write_batch *batches)
 {
-    struct transaction t = {.batches = batches, .header = present_header(writer)};
-    for (const struct batch *batch = batches; batch != NULL; batch = batch->next) {
+    struct writer_transaction t = {.batches = batches, .header = current_header(writer)};
+    for (const struct write_batch *batch = batches; batch != NULL; batch = batch->next) {
         writer->max_token = batch->max_token > writer->max_token ? batch->max_token : writer->max_token;
         if (batch->max_term_ms > t.header.longest_ms) {
             t.header.longest_ms = batch->max_term_ms;
@@ -298,13 +299,13 @@ static struct transaction transaction_of(struct writer *writer, const struct bat
     return t;
 }
 
-static void write_batches(struct writer *writer, struct batch *batches)
+static void write_batches(struct writer *writer, struct write_batch *batches)
 {
-    struct transaction t = transaction_of(writer, batches);
+    struct writer_transaction t = transaction_of(writer, batches);
     struct error outcome = ERROR_NONE;
     (void)commit(writer, &t, &outcome);
     while (batches != NULL) {
-        struct batch *batch = batches;
+        struct write_batch *batch = batches;
         batches = batch->next; /* the lane owns it as soon as it is posted */
         batch->outcome = outcome;
         loop_post(batch->loop, &batch->message);
@@ -314,16 +315,17 @@ static void write_batches(struct writer *writer, struct batch *batches)
 /* Writes a higher ceiling. In process mode it counts when the syncer has been there. */
 static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 {
-    struct transaction t = {.header = present_header(writer), .with_header = true};
+    struct writer_transaction t = {.header = current_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     t.header.ceiling = ceiling;
     enum err err = EA_OK;
     if (writer->syncer == NULL) {
         err = commit(writer, &t, &error);
-    } else if ((err = last_note(&writer->startup->last, writer->max_token, ceiling, &error)) == EA_OK &&
-               (err = database_write(writer->db, fill, &t, &error)) == EA_OK) {
+    } else if ((err = last_token_write(&writer->startup->last, writer->max_token, ceiling, &error)) ==
+                   EA_OK &&
+               (err = database_write(writer->db, fill_transaction, &t, &error)) == EA_OK) {
         writer->ceiling = ceiling;
-        writer->ceiling_ask = syncer_ask(writer->syncer);
+        writer->ceiling_ticket = syncer_request(writer->syncer);
         writer->dirty = false;
     }
     if (err != EA_OK) {
@@ -337,19 +339,20 @@ static void raise_ceiling(struct writer *writer, uint64_t ceiling)
  * Now and then: the disk catches up, and the ceiling is raised before somebody has to wait for it. Nothing here
  * waits for the disk in process mode, since answers wait for this thread.
  */
-static void catch_up(struct writer *writer)
+static void run_maintenance(struct writer *writer)
 {
-    if (need_file(writer, NULL) != EA_OK) {
+    if (ensure_file(writer, NULL) != EA_OK) {
         return;
     }
     uint64_t next = startup_ceiling(writer->max_token, clock_wall(writer->clock));
-    if (writer->ceiling > writer->header.ceiling && syncer_done(writer->syncer) >= writer->ceiling_ask) {
+    if (writer->ceiling > writer->header.ceiling &&
+        syncer_completed(writer->syncer) >= writer->ceiling_ticket) {
         writer->header.ceiling = writer->ceiling;
     }
     if (next > writer->ceiling && next - writer->ceiling > CEILING_STEP_US / 2) {
         raise_ceiling(writer, next);
     } else if (writer->dirty && writer->syncer != NULL) {
-        (void)syncer_ask(writer->syncer);
+        (void)syncer_request(writer->syncer);
         writer->dirty = false;
     } else if (writer->dirty) {
         writer->dirty = database_sync(writer->db, NULL) != EA_OK;
@@ -359,15 +362,15 @@ static void catch_up(struct writer *writer)
 /* What the file says while everything in it can be relied on. */
 static struct database_header trusted_header(const struct writer *writer)
 {
-    struct database_header header = present_header(writer);
+    struct database_header header = current_header(writer);
     memcpy(header.boot_id, writer->boot_id, BOOT_ID_BYTES);
     header.power = writer->power;
     return header;
 }
 
-static void settle(struct writer *writer)
+static void end_quarantine(struct writer *writer)
 {
-    struct transaction t = {.header = trusted_header(writer), .with_header = true};
+    struct writer_transaction t = {.header = trusted_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     writer->quarantined = false;
     if (commit(writer, &t, &error) != EA_OK) {
@@ -377,20 +380,20 @@ static void settle(struct writer *writer)
 }
 
 /* Waits for work; false when there is none and none will come. */
-static bool take_work(struct writer *writer, struct batch **batches, bool *settling)
+static bool wait_for_work(struct writer *writer, struct write_batch **batches, bool *ends_quarantine)
 {
     uv_mutex_lock(&writer->lock);
     int timed_out = 0;
-    while (writer->first == NULL && !writer->settling && !writer->stopping && timed_out == 0) {
+    while (writer->first == NULL && !writer->ends_quarantine && !writer->stopping && timed_out == 0) {
         timed_out =
-            uv_cond_timedwait(&writer->wake, &writer->lock, writer->dirty ? SYNC_AFTER_NS : LOOK_AFTER_NS);
+            uv_cond_timedwait(&writer->wake, &writer->lock, writer->dirty ? SYNC_AFTER_NS : CEILING_CHECK_NS);
     }
     *batches = writer->first;
-    *settling = writer->settling;
+    *ends_quarantine = writer->ends_quarantine;
     writer->first = NULL;
     writer->end = &writer->first;
-    writer->settling = false;
-    bool more = *batches != NULL || *settling || !writer->stopping;
+    writer->ends_quarantine = false;
+    bool more = *batches != NULL || *ends_quarantine || !writer->stopping;
     uv_mutex_unlock(&writer->lock);
     return more;
 }
@@ -398,19 +401,19 @@ static bool take_work(struct writer *writer, struct batch **batches, bool *settl
 static void run(void *arg)
 {
     struct writer *writer = arg;
-    struct batch *batches;
-    bool settling;
+    struct write_batch *batches;
+    bool ends_quarantine;
     uint64_t synced_ns = uv_hrtime();
-    while (take_work(writer, &batches, &settling)) {
-        if (settling) {
-            settle(writer);
+    while (wait_for_work(writer, &batches, &ends_quarantine)) {
+        if (ends_quarantine) {
+            end_quarantine(writer);
         }
         if (batches != NULL) {
             write_batches(writer, batches);
         }
         uint64_t now_ns = uv_hrtime();
         if (now_ns - synced_ns >= SYNC_AFTER_NS) {
-            catch_up(writer);
+            run_maintenance(writer);
             synced_ns = now_ns;
         }
     }
@@ -420,10 +423,10 @@ static void run(void *arg)
  * Closed in order: the file says so, twice, since LMDB keeps the last two states of a file: so both are the
  * same, and damage to one meta page cannot bring an older one back.
  */
-static void close_in_order(struct writer *writer)
+static void write_clean_header(struct writer *writer)
 {
-    struct transaction t = {.header = writer->quarantined ? present_header(writer) : trusted_header(writer),
-                            .with_header = true};
+    struct writer_transaction t = {
+        .header = writer->quarantined ? current_header(writer) : trusted_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     t.header.clean = !writer->quarantined;
     t.header.ceiling = writer->max_token; /* the next run goes on from here */
@@ -484,7 +487,7 @@ out:
     return error_set(error, EA_IO, "cannot start the writing thread: %s", uv_strerror(failed));
 }
 
-void writer_post(struct writer *writer, struct batch *batch)
+void writer_post(struct writer *writer, struct write_batch *batch)
 {
     batch->next = NULL;
     uv_mutex_lock(&writer->lock);
@@ -497,10 +500,10 @@ void writer_post(struct writer *writer, struct batch *batch)
     }
 }
 
-void writer_settle(struct writer *writer)
+void writer_end_quarantine(struct writer *writer)
 {
     uv_mutex_lock(&writer->lock);
-    writer->settling = true;
+    writer->ends_quarantine = true;
     uv_mutex_unlock(&writer->lock);
     uv_cond_signal(&writer->wake);
 }
@@ -516,17 +519,17 @@ void writer_stop(struct writer *writer)
     writer->syncer = NULL;
 }
 
-enum err writer_write(struct writer *writer, struct batch *batch, struct error *error)
+enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error)
 {
     batch->next = NULL;
-    struct transaction t = transaction_of(writer, batch);
+    struct writer_transaction t = transaction_of(writer, batch);
     return commit(writer, &t, error);
 }
 
 void writer_free(struct writer *writer, bool complete)
 {
     if (complete) {
-        close_in_order(writer);
+        write_clean_header(writer);
     }
     database_free(writer->db);
     uv_cond_destroy(&writer->wake);

@@ -18,9 +18,9 @@
 struct embedded_worker;
 struct writer;
 
-struct batch {
+struct write_batch {
     struct loop_message message;    /* its delivery; set `deliver` once */
-    struct batch *next;             /* the writer's */
+    struct write_batch *next;       /* the writer's */
     struct embedded_worker *worker; /* whose it is; the writer does not look at it */
     struct loop *loop;              /* where it goes back to */
     uint64_t sequence;              /* the lane's batches are numbered */
@@ -34,45 +34,45 @@ struct batch {
 };
 
 /* Empty. `deliver` is called on `loop` when the writer hands it back. */
-void batch_init(struct batch *batch, struct loop *loop,
+void batch_init(struct write_batch *batch, struct loop *loop,
                 void (*deliver)(struct loop *loop, struct loop_message *message));
-void batch_fini(struct batch *batch);
+void batch_fini(struct write_batch *batch);
 
 /* Forgets the changes; the waiting ones must have been taken off. */
-void batch_clear(struct batch *batch);
+void batch_clear(struct write_batch *batch);
 
-/* `begins`: the tenure is new, not only its term longer. */
-void batch_keep(struct batch *batch, const struct book_record *record, bool begins);
-void batch_drop(struct batch *batch, struct str kind, struct str election);
+/* `is_grant`: the tenure is new, not only its term longer. */
+void batch_put_lease(struct write_batch *batch, const struct stored_lease *record, bool is_grant);
+void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election);
 
 /* What goes to the file of memories. */
-void batch_remember(struct batch *batch, const struct memory_line *line);
+void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
 
 /* Its requests have failed, so a retry may succeed without writing its checkpoints. */
-void batch_waive_checkpoints(struct batch *batch);
+void batch_make_checkpoints_optional(struct write_batch *batch);
 
 /* Puts the changes of `earlier` before those of `batch`, and clears it. */
-void batch_prepend(struct batch *batch, struct batch *earlier);
+void batch_prepend(struct write_batch *batch, struct write_batch *earlier);
 
 /* Visits the tenures that begin in this batch. */
-void batch_each_begun(const struct batch *batch, void (*visit)(void *arg, const struct book_record *record),
-                      void *arg);
+void batch_for_each_grant(const struct write_batch *batch,
+                          void (*visit)(void *arg, const struct stored_lease *record), void *arg);
 
 /* Takes over the database and the header. `startup` keeps the lock and has to live longer. */
 enum err writer_start(struct writer **out, struct startup *startup, struct error *error) EA_MUST_CHECK;
 
 /* Any thread. */
-void writer_post(struct writer *writer, struct batch *batch);
+void writer_post(struct writer *writer, struct write_batch *batch);
 
 /* The quarantine is over: a restart needs none any more. Any thread. */
-void writer_settle(struct writer *writer);
+void writer_end_quarantine(struct writer *writer);
 
 /* Writes what was posted and ends the thread. Batches still out are the caller's again, with their outcomes.
  */
 void writer_stop(struct writer *writer);
 
 /* After writer_stop(), on the caller's thread. */
-enum err writer_write(struct writer *writer, struct batch *batch, struct error *error) EA_MUST_CHECK;
+enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error) EA_MUST_CHECK;
 
 /* After writer_stop(). `complete`: everything decided is in the file, which is marked as closed in order. */
 void writer_free(struct writer *writer, bool complete);

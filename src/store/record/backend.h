@@ -106,12 +106,12 @@ struct cas_store {
     size_t n_stored;  /* entries whose record exists */
     uint64_t order;
     uint64_t generation;
-    struct mono share_from;           /* limits how often campaigns cause share_candidate() */
-    _Atomic int64_t holdoff_until_us; /* the latest end that a rejected request was given */
-    char trouble[STORE_REASON_BYTES]; /* the last failure that was logged */
+    struct mono share_from;                /* limits how often campaigns cause share_candidate() */
+    _Atomic int64_t holdoff_until_us;      /* the latest end that a rejected request was given */
+    char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged */
 
     uv_mutex_t lock; /* guards what follows */
-    struct kind *kinds;
+    struct cas_kind_count *kinds;
     struct store_status status;
 };
 

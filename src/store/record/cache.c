@@ -8,14 +8,14 @@
 #include "core/checkpoint_page.h"
 #include "store/record/internal.h"
 
-static struct entry *entry_of(struct map_node *node)
+static struct cas_entry *entry_of(struct map_node *node)
 {
-    return CONTAINER_OF(node, struct entry, node);
+    return CONTAINER_OF(node, struct cas_entry, node);
 }
 
 /* --- finding --- */
 
-static struct entry *find(const struct cas_store *store, const char *key)
+static struct cas_entry *find_entry(const struct cas_store *store, const char *key)
 {
     uint64_t hash = str_hash(str_of(key), store->seed);
     for (struct map_node *node = map_first(&store->entries, hash); node != NULL;
@@ -35,7 +35,7 @@ static void on_view_event(void *arg, const struct election_event *event)
     }
 }
 
-static void on_view_lagged(void *arg, const struct view *view)
+static void on_view_lagged(void *arg, const struct cas_view *view)
 {
     struct cas_store *store = arg;
     if (store->options.on_lagged != NULL) {
@@ -43,9 +43,9 @@ static void on_view_lagged(void *arg, const struct view *view)
     }
 }
 
-static struct entry *add(struct cas_store *store, const struct election_id *id, const char *key)
+static struct cas_entry *add_entry(struct cas_store *store, const struct election_id *id, const char *key)
 {
-    struct entry *entry = entry_new(store, id, key);
+    struct cas_entry *entry = entry_new(store, id, key);
     entry->view.on_event = on_view_event;
     entry->view.on_lagged = on_view_lagged;
     entry->view.arg = store;
@@ -53,23 +53,23 @@ static struct entry *add(struct cas_store *store, const struct election_id *id, 
     return entry;
 }
 
-struct entry *cas_cache_entry(struct cas_store *store, struct str kind, struct str election)
+struct cas_entry *cas_cache_entry(struct cas_store *store, struct str kind, struct str election)
 {
     buf_clear(&store->key);
     store->backend->key(kind, election, &store->key);
     buf_add(&store->key, "", 1);
     const char *key = store->key.p;
-    struct entry *entry = find(store, key);
+    struct cas_entry *entry = find_entry(store, key);
     if (entry == NULL) {
         struct election_id id = {.kind_bytes = kind.n, .election_bytes = election.n};
         memcpy(id.kind, kind.p, kind.n);
         memcpy(id.election, election.p, election.n);
-        entry = add(store, &id, key);
+        entry = add_entry(store, &id, key);
     }
     return entry;
 }
 
-void cas_cache_forget(struct entry *entry)
+void cas_cache_forget(struct cas_entry *entry)
 {
     map_remove(&entry->store->entries, &entry->node);
     entry_free(entry);
@@ -77,9 +77,9 @@ void cas_cache_forget(struct entry *entry)
 
 /* --- counting --- */
 
-static struct kind *kind_of(struct cas_store *store, struct str name)
+static struct cas_kind_count *kind_of(struct cas_store *store, struct str name)
 {
-    struct kind *kind = store->kinds; /* only this thread changes the list */
+    struct cas_kind_count *kind = store->kinds; /* only this thread changes the list */
     while (kind != NULL && !str_eq(kind->name, name)) {
         kind = kind->next;
     }
@@ -94,16 +94,16 @@ static struct kind *kind_of(struct cas_store *store, struct str name)
     return kind;
 }
 
-void cas_cache_led(struct entry *entry, bool led)
+void cas_cache_count_lease(struct cas_entry *entry, bool has_leader)
 {
-    if (entry->counted != led) {
+    if (entry->counted != has_leader) {
         if (entry->kind == NULL) {
             entry->kind = kind_of(entry->store, view_kind(&entry->view));
         }
         uv_mutex_lock(&entry->store->lock);
-        entry->kind->led += led ? 1 : UINT64_MAX; /* minus one */
+        entry->kind->n_active += has_leader ? 1 : UINT64_MAX; /* minus one */
         uv_mutex_unlock(&entry->store->lock);
-        entry->counted = led;
+        entry->counted = has_leader;
     }
 }
 
@@ -111,9 +111,9 @@ void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint6
 {
     struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
     uv_mutex_lock(&store->lock);
-    for (const struct kind *kind = store->kinds; kind != NULL; kind = kind->next) {
-        if (kind->led > 0) {
-            row(arg, kind->name, kind->led);
+    for (const struct cas_kind_count *kind = store->kinds; kind != NULL; kind = kind->next) {
+        if (kind->n_active > 0) {
+            row(arg, kind->name, kind->n_active);
         }
     }
     uv_mutex_unlock(&store->lock);
@@ -121,36 +121,37 @@ void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint6
 
 /* --- lists --- */
 
-struct listing {
+struct cache_listing {
     const struct election_request *request;
     struct mono now;
-    const struct view **found;
+    const struct cas_view **found;
     size_t n;
-    size_t room;
+    size_t capacity;
 };
 
 static void list_entry(struct map_node *node, void *arg)
 {
-    struct listing *listing = arg;
-    const struct view *view = &entry_of(node)->view;
-    if (!view_is_led(view, listing->now) || !str_eq(view_kind(view), listing->request->kind) ||
+    struct cache_listing *listing = arg;
+    const struct cas_view *view = &entry_of(node)->view;
+    if (!view_has_active_lease(view, listing->now) || !str_eq(view_kind(view), listing->request->kind) ||
         str_cmp(view_election(view), listing->request->after) <= 0) {
         return;
     }
-    if (listing->n == listing->room) {
-        listing->room = listing->room == 0 ? 64 : 2 * listing->room;
-        listing->found = mem_realloc(listing->found, listing->room * sizeof(const struct view *));
+    if (listing->n == listing->capacity) {
+        listing->capacity = listing->capacity == 0 ? 64 : 2 * listing->capacity;
+        listing->found = mem_realloc(listing->found, listing->capacity * sizeof(const struct cas_view *));
     }
     listing->found[listing->n++] = view;
 }
 
 static int by_name(const void *a, const void *b)
 {
-    return str_cmp(view_election(*(const struct view *const *)a),
-                   view_election(*(const struct view *const *)b));
+    return str_cmp(view_election(*(const struct cas_view *const *)a),
+                   view_election(*(const struct cas_view *const *)b));
 }
 
-static void each(struct cas_store *store, void (*visit)(struct map_node *node, void *arg), void *arg)
+static void for_each_entry(struct cas_store *store, void (*visit)(struct map_node *node, void *arg),
+                           void *arg)
 {
     uint64_t cursor = 0;
     do {
@@ -160,39 +161,40 @@ static void each(struct cas_store *store, void (*visit)(struct map_node *node, v
 
 static void list_checkpoint(struct map_node *node, void *page)
 {
-    const struct entry *entry = entry_of(node);
-    const struct view *view = &entry->view;
-    bool led = view_is_led(view, loop_now(entry->store->loop));
-    if (view->record.checkpoint.n > 0 && (led || view_exists(view))) {
-        checkpoint_page_add(page, &(struct election_leader){.kind = view_kind(view),
-                                                            .election = view_election(view),
-                                                            .leader = led ? view_leader(view) : STR(""),
-                                                            .checkpoint = view->record.checkpoint});
+    const struct cas_entry *entry = entry_of(node);
+    const struct cas_view *view = &entry->view;
+    bool has_leader = view_has_active_lease(view, loop_now(entry->store->loop));
+    if (view->record.checkpoint.n > 0 && (has_leader || view_exists(view))) {
+        checkpoint_page_add(page,
+                            &(struct election_leader){.kind = view_kind(view),
+                                                      .election = view_election(view),
+                                                      .leader = has_leader ? view_leader(view) : STR(""),
+                                                      .checkpoint = view->record.checkpoint});
     }
 }
 
-static void list_checkpoints(struct cas_store *store, struct job *job)
+static void list_checkpoints(struct cas_store *store, struct cas_job *job)
 {
     struct checkpoint_page page;
     election_request_clear(job->request, EA_OK, STR(""));
     checkpoint_page_init(&page, job->request);
-    each(store, list_checkpoint, &page);
+    for_each_entry(store, list_checkpoint, &page);
     checkpoint_page_finish(&page);
-    cas_answer(job);
+    cas_complete(job);
 }
 
-void cas_cache_list(struct cas_store *store, struct job *job)
+void cas_cache_list(struct cas_store *store, struct cas_job *job)
 {
     struct election_request *request = job->request;
-    struct listing listing = {.request = request, .now = loop_now(store->loop)};
+    struct cache_listing listing = {.request = request, .now = loop_now(store->loop)};
     struct store_status status;
     if (!mono_before(listing.now, request->deadline)) {
-        cas_refuse(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
+        cas_reject(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
         return;
     }
     if (!store->current || store->loading.us != MONO_NEVER.us) {
         store_status(&store->store, &status);
-        cas_refuse(job, EA_UNAVAILABLE,
+        cas_reject(job, EA_UNAVAILABLE,
                    status.reason[0] != '\0' ? str_of(status.reason)
                                             : STR("elections are being reloaded; retry later"));
         return;
@@ -201,16 +203,16 @@ void cas_cache_list(struct cas_store *store, struct job *job)
         list_checkpoints(store, job);
         return;
     }
-    each(store, list_entry, &listing);
+    for_each_entry(store, list_entry, &listing);
     if (listing.n > 1) {
-        qsort(listing.found, listing.n, sizeof(const struct view *), by_name);
+        qsort(listing.found, listing.n, sizeof(const struct cas_view *), by_name);
     }
     size_t n = listing.n < request->page_size ? listing.n : request->page_size;
     election_request_clear(request, EA_OK, STR(""));
     request->list = (struct election_list){.n = n, .more = listing.n > n};
     request->list.leaders = arena_zalloc(request->arena, (n + 1) * sizeof request->list.leaders[0]);
     for (size_t i = 0; i < n; i++) {
-        const struct view *view = listing.found[i];
+        const struct cas_view *view = listing.found[i];
         request->list.leaders[i] = (struct election_leader){
             .election = arena_str(request->arena, view_election(view)),
             .leader = arena_str(request->arena, view_leader(view)),
@@ -219,7 +221,7 @@ void cas_cache_list(struct cas_store *store, struct job *job)
         };
     }
     mem_free(listing.found);
-    cas_answer(job);
+    cas_complete(job);
 }
 
 /* --- the change feed --- */
@@ -227,32 +229,32 @@ void cas_cache_list(struct cas_store *store, struct job *job)
 void cas_cache_see(struct cas_store *store, const char *key, const struct election_id *id,
                    const struct cas_record *record)
 {
-    struct entry *entry = find(store, key);
+    struct cas_entry *entry = find_entry(store, key);
     if (entry == NULL && id == NULL) {
         return;
     }
-    entry = entry != NULL ? entry : add(store, id, key);
+    entry = entry != NULL ? entry : add_entry(store, id, key);
     entry->generation = store->generation;
     (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
-    entry->working = true;           /* event callbacks may submit requests for this election */
+    entry->is_processing = true;     /* event callbacks may submit requests for this election */
     if (!store->synced || store->loading.us == MONO_NEVER.us) {
-        view_see(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
-    } else if (view_see_answer(&entry->view, record, store->loading, loop_now(store->loop),
-                               loop_wall(store->loop))) {
+        view_update(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
+    } else if (view_update_from_response(&entry->view, record, store->loading, loop_now(store->loop),
+                                         loop_wall(store->loop))) {
         store->backend->on_rollback(store);
     }
-    entry->working = false;
-    entry_work(entry);
+    entry->is_processing = false;
+    entry_process(entry);
 }
 
 void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid)
 {
-    struct entry *entry = find(store, key);
+    struct cas_entry *entry = find_entry(store, key);
     if (entry != NULL) {
-        entry->working = true;
-        view_see_gone(&entry->view, uid, loop_now(store->loop), loop_wall(store->loop));
-        entry->working = false;
-        entry_work(entry);
+        entry->is_processing = true;
+        view_record_deleted(&entry->view, uid, loop_now(store->loop), loop_wall(store->loop));
+        entry->is_processing = false;
+        entry_process(entry);
     }
 }
 
@@ -262,12 +264,12 @@ void cas_cache_load_begin(struct cas_store *store)
     store->generation++;
 }
 
-static void doubt(struct map_node *node, void *arg)
+static void recheck_if_omitted(struct map_node *node, void *arg)
 {
-    struct entry *entry = entry_of(node);
+    struct cas_entry *entry = entry_of(node);
     if (entry->generation != entry->store->generation) {
-        entry->doubt = entry->doubt || view_exists(&entry->view);
-        /* Not entry_work(): its callbacks could change the map during the scan. */
+        entry->needs_read = entry->needs_read || view_exists(&entry->view);
+        /* Not entry_process(): its callbacks could change the map during the scan. */
         loop_timer_start(entry->store->loop, &entry->timer, mono_add_ms(loop_now(entry->store->loop), -1));
     }
 }
@@ -276,7 +278,7 @@ void cas_cache_load_end(struct cas_store *store)
 {
     store->synced = true;
     store->loading = MONO_NEVER;
-    each(store, doubt, NULL);
+    for_each_entry(store, recheck_if_omitted, NULL);
 }
 
 static void begin_epoch(struct map_node *node, void *arg)
@@ -287,7 +289,7 @@ static void begin_epoch(struct map_node *node, void *arg)
 void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch)
 {
     store->epoch = epoch;
-    each(store, begin_epoch, NULL);
+    for_each_entry(store, begin_epoch, NULL);
 }
 
 /* --- closing --- */
@@ -304,13 +306,13 @@ static void free_entry(struct map_node *node, void *arg)
 
 void cas_cache_close(struct cas_store *store)
 {
-    each(store, close_entry, NULL);
+    for_each_entry(store, close_entry, NULL);
     while (store->entries.nodes > 0) {
-        each(store, free_entry, NULL);
+        for_each_entry(store, free_entry, NULL);
     }
     map_fini(&store->entries);
     while (store->kinds != NULL) {
-        struct kind *kind = store->kinds;
+        struct cas_kind_count *kind = store->kinds;
         store->kinds = kind->next;
         mem_free((void *)kind->name.p);
         mem_free(kind);

@@ -11,7 +11,7 @@
 #define REPORT_DELAY_US 1000000
 
 /* A candidate in transit to lane 0. */
-struct transit {
+struct candidate_message {
     struct loop_message message;
     struct cas_store *store;
     struct cas_candidate candidate;
@@ -27,17 +27,17 @@ static struct cas_candidate candidate_of(const struct election_request *campaign
                                   .term_ms = campaign->term_ms};
 }
 
-static void remember(struct entry *entry, const struct cas_candidate *candidate)
+static void record_candidate(struct cas_entry *entry, const struct cas_candidate *candidate)
 {
     struct loop *loop = entry->store->loop;
-    struct view *view = &entry->view;
-    if (!view_is_led(view, loop_now(loop)) || !str_eq(view_leader(view), candidate->name)) {
+    struct cas_view *view = &entry->view;
+    if (!view_has_active_lease(view, loop_now(loop)) || !str_eq(view_leader(view), candidate->name)) {
         cas_history_update(&view->history, candidate->name, candidate->priority, candidate->term_ms,
                            candidate->age_us, loop_now(loop), loop_wall(loop));
     }
 }
 
-static bool share(struct entry *entry, const struct cas_candidate *candidate)
+static bool share_if_due(struct cas_entry *entry, const struct cas_candidate *candidate)
 {
     struct cas_store *store = entry->store;
     bool due = store->backend->share_candidate != NULL &&
@@ -49,22 +49,22 @@ static bool share(struct entry *entry, const struct cas_candidate *candidate)
     return due;
 }
 
-void cas_candidate_lost(struct entry *entry, const struct election_request *campaign)
+void cas_candidate_lost(struct cas_entry *entry, const struct election_request *campaign)
 {
     struct cas_store *store = entry->store;
     struct mono now = loop_now(store->loop);
     struct cas_candidate candidate = candidate_of(campaign);
-    remember(entry, &candidate);
-    if (!mono_before(now, store->share_from) && share(entry, &candidate)) {
+    record_candidate(entry, &candidate);
+    if (!mono_before(now, store->share_from) && share_if_due(entry, &candidate)) {
         store->share_from =
             mono_add_us(mono_max(store->share_from, mono_add_ms(now, -SHARE_BURST_MS)), SHARE_COST_US);
     }
 }
 
 /* The entry is dropped in the next loop iteration if the election has no record and no request. */
-static struct entry *entry_for(struct cas_store *store, const struct cas_candidate *candidate)
+static struct cas_entry *entry_for(struct cas_store *store, const struct cas_candidate *candidate)
 {
-    struct entry *entry = cas_cache_entry(store, candidate->kind, candidate->election);
+    struct cas_entry *entry = cas_cache_entry(store, candidate->kind, candidate->election);
     if (!view_exists(&entry->view) && !wheel_started(&entry->timer.entry)) {
         loop_timer_start(store->loop, &entry->timer, loop_now(store->loop));
     }
@@ -76,20 +76,20 @@ void cas_candidate_see(struct cas_store *store, const struct cas_candidate *cand
     if (store->synced && !store->closing) {
         struct cas_candidate report = *candidate;
         report.age_us += REPORT_DELAY_US;
-        remember(entry_for(store, candidate), &report);
+        record_candidate(entry_for(store, candidate), &report);
     }
 }
 
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct transit *transit = CONTAINER_OF(message, struct transit, message);
-    struct cas_store *store = transit->store;
+    struct candidate_message *report = CONTAINER_OF(message, struct candidate_message, message);
+    struct cas_store *store = report->store;
     if (store->synced && !store->closing) {
-        struct entry *entry = entry_for(store, &transit->candidate);
-        remember(entry, &transit->candidate);
-        (void)share(entry, &transit->candidate);
+        struct cas_entry *entry = entry_for(store, &report->candidate);
+        record_candidate(entry, &report->candidate);
+        (void)share_if_due(entry, &report->candidate);
     }
-    mem_free(transit);
+    mem_free(report);
     store->open--;
 }
 
@@ -102,44 +102,44 @@ static struct str append(char **end, struct str text)
 
 void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign)
 {
-    struct transit *transit =
-        mem_zalloc(sizeof *transit + campaign->kind.n + campaign->election.n + campaign->candidate.n);
-    char *end = transit->names;
-    transit->store = CONTAINER_OF(base, struct cas_store, store);
-    transit->candidate = candidate_of(campaign);
-    transit->candidate.kind = append(&end, campaign->kind);
-    transit->candidate.election = append(&end, campaign->election);
-    transit->candidate.name = append(&end, campaign->candidate);
-    transit->message.deliver = deliver;
-    transit->store->open++;
-    loop_post(transit->store->loop, &transit->message);
+    struct candidate_message *report =
+        mem_zalloc(sizeof *report + campaign->kind.n + campaign->election.n + campaign->candidate.n);
+    char *end = report->names;
+    report->store = CONTAINER_OF(base, struct cas_store, store);
+    report->candidate = candidate_of(campaign);
+    report->candidate.kind = append(&end, campaign->kind);
+    report->candidate.election = append(&end, campaign->election);
+    report->candidate.name = append(&end, campaign->candidate);
+    report->message.deliver = deliver;
+    report->store->open++;
+    loop_post(report->store->loop, &report->message);
 }
 
 /* The hold-off depends on the requested term, so it ends first for the candidate with the shortest. */
-static void explain_vacancy(const struct view *view, struct election_request *request, struct mono now)
+static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
 {
     const struct election_request campaign = {.op = OP_CAMPAIGN,
                                               .term_ms = cas_history_shortest_term(&view->history)};
     struct mono until = holdoff_until(view, &campaign, now);
     if (mono_before(now, until)) {
         election_request_block(request, BLOCK_HOLD_OFF, until);
-    } else if (mono_before(now, view_locked(view))) {
-        election_request_block(request, BLOCK_LOCK_DELAY, view_locked(view));
+    } else if (mono_before(now, view_lock_delay_end(view))) {
+        election_request_block(request, BLOCK_LOCK_DELAY, view_lock_delay_end(view));
     }
 }
 
-void cas_info_complete(struct entry *entry, struct election_request *request)
+void cas_info_complete(struct cas_entry *entry, struct election_request *request)
 {
-    struct view *view = &entry->view;
+    struct cas_view *view = &entry->view;
     struct mono now = loop_now(entry->store->loop);
-    bool led = request->err == EA_OK;
+    bool has_leader = request->err == EA_OK;
     struct election_candidate leader = {.name = arena_str(request->arena, view_leader(view)),
                                         .priority = view->priority,
                                         .last_seen = view->renewed_at,
                                         .leading = true};
-    cas_history_show(&view->history, led ? &leader : NULL, view->seen, now, request);
+    cas_history_show(&view->history, has_leader ? &leader : NULL, view->seen, now, request);
     request->info.options = view->options;
-    if (!led) {
+    if (!has_leader) {
         explain_vacancy(view, request, now);
     }
     if (request->err == EA_NOT_FOUND && (request->info.n_candidates > 0 || request->info.n_events > 0 ||

@@ -9,9 +9,9 @@
 
 #define CLOSE_PAUSE_NS 200000
 
-#define ASSUMED_TERM_MS 30000 /* until a request has specified one */
-#define TERM_KEPT_MS    60000
-#define USUAL_LIMIT_MS  3000 /* of a request whose client has set no deadline */
+#define ASSUMED_TERM_MS    30000 /* until a request has specified one */
+#define TERM_KEPT_MS       60000
+#define DEFAULT_TIMEOUT_MS 3000 /* of a request whose client has set no deadline */
 
 static void copy_to_arena(struct arena *arena, struct str *slice)
 {
@@ -20,9 +20,9 @@ static void copy_to_arena(struct arena *arena, struct str *slice)
 
 /* --- the way of a request --- */
 
-static void deliver_answer(struct loop *loop, struct loop_message *message)
+static void deliver_result(struct loop *loop, struct loop_message *message)
 {
-    struct job *job = CONTAINER_OF(message, struct job, message);
+    struct cas_job *job = CONTAINER_OF(message, struct cas_job, message);
     struct election_request *request = job->request;
     struct cas_store *store = job->store;
     mem_free(job);
@@ -31,7 +31,7 @@ static void deliver_answer(struct loop *loop, struct loop_message *message)
                               memory_order_release); /* the last that is touched of the store */
 }
 
-void cas_answer(struct job *job)
+void cas_complete(struct cas_job *job)
 {
     struct election_request *request = job->request;
     assert(job->link == NULL);
@@ -44,21 +44,21 @@ void cas_answer(struct job *job)
     copy_to_arena(request->arena, &request->lease.metadata);
     copy_to_arena(request->arena, &request->info.checkpoint);
     copy_to_arena(request->arena, &request->reason);
-    job->message.deliver = deliver_answer;
+    job->message.deliver = deliver_result;
     if (request->worker == 0) {
-        deliver_answer(job->store->loop, &job->message);
+        deliver_result(job->store->loop, &job->message);
     } else {
         loop_post(job->store->workers[request->worker], &job->message);
     }
 }
 
-void cas_refuse(struct job *job, enum err err, struct str reason)
+void cas_reject(struct cas_job *job, enum err err, struct str reason)
 {
     election_request_clear(job->request, err, reason);
-    cas_answer(job);
+    cas_complete(job);
 }
 
-static void note_term(struct cas_store *store, const struct election_request *request)
+static void track_shortest_term(struct cas_store *store, const struct election_request *request)
 {
     struct mono now = loop_now(store->loop);
     bool has_term = request->op == OP_CAMPAIGN || request->op == OP_RENEW;
@@ -70,42 +70,42 @@ static void note_term(struct cas_store *store, const struct election_request *re
 }
 
 /* R8. A request can wait for a poll and a batch before its own round trip. */
-static void allow_for_slowness(const struct cas_store *store, struct election_request *request)
+static void extend_deadline_if_slow(const struct cas_store *store, struct election_request *request)
 {
     if (store->slow_ms > 0 &&
-        !mono_before(request->deadline, mono_add_ms(request->start, USUAL_LIMIT_MS - 100)) &&
-        !mono_before(mono_add_ms(request->start, USUAL_LIMIT_MS), request->deadline)) {
-        int64_t share_ms = (request->term_ms > 0 ? request->term_ms : store->term_ms) / 3;
-        int64_t ms = 4 * store->slow_ms < share_ms ? 4 * store->slow_ms : share_ms;
+        !mono_before(request->deadline, mono_add_ms(request->start, DEFAULT_TIMEOUT_MS - 100)) &&
+        !mono_before(mono_add_ms(request->start, DEFAULT_TIMEOUT_MS), request->deadline)) {
+        int64_t max_ms = (request->term_ms > 0 ? request->term_ms : store->term_ms) / 3;
+        int64_t ms = 4 * store->slow_ms < max_ms ? 4 * store->slow_ms : max_ms;
         request->deadline = mono_max(request->deadline, mono_add_ms(request->start, ms));
     }
 }
 
-static void take(struct job *job)
+static void dispatch(struct cas_job *job)
 {
     struct cas_store *store = job->store;
     struct election_request *request = job->request;
     struct store_status status;
-    note_term(store, request);
-    allow_for_slowness(store, request);
+    track_shortest_term(store, request);
+    extend_deadline_if_slow(store, request);
     if (store->closing) {
-        cas_refuse(job, EA_UNAVAILABLE, STR(CAS_CLOSING_TEXT));
+        cas_reject(job, EA_UNAVAILABLE, STR(CAS_CLOSING_TEXT));
     } else if (!store->synced) {
         store_status(&store->store, &status);
-        cas_refuse(job, EA_UNAVAILABLE, str_of(status.reason));
+        cas_reject(job, EA_UNAVAILABLE, str_of(status.reason));
     } else if (election_op_is_paged(request->op)) {
         cas_cache_list(store, job);
     } else {
         if (request->op == OP_INFO && store->backend->load_candidates != NULL) {
             store->backend->load_candidates(store, request->kind, request->election);
         }
-        entry_take(cas_cache_entry(store, request->kind, request->election), job);
+        entry_enqueue(cas_cache_entry(store, request->kind, request->election), job);
     }
 }
 
-static void deliver_question(struct loop *loop, struct loop_message *message)
+static void deliver_request(struct loop *loop, struct loop_message *message)
 {
-    take(CONTAINER_OF(message, struct job, message));
+    dispatch(CONTAINER_OF(message, struct cas_job, message));
 }
 
 void cas_submit(struct store *base, unsigned worker, struct election_request *request)
@@ -113,14 +113,14 @@ void cas_submit(struct store *base, unsigned worker, struct election_request *re
     struct cas_store *store = CONTAINER_OF(base, struct cas_store, store);
     election_request_assert_checked(request, store->options.n_workers, store->options.max_term_ms);
     assert(request->arena != NULL);
-    struct job *job = mem_zalloc(sizeof *job);
+    struct cas_job *job = mem_zalloc(sizeof *job);
     job->store = store;
     job->request = request;
     atomic_fetch_add_explicit(&store->open, 1, memory_order_relaxed);
     if (worker == 0) {
-        take(job);
+        dispatch(job);
     } else {
-        job->message.deliver = deliver_question;
+        job->message.deliver = deliver_request;
         loop_post(store->loop, &job->message);
     }
 }

@@ -4,20 +4,20 @@
  * H2. While a deadline confirmed here is running, no process can have expired that lease, so no lost write can have replaced it
  * without its leader's consent. The view stops showing the token once it has seen the lease end or a higher token.
  */
-static bool can_restore(const struct view *view, uint64_t token, struct mono now)
+static bool can_restore(const struct cas_view *view, uint64_t token, struct mono now)
 {
     return token == view->confirmed_token && mono_before(now, view->confirmed_until) &&
-           view_is_led(view, now) && view->token == token;
+           view_has_active_lease(view, now) && view->token == token;
 }
 
-bool holdoff_wants_write_back(const struct view *view, struct mono now)
+bool holdoff_wants_write_back(const struct cas_view *view, struct mono now)
 {
     const struct cas_record *record = &view->record;
     return view->epoch.follows_loss && view_exists(view) && record->inherited && record->invalid == NULL &&
            record->holder[0] != '\0' && can_restore(view, (uint64_t)record->token, now);
 }
 
-static bool is_allowed(const struct view *view, const struct election_request *request, struct mono now)
+static bool is_allowed(const struct cas_view *view, const struct election_request *request, struct mono now)
 {
     bool current = view_exists(view) && !view->record.inherited;
     if (current && view->record.settled) {
@@ -34,15 +34,16 @@ static bool is_allowed(const struct view *view, const struct election_request *r
     }
 }
 
-struct mono holdoff_until(const struct view *view, const struct election_request *request, struct mono now)
+struct mono holdoff_until(const struct cas_view *view, const struct election_request *request,
+                          struct mono now)
 {
     bool has_term = request->op == OP_CAMPAIGN || request->op == OP_HANDOVER || request->op == OP_RENEW;
     if (is_allowed(view, request, now)) {
         return now;
     }
     /* A lost lease expires unseen, so its lock delay follows the hold-off. */
-    bool locked = request->op == OP_CAMPAIGN && !request->named && view->record.inherited && !view->led &&
-                  view->lapsed.us == 0;
+    bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->named && view->record.inherited &&
+                           !view->has_leader && view->expired_at.us == 0;
     return mono_add_ms(view_holdoff_end(view, has_term ? request->term_ms : 0),
-                       locked ? view->options.lock_delay_ms : 0);
+                       is_lock_delayed ? view->options.lock_delay_ms : 0);
 }

@@ -3,7 +3,7 @@
  *
  *            ┌──────── a request, or an expiry, that needs a write ────────┐
  *            │                                                            ▼
- *   entry_work() ──── an answer that must be true now ──► LOOK ──► entry_work()
+ *   entry_process() ──── an answer that must be true now ──► LOOK ──► entry_process()
  *            │                                              ▲             ▲
  *            └────────────────► WRITE ──conflict, unknown───┘             │
  *                                 └───────────── written, refused ────────┘
@@ -19,31 +19,31 @@
 
 /* Time limit of calls that no request waits for, short because requests queue behind them; and the pause before the next
  * try. */
-#define OWN_MS   1000
-#define PAUSE_MS 1000
+#define BACKGROUND_TIMEOUT_MS 1000
+#define BACKGROUND_PAUSE_MS   1000
 
 /* Others may be first a few times. Then it is tried less and less often, as whoever is in the way may be no better. */
-#define CONFLICTS_AT_ONCE 3
-#define CONFLICT_US       INT64_C(20000)
+#define CONFLICTS_BEFORE_BACKOFF 3
+#define CONFLICT_BACKOFF_US      INT64_C(20000)
 
-#define TURN_MS   INT64_C(400)
-#define US_PER_MS INT64_C(1000)
+#define EXPIRY_GRACE_MS INT64_C(400)
+#define US_PER_MS       INT64_C(1000)
 
-static struct mono now_of(const struct entry *entry)
+static struct mono now_of(const struct cas_entry *entry)
 {
     return loop_now(entry->store->loop);
 }
 
-static struct wall wall_of(const struct entry *entry)
+static struct wall wall_of(const struct cas_entry *entry)
 {
     return loop_wall(entry->store->loop);
 }
 
 /* --- the queue --- */
 
-static void unqueue(struct job *job)
+static void dequeue(struct cas_job *job)
 {
-    struct entry *entry = job->entry;
+    struct cas_entry *entry = job->entry;
     loop_timer_stop(entry->store->loop, &job->deadline);
     *job->link = job->next;
     if (job->next != NULL) {
@@ -57,13 +57,13 @@ static void unqueue(struct job *job)
     }
 }
 
-static void refuse(struct job *job, struct str reason)
+static void reject(struct cas_job *job, struct str reason)
 {
-    unqueue(job);
-    cas_refuse(job, EA_UNAVAILABLE, reason);
+    dequeue(job);
+    cas_reject(job, EA_UNAVAILABLE, reason);
 }
 
-static void cancel_call(struct entry *entry)
+static void cancel_call(struct cas_entry *entry)
 {
     if (entry->call != CALL_NONE) {
         entry->store->backend->cancel(entry->store, &entry->io);
@@ -73,26 +73,27 @@ static void cancel_call(struct entry *entry)
 
 static void on_deadline(struct loop *loop, struct loop_timer *timer)
 {
-    struct job *job = CONTAINER_OF(timer, struct job, deadline);
-    struct entry *entry = job->entry;
+    struct cas_job *job = CONTAINER_OF(timer, struct cas_job, deadline);
+    struct cas_entry *entry = job->entry;
     const struct cas_backend *backend = entry->store->backend;
     if (entry->call == CALL_WRITE && entry->writer == job) {
         if (backend->enforces_deadlines) {
             return; /* the call has the same deadline, and knows more */
         }
         cancel_call(entry);
-        entry->unsure = true;
+        entry->outcome_unknown = true;
     }
-    bool contended = mono_before(now_of(entry), entry->backoff) || entry->conflicts > CONFLICTS_AT_ONCE;
-    refuse(job, str_of(contended ? backend->contention_text : backend->timeout_text));
-    entry_work(entry);
+    bool contended =
+        mono_before(now_of(entry), entry->backoff_until) || entry->conflicts > CONFLICTS_BEFORE_BACKOFF;
+    reject(job, str_of(contended ? backend->contention_text : backend->timeout_text));
+    entry_process(entry);
 }
 
-void entry_take(struct entry *entry, struct job *job)
+void entry_enqueue(struct cas_entry *entry, struct cas_job *job)
 {
     struct loop *loop = entry->store->loop;
     job->entry = entry;
-    job->came = ++entry->store->order;
+    job->arrival_order = ++entry->store->order;
     job->next = NULL;
     job->link = entry->end;
     *entry->end = job;
@@ -101,16 +102,17 @@ void entry_take(struct entry *entry, struct job *job)
     if (job->request->deadline.us != MONO_NEVER.us) {
         loop_timer_start(loop, &job->deadline, job->request->deadline);
     }
-    entry_work(entry);
+    entry_process(entry);
 }
 
 /* --- asking the back end --- */
 
-static void begin_call(struct entry *entry, enum entry_call what, const char *operation, struct mono deadline)
+static void begin_call(struct cas_entry *entry, enum entry_call type, const char *operation,
+                       struct mono deadline)
 {
     assert(entry->call == CALL_NONE);
-    entry->call = what;
-    entry->sent = ++entry->store->order;
+    entry->call = type;
+    entry->call_order = ++entry->store->order;
     entry->sent_at = now_of(entry);
     entry->operation = operation;
     entry->io = (struct cas_call){
@@ -121,13 +123,13 @@ static void begin_call(struct entry *entry, enum entry_call what, const char *op
     };
 }
 
-static void look(struct entry *entry, struct mono deadline)
+static void read_record(struct cas_entry *entry, struct mono deadline)
 {
-    begin_call(entry, CALL_LOOK, "get", deadline);
+    begin_call(entry, CALL_READ, "get", deadline);
     entry->store->backend->read(entry->store, &entry->io);
 }
 
-static void write_plan(struct entry *entry, struct job *writer, struct mono deadline)
+static void write_plan(struct cas_entry *entry, struct cas_job *writer, struct mono deadline)
 {
     struct cas_record record;
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
@@ -136,12 +138,12 @@ static void write_plan(struct entry *entry, struct job *writer, struct mono dead
     if (entry->plan.nonce == 0) { /* a repeated write (R4) keeps it */
         entry->plan.nonce = (uint32_t)rng_next(loop_rng(entry->store->loop)) | 1;
     }
-    plan_write(&entry->plan, &entry->view, &record);
+    plan_build_record(&entry->plan, &entry->view, &record);
     entry->store->backend->write(entry->store, &entry->io, &record);
     cas_record_fini(&record);
 }
 
-static void remove_record(struct entry *entry, struct mono deadline)
+static void remove_record(struct cas_entry *entry, struct mono deadline)
 {
     begin_call(entry, CALL_REMOVE, "delete", deadline);
     entry->store->backend->remove(entry->store, &entry->io, entry->view.record.version);
@@ -150,14 +152,15 @@ static void remove_record(struct entry *entry, struct mono deadline)
 /* --- answering --- */
 
 /* The back end was asked after the request came; and an end of a tenure by time was seen after it. */
-static bool is_fresh(const struct entry *entry, const struct job *job)
+static bool is_fresh(const struct cas_entry *entry, const struct cas_job *job)
 {
-    bool over = entry->view.led && !view_is_led(&entry->view, now_of(entry));
-    return entry->fresh > job->came && !(over && mono_before(entry->fresh_at, entry->view.expires));
+    bool expired = entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
+    return entry->refreshed_order > job->arrival_order &&
+           !(expired && mono_before(entry->refreshed_at, entry->view.expires));
 }
 
 /* What was decided without a write. */
-static void answer(struct entry *entry, struct job *job)
+static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
 {
     entry->conflicts = 0;
     struct election_request *request = job->request;
@@ -167,34 +170,34 @@ static void answer(struct entry *entry, struct job *job)
     } else if (request->op == OP_INFO && (request->err != EA_UNAVAILABLE || held_off)) {
         cas_info_complete(entry, request);
     }
-    unqueue(job);
-    cas_answer(job);
+    dequeue(job);
+    cas_complete(job);
 }
 
 /* The plan was carried out. */
-static void succeed(struct entry *entry)
+static void complete_write(struct cas_entry *entry)
 {
-    struct job *job = entry->writer;
-    plan_done(&entry->plan, &entry->view);
+    struct cas_job *job = entry->writer;
+    plan_apply(&entry->plan, &entry->view);
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
-    if (job == NULL || entry->plan.kind == PLAN_NOTE) {
+    if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
         return; /* what lost is answered by what the record says now */
     }
-    if (job->request->op == OP_CAMPAIGN && plan_is_there(&entry->plan, &entry->view.record)) {
+    if (job->request->op == OP_CAMPAIGN && plan_matches(&entry->plan, &entry->view.record)) {
         entry->view.priority = job->request->priority;
     }
-    plan_answer(&entry->plan, job->request);
-    unqueue(job);
-    cas_answer(job);
+    plan_fill_result(&entry->plan, job->request);
+    dequeue(job);
+    cas_complete(job);
 }
 
 /* --- what came of a call --- */
 
-static void tell_trouble(struct entry *entry, const char *reason)
+static void report_failure(struct cas_entry *entry, const char *reason)
 {
     struct cas_store *store = entry->store;
-    if (strcmp(store->trouble, reason) != 0) {
-        (void)snprintf(store->trouble, sizeof store->trouble, "%s", reason);
+    if (strcmp(store->last_failure, reason) != 0) {
+        (void)snprintf(store->last_failure, sizeof store->last_failure, "%s", reason);
         log_warning(store->store.ops->name, "store request failed", LOG_TEXT("why", reason));
     }
     if (store->backend->on_failure != NULL) {
@@ -202,221 +205,226 @@ static void tell_trouble(struct entry *entry, const char *reason)
     }
 }
 
-static void see(struct entry *entry, const struct cas_record *record)
+static void apply_response(struct cas_entry *entry, const struct cas_record *record)
 {
-    entry->fresh = entry->sent;
-    entry->fresh_at = entry->sent_at;
-    entry->store->trouble[0] = '\0';
+    entry->refreshed_order = entry->call_order;
+    entry->refreshed_at = entry->sent_at;
+    entry->store->last_failure[0] = '\0';
     if (record != NULL) {
-        if (view_see_answer(&entry->view, record, entry->sent_at, now_of(entry), wall_of(entry))) {
+        if (view_update_from_response(&entry->view, record, entry->sent_at, now_of(entry), wall_of(entry))) {
             entry->store->backend->on_rollback(entry->store);
         }
     } else {
-        view_see_gone(&entry->view, NULL, now_of(entry), wall_of(entry));
+        view_record_deleted(&entry->view, NULL, now_of(entry), wall_of(entry));
     }
 }
 
 /* Whether the write of unknown outcome was done shows in the record. */
-static void resolve(struct entry *entry, const struct cas_record *record)
+static void resolve_unknown_write(struct cas_entry *entry, const struct cas_record *record)
 {
-    const struct plan *plan = &entry->plan;
-    entry->unsure = false;
-    if (record == NULL || plan->kind == PLAN_SET || plan->kind == PLAN_NOTE || !plan_is_there(plan, record)) {
+    const struct cas_plan *plan = &entry->plan;
+    entry->outcome_unknown = false;
+    if (record == NULL || plan->kind == PLAN_SET || plan->kind == PLAN_SIDE_WRITE ||
+        !plan_matches(plan, record)) {
         entry->writer = NULL; /* decides again */
     } else if (entry->writer == NULL) {
-        plan_done(plan, &entry->view);
+        plan_apply(plan, &entry->view);
         /* A handover stays: its old leader may still be acting (E7). */
-        entry->undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
+        entry->needs_undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
     } else if (entry->store->backend->reads_are_durable) {
-        succeed(entry);
+        complete_write(entry);
     } else {
         write_plan(entry, entry->writer, entry->writer->request->deadline); /* R4 */
     }
 }
 
-static void rest_for_a_while(struct entry *entry, const struct cas_result *result)
+static void pause_background_work(struct cas_entry *entry, const struct cas_result *result)
 {
-    int64_t us =
-        result->retry_after_us > PAUSE_MS * US_PER_MS ? result->retry_after_us : PAUSE_MS * US_PER_MS;
-    entry->resume = mono_add_us(now_of(entry), us);
+    int64_t us = result->retry_after_us > BACKGROUND_PAUSE_MS * US_PER_MS ? result->retry_after_us
+                                                                          : BACKGROUND_PAUSE_MS * US_PER_MS;
+    entry->background_after = mono_add_us(now_of(entry), us);
 }
 
-static void looked(struct entry *entry, const struct cas_result *result)
+static void on_read_done(struct cas_entry *entry, const struct cas_result *result)
 {
     if (result->outcome == CAS_DONE) {
         const struct cas_record *record = result->record;
-        see(entry, record);
-        entry->doubt = false;
-        if (entry->unsure) {
-            resolve(entry, record);
+        apply_response(entry, record);
+        entry->needs_read = false;
+        if (entry->outcome_unknown) {
+            resolve_unknown_write(entry, record);
         }
         return;
     }
-    tell_trouble(entry, result->reason);
-    rest_for_a_while(entry, result);
+    report_failure(entry, result->reason);
+    pause_background_work(entry, result);
     if (entry->first != NULL && !mono_before(entry->io.deadline, entry->first->request->deadline)) {
-        refuse(entry->first, str_of(result->reason));
+        reject(entry->first, str_of(result->reason));
     }
-    if (entry->unsure && !mono_before(now_of(entry), entry->plan.expires)) {
-        entry->unsure = false; /* what may have been granted has ended by itself */
+    if (entry->outcome_unknown && !mono_before(now_of(entry), entry->plan.expires)) {
+        entry->outcome_unknown = false; /* what may have been granted has ended by itself */
     }
 }
 
-static void wrote(struct entry *entry, const struct cas_result *result)
+static void on_write_done(struct cas_entry *entry, const struct cas_result *result)
 {
     if (result->outcome == CAS_DONE) {
-        see(entry, result->record);
-        entry->undo = false;
+        apply_response(entry, result->record);
+        entry->needs_undo = false;
         entry->conflicts = 0;
-        succeed(entry);
+        complete_write(entry);
     } else if (result->outcome == CAS_UNKNOWN) {
-        entry->unsure = true;
+        entry->outcome_unknown = true;
     } else if (result->outcome == CAS_CONFLICT) {
         entry->writer = NULL;
-        entry->doubt = true; /* somebody was first */
-        entry->undo = false;
-        if (++entry->conflicts > CONFLICTS_AT_ONCE) {
-            unsigned doublings = entry->conflicts - CONFLICTS_AT_ONCE - 1;
-            int64_t us = CONFLICT_US << (doublings < 5 ? doublings : 5);
-            entry->backoff = mono_add_us(now_of(entry), rng_range(loop_rng(entry->store->loop), us / 2, us));
+        entry->needs_read = true; /* somebody was first */
+        entry->needs_undo = false;
+        if (++entry->conflicts > CONFLICTS_BEFORE_BACKOFF) {
+            unsigned doublings = entry->conflicts - CONFLICTS_BEFORE_BACKOFF - 1;
+            int64_t us = CONFLICT_BACKOFF_US << (doublings < 5 ? doublings : 5);
+            entry->backoff_until =
+                mono_add_us(now_of(entry), rng_range(loop_rng(entry->store->loop), us / 2, us));
         }
         return;
     }
-    if (result->outcome != CAS_DONE && (!entry->unsure || !mono_before(now_of(entry), entry->io.deadline))) {
-        entry->undo = false;
-        rest_for_a_while(entry, result);
-        tell_trouble(entry, result->reason);
+    if (result->outcome != CAS_DONE &&
+        (!entry->outcome_unknown || !mono_before(now_of(entry), entry->io.deadline))) {
+        entry->needs_undo = false;
+        pause_background_work(entry, result);
+        report_failure(entry, result->reason);
         if (entry->writer != NULL) {
-            refuse(entry->writer, str_of(result->reason));
+            reject(entry->writer, str_of(result->reason));
         }
     }
-    if (!entry->unsure) {
+    if (!entry->outcome_unknown) {
         entry->writer = NULL;
     }
 }
 
 void cas_call_done(struct cas_call *call, const struct cas_result *result)
 {
-    struct entry *entry = CONTAINER_OF(call, struct entry, io);
+    struct cas_entry *entry = CONTAINER_OF(call, struct cas_entry, io);
     struct cas_store *store = entry->store;
-    enum entry_call what = entry->call;
+    enum entry_call type = entry->call;
     entry->call = CALL_NONE;
     (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
     if (store->options.on_operation != NULL) {
-        bool answered = result->outcome == CAS_DONE || result->outcome == CAS_CONFLICT;
+        bool responded = result->outcome == CAS_DONE || result->outcome == CAS_CONFLICT;
         store->options.on_operation(store->options.user, 0, store->store.ops->name, entry->operation,
-                                    answered, mono_sub(now_of(entry), entry->sent_at));
+                                    responded, mono_sub(now_of(entry), entry->sent_at));
     }
-    entry->working = true; /* callbacks may submit requests for this election */
-    if (what == CALL_LOOK) {
-        looked(entry, result);
-    } else if (what == CALL_WRITE) {
-        wrote(entry, result);
+    entry->is_processing = true; /* callbacks may submit requests for this election */
+    if (type == CALL_READ) {
+        on_read_done(entry, result);
+    } else if (type == CALL_WRITE) {
+        on_write_done(entry, result);
     } else if (result->outcome == CAS_DONE) {
-        see(entry, NULL);
+        apply_response(entry, NULL);
     } else {
-        entry->doubt = true;
-        rest_for_a_while(entry, result);
+        entry->needs_read = true;
+        pause_background_work(entry, result);
     }
-    entry->working = false;
-    entry_work(entry);
+    entry->is_processing = false;
+    entry_process(entry);
 }
 
 /* --- deciding what to do --- */
 
-static bool over_of(const struct entry *entry)
+static bool is_expired(const struct cas_entry *entry)
 {
-    return entry->view.led && !view_is_led(&entry->view, now_of(entry));
+    return entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
 }
 
 /* A tenure that is over by time. One that an agent began is ended in its record, so that everybody, and we after a
  * restart, knows; of others we only make sure. */
-static void end_by_time(struct entry *entry)
+static void end_expired_lease(struct cas_entry *entry)
 {
-    struct mono deadline = mono_add_ms(now_of(entry), OWN_MS);
-    if (!over_of(entry)) {
-        entry->due = false;
-    } else if (entry->view.ours) {
+    struct mono deadline = mono_add_ms(now_of(entry), BACKGROUND_TIMEOUT_MS);
+    if (!is_expired(entry)) {
+        entry->expiry_pending = false;
+    } else if (entry->view.is_managed) {
         struct wall expired = {wall_of(entry).us - mono_sub(now_of(entry), entry->view.expires)};
         plan_end(&entry->view, ACTION_EXPIRED, expired, &entry->plan);
         write_plan(entry, NULL, deadline);
-    } else if (mono_before(entry->fresh_at, entry->view.expires)) {
-        look(entry, deadline);
+    } else if (mono_before(entry->refreshed_at, entry->view.expires)) {
+        read_record(entry, deadline);
     } else {
-        view_end(&entry->view, now_of(entry), wall_of(entry));
+        view_expire(&entry->view, now_of(entry), wall_of(entry));
     }
 }
 
-static bool is_full(const struct entry *entry)
+static bool is_full(const struct cas_entry *entry)
 {
-    return !view_exists(&entry->view) && !entry->view.led && retention_is_full(entry->store);
+    return !view_exists(&entry->view) && !entry->view.has_leader && retention_is_full(entry->store);
 }
 
 /* True: it is answered without a write. */
-static bool decides(struct entry *entry, struct job *job)
+static bool decide_without_write(struct cas_entry *entry, struct cas_job *job)
 {
-    bool answered = rules_decide(&entry->view, job->request, now_of(entry), wall_of(entry), &entry->plan);
-    if (answered || entry->plan.kind != PLAN_NOTE) {
-        return answered;
+    bool decided = rules_decide(&entry->view, job->request, now_of(entry), wall_of(entry), &entry->plan);
+    if (decided || entry->plan.kind != PLAN_SIDE_WRITE) {
+        return decided;
     }
-    bool again = job->noted;
-    job->noted = true;
-    return again;
+    bool tried = job->tried_side_write;
+    job->tried_side_write = true;
+    return tried;
 }
 
-static void decide_first(struct entry *entry)
+static void decide_first(struct cas_entry *entry)
 {
-    struct job *job = entry->first;
+    struct cas_job *job = entry->first;
     struct election_request *request = job->request;
     struct mono now = now_of(entry);
     if (!mono_before(now, request->deadline)) { /* S5 */
-        refuse(job, STR(DEADLINE_TEXT));
-    } else if (!decides(entry, job)) {
+        reject(job, STR(DEADLINE_TEXT));
+    } else if (!decide_without_write(entry, job)) {
         if (is_full(entry)) {
-            unqueue(job);
-            cas_refuse(job, EA_FULL, str_of(entry->store->backend->full_text));
+            dequeue(job);
+            cas_reject(job, EA_FULL, str_of(entry->store->backend->full_text));
         } else {
             write_plan(entry, job, request->deadline);
         }
     } else if (!is_fresh(entry, job)) {
-        look(entry, request->deadline);
+        read_record(entry, request->deadline);
     } else {
-        answer(entry, job);
+        complete_without_write(entry, job);
     }
 }
 
 /* One step; false when there is nothing to do, or a call is under way. */
-static bool step(struct entry *entry)
+static bool step(struct cas_entry *entry)
 {
-    struct mono soon = mono_add_ms(now_of(entry), OWN_MS);
+    struct mono background_deadline = mono_add_ms(now_of(entry), BACKGROUND_TIMEOUT_MS);
     if (entry->call != CALL_NONE) {
         return false;
     }
-    if (mono_before(now_of(entry), entry->backoff)) {
-        bool hopeless = entry->first != NULL && !mono_before(entry->backoff, entry->first->request->deadline);
-        if (hopeless) {
-            refuse(entry->first, str_of(entry->store->backend->contention_text));
+    if (mono_before(now_of(entry), entry->backoff_until)) {
+        bool would_time_out =
+            entry->first != NULL && !mono_before(entry->backoff_until, entry->first->request->deadline);
+        if (would_time_out) {
+            reject(entry->first, str_of(entry->store->backend->contention_text));
         }
-        return hopeless;
+        return would_time_out;
     }
-    if (entry->first == NULL && mono_before(now_of(entry), entry->resume)) {
+    if (entry->first == NULL && mono_before(now_of(entry), entry->background_after)) {
         return false;
     }
-    entry->undo = entry->undo && (entry->unsure || plan_is_there(&entry->plan, &entry->view.record));
-    if (entry->unsure || entry->doubt) {
-        look(entry, entry->first != NULL ? entry->first->request->deadline : soon);
-    } else if (entry->undo) {
+    entry->needs_undo =
+        entry->needs_undo && (entry->outcome_unknown || plan_matches(&entry->plan, &entry->view.record));
+    if (entry->outcome_unknown || entry->needs_read) {
+        read_record(entry, entry->first != NULL ? entry->first->request->deadline : background_deadline);
+    } else if (entry->needs_undo) {
         plan_end(&entry->view, ACTION_STEPPED_DOWN, wall_of(entry), &entry->plan);
-        write_plan(entry, NULL, soon);
+        write_plan(entry, NULL, background_deadline);
     } else if (entry->first != NULL) {
         decide_first(entry);
     } else if (holdoff_wants_write_back(&entry->view, now_of(entry))) {
         plan_write_back(&entry->view, now_of(entry), wall_of(entry), &entry->plan);
-        write_plan(entry, NULL, soon);
-    } else if (entry->due) {
-        end_by_time(entry);
+        write_plan(entry, NULL, background_deadline);
+    } else if (entry->expiry_pending) {
+        end_expired_lease(entry);
     } else if (!mono_before(now_of(entry), retention_due(entry))) {
-        remove_record(entry, soon);
+        remove_record(entry, background_deadline);
     } else {
         return false;
     }
@@ -425,59 +433,62 @@ static bool step(struct entry *entry)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    struct entry *entry = CONTAINER_OF(timer, struct entry, timer);
-    entry->due = over_of(entry);
-    entry_work(entry);
+    struct cas_entry *entry = CONTAINER_OF(timer, struct cas_entry, timer);
+    entry->expiry_pending = is_expired(entry);
+    entry_process(entry);
 }
 
 /* The timer, the count, and whether the entry is still of use. */
-static void rest(struct entry *entry)
+static void schedule_next(struct cas_entry *entry)
 {
     struct loop *loop = entry->store->loop;
-    struct view *view = &entry->view;
-    bool over = over_of(entry);
-    bool left =
-        over || entry->unsure || entry->undo || entry->doubt; /* it could not be ended, or found out */
-    cas_cache_led(entry, view->led && !over);
+    struct cas_view *view = &entry->view;
+    bool expired = is_expired(entry);
+    bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo ||
+                            entry->needs_read; /* it could not be ended, or found out */
+    cas_cache_count_lease(entry, view->has_leader && !expired);
     retention_update(entry);
     if (entry->first != NULL && entry->call == CALL_NONE) { /* only when it is held off */
-        loop_timer_start(loop, &entry->timer, entry->backoff);
-    } else if (left && entry->call == CALL_NONE) {
+        loop_timer_start(loop, &entry->timer, entry->backoff_until);
+    } else if (has_pending_work && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer,
-                         mono_max(mono_max(entry->resume, entry->backoff), now_of(entry)));
-    } else if (view->led && !view->forever && !over) {
+                         mono_max(mono_max(entry->background_after, entry->backoff_until), now_of(entry)));
+    } else if (view->has_leader && !view->is_permanent && !expired) {
         /* What another agent wrote last is first its own to end. */
-        int64_t turn_us =
-            view->mine ? 0 : rng_range(loop_rng(loop), TURN_MS / 2 * US_PER_MS, TURN_MS * US_PER_MS);
-        loop_timer_start(loop, &entry->timer, mono_add_us(view->expires, turn_us));
+        int64_t grace_us = view->confirmed_here ? 0
+                                                : rng_range(loop_rng(loop), EXPIRY_GRACE_MS / 2 * US_PER_MS,
+                                                            EXPIRY_GRACE_MS * US_PER_MS);
+        loop_timer_start(loop, &entry->timer, mono_add_us(view->expires, grace_us));
     } else if (entry->call == CALL_NONE) {
-        loop_timer_start(loop, &entry->timer,
-                         mono_max(mono_max(entry->resume, entry->backoff), retention_due(entry)));
+        loop_timer_start(
+            loop, &entry->timer,
+            mono_max(mono_max(entry->background_after, entry->backoff_until), retention_due(entry)));
     } else {
         loop_timer_stop(loop, &entry->timer);
     }
-    if (!view_exists(view) && !view->led && entry->first == NULL && entry->call == CALL_NONE && !left) {
+    if (!view_exists(view) && !view->has_leader && entry->first == NULL && entry->call == CALL_NONE &&
+        !has_pending_work) {
         cas_cache_forget(entry);
     }
 }
 
-void entry_work(struct entry *entry)
+void entry_process(struct cas_entry *entry)
 {
-    if (entry->working || entry->store->closing) {
+    if (entry->is_processing || entry->store->closing) {
         return;
     }
-    entry->working = true;
+    entry->is_processing = true;
     while (step(entry)) {
     }
-    entry->working = false;
-    rest(entry);
+    entry->is_processing = false;
+    schedule_next(entry);
 }
 
 /* --- life --- */
 
-struct entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key)
+struct cas_entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key)
 {
-    struct entry *entry = mem_zalloc(sizeof *entry + strlen(key) + 1);
+    struct cas_entry *entry = mem_zalloc(sizeof *entry + strlen(key) + 1);
     memcpy(entry->key, key, strlen(key) + 1);
     list_init(&entry->by_age);
     entry->store = store;
@@ -488,30 +499,30 @@ struct entry *entry_new(struct cas_store *store, const struct election_id *id, c
     return entry;
 }
 
-void entry_free(struct entry *entry)
+void entry_free(struct cas_entry *entry)
 {
     assert(entry->first == NULL && entry->call == CALL_NONE);
     loop_timer_stop(entry->store->loop, &entry->timer);
-    cas_cache_led(entry, false);
+    cas_cache_count_lease(entry, false);
     retention_forget(entry);
     view_fini(&entry->view);
     mem_free(entry);
 }
 
-void entry_begin_epoch(struct entry *entry)
+void entry_begin_epoch(struct cas_entry *entry)
 {
     cancel_call(entry);
     entry->writer = NULL;
-    entry->unsure = false;
-    entry->undo = false;
-    entry->fresh = 0;
+    entry->outcome_unknown = false;
+    entry->needs_undo = false;
+    entry->refreshed_order = 0;
     view_begin_epoch(&entry->view, entry->store->epoch);
 }
 
-void entry_close(struct entry *entry)
+void entry_close(struct cas_entry *entry)
 {
     cancel_call(entry);
     while (entry->first != NULL) {
-        refuse(entry->first, STR(CAS_CLOSING_TEXT));
+        reject(entry->first, STR(CAS_CLOSING_TEXT));
     }
 }

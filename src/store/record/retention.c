@@ -5,16 +5,16 @@
 #define DAY_MS         (INT64_C(24) * 3600 * 1000)
 #define VACANT_KEPT_MS (7 * DAY_MS)
 
-static bool is_deletable(const struct entry *entry)
+static bool is_deletable(const struct cas_entry *entry)
 {
-    const struct view *view = &entry->view;
-    return entry->store->backend->remove != NULL && view_exists(view) && !view->led &&
+    const struct cas_view *view = &entry->view;
+    return entry->store->backend->remove != NULL && view_exists(view) && !view->has_leader &&
            view->record.invalid == NULL;
 }
 
-struct mono retention_due(const struct entry *entry)
+struct mono retention_due(const struct cas_entry *entry)
 {
-    const struct view *view = &entry->view;
+    const struct cas_view *view = &entry->view;
     if (!is_deletable(entry)) {
         return MONO_NEVER;
     }
@@ -26,7 +26,7 @@ struct mono retention_due(const struct entry *entry)
     }
     /* A lock delay and a hold-off both depend on the record. */
     return mono_max(mono_add_ms(view->written, kept_ms),
-                    mono_max(view_locked(view), view_holdoff_end(view, 0)));
+                    mono_max(view_lock_delay_end(view), view_holdoff_end(view, 0)));
 }
 
 static void set_counted(bool *flag, size_t *count, bool value)
@@ -35,7 +35,7 @@ static void set_counted(bool *flag, size_t *count, bool value)
     *flag = value;
 }
 
-static void account(struct entry *entry, bool stored, bool disposable)
+static void account(struct cas_entry *entry, bool stored, bool disposable)
 {
     struct cas_store *store = entry->store;
     if (!disposable) {
@@ -48,19 +48,19 @@ static void account(struct entry *entry, bool stored, bool disposable)
     set_counted(&entry->stored, &store->n_stored, stored);
 }
 
-void retention_update(struct entry *entry)
+void retention_update(struct cas_entry *entry)
 {
     struct cas_store *store = entry->store;
     account(entry, view_exists(&entry->view), is_deletable(entry) && entry->view.record.checkpoint.n == 0);
     while (store->n_stored - store->n_evicted > CAS_ELECTIONS_MAX && !list_is_empty(&store->disposable)) {
-        struct entry *oldest = CONTAINER_OF(store->disposable.next, struct entry, by_age);
+        struct cas_entry *oldest = CONTAINER_OF(store->disposable.next, struct cas_entry, by_age);
         list_remove(&oldest->by_age);
         set_counted(&oldest->evicted, &store->n_evicted, true);
         loop_timer_start(store->loop, &oldest->timer, loop_now(store->loop));
     }
 }
 
-void retention_forget(struct entry *entry)
+void retention_forget(struct cas_entry *entry)
 {
     account(entry, false, false);
 }

@@ -9,96 +9,97 @@
 
 #define US_PER_MS 1000
 
-struct question {
-    const struct view *view;
+struct cas_decision {
+    const struct cas_view *view;
     struct election_request *request;
     struct mono now;
     struct wall wall;
-    struct plan *plan;
-    bool led;
+    struct cas_plan *plan;
+    bool has_leader;
 };
 
 /* --- answers --- */
 
-static bool answer(const struct question *q, enum err err)
+static bool finish(const struct cas_decision *d, enum err err)
 {
-    q->request->err = err;
+    d->request->err = err;
     return true;
 }
 
 /* With who leads. */
-static bool answer_tenure(const struct question *q, enum err err)
+static bool finish_with_lease(const struct cas_decision *d, enum err err)
 {
-    q->request->lease = view_tenure(q->view, q->now);
-    return answer(q, err);
+    d->request->lease = view_lease(d->view, d->now);
+    return finish(d, err);
 }
 
-static bool leads(const struct question *q, struct str name)
+static bool is_held_by(const struct cas_decision *d, struct str name)
 {
-    return q->led && str_eq(view_leader(q->view), name);
+    return d->has_leader && str_eq(view_leader(d->view), name);
 }
 
 /* --- plans --- */
 
-/* `renewed` changes with every renewal: see hold(). */
+/* `renewed` changes with every renewal: see plan_duration(). */
 static struct lease_version version_of(struct wall renewed)
 {
     return (struct lease_version){.at = (uint64_t)renewed.us, .by = 1};
 }
 
-static int64_t next_token(const struct question *q)
+static int64_t next_token(const struct cas_decision *d)
 {
-    int64_t least = q->view->format->token_floor(q->wall, view_exists(q->view));
-    return least > q->view->token_max ? least : q->view->token_max + 1;
+    int64_t lower_bound = d->view->format->token_floor(d->wall, view_exists(d->view));
+    return lower_bound > d->view->token_max ? lower_bound : d->view->token_max + 1;
 }
 
-static int64_t round_up_ms(const struct view *view, int64_t us)
+static int64_t round_up_ms(const struct cas_view *view, int64_t us)
 {
     int64_t unit_us = (int64_t)view->format->granularity_ms * US_PER_MS;
     return (us + unit_us - 1) / unit_us * view->format->granularity_ms;
 }
 
 /* Fills in how long it is held: `not_before` is what somebody was promised already (L3, E7). */
-static void hold(const struct question *q, struct mono not_before)
+static void plan_duration(const struct cas_decision *d, struct mono not_before)
 {
-    struct plan *plan = q->plan;
-    const struct election_options *kept = &q->view->options;
-    plan->options = election_options_are_set(kept) ? *kept : q->request->options;
-    plan->term_ms = (int32_t)round_up_ms(q->view, (int64_t)q->request->term_ms * US_PER_MS);
-    plan->metadata = q->request->metadata;
-    plan->decided = q->now;
-    plan->expires = lease_expiry(q->now, plan->term_ms, not_before);
-    plan->duration_ms = round_up_ms(q->view, mono_sub(plan->expires, q->now));
+    struct cas_plan *plan = d->plan;
+    const struct election_options *current = &d->view->options;
+    plan->options = election_options_are_set(current) ? *current : d->request->options;
+    plan->term_ms = (int32_t)round_up_ms(d->view, (int64_t)d->request->term_ms * US_PER_MS);
+    plan->metadata = d->request->metadata;
+    plan->decided = d->now;
+    plan->expires = lease_expiry(d->now, plan->term_ms, not_before);
+    plan->duration_ms = round_up_ms(d->view, mono_sub(plan->expires, d->now));
     /* Others take an unchanged record for one that was not renewed, whatever our wall clock does. */
-    plan->renewed.us = q->wall.us + (q->wall.us == q->view->record.renewed.us ? 1 : 0);
-    memcpy(plan->holder, q->request->candidate.p, q->request->candidate.n);
-    plan->holder[q->request->candidate.n] = '\0';
+    plan->renewed.us = d->wall.us + (d->wall.us == d->view->record.renewed.us ? 1 : 0);
+    memcpy(plan->holder, d->request->candidate.p, d->request->candidate.n);
+    plan->holder[d->request->candidate.n] = '\0';
 }
 
-static bool grant(const struct question *q, enum election_action action, struct mono not_before)
+static bool plan_grant(const struct cas_decision *d, enum election_action action, struct mono not_before)
 {
-    int64_t token = next_token(q);
-    if (token > q->view->format->token_max) { /* T5 */
-        q->request->reason = STR("fencing tokens of this election are exhausted; use another election name");
-        return answer(q, EA_UNAVAILABLE);
+    int64_t token = next_token(d);
+    if (token > d->view->format->token_max) { /* T5 */
+        d->request->reason = STR("fencing tokens of this election are exhausted; use another election name");
+        return finish(d, EA_UNAVAILABLE);
     }
-    *q->plan = (struct plan){.kind = PLAN_GRANT, .action = action, .token = token, .acquired = q->wall};
-    hold(q, not_before);
+    *d->plan = (struct cas_plan){.kind = PLAN_GRANT, .action = action, .token = token, .acquired = d->wall};
+    plan_duration(d, not_before);
     return false;
 }
 
-static bool renew(const struct question *q)
+static bool plan_renewal(const struct cas_decision *d)
 {
-    *q->plan = (struct plan){
-        .kind = PLAN_RENEW, .token = (int64_t)q->view->token, .acquired = q->view->elected_at}; /* T3 */
-    q->plan->replaced = version_of(q->view->renewed_at);
-    hold(q, q->view->expires);
+    *d->plan = (struct cas_plan){
+        .kind = PLAN_RENEW, .token = (int64_t)d->view->token, .acquired = d->view->elected_at}; /* T3 */
+    d->plan->replaced = version_of(d->view->renewed_at);
+    plan_duration(d, d->view->expires);
     return false;
 }
 
-void plan_end(const struct view *view, enum election_action action, struct wall wall, struct plan *plan)
+void plan_end(const struct cas_view *view, enum election_action action, struct wall wall,
+              struct cas_plan *plan)
 {
-    *plan = (struct plan){
+    *plan = (struct cas_plan){
         .kind = PLAN_END,
         .action = action,
         .token = (int64_t)view->token,
@@ -110,12 +111,13 @@ void plan_end(const struct view *view, enum election_action action, struct wall 
 }
 
 /* A write that leaves the lease as the view shows it, also if the record was deleted or rolled back. */
-static void keep_lease(const struct question *q, enum plan_kind kind, struct election_options options)
+static void plan_unchanged_lease(const struct cas_decision *d, enum plan_kind kind,
+                                 struct election_options options)
 {
-    const struct view *view = q->view;
+    const struct cas_view *view = d->view;
     const struct cas_record *record = &view->record;
-    struct plan *plan = q->plan;
-    *plan = (struct plan){
+    struct cas_plan *plan = d->plan;
+    *plan = (struct cas_plan){
         .kind = kind,
         .action = record->last,
         .token = record->token,
@@ -128,161 +130,164 @@ static void keep_lease(const struct question *q, enum plan_kind kind, struct ele
         .term_ms = view->term_ms,
     };
     memcpy(plan->holder, record->holder, sizeof plan->holder);
-    if (q->led && (record->token != (int64_t)view->token || record->holder[0] == '\0')) {
+    if (d->has_leader && (record->token != (int64_t)view->token || record->holder[0] == '\0')) {
         memcpy(plan->holder, view->leader, view->leader_bytes);
         plan->holder[view->leader_bytes] = '\0';
         plan->action = ACTION_ELECTED;
         plan->token = (int64_t)view->token;
-        plan->duration_ms = round_up_ms(view, mono_sub(view->expires, q->now));
-    } else if (!q->led && record->holder[0] != '\0' && record->last != ACTION_COUNT) {
+        plan->duration_ms = round_up_ms(view, mono_sub(view->expires, d->now));
+    } else if (!d->has_leader && record->holder[0] != '\0' && record->last != ACTION_COUNT) {
         plan->holder[0] = '\0'; /* a process that starts later would take the lease for a running one */
         plan->action = ACTION_EXPIRED;
-        plan->renewed = q->wall;
-    } else if (!q->led && !view_exists(view)) {
-        plan->token = next_token(q) - 1;
+        plan->renewed = d->wall;
+    } else if (!d->has_leader && !view_exists(view)) {
+        plan->token = next_token(d) - 1;
     }
 }
 
-void plan_write_back(const struct view *view, struct mono now, struct wall wall, struct plan *plan)
+void plan_write_back(const struct cas_view *view, struct mono now, struct wall wall, struct cas_plan *plan)
 {
-    keep_lease(&(struct question){view, NULL, now, wall, plan, true}, PLAN_NOTE, view->options);
+    plan_unchanged_lease(&(struct cas_decision){view, NULL, now, wall, plan, true}, PLAN_SIDE_WRITE,
+                         view->options);
     plan->duration_ms = round_up_ms(view, mono_sub(view->expires, now));
 }
 
 /* Who loses names options, and the election has none. Leases that others hold are not touched for it. */
-static bool note(const struct question *q)
+static bool plan_initial_options(const struct cas_decision *d)
 {
-    const struct view *view = q->view;
-    if (!election_options_are_set(&q->request->options) || election_options_are_set(&view->options) ||
-        !view->ours || view->forever || !view_exists(view)) {
+    const struct cas_view *view = d->view;
+    if (!election_options_are_set(&d->request->options) || election_options_are_set(&view->options) ||
+        !view->is_managed || view->is_permanent || !view_exists(view)) {
         return false;
     }
-    keep_lease(q, PLAN_NOTE, q->request->options);
+    plan_unchanged_lease(d, PLAN_SIDE_WRITE, d->request->options);
     return true;
 }
 
 /* --- operations --- */
 
 /* Nobody leads, and the work of the last leader may not have ended yet (E10). */
-static bool is_locked(const struct question *q)
+static bool is_lock_delayed(const struct cas_decision *d)
 {
     /* If the record has a higher token, this process missed the last lease and does not know its leader. */
-    bool was_last_leader = (int64_t)q->view->token >= q->view->record.token &&
-                           str_eq(view_leader(q->view), q->request->candidate);
-    return !q->led && mono_before(q->now, view_locked(q->view)) && !q->request->named && !was_last_leader;
+    bool was_last_leader = (int64_t)d->view->token >= d->view->record.token &&
+                           str_eq(view_leader(d->view), d->request->candidate);
+    return !d->has_leader && mono_before(d->now, view_lock_delay_end(d->view)) && !d->request->named &&
+           !was_last_leader;
 }
 
-static bool campaign(const struct question *q)
+static bool decide_campaign(const struct cas_decision *d)
 {
-    if (is_locked(q)) {
-        q->request->lease =
-            (struct election_lease){.expires = view_locked(q->view), .options = q->view->options};
-        election_request_block(q->request, BLOCK_LOCK_DELAY, view_locked(q->view));
-        return answer(q, EA_OK);
+    if (is_lock_delayed(d)) {
+        d->request->lease =
+            (struct election_lease){.expires = view_lock_delay_end(d->view), .options = d->view->options};
+        election_request_block(d->request, BLOCK_LOCK_DELAY, view_lock_delay_end(d->view));
+        return finish(d, EA_OK);
     }
-    q->request->elected = leads(q, q->request->candidate) && !q->view->forever;
-    if (q->led && !q->request->elected) {
-        (void)answer_tenure(q, EA_OK);
-        return !note(q);
+    d->request->elected = is_held_by(d, d->request->candidate) && !d->view->is_permanent;
+    if (d->has_leader && !d->request->elected) {
+        (void)finish_with_lease(d, EA_OK);
+        return !plan_initial_options(d);
     }
-    if (q->led && q->view->token > q->request->past) { /* T4; a token of 0 is nobody's (T5) */
-        return renew(q);
+    if (d->has_leader && d->view->token > d->request->past) { /* T4; a token of 0 is nobody's (T5) */
+        return plan_renewal(d);
     }
-    return grant(q, ACTION_ELECTED, q->now);
+    return plan_grant(d, ACTION_ELECTED, d->now);
 }
 
-static bool is_that_tenure(const struct question *q, struct str leader)
+static bool matches_lease(const struct cas_decision *d, struct str leader)
 {
-    uint64_t token = q->request->token;
-    return leads(q, leader) && !q->view->forever && (token == 0 || token == q->view->token);
+    uint64_t token = d->request->token;
+    return is_held_by(d, leader) && !d->view->is_permanent && (token == 0 || token == d->view->token);
 }
 
-static bool extend(const struct question *q)
+static bool decide_renew(const struct cas_decision *d)
 {
-    if (!q->led) {
-        return answer(q, EA_NOT_FOUND); /* E4 */
+    if (!d->has_leader) {
+        return finish(d, EA_NOT_FOUND); /* E4 */
     }
-    return is_that_tenure(q, q->request->candidate) ? renew(q) : answer_tenure(q, EA_HELD);
+    return matches_lease(d, d->request->candidate) ? plan_renewal(d) : finish_with_lease(d, EA_HELD);
 }
 
 /* Since the version that is named. */
-static bool was_promised(const struct question *q)
+static bool is_version_outdated(const struct cas_decision *d)
 {
-    return q->request->version.by != 0 &&
-           !lease_version_is(q->request->version, version_of(q->view->renewed_at));
+    return d->request->version.by != 0 &&
+           !lease_version_is(d->request->version, version_of(d->view->renewed_at));
 }
 
-static bool resign(const struct question *q)
+static bool decide_resign(const struct cas_decision *d)
 {
-    if (!is_that_tenure(q, q->request->candidate) || was_promised(q)) {
-        return answer(q, EA_NOT_FOUND); /* E5 */
+    if (!matches_lease(d, d->request->candidate) || is_version_outdated(d)) {
+        return finish(d, EA_NOT_FOUND); /* E5 */
     }
-    plan_end(q->view, ACTION_RESIGNED, q->wall, q->plan);
+    plan_end(d->view, ACTION_RESIGNED, d->wall, d->plan);
     return false;
 }
 
-static bool handover(const struct question *q)
+static bool decide_handover(const struct cas_decision *d)
 {
-    const struct election_request *request = q->request;
-    bool from_fails = request->from.n > 0 && !leads(q, request->from);
-    bool token_fails = request->token != 0 && !(q->led && request->token == q->view->token);
-    bool version_fails = request->version.by != 0 && (!q->led || was_promised(q));
-    if (from_fails || token_fails || version_fails || (q->led && q->view->forever)) {
-        return answer_tenure(q, EA_HELD); /* E6 */
+    const struct election_request *request = d->request;
+    bool from_fails = request->from.n > 0 && !is_held_by(d, request->from);
+    bool token_fails = request->token != 0 && !(d->has_leader && request->token == d->view->token);
+    bool version_fails = request->version.by != 0 && (!d->has_leader || is_version_outdated(d));
+    if (from_fails || token_fails || version_fails || (d->has_leader && d->view->is_permanent)) {
+        return finish_with_lease(d, EA_HELD); /* E6 */
     }
-    return q->led ? grant(q, ACTION_HANDED_OVER, q->view->expires) : grant(q, ACTION_ELECTED, q->now);
+    return d->has_leader ? plan_grant(d, ACTION_HANDED_OVER, d->view->expires)
+                         : plan_grant(d, ACTION_ELECTED, d->now);
 }
 
-static bool look(const struct question *q)
+static bool decide_get(const struct cas_decision *d)
 {
-    return answer_tenure(q, q->led ? EA_OK : EA_NOT_FOUND);
+    return finish_with_lease(d, d->has_leader ? EA_OK : EA_NOT_FOUND);
 }
 
-static bool set_options(const struct question *q)
+static bool decide_set_options(const struct cas_decision *d)
 {
-    keep_lease(q, PLAN_SET, q->request->options);
+    plan_unchanged_lease(d, PLAN_SET, d->request->options);
     return false;
 }
 
-static bool set_checkpoint(const struct question *q)
+static bool decide_set_checkpoint(const struct cas_decision *d)
 {
-    if (!is_that_tenure(q, q->request->candidate)) {
-        return answer_tenure(q, q->led ? EA_HELD : EA_NOT_FOUND);
+    if (!matches_lease(d, d->request->candidate)) {
+        return finish_with_lease(d, d->has_leader ? EA_HELD : EA_NOT_FOUND);
     }
-    keep_lease(q, PLAN_SET, q->view->options);
-    q->plan->checkpoint = q->request->checkpoint;
+    plan_unchanged_lease(d, PLAN_SET, d->view->options);
+    d->plan->checkpoint = d->request->checkpoint;
     return false;
 }
 
-static bool get_checkpoint(const struct question *q)
+static bool decide_get_checkpoint(const struct cas_decision *d)
 {
-    if (q->view->record.checkpoint.n == 0 || !(q->led || view_exists(q->view))) {
-        return answer(q, EA_NOT_FOUND);
+    if (d->view->record.checkpoint.n == 0 || !(d->has_leader || view_exists(d->view))) {
+        return finish(d, EA_NOT_FOUND);
     }
-    q->request->info.checkpoint = q->view->record.checkpoint;
-    return answer(q, EA_OK);
+    d->request->info.checkpoint = d->view->record.checkpoint;
+    return finish(d, EA_OK);
 }
 
-bool rules_decide(const struct view *view, struct election_request *request, struct mono now,
-                  struct wall wall, struct plan *plan)
+bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
+                  struct wall wall, struct cas_plan *plan)
 {
-    static bool (*const operations[OP_COUNT])(const struct question *q) = {
-        [OP_CAMPAIGN] = campaign,
-        [OP_RENEW] = extend,
-        [OP_RESIGN] = resign,
-        [OP_HANDOVER] = handover,
-        [OP_GET] = look,
-        [OP_INFO] = look,
-        [OP_SET_OPTIONS] = set_options,
-        [OP_SET_CHECKPOINT] = set_checkpoint,
-        [OP_GET_CHECKPOINT] = get_checkpoint,
+    static bool (*const operations[OP_COUNT])(const struct cas_decision *d) = {
+        [OP_CAMPAIGN] = decide_campaign,
+        [OP_RENEW] = decide_renew,
+        [OP_RESIGN] = decide_resign,
+        [OP_HANDOVER] = decide_handover,
+        [OP_GET] = decide_get,
+        [OP_INFO] = decide_get,
+        [OP_SET_OPTIONS] = decide_set_options,
+        [OP_SET_CHECKPOINT] = decide_set_checkpoint,
+        [OP_GET_CHECKPOINT] = decide_get_checkpoint,
     };
-    struct question q = {view, request, now, wall, plan, view_is_led(view, now)};
+    struct cas_decision d = {view, request, now, wall, plan, view_has_active_lease(view, now)};
     assert(operations[request->op] != NULL);
     election_request_clear(request, EA_OK, STR(""));
     if (view->record.invalid != NULL) {
         request->reason = str_of(view->record.invalid);
-        return answer(&q, EA_UNAVAILABLE);
+        return finish(&d, EA_UNAVAILABLE);
     }
     struct mono until = holdoff_until(view, request, now);
     if (mono_before(now, until)) {
@@ -292,14 +297,14 @@ bool rules_decide(const struct view *view, struct election_request *request, str
                          "election is in its hold-off: the database may have lost leases in a crash, "
                          "failover or restore; retry in %" PRId64 " ms",
                          round_up_ms(view, mono_sub(until, now)));
-        return answer(&q, EA_UNAVAILABLE);
+        return finish(&d, EA_UNAVAILABLE);
     }
-    return operations[request->op](&q);
+    return operations[request->op](&d);
 }
 
 /* --- what becomes of a plan --- */
 
-static bool confirms_lease(const struct plan *plan)
+static bool confirms_lease(const struct cas_plan *plan)
 {
     return plan->kind == PLAN_GRANT || plan->kind == PLAN_RENEW;
 }
@@ -313,7 +318,7 @@ static void add_change(struct cas_record *record, struct cas_change change)
     record->changes++;
 }
 
-static void add_term(struct cas_record *record, const struct plan *plan, const struct view *view)
+static void add_term(struct cas_record *record, const struct cas_plan *plan, const struct cas_view *view)
 {
     int64_t ms = plan->term_ms;
     if (plan->kind == PLAN_GRANT) {
@@ -328,7 +333,7 @@ static void add_term(struct cas_record *record, const struct plan *plan, const s
     record->terms_ms[0] = ms > record->terms_ms[0] ? (int32_t)ms : record->terms_ms[0];
 }
 
-void plan_write(const struct plan *plan, const struct view *view, struct cas_record *record)
+void plan_build_record(const struct cas_plan *plan, const struct cas_view *view, struct cas_record *record)
 {
     const struct cas_record *old = &view->record;
     struct cas_record next = *old;
@@ -363,19 +368,19 @@ void plan_write(const struct plan *plan, const struct view *view, struct cas_rec
     cas_record_copy(record, &next);
 }
 
-bool plan_is_there(const struct plan *plan, const struct cas_record *record)
+bool plan_matches(const struct cas_plan *plan, const struct cas_record *record)
 {
     return strcmp(plan->holder, record->holder) == 0 && plan->token == record->token &&
            plan->acquired.us == record->acquired.us && plan->renewed.us == record->renewed.us &&
            (record->nonce == 0 || record->nonce == plan->nonce);
 }
 
-void plan_done(const struct plan *plan, struct view *view)
+void plan_apply(const struct cas_plan *plan, struct cas_view *view)
 {
-    if (plan->holder[0] == '\0' || !plan_is_there(plan, &view->record)) {
+    if (plan->holder[0] == '\0' || !plan_matches(plan, &view->record)) {
         return; /* or the view has seen what came after already */
     }
-    view->mine = confirms_lease(plan);
+    view->confirmed_here = confirms_lease(plan);
     view->expires = plan->expires; /* a note prolongs nothing */
     view->term_ms = plan->term_ms;
     view->seen = plan->decided;
@@ -385,7 +390,7 @@ void plan_done(const struct plan *plan, struct view *view)
     }
 }
 
-void plan_answer(const struct plan *plan, struct election_request *request)
+void plan_fill_result(const struct cas_plan *plan, struct election_request *request)
 {
     request->err = EA_OK;
     request->reason = str_from(NULL, 0);

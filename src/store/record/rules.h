@@ -8,14 +8,14 @@
 #include "store/record/view.h"
 
 enum plan_kind {
-    PLAN_GRANT, /* a new tenure */
-    PLAN_RENEW, /* the running one */
-    PLAN_END,   /* its end */
-    PLAN_NOTE,  /* nothing but the options that a loser names first; the request is decided again then */
-    PLAN_SET,   /* options or a checkpoint; the lease does not change */
+    PLAN_GRANT,      /* a new tenure */
+    PLAN_RENEW,      /* the running one */
+    PLAN_END,        /* its end */
+    PLAN_SIDE_WRITE, /* nothing but the options that a loser names first; the request is decided again then */
+    PLAN_SET,        /* options or a checkpoint; the lease does not change */
 };
 
-struct plan {
+struct cas_plan {
     enum plan_kind kind;
     enum election_action action; /* not for PLAN_RENEW */
     char holder[NAME_BYTES_MAX + 1];
@@ -36,23 +36,24 @@ struct plan {
 };
 
 /* True: the answer is in the request, if the view is true (`done` is not called). False: *plan is to be written. */
-bool rules_decide(const struct view *view, struct election_request *request, struct mono now,
-                  struct wall wall, struct plan *plan) __attribute__((warn_unused_result));
+bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
+                  struct wall wall, struct cas_plan *plan) __attribute__((warn_unused_result));
 
 /* The end of the tenure that the view shows. */
-void plan_end(const struct view *view, enum election_action action, struct wall wall, struct plan *plan);
+void plan_end(const struct cas_view *view, enum election_action action, struct wall wall,
+              struct cas_plan *plan);
 
 /* The inherited lease that the view shows, unchanged until the hold-off ends (H4). */
-void plan_write_back(const struct view *view, struct mono now, struct wall wall, struct plan *plan);
+void plan_write_back(const struct cas_view *view, struct mono now, struct wall wall, struct cas_plan *plan);
 
 /* The record as it is to become; cas_record_fini() it. */
-void plan_write(const struct plan *plan, const struct view *view, struct cas_record *record);
+void plan_build_record(const struct cas_plan *plan, const struct cas_view *view, struct cas_record *record);
 
 /* The record is what the plan was to make of it. */
-bool plan_is_there(const struct plan *plan, const struct cas_record *record);
+bool plan_matches(const struct cas_plan *plan, const struct cas_record *record);
 
 /* It was written, and the view has seen that: what we know better than the record goes into the view. */
-void plan_done(const struct plan *plan, struct view *view);
+void plan_apply(const struct cas_plan *plan, struct cas_view *view);
 
 /* The answer to the request whose plan was carried out. */
-void plan_answer(const struct plan *plan, struct election_request *request);
+void plan_fill_result(const struct cas_plan *plan, struct election_request *request);

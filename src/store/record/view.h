@@ -17,24 +17,24 @@ struct cas_epoch {
     int64_t holdoff_ms; /* the minimum hold-off */
 };
 
-struct view {
+struct cas_view {
     struct election_id id;
     const struct cas_format *format;
     struct cas_epoch epoch;
     struct cas_record record;
-    char gone[CAS_VERSION_BYTES]; /* uid of the record that was deleted last */
-    struct mono written;          /* the record was not written later than this */
-    int32_t longest_ms;           /* of the last leases, including those that a failover has lost */
-    uint64_t confirmed_token;     /* of the last grant or renewal that was acknowledged to this process */
+    char deleted_uid[CAS_VERSION_BYTES]; /* uid of the record that was deleted last */
+    struct mono written;                 /* the record was not written later than this */
+    int32_t longest_ms;                  /* of the last leases, including those that a failover has lost */
+    uint64_t confirmed_token; /* of the last grant or renewal that was acknowledged to this process */
     struct mono confirmed_until;
-    struct mono learnt; /* when it was heard last what the record is, or that there is none */
-    int64_t token_max;  /* ever seen here */
+    struct mono updated; /* when it was heard last what the record is, or that there is none */
+    int64_t token_max;   /* ever seen here */
 
-    bool led;
+    bool has_leader;
     /* Its holder has it as long as it exists (an elector's strategy `owner`): not ours to change. */
-    bool forever;
-    bool ours; /* an agent began this tenure */
-    bool mine; /* we wrote the record last */
+    bool is_permanent;
+    bool is_managed;     /* an agent began this tenure */
+    bool confirmed_here; /* we wrote the record last */
     char leader[NAME_BYTES_MAX];
     size_t leader_bytes;
     uint64_t token;
@@ -46,71 +46,71 @@ struct view {
     int32_t priority;
     struct election_options options;
     struct mono
-        lapsed; /* not led: when the last lease expired, which starts the lock delay; 0: it did not expire */
+        expired_at; /* not led: when the last lease expired, which starts the lock delay; 0: it did not expire */
 
     struct cas_history history;
     void (*on_event)(void *arg, const struct election_event *event);
-    void (*on_lagged)(void *arg, const struct view *view); /* see store_options.on_lagged */
+    void (*on_lagged)(void *arg, const struct cas_view *view); /* see store_options.on_lagged */
     void *arg;
 };
 
 /* Of an election whose record has not been seen; names are copied. */
-void view_init(struct view *view, const struct election_id *id, const struct cas_format *format);
-void view_fini(struct view *view);
+void view_init(struct cas_view *view, const struct election_id *id, const struct cas_format *format);
+void view_fini(struct cas_view *view);
 
-static inline struct str view_kind(const struct view *view)
+static inline struct str view_kind(const struct cas_view *view)
 {
     return str_from(view->id.kind, view->id.kind_bytes);
 }
 
-static inline struct str view_election(const struct view *view)
+static inline struct str view_election(const struct cas_view *view)
 {
     return str_from(view->id.election, view->id.election_bytes);
 }
 
-static inline struct str view_leader(const struct view *view)
+static inline struct str view_leader(const struct cas_view *view)
 {
     return str_from(view->leader, view->leader_bytes);
 }
 
-static inline bool view_exists(const struct view *view)
+static inline bool view_exists(const struct cas_view *view)
 {
     return view->record.version[0] != '\0';
 }
 
-static inline bool view_is_led(const struct view *view, struct mono now)
+static inline bool view_has_active_lease(const struct cas_view *view, struct mono now)
 {
-    return view->led && (view->forever || mono_before(now, view->expires));
+    return view->has_leader && (view->is_permanent || mono_before(now, view->expires));
 }
 
 /* Until when nobody but the last leader, which is over, is to be elected. */
-struct mono view_locked(const struct view *view);
+struct mono view_lock_delay_end(const struct cas_view *view);
 
 /*
- * The record was seen so. `first`: it was there before we were, so what it shows is no event. Old news (an older
+ * The record was seen so. `is_initial_load`: it was there before we were, so what it shows is no event. Old news (an older
  * version, or an object that was deleted) are ignored.
  */
-void view_see(struct view *view, const struct cas_record *record, bool first, struct mono now,
-              struct wall wall);
+void view_update(struct cas_view *view, const struct cas_record *record, bool is_initial_load,
+                 struct mono now, struct wall wall);
 
 /*
- * As view_see(), of what was asked for at `sent`: if nothing was heard since, it is true whatever its version says. True if
+ * As view_update(), of what was asked for at `call_order`: if nothing was heard since, it is true whatever its version says. True if
  * it is older than what was known: the back end was restored from a backup. That takes nothing from a leader; it goes on from there.
  */
-bool view_see_answer(struct view *view, const struct cas_record *record, struct mono sent, struct mono now,
-                     struct wall wall);
+bool view_update_from_response(struct cas_view *view, const struct cas_record *record, struct mono sent,
+                               struct mono now, struct wall wall);
 
 /* There is no record any more; uid NULL: whichever it was. */
-void view_see_gone(struct view *view, const char *uid, struct mono now, struct wall wall);
+void view_record_deleted(struct cas_view *view, const char *uid, struct mono now, struct wall wall);
 
 /* From now on the record counts as inherited, and its lease expires with the hold-off. */
-void view_begin_epoch(struct view *view, struct cas_epoch epoch);
+void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 
 /* The end of the hold-off for a request with this term; far in the past if the epoch has none. */
-struct mono view_holdoff_end(const struct view *view, int32_t term_ms);
+struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms);
 
 /* Ends a tenure whose time is over: the caller has made sure that the record is still the same. */
-void view_end(struct view *view, struct mono now, struct wall wall);
+void view_expire(struct cas_view *view, struct mono now, struct wall wall);
 
 /* Who leads, for an answer; all zero if nobody does. Slices point into the view. */
-struct election_lease view_tenure(const struct view *view, struct mono now);
+struct election_lease view_lease(const struct cas_view *view, struct mono now);

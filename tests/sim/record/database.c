@@ -125,7 +125,7 @@ static void queue_read(struct cas_store *cas, struct cas_call *call)
 static void queue_write(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
 {
     struct message *message = &process_of(cas)->queued;
-    const struct job *writer = CONTAINER_OF(call, struct entry, io)->writer;
+    const struct cas_job *writer = CONTAINER_OF(call, struct cas_entry, io)->writer;
     *message = (struct message){.active = true,
                                 .write = true,
                                 .call = call,
@@ -244,11 +244,11 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
 static void on_lagged(void *user, struct str kind, struct str name)
 {
     struct process *process = user;
-    const struct view *view = &cas_cache_entry(&process->cas, kind, name)->view;
+    const struct cas_view *view = &cas_cache_entry(&process->cas, kind, name)->view;
     world.counters->lagged_observers++;
     if (world.mutation != MUTATION_R1_NO_LAGGED) {
         process->ended = 0;
-        process->observed = view->led ? view->token : 0;
+        process->observed = view->has_leader ? view->token : 0;
     }
 }
 

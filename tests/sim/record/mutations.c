@@ -5,22 +5,23 @@
 
 __typeof__(holdoff_until) __real_holdoff_until, __wrap_holdoff_until;
 __typeof__(holdoff_wants_write_back) __real_holdoff_wants_write_back, __wrap_holdoff_wants_write_back;
-__typeof__(plan_done) __real_plan_done, __wrap_plan_done;
+__typeof__(plan_apply) __real_plan_apply, __wrap_plan_apply;
 __typeof__(rules_decide) __real_rules_decide, __wrap_rules_decide;
-__typeof__(view_see) __real_view_see, __wrap_view_see;
+__typeof__(view_update) __real_view_update, __wrap_view_update;
 
-static bool skips_holdoff(const struct view *view, const struct election_request *request)
+static bool skips_holdoff(const struct cas_view *view, const struct election_request *request)
 {
     bool campaign = request->op == OP_CAMPAIGN;
     switch (world.mutation) {
     case MUTATION_H1_VACANT:
-        return campaign && view_exists(view) && !view->led;
+        return campaign && view_exists(view) && !view->has_leader;
     case MUTATION_H1_ABSENT:
         return campaign && !view_exists(view);
     case MUTATION_H1_SAME_CANDIDATE:
-        return campaign && view->led && str_eq(view_leader(view), request->candidate);
+        return campaign && view->has_leader && str_eq(view_leader(view), request->candidate);
     case MUTATION_H2_NOT_CONFIRMED_HERE:
-        return request->op == OP_RENEW && request->token != 0 && view->led && request->token == view->token;
+        return request->op == OP_RENEW && request->token != 0 && view->has_leader &&
+               request->token == view->token;
     case MUTATION_H3_READS:
         return request->op == OP_GET;
     default:
@@ -28,10 +29,10 @@ static bool skips_holdoff(const struct view *view, const struct election_request
     }
 }
 
-struct mono __wrap_holdoff_until(const struct view *view, const struct election_request *request,
+struct mono __wrap_holdoff_until(const struct cas_view *view, const struct election_request *request,
                                  struct mono now)
 {
-    struct view v = *view;
+    struct cas_view v = *view;
     struct election_request r = *request;
     switch (world.mutation) {
     case MUTATION_HOLDOFF_IGNORES_TERM:
@@ -58,18 +59,18 @@ struct mono __wrap_holdoff_until(const struct view *view, const struct election_
     return skips_holdoff(view, request) ? now : __real_holdoff_until(&v, &r, now);
 }
 
-bool __wrap_holdoff_wants_write_back(const struct view *view, struct mono now)
+bool __wrap_holdoff_wants_write_back(const struct cas_view *view, struct mono now)
 {
     return world.mutation != MUTATION_H4_NEVER_WRITES_BACK && __real_holdoff_wants_write_back(view, now);
 }
 
-void __wrap_view_see(struct view *view, const struct cas_record *record, bool first, struct mono now,
-                     struct wall wall)
+void __wrap_view_update(struct cas_view *view, const struct cas_record *record, bool first, struct mono now,
+                        struct wall wall)
 {
     struct cas_record r = *record;
     r.age_us = world.mutation == MUTATION_R3_AGE_NEVER ? 0 : r.age_us;
     int32_t longest_ms = view->longest_ms;
-    __real_view_see(view, &r, first, now, wall);
+    __real_view_update(view, &r, first, now, wall);
     if (world.mutation == MUTATION_LONGEST_NEVER_DECREASES && longest_ms > view->longest_ms) {
         view->longest_ms = longest_ms;
     }
@@ -91,15 +92,15 @@ static void drop_conditions(struct election_request *r)
     r->named = r->named || m == MUTATION_E10_NO_LOCK_DELAY;
 }
 
-bool __wrap_rules_decide(const struct view *view, struct election_request *request, struct mono now,
-                         struct wall wall, struct plan *plan)
+bool __wrap_rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
+                         struct wall wall, struct cas_plan *plan)
 {
     enum mutation m = world.mutation;
-    struct view changed;
+    struct cas_view changed;
     if (m == MUTATION_L5_EXPIRES_EARLY ||
         (m == MUTATION_E4_RENEWAL_REVIVES && request->op == OP_RENEW && view->token != 0)) {
         changed = *view;
-        changed.led = view->led || m == MUTATION_E4_RENEWAL_REVIVES;
+        changed.has_leader = view->has_leader || m == MUTATION_E4_RENEWAL_REVIVES;
         changed.expires = mono_add_ms(view->expires, m == MUTATION_L5_EXPIRES_EARLY ? -100 : 100);
         view = &changed;
     }
@@ -121,10 +122,10 @@ bool __wrap_rules_decide(const struct view *view, struct election_request *reque
 }
 
 /* The engine undoes an unacknowledged grant if the plan's action is ACTION_ELECTED. */
-void __wrap_plan_done(const struct plan *plan, struct view *view)
+void __wrap_plan_apply(const struct cas_plan *plan, struct cas_view *view)
 {
-    __real_plan_done(plan, view);
+    __real_plan_apply(plan, view);
     if (world.mutation == MUTATION_E7_HANDOVER_UNDONE && plan->action == ACTION_HANDED_OVER) {
-        CONTAINER_OF(view, struct entry, view)->plan.action = ACTION_ELECTED;
+        CONTAINER_OF(view, struct cas_entry, view)->plan.action = ACTION_ELECTED;
     }
 }

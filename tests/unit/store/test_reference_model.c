@@ -16,7 +16,7 @@
 #define EVENTS_MAX 64
 
 struct desk {
-    struct ledger *ledger;
+    struct reference_model *model;
     struct mono now;
     struct wall wall;
     struct arena arena;
@@ -41,14 +41,14 @@ static void desk_init(struct desk *desk, uint64_t first_token, size_t vacant_kep
     desk->now = (struct mono){1000000};
     desk->wall = (struct wall){INT64_C(1767225600000000)};
     arena_init(&desk->arena, NULL, 0);
-    desk->ledger = ledger_new(&(struct ledger_options){
+    desk->model = model_new(&(struct model_options){
         .first_token = first_token, .vacant_kept = vacant_kept, .event = keep_event, .arg = desk});
 }
 
 static void desk_fini(struct desk *desk)
 {
-    ledger_check(desk->ledger, desk->now);
-    ledger_free(desk->ledger);
+    model_check(desk->model, desk->now);
+    model_free(desk->model);
     arena_reset(&desk->arena);
 }
 
@@ -70,7 +70,7 @@ static struct election_request ask(struct desk *desk, enum election_op op, const
         .page_size = 10,
         .arena = &desk->arena,
     };
-    ledger_decide(desk->ledger, desk->now, desk->wall, &request);
+    model_decide(desk->model, desk->now, desk->wall, &request);
     return request;
 }
 
@@ -83,7 +83,7 @@ static void a_sweep_ends_what_is_over_earliest_first(void **state)
     (void)ask(&desk, OP_CAMPAIGN, "later", "A", 3001);
     (void)ask(&desk, OP_CAMPAIGN, "second", "A", 2000);
     advance_ms(&desk, 3000);
-    ledger_sweep(desk.ledger, desk.now, desk.wall);
+    model_sweep(desk.model, desk.now, desk.wall);
     assert_int_equal(desk.n_events, 7);
     assert_true(str_eq(desk.events[4].election, STR("first")));
     assert_true(str_eq(desk.events[5].election, STR("second")));
@@ -126,16 +126,16 @@ static void nothing_vacant_is_remembered_if_nothing_is_to_be_kept(void **state)
     desk_fini(&desk);
 }
 
-static void take_record(void *arg, const struct book_record *record)
+static void take_record(void *arg, const struct stored_lease *record)
 {
-    struct book_record *out = arg;
+    struct stored_lease *out = arg;
     *out = *record;
 }
 
-static struct book_record only_record(struct desk *desk)
+static struct stored_lease only_record(struct desk *desk)
 {
-    struct book_record record = {0};
-    ledger_each(desk->ledger, take_record, &record);
+    struct stored_lease record = {0};
+    model_each(desk->model, take_record, &record);
     return record;
 }
 
@@ -161,14 +161,14 @@ static void a_tenure_is_restored_once_for_its_full_term(void **state)
 {
     struct desk desk;
     desk_init(&desk, 500, 10);
-    struct book_record record = {.kind = STR("default"),
-                                 .election = STR("e"),
-                                 .leader = STR("A"),
-                                 .token = 400,
-                                 .term_ms = 3000,
-                                 .elected_at = {12345}};
-    assert_true(ledger_restore(desk.ledger, desk.now, &record));
-    assert_false(ledger_restore(desk.ledger, desk.now, &record));
+    struct stored_lease record = {.kind = STR("default"),
+                                  .election = STR("e"),
+                                  .leader = STR("A"),
+                                  .token = 400,
+                                  .term_ms = 3000,
+                                  .elected_at = {12345}};
+    assert_true(model_restore(desk.model, desk.now, &record));
+    assert_false(model_restore(desk.model, desk.now, &record));
     struct election_request get = ask(&desk, OP_GET, "e", "", 0);
     assert_true(str_eq(get.lease.leader, STR("A")));
     assert_int_equal(get.lease.token, 400);
@@ -199,7 +199,7 @@ static void without_tokens_nothing_is_granted_and_nothing_changes(void **state)
                                     .candidate = STR("A"),
                                     .term_ms = 5000,
                                     .past = UINT64_MAX};
-    ledger_decide(desk.ledger, desk.now, desk.wall, &past);
+    model_decide(desk.model, desk.now, desk.wall, &past);
     assert_int_equal(past.err, EA_UNAVAILABLE);
     struct election_request get = ask(&desk, OP_GET, "e", "", 0);
     assert_true(str_eq(get.lease.leader, STR("A")));

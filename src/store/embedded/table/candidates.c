@@ -13,25 +13,25 @@
 
 #define CANDIDATES_FIRST 2
 
-static bool candidate_fresh(const struct book_candidate *candidate, struct mono now)
+static bool candidate_fresh(const struct recent_candidate *candidate, struct mono now)
 {
-    return mono_sub(now, candidate->seen) < BOOK_CANDIDATE_US;
+    return mono_sub(now, candidate->seen) < HISTORY_CANDIDATE_KEPT_US;
 }
 
-static struct str candidate_name(const struct book_candidate *candidate)
+static struct str candidate_name(const struct recent_candidate *candidate)
 {
     return (struct str){candidate->name, candidate->name_bytes};
 }
 
-static bool candidate_older(const struct book_candidate *a, const struct book_candidate *b)
+static bool candidate_older(const struct recent_candidate *a, const struct recent_candidate *b)
 {
     return a->seen.us != b->seen.us ? a->seen.us < b->seen.us : a->order < b->order;
 }
 
-static struct book_candidate *candidates_find(struct book_trail *trail, struct str name, uint32_t hash)
+static struct recent_candidate *candidates_find(struct table_extras *extras, struct str name, uint32_t hash)
 {
-    for (uint32_t i = 0; i < trail->n_candidates; i++) {
-        struct book_candidate *candidate = &trail->candidates[i];
+    for (uint32_t i = 0; i < extras->n_candidates; i++) {
+        struct recent_candidate *candidate = &extras->candidates[i];
         if (candidate->hash == hash && str_eq(candidate_name(candidate), name)) {
             return candidate;
         }
@@ -39,60 +39,62 @@ static struct book_candidate *candidates_find(struct book_trail *trail, struct s
     return NULL;
 }
 
-static void candidates_remove(struct book_trail *trail, struct book_candidate *candidate)
+static void candidates_remove(struct table_extras *extras, struct recent_candidate *candidate)
 {
     mem_free(candidate->name);
-    *candidate = trail->candidates[--trail->n_candidates];
+    *candidate = extras->candidates[--extras->n_candidates];
 }
 
-static void candidates_forget_stale(struct book_trail *trail, struct mono now)
+static void candidates_forget_stale(struct table_extras *extras, struct mono now)
 {
-    for (uint32_t i = trail->n_candidates; i > 0; i--) {
-        if (!candidate_fresh(&trail->candidates[i - 1], now)) {
-            candidates_remove(trail, &trail->candidates[i - 1]);
+    for (uint32_t i = extras->n_candidates; i > 0; i--) {
+        if (!candidate_fresh(&extras->candidates[i - 1], now)) {
+            candidates_remove(extras, &extras->candidates[i - 1]);
         }
     }
 }
 
 /* Room for one more: first what is stale goes, then the array grows, then the least recently seen goes. NULL
  * if that is the newcomer itself. */
-static struct book_candidate *candidates_room(struct book_trail *trail, struct mono seen, struct mono now)
+static struct recent_candidate *candidates_room(struct table_extras *extras, struct mono seen,
+                                                struct mono now)
 {
-    if (trail->n_candidates == trail->candidates_cap) {
-        candidates_forget_stale(trail, now);
+    if (extras->n_candidates == extras->candidates_cap) {
+        candidates_forget_stale(extras, now);
     }
-    if (trail->n_candidates == BOOK_CANDIDATES_MAX) {
-        struct book_candidate *oldest = &trail->candidates[0];
-        for (uint32_t i = 1; i < trail->n_candidates; i++) {
-            if (candidate_older(&trail->candidates[i], oldest)) {
-                oldest = &trail->candidates[i];
+    if (extras->n_candidates == HISTORY_CANDIDATES_MAX) {
+        struct recent_candidate *oldest = &extras->candidates[0];
+        for (uint32_t i = 1; i < extras->n_candidates; i++) {
+            if (candidate_older(&extras->candidates[i], oldest)) {
+                oldest = &extras->candidates[i];
             }
         }
         if (mono_before(seen, oldest->seen)) {
             return NULL;
         }
-        candidates_remove(trail, oldest);
-    } else if (trail->n_candidates == trail->candidates_cap) {
-        trail->candidates_cap = trail->candidates_cap == 0 ? CANDIDATES_FIRST : trail->candidates_cap * 2;
-        trail->candidates = mem_realloc(trail->candidates, trail->candidates_cap * sizeof *trail->candidates);
+        candidates_remove(extras, oldest);
+    } else if (extras->n_candidates == extras->candidates_cap) {
+        extras->candidates_cap = extras->candidates_cap == 0 ? CANDIDATES_FIRST : extras->candidates_cap * 2;
+        extras->candidates =
+            mem_realloc(extras->candidates, extras->candidates_cap * sizeof *extras->candidates);
     }
-    return &trail->candidates[trail->n_candidates++];
+    return &extras->candidates[extras->n_candidates++];
 }
 
-static uint32_t candidate_hash(const struct book *book, struct str name)
+static uint32_t candidate_hash(const struct lease_table *table, struct str name)
 {
-    return (uint32_t)str_hash(name, book->seed);
+    return (uint32_t)str_hash(name, table->seed);
 }
 
-void candidates_see(struct book *book, struct book_lease *lease, struct str name, int32_t priority,
+void candidates_see(struct lease_table *table, struct table_entry *lease, struct str name, int32_t priority,
                     struct mono seen, struct wall seen_at, struct mono now)
 {
     assert(name.n > 0 && name.n <= UINT8_MAX);
-    struct book_trail *trail = trail_get(lease);
-    uint32_t hash = candidate_hash(book, name);
-    struct book_candidate *candidate = candidates_find(trail, name, hash);
+    struct table_extras *extras = extras_get(lease);
+    uint32_t hash = candidate_hash(table, name);
+    struct recent_candidate *candidate = candidates_find(extras, name, hash);
     if (candidate == NULL) {
-        candidate = candidates_room(trail, seen, now);
+        candidate = candidates_room(extras, seen, now);
         if (candidate == NULL) {
             return;
         }
@@ -103,39 +105,40 @@ void candidates_see(struct book *book, struct book_lease *lease, struct str name
     candidate->priority = priority;
     candidate->seen = seen;
     candidate->seen_at = seen_at;
-    candidate->order = ++trail->order;
+    candidate->order = ++extras->order;
 }
 
-int32_t candidates_take(struct book *book, struct book_lease *lease, struct str name, struct mono now)
+int32_t candidates_take(struct lease_table *table, struct table_entry *lease, struct str name,
+                        struct mono now)
 {
     int32_t priority = PRIORITY_DEFAULT;
-    if (lease->trail == NULL || lease->trail->n_candidates == 0) {
+    if (lease->extras == NULL || lease->extras->n_candidates == 0) {
         return priority;
     }
-    struct book_candidate *candidate = candidates_find(lease->trail, name, candidate_hash(book, name));
+    struct recent_candidate *candidate = candidates_find(lease->extras, name, candidate_hash(table, name));
     if (candidate != NULL) {
         priority = candidate_fresh(candidate, now) ? candidate->priority : priority;
-        candidates_remove(lease->trail, candidate);
+        candidates_remove(lease->extras, candidate);
     }
     return priority;
 }
 
 static int by_last_seen(const void *a, const void *b)
 {
-    const struct book_candidate *x = a;
-    const struct book_candidate *y = b;
+    const struct recent_candidate *x = a;
+    const struct recent_candidate *y = b;
     return candidate_older(x, y) ? 1 : candidate_older(y, x) ? -1 : 0;
 }
 
-void candidates_list(const struct book_lease *lease, struct mono now, struct arena *arena,
+void candidates_list(const struct table_entry *lease, struct mono now, struct arena *arena,
                      struct election_info *info)
 {
-    const struct book_trail *trail = lease->trail;
-    struct book_candidate sorted[BOOK_CANDIDATES_MAX];
+    const struct table_extras *extras = lease->extras;
+    struct recent_candidate sorted[HISTORY_CANDIDATES_MAX];
     size_t n = 0;
-    for (uint32_t i = 0; trail != NULL && i < trail->n_candidates; i++) {
-        if (candidate_fresh(&trail->candidates[i], now)) {
-            sorted[n++] = trail->candidates[i];
+    for (uint32_t i = 0; extras != NULL && i < extras->n_candidates; i++) {
+        if (candidate_fresh(&extras->candidates[i], now)) {
+            sorted[n++] = extras->candidates[i];
         }
     }
     if (n > 1) {
@@ -143,7 +146,7 @@ void candidates_list(const struct book_lease *lease, struct mono now, struct are
     }
     info->candidates = arena_alloc(arena, (n + 1) * sizeof *info->candidates);
     info->n_candidates = 0;
-    bool leader_due = lease->led;
+    bool leader_due = lease->active;
     for (size_t i = 0; i <= n; i++) {
         if (leader_due && (i == n || !mono_before(lease->renewed, sorted[i].seen))) {
             leader_due = false;

@@ -5,8 +5,8 @@
 #include "store/embedded/table/internal.h"
 
 struct check {
-    const struct book *book;
-    size_t led;
+    const struct lease_table *table;
+    size_t active;
     size_t vacant;
     uint64_t led_in_kinds;
     uint64_t elections_in_kinds;
@@ -15,38 +15,38 @@ struct check {
 static void check_lease(struct map_node *node, void *arg)
 {
     struct check *check = arg;
-    const struct book_lease *lease = CONTAINER_OF(node, struct book_lease, node);
-    assert(table_find(check->book, lease_kind(lease), lease_election(lease)) == lease); /* N2, E1 */
-    assert(lease->election_bytes > 0 && (lease->leader_bytes > 0 || !lease->led));
+    const struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
+    assert(index_find(check->table, lease_kind(lease), lease_election(lease)) == lease); /* N2, E1 */
+    assert(lease->election_bytes > 0 && (lease->leader_bytes > 0 || !lease->active));
     assert(lease->leader_bytes <= lease->leader_cap);
-    assert(lease->token > 0 && lease->token <= check->book->hlc.last); /* T5 */
-    if (lease->trail != NULL) {
-        events_check(lease->trail);
-        assert(lease->trail->n_candidates <= BOOK_CANDIDATES_MAX); /* V3 */
-        assert(lease->trail->n_candidates <= lease->trail->candidates_cap);
+    assert(lease->token > 0 && lease->token <= check->table->hlc.last); /* T5 */
+    if (lease->extras != NULL) {
+        events_check(lease->extras);
+        assert(lease->extras->n_candidates <= HISTORY_CANDIDATES_MAX); /* V3 */
+        assert(lease->extras->n_candidates <= lease->extras->candidates_cap);
     }
-    assert(wheel_started(&lease->timer) == lease->led);
-    if (lease->led) {
-        check->led++;
+    assert(wheel_started(&lease->timer) == lease->active);
+    if (lease->active) {
+        check->active++;
         assert(lease->timer.at.us <= lease->expires.us);
         assert(lease->term_ms > 0 && lease->term_ms <= lease->recorded_ms);
         assert(mono_sub(lease->expires, lease->renewed) <= (int64_t)lease->recorded_ms * 1000); /* L4 */
     } else {
         check->vacant++;
-        assert(!lease->implied);
+        assert(!lease->grant_is_implicit);
     }
 }
 
 struct walk {
-    const struct book_kind *kind;
-    const struct book_lease *last;
+    const struct table_kind *kind;
+    const struct table_entry *last;
     uint64_t n;
 };
 
-static bool check_order(struct book_lease *lease, void *arg)
+static bool check_order(struct table_entry *lease, void *arg)
 {
     struct walk *walk = arg;
-    assert(lease->led && lease->kind == walk->kind);
+    assert(lease->active && lease->kind == walk->kind);
     assert(walk->last == NULL || str_cmp(lease_election(walk->last), lease_election(lease)) < 0); /* E9 */
     assert(lease->left == NULL || lease->left->node.hash <= lease->node.hash);
     assert(lease->right == NULL || lease->right->node.hash <= lease->node.hash);
@@ -58,42 +58,42 @@ static bool check_order(struct book_lease *lease, void *arg)
 static void check_kind(struct map_node *node, void *arg)
 {
     struct check *check = arg;
-    const struct book_kind *kind = CONTAINER_OF(node, struct book_kind, node);
+    const struct table_kind *kind = CONTAINER_OF(node, struct table_kind, node);
     struct walk walk = {.kind = kind};
-    table_walk(kind, (struct str){NULL, 0}, check_order, &walk);
-    assert(walk.n == kind->led && kind->led <= kind->elections);
-    check->led_in_kinds += kind->led;
-    check->elections_in_kinds += kind->elections;
+    index_walk(kind, (struct str){NULL, 0}, check_order, &walk);
+    assert(walk.n == kind->n_active && kind->n_active <= kind->n_elections);
+    check->led_in_kinds += kind->n_active;
+    check->elections_in_kinds += kind->n_elections;
 }
 
-static size_t check_vacant_list(const struct book *book)
+static size_t check_vacant_list(const struct lease_table *table)
 {
     size_t n = 0;
     size_t bytes = 0;
-    const struct book_lease *newer = NULL;
-    for (const struct book_lease *lease = book->vacant_newest; lease != NULL; lease = lease->older) {
-        assert(!lease->led && lease->newer == newer);
-        bytes += sizeof *lease + lease->election_bytes + lease->leader_cap + trail_bytes(lease->trail);
+    const struct table_entry *newer = NULL;
+    for (const struct table_entry *lease = table->vacant_newest; lease != NULL; lease = lease->older) {
+        assert(!lease->active && lease->newer == newer);
+        bytes += sizeof *lease + lease->election_bytes + lease->leader_cap + extras_bytes(lease->extras);
         newer = lease;
         n++;
     }
-    assert(book->vacant_oldest == newer);
-    assert(book->vacant_bytes == bytes);
+    assert(table->vacant_oldest == newer);
+    assert(table->vacant_bytes == bytes);
     return n;
 }
 
-void book_check(const struct book *book)
+void lease_table_check(const struct lease_table *table)
 {
-    struct check check = {.book = book};
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->leases, cursor, check_lease, &check)) != 0;) {
+    struct check check = {.table = table};
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->leases, cursor, check_lease, &check)) != 0;) {
     }
     /* A walk of the map visits at least once; without growth meanwhile, exactly once. */
-    assert(check.led == book->led && check.vacant == book->vacant);
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->kinds, cursor, check_kind, &check)) != 0;) {
+    assert(check.active == table->n_active && check.vacant == table->n_vacant);
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->kinds, cursor, check_kind, &check)) != 0;) {
     }
-    assert(check.led_in_kinds == book->led);
-    assert(check.elections_in_kinds == book->led + book->vacant);
-    assert(check_vacant_list(book) == book->vacant);
-    assert(book->vacant <= book->vacant_kept);                                 /* V3 */
-    assert(book->vacant <= 1 || book->vacant_bytes <= book->vacant_bytes_max); /* V3 */
+    assert(check.led_in_kinds == table->n_active);
+    assert(check.elections_in_kinds == table->n_active + table->n_vacant);
+    assert(check_vacant_list(table) == table->n_vacant);
+    assert(table->n_vacant <= table->vacant_kept);                                  /* V3 */
+    assert(table->n_vacant <= 1 || table->vacant_bytes <= table->vacant_bytes_max); /* V3 */
 }

@@ -19,49 +19,49 @@ struct event_head {
     uint8_t unused[5];
 };
 
-struct book_trail *trail_get(struct book_lease *lease)
+struct table_extras *extras_get(struct table_entry *lease)
 {
-    if (lease->trail == NULL) {
-        lease->trail = mem_zalloc(sizeof *lease->trail);
+    if (lease->extras == NULL) {
+        lease->extras = mem_zalloc(sizeof *lease->extras);
     }
-    return lease->trail;
+    return lease->extras;
 }
 
-void trail_free(struct book_trail *trail)
+void extras_free(struct table_extras *extras)
 {
-    if (trail == NULL) {
+    if (extras == NULL) {
         return;
     }
-    for (uint32_t i = 0; i < trail->n_candidates; i++) {
-        mem_free(trail->candidates[i].name);
+    for (uint32_t i = 0; i < extras->n_candidates; i++) {
+        mem_free(extras->candidates[i].name);
     }
-    mem_free(trail->candidates);
-    buf_fini(&trail->events);
-    buf_fini(&trail->metadata);
-    mem_free(trail);
+    mem_free(extras->candidates);
+    buf_fini(&extras->events);
+    buf_fini(&extras->metadata);
+    mem_free(extras);
 }
 
-size_t trail_bytes(const struct book_trail *trail)
+size_t extras_bytes(const struct table_extras *extras)
 {
-    if (trail == NULL) {
+    if (extras == NULL) {
         return 0;
     }
-    size_t bytes = sizeof *trail + trail->events.cap + trail->candidates_cap * sizeof *trail->candidates;
-    for (uint32_t i = 0; i < trail->n_candidates; i++) {
-        bytes += trail->candidates[i].name_bytes;
+    size_t bytes = sizeof *extras + extras->events.cap + extras->candidates_cap * sizeof *extras->candidates;
+    for (uint32_t i = 0; i < extras->n_candidates; i++) {
+        bytes += extras->candidates[i].name_bytes;
     }
     return bytes;
 }
 
 /* Reads the event at *offset and moves it behind; its slices point into the trail. */
-static struct election_event event_read(const struct book_trail *trail, size_t *offset)
+static struct election_event event_read(const struct table_extras *extras, size_t *offset)
 {
     struct event_head head;
-    assert(trail->events.n - *offset >= sizeof head);
-    memcpy(&head, trail->events.p + *offset, sizeof head);
-    const char *names = trail->events.p + *offset + sizeof head;
+    assert(extras->events.n - *offset >= sizeof head);
+    memcpy(&head, extras->events.p + *offset, sizeof head);
+    const char *names = extras->events.p + *offset + sizeof head;
     *offset += sizeof head + head.leader_bytes + head.previous_bytes;
-    assert(*offset <= trail->events.n && head.action < ACTION_COUNT);
+    assert(*offset <= extras->events.n && head.action < ACTION_COUNT);
     return (struct election_event){
         .at = {head.at_us},
         .action = (enum election_action)head.action,
@@ -71,20 +71,20 @@ static struct election_event event_read(const struct book_trail *trail, size_t *
     };
 }
 
-static void events_drop_oldest(struct book_trail *trail)
+static void events_drop_oldest(struct table_extras *extras)
 {
-    (void)event_read(trail, &trail->first);
-    trail->n_events--;
-    if (trail->first > trail->events.n / 2) {
-        trail->events.n -= trail->first;
-        memmove(trail->events.p, trail->events.p + trail->first, trail->events.n);
-        trail->first = 0;
+    (void)event_read(extras, &extras->first);
+    extras->n_events--;
+    if (extras->first > extras->events.n / 2) {
+        extras->events.n -= extras->first;
+        memmove(extras->events.p, extras->events.p + extras->first, extras->events.n);
+        extras->first = 0;
     }
 }
 
-void events_push(struct book_lease *lease, const struct election_event *event)
+void events_push(struct table_entry *lease, const struct election_event *event)
 {
-    struct book_trail *trail = trail_get(lease);
+    struct table_extras *extras = extras_get(lease);
     struct event_head head = {
         .at_us = event->at.us,
         .token = event->token,
@@ -92,17 +92,17 @@ void events_push(struct book_lease *lease, const struct election_event *event)
         .leader_bytes = (uint8_t)event->leader.n,
         .previous_bytes = (uint8_t)event->previous.n,
     };
-    if (trail->n_events == ELECTION_EVENTS_KEPT) {
-        events_drop_oldest(trail);
+    if (extras->n_events == ELECTION_EVENTS_KEPT) {
+        events_drop_oldest(extras);
     }
-    buf_add(&trail->events, &head, sizeof head);
-    buf_add_str(&trail->events, event->leader);
-    buf_add_str(&trail->events, event->previous);
-    trail->n_events++;
+    buf_add(&extras->events, &head, sizeof head);
+    buf_add_str(&extras->events, event->leader);
+    buf_add_str(&extras->events, event->previous);
+    extras->n_events++;
 }
 
 /* The event that began the tenure. What was known before it ended with the last event of the trail. */
-static struct election_event implied_event(const struct book_lease *lease)
+static struct election_event implicit_grant_event(const struct table_entry *lease)
 {
     struct election_event event = {
         .at = lease->elected_at,
@@ -110,23 +110,23 @@ static struct election_event implied_event(const struct book_lease *lease)
         .leader = lease_leader(lease),
         .token = lease->token,
     };
-    const struct book_trail *trail = lease->trail;
-    if (trail != NULL && trail->n_events > 0) {
-        size_t offset = trail->first;
-        while (offset < trail->events.n) {
-            event.previous = event_read(trail, &offset).leader;
+    const struct table_extras *extras = lease->extras;
+    if (extras != NULL && extras->n_events > 0) {
+        size_t offset = extras->first;
+        while (offset < extras->events.n) {
+            event.previous = event_read(extras, &offset).leader;
         }
     }
     return event;
 }
 
-void events_settle(struct book_lease *lease)
+void events_store_grant(struct table_entry *lease)
 {
-    if (!lease->implied) {
+    if (!lease->grant_is_implicit) {
         return;
     }
-    lease->implied = false;
-    struct election_event event = implied_event(lease);
+    lease->grant_is_implicit = false;
+    struct election_event event = implicit_grant_event(lease);
     /* `previous` points into the buffer that push is going to move. */
     char previous[UINT8_MAX];
     memcpy(previous, event.previous.p != NULL ? event.previous.p : "", event.previous.n);
@@ -134,22 +134,22 @@ void events_settle(struct book_lease *lease)
     events_push(lease, &event);
 }
 
-void events_list(const struct book_lease *lease, struct arena *arena, struct election_info *info)
+void events_list(const struct table_entry *lease, struct arena *arena, struct election_info *info)
 {
-    const struct book_trail *trail = lease->trail;
-    size_t n = trail != NULL ? trail->n_events : 0;
-    size_t offset = n > 0 ? trail->first : 0;
-    if (n == ELECTION_EVENTS_KEPT && lease->implied) {
-        (void)event_read(trail, &offset);
+    const struct table_extras *extras = lease->extras;
+    size_t n = extras != NULL ? extras->n_events : 0;
+    size_t offset = n > 0 ? extras->first : 0;
+    if (n == ELECTION_EVENTS_KEPT && lease->grant_is_implicit) {
+        (void)event_read(extras, &offset);
         n--;
     }
     info->events = arena_alloc(arena, (n + 1) * sizeof *info->events);
     info->n_events = 0;
     for (; n > 0; n--) {
-        info->events[info->n_events++] = event_read(trail, &offset);
+        info->events[info->n_events++] = event_read(extras, &offset);
     }
-    if (lease->implied) {
-        info->events[info->n_events++] = implied_event(lease);
+    if (lease->grant_is_implicit) {
+        info->events[info->n_events++] = implicit_grant_event(lease);
     }
     for (size_t i = 0; i < info->n_events; i++) {
         struct election_event *event = &info->events[i];
@@ -158,11 +158,11 @@ void events_list(const struct book_lease *lease, struct arena *arena, struct ele
     }
 }
 
-void events_check(const struct book_trail *trail)
+void events_check(const struct table_extras *extras)
 {
     uint32_t n = 0;
-    for (size_t offset = trail->first; offset < trail->events.n; n++) {
-        (void)event_read(trail, &offset);
+    for (size_t offset = extras->first; offset < extras->events.n; n++) {
+        (void)event_read(extras, &offset);
     }
-    assert(n == trail->n_events && n <= ELECTION_EVENTS_KEPT); /* V3 */
+    assert(n == extras->n_events && n <= ELECTION_EVENTS_KEPT); /* V3 */
 }

@@ -16,9 +16,9 @@
 
 #include "base/mem.h"
 
-static uint64_t hash_kind(const struct book *book, struct str kind)
+static uint64_t hash_kind(const struct lease_table *table, struct str kind)
 {
-    return str_hash(kind, book->seed);
+    return str_hash(kind, table->seed);
 }
 
 static uint64_t hash_election(uint64_t kind_hash, struct str election)
@@ -26,11 +26,11 @@ static uint64_t hash_election(uint64_t kind_hash, struct str election)
     return str_hash(election, kind_hash);
 }
 
-struct book_lease *table_find(const struct book *book, struct str kind, struct str election)
+struct table_entry *index_find(const struct lease_table *table, struct str kind, struct str election)
 {
-    uint64_t hash = hash_election(hash_kind(book, kind), election);
-    for (struct map_node *n = map_first(&book->leases, hash); n != NULL; n = map_next(n, hash)) {
-        struct book_lease *lease = CONTAINER_OF(n, struct book_lease, node);
+    uint64_t hash = hash_election(hash_kind(table, kind), election);
+    for (struct map_node *n = map_first(&table->leases, hash); n != NULL; n = map_next(n, hash)) {
+        struct table_entry *lease = CONTAINER_OF(n, struct table_entry, node);
         if (str_eq(lease_election(lease), election) && str_eq(lease_kind(lease), kind)) {
             return lease;
         }
@@ -40,10 +40,10 @@ struct book_lease *table_find(const struct book *book, struct str kind, struct s
 
 /* --- kinds --- */
 
-static struct book_kind *kind_find(const struct book *book, struct str kind, uint64_t hash)
+static struct table_kind *kind_find(const struct lease_table *table, struct str kind, uint64_t hash)
 {
-    for (struct map_node *n = map_first(&book->kinds, hash); n != NULL; n = map_next(n, hash)) {
-        struct book_kind *found = CONTAINER_OF(n, struct book_kind, node);
+    for (struct map_node *n = map_first(&table->kinds, hash); n != NULL; n = map_next(n, hash)) {
+        struct table_kind *found = CONTAINER_OF(n, struct table_kind, node);
         if (str_eq((struct str){found->name, found->name_bytes}, kind)) {
             return found;
         }
@@ -51,59 +51,60 @@ static struct book_kind *kind_find(const struct book *book, struct str kind, uin
     return NULL;
 }
 
-struct book_kind *table_kind(const struct book *book, struct str kind)
+struct table_kind *index_find_kind(const struct lease_table *table, struct str kind)
 {
-    return kind_find(book, kind, hash_kind(book, kind));
+    return kind_find(table, kind, hash_kind(table, kind));
 }
 
-static struct book_kind *kind_obtain(struct book *book, struct str kind, uint64_t hash)
+static struct table_kind *kind_find_or_add(struct lease_table *table, struct str kind, uint64_t hash)
 {
-    struct book_kind *found = kind_find(book, kind, hash);
+    struct table_kind *found = kind_find(table, kind, hash);
     if (found != NULL) {
         return found;
     }
     assert(kind.n > 0 && kind.n <= UINT8_MAX);
-    struct book_kind *made = mem_zalloc(sizeof *made + kind.n);
-    made->name_bytes = (uint8_t)kind.n;
-    memcpy(made->name, kind.p, kind.n);
-    map_add(&book->kinds, &made->node, hash);
-    return made;
+    struct table_kind *created = mem_zalloc(sizeof *created + kind.n);
+    created->name_bytes = (uint8_t)kind.n;
+    memcpy(created->name, kind.p, kind.n);
+    map_add(&table->kinds, &created->node, hash);
+    return created;
 }
 
-static void kind_release(struct book *book, struct book_kind *kind)
+static void kind_release(struct lease_table *table, struct table_kind *kind)
 {
-    assert(kind->elections > 0);
-    if (--kind->elections == 0) {
-        assert(kind->led == 0 && kind->root == NULL);
-        map_remove(&book->kinds, &kind->node);
+    assert(kind->n_elections > 0);
+    if (--kind->n_elections == 0) {
+        assert(kind->n_active == 0 && kind->root == NULL);
+        map_remove(&table->kinds, &kind->node);
         mem_free(kind);
     }
 }
 
-void table_tell_kind(struct book *book, struct book_kind *kind)
+void index_report_count(struct lease_table *table, struct table_kind *kind)
 {
-    if (book->hooks.kind != NULL) {
-        book->hooks.kind(book->hooks.arg, &kind->slot, (struct str){kind->name, kind->name_bytes}, kind->led);
+    if (table->hooks.count_changed != NULL) {
+        table->hooks.count_changed(table->hooks.arg, &kind->slot, (struct str){kind->name, kind->name_bytes},
+                                   kind->n_active);
     }
 }
 
 /* --- the tree of a kind --- */
 
-static bool tree_before(const struct book_lease *a, const struct book_lease *b)
+static bool tree_before(const struct table_entry *a, const struct table_entry *b)
 {
     return str_cmp(lease_election(a), lease_election(b)) < 0;
 }
 
-static void tree_insert(struct book_lease **root, struct book_lease *lease)
+static void tree_insert(struct table_entry **root, struct table_entry *lease)
 {
-    struct book_lease **link = root;
+    struct table_entry **link = root;
     while (*link != NULL && (*link)->node.hash >= lease->node.hash) {
         link = tree_before(lease, *link) ? &(*link)->left : &(*link)->right;
     }
     /* What is below is split by our name, and we take its place. */
-    struct book_lease *rest = *link;
-    struct book_lease **lesser = &lease->left;
-    struct book_lease **greater = &lease->right;
+    struct table_entry *rest = *link;
+    struct table_entry **lesser = &lease->left;
+    struct table_entry **greater = &lease->right;
     while (rest != NULL) {
         if (tree_before(rest, lease)) {
             *lesser = rest;
@@ -120,15 +121,15 @@ static void tree_insert(struct book_lease **root, struct book_lease *lease)
     *link = lease;
 }
 
-static void tree_remove(struct book_lease **root, struct book_lease *lease)
+static void tree_remove(struct table_entry **root, struct table_entry *lease)
 {
-    struct book_lease **link = root;
+    struct table_entry **link = root;
     while (*link != lease) {
         assert(*link != NULL);
         link = tree_before(lease, *link) ? &(*link)->left : &(*link)->right;
     }
-    struct book_lease *lesser = lease->left;
-    struct book_lease *greater = lease->right;
+    struct table_entry *lesser = lease->left;
+    struct table_entry *greater = lease->right;
     while (lesser != NULL && greater != NULL) {
         if (lesser->node.hash >= greater->node.hash) {
             *link = lesser;
@@ -145,16 +146,16 @@ static void tree_remove(struct book_lease **root, struct book_lease *lease)
     lease->right = NULL;
 }
 
-void table_walk(const struct book_kind *kind, struct str after,
-                bool (*visit)(struct book_lease *lease, void *arg), void *arg)
+void index_walk(const struct table_kind *kind, struct str after,
+                bool (*visit)(struct table_entry *lease, void *arg), void *arg)
 {
     /* On the stack: those that come after everything visited so far, the next one on top; what is between
      * them is in their left subtrees, which have been walked down already. */
-    struct book_lease *stack[BOOK_DEPTH_MAX];
+    struct table_entry *stack[TREE_DEPTH_MAX];
     size_t depth = 0;
-    for (struct book_lease *at = kind->root; at != NULL;) {
+    for (struct table_entry *at = kind->root; at != NULL;) {
         if (str_cmp(lease_election(at), after) > 0) {
-            assert(depth < BOOK_DEPTH_MAX);
+            assert(depth < TREE_DEPTH_MAX);
             stack[depth++] = at;
             at = at->left;
         } else {
@@ -162,9 +163,9 @@ void table_walk(const struct book_kind *kind, struct str after,
         }
     }
     while (depth > 0) {
-        struct book_lease *next = stack[--depth];
-        for (struct book_lease *at = next->right; at != NULL; at = at->left) {
-            assert(depth < BOOK_DEPTH_MAX);
+        struct table_entry *next = stack[--depth];
+        for (struct table_entry *at = next->right; at != NULL; at = at->left) {
+            assert(depth < TREE_DEPTH_MAX);
             stack[depth++] = at;
         }
         if (!visit(next, arg)) {
@@ -175,91 +176,91 @@ void table_walk(const struct book_kind *kind, struct str after,
 
 /* --- led --- */
 
-void table_lead(struct book *book, struct book_lease *lease)
+void index_activate(struct lease_table *table, struct table_entry *lease)
 {
-    assert(!lease->led);
-    lease->led = true;
+    assert(!lease->active);
+    lease->active = true;
     tree_insert(&lease->kind->root, lease);
-    wheel_start(&book->wheel, &lease->timer, lease->expires);
-    book->led++;
-    lease->kind->led++;
+    wheel_start(&table->wheel, &lease->timer, lease->expires);
+    table->n_active++;
+    lease->kind->n_active++;
 }
 
-void table_unlead(struct book *book, struct book_lease *lease)
+void index_deactivate(struct lease_table *table, struct table_entry *lease)
 {
-    assert(lease->led);
-    lease->led = false;
+    assert(lease->active);
+    lease->active = false;
     tree_remove(&lease->kind->root, lease);
-    wheel_stop(&book->wheel, &lease->timer);
-    book->led--;
-    lease->kind->led--;
+    wheel_stop(&table->wheel, &lease->timer);
+    table->n_active--;
+    lease->kind->n_active--;
 }
 
 /* --- vacant --- */
 
 /* Nothing of it changes while the election is vacant. */
-static size_t vacant_bytes(const struct book_lease *lease)
+static size_t vacant_bytes(const struct table_entry *lease)
 {
-    return sizeof *lease + lease->election_bytes + lease->leader_cap + trail_bytes(lease->trail);
+    return sizeof *lease + lease->election_bytes + lease->leader_cap + extras_bytes(lease->extras);
 }
 
-static bool vacant_too_many(const struct book *book)
+static bool has_too_many_vacant(const struct lease_table *table)
 {
-    return book->vacant > book->vacant_kept ||
-           (book->vacant > 1 && book->vacant_bytes > book->vacant_bytes_max);
+    return table->n_vacant > table->vacant_kept ||
+           (table->n_vacant > 1 && table->vacant_bytes > table->vacant_bytes_max);
 }
 
-void table_occupy(struct book *book, struct book_lease *lease)
+void index_remove_vacant(struct lease_table *table, struct table_entry *lease)
 {
-    assert(!lease->led);
+    assert(!lease->active);
     if (lease->newer != NULL) {
         lease->newer->older = lease->older;
     } else {
-        assert(book->vacant_newest == lease);
-        book->vacant_newest = lease->older;
+        assert(table->vacant_newest == lease);
+        table->vacant_newest = lease->older;
     }
     if (lease->older != NULL) {
         lease->older->newer = lease->newer;
     } else {
-        assert(book->vacant_oldest == lease);
-        book->vacant_oldest = lease->newer;
+        assert(table->vacant_oldest == lease);
+        table->vacant_oldest = lease->newer;
     }
     lease->newer = NULL;
     lease->older = NULL;
-    book->vacant--;
-    book->vacant_bytes -= vacant_bytes(lease);
+    table->n_vacant--;
+    table->vacant_bytes -= vacant_bytes(lease);
 }
 
-void table_vacate(struct book *book, struct book_lease *lease)
+void index_add_vacant(struct lease_table *table, struct table_entry *lease)
 {
-    assert(!lease->led);
+    assert(!lease->active);
     lease->newer = NULL;
-    lease->older = book->vacant_newest;
+    lease->older = table->vacant_newest;
     if (lease->older != NULL) {
         lease->older->newer = lease;
     } else {
-        book->vacant_oldest = lease;
+        table->vacant_oldest = lease;
     }
-    book->vacant_newest = lease;
-    book->vacant++;
-    book->vacant_bytes += vacant_bytes(lease);
-    while (vacant_too_many(book)) { /* V3 */
-        struct book_lease *oldest = book->vacant_oldest;
-        table_occupy(book, oldest);
-        if (book->hooks.forget != NULL && oldest->trail != NULL &&
-            election_options_are_set(&oldest->trail->options)) {
-            book->hooks.forget(book->hooks.arg, lease_kind(oldest), lease_election(oldest));
+    table->vacant_newest = lease;
+    table->n_vacant++;
+    table->vacant_bytes += vacant_bytes(lease);
+    while (has_too_many_vacant(table)) { /* V3 */
+        struct table_entry *oldest = table->vacant_oldest;
+        index_remove_vacant(table, oldest);
+        if (table->hooks.delete_options != NULL && oldest->extras != NULL &&
+            election_options_are_set(&oldest->extras->options)) {
+            table->hooks.delete_options(table->hooks.arg, lease_kind(oldest), lease_election(oldest));
         }
-        table_remove(book, oldest);
+        index_remove(table, oldest);
     }
 }
 
 /* --- leases --- */
 
-static struct book_lease *lease_new(struct str election, struct str leader)
+static struct table_entry *lease_new(struct str election, struct str leader)
 {
     assert(election.n > 0 && election.n <= UINT8_MAX && leader.n <= UINT8_MAX);
-    struct book_lease *lease = mem_alloc(sizeof *lease + election.n + leader.n);
+    struct table_entry *lease = mem_alloc(sizeof *lease + election.n + leader.n);
     memset(lease, 0, sizeof *lease);
     lease->election_bytes = (uint8_t)election.n;
     lease->leader_bytes = (uint8_t)leader.n;
@@ -269,41 +270,42 @@ static struct book_lease *lease_new(struct str election, struct str leader)
     return lease;
 }
 
-struct book_lease *table_add(struct book *book, struct str kind, struct str election, struct str leader)
+struct table_entry *index_add(struct lease_table *table, struct str kind, struct str election,
+                              struct str leader)
 {
-    uint64_t kind_hash = hash_kind(book, kind);
-    struct book_lease *lease = lease_new(election, leader);
-    lease->kind = kind_obtain(book, kind, kind_hash);
-    lease->kind->elections++;
-    map_add(&book->leases, &lease->node, hash_election(kind_hash, election));
+    uint64_t kind_hash = hash_kind(table, kind);
+    struct table_entry *lease = lease_new(election, leader);
+    lease->kind = kind_find_or_add(table, kind, kind_hash);
+    lease->kind->n_elections++;
+    map_add(&table->leases, &lease->node, hash_election(kind_hash, election));
     return lease;
 }
 
-void table_remove(struct book *book, struct book_lease *lease)
+void index_remove(struct lease_table *table, struct table_entry *lease)
 {
-    assert(!lease->led && !wheel_started(&lease->timer));
-    map_remove(&book->leases, &lease->node);
-    kind_release(book, lease->kind);
-    trail_free(lease->trail);
+    assert(!lease->active && !wheel_started(&lease->timer));
+    map_remove(&table->leases, &lease->node);
+    kind_release(table, lease->kind);
+    extras_free(lease->extras);
     mem_free(lease);
 }
 
-struct book_lease *table_rename(struct book *book, struct book_lease *lease, struct str leader)
+struct table_entry *index_set_leader(struct lease_table *table, struct table_entry *lease, struct str leader)
 {
-    assert(!lease->led && !wheel_started(&lease->timer));
+    assert(!lease->active && !wheel_started(&lease->timer));
     if (leader.n <= lease->leader_cap) {
         memmove(lease->names + lease->election_bytes, leader.p, leader.n);
         lease->leader_bytes = (uint8_t)leader.n;
         return lease;
     }
-    struct book_lease *larger = lease_new(lease_election(lease), leader);
+    struct table_entry *larger = lease_new(lease_election(lease), leader);
     uint64_t hash = lease->node.hash;
     uint8_t cap = larger->leader_cap;
-    map_remove(&book->leases, &lease->node);
+    map_remove(&table->leases, &lease->node);
     memcpy(larger, lease, sizeof *larger); /* all but the names */
     larger->leader_bytes = (uint8_t)leader.n;
     larger->leader_cap = cap;
-    map_add(&book->leases, &larger->node, hash);
+    map_add(&table->leases, &larger->node, hash);
     mem_free(lease);
     return larger;
 }

@@ -1,7 +1,7 @@
 /*
  * The rules of an election (../../../core/DESIGN.md, whose invariants are cited by number). One function per operation;
  * each refuses before its first write (E8). Two functions begin and end tenures, and with them all events:
- * tenure_begin and tenure_end; handover is the one that does both in one step.
+ * begin_lease and end_lease; handover is the one that does both in one step.
  */
 #include "store/embedded/table/lease_table.h"
 
@@ -15,71 +15,71 @@
 #define US_PER_MS 1000
 
 /* A decision under way. */
-struct decision {
-    struct book *book;
-    struct book_now now;
+struct table_decision {
+    struct lease_table *table;
+    struct decision_time now;
     struct election_request *request;
-    struct book_outcome *outcome;
-    struct book_lease *lease; /* NULL: nothing is known of the election */
+    struct lease_table_outcome *outcome;
+    struct table_entry *lease; /* NULL: nothing is known of the election */
 };
 
-struct book *book_new(const struct book_options *options)
+struct lease_table *lease_table_new(const struct lease_table_options *options)
 {
-    struct book *book = mem_zalloc(sizeof *book);
-    map_init(&book->leases);
-    map_init(&book->kinds);
-    wheel_init(&book->wheel, options->now);
-    checkpoints_init(&book->checkpoints, options->seed);
-    book->seed = options->seed;
-    book->vacant_kept = options->vacant_kept;
-    book->vacant_bytes_max = options->vacant_bytes > 0 ? options->vacant_bytes : SIZE_MAX;
-    book->hooks = options->hooks;
+    struct lease_table *table = mem_zalloc(sizeof *table);
+    map_init(&table->leases);
+    map_init(&table->kinds);
+    wheel_init(&table->wheel, options->now);
+    checkpoints_init(&table->checkpoints, options->seed);
+    table->seed = options->seed;
+    table->vacant_kept = options->vacant_kept;
+    table->vacant_bytes_max = options->vacant_bytes > 0 ? options->vacant_bytes : SIZE_MAX;
+    table->hooks = options->hooks;
     assert(options->first_token < HLC_LIMIT); /* T5 */
-    book->hlc.last = options->first_token;
-    return book;
+    table->hlc.last = options->first_token;
+    return table;
 }
 
 /* Nothing is taken out of anything, since all goes: a million leases would take seconds, at the agent's end. */
 static void free_lease(struct map_node *node, void *arg)
 {
-    struct book_lease *lease = CONTAINER_OF(node, struct book_lease, node);
-    trail_free(lease->trail);
+    struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
+    extras_free(lease->extras);
     mem_free(lease);
 }
 
 static void free_kind(struct map_node *node, void *arg)
 {
-    mem_free(CONTAINER_OF(node, struct book_kind, node));
+    mem_free(CONTAINER_OF(node, struct table_kind, node));
 }
 
-void book_free(struct book *book)
+void lease_table_free(struct lease_table *table)
 {
-    if (book == NULL) {
+    if (table == NULL) {
         return;
     }
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->leases, cursor, free_lease, NULL)) != 0;) {
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->leases, cursor, free_lease, NULL)) != 0;) {
     }
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->kinds, cursor, free_kind, NULL)) != 0;) {
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->kinds, cursor, free_kind, NULL)) != 0;) {
     }
-    map_fini(&book->leases);
-    map_fini(&book->kinds);
-    checkpoints_fini(&book->checkpoints);
-    mem_free(book);
+    map_fini(&table->leases);
+    map_fini(&table->kinds);
+    checkpoints_fini(&table->checkpoints);
+    mem_free(table);
 }
 
 /* --- what hooks and answers say of a lease --- */
 
-static struct election_options options_of(const struct book_lease *lease)
+static struct election_options options_of(const struct table_entry *lease)
 {
-    return lease->trail != NULL ? lease->trail->options : (struct election_options){0};
+    return lease->extras != NULL ? lease->extras->options : (struct election_options){0};
 }
 
-static struct lease_version version_of(const struct book_lease *lease)
+static struct lease_version version_of(const struct table_entry *lease)
 {
     return (struct lease_version){.at = (uint64_t)lease->renewed.us, .by = 1 + (uint64_t)lease->renewals};
 }
 
-static struct election_lease tenure_of(const struct book_lease *lease)
+static struct election_lease describe_lease(const struct table_entry *lease)
 {
     return (struct election_lease){
         .options = options_of(lease),
@@ -94,40 +94,40 @@ static struct election_lease tenure_of(const struct book_lease *lease)
     };
 }
 
-static void tell_keep(struct book *book, const struct book_lease *lease)
+static void report_put(struct lease_table *table, const struct table_entry *lease)
 {
-    if (book->hooks.keep != NULL) {
-        struct book_record record = lease_record(lease);
-        book->hooks.keep(book->hooks.arg, &record);
+    if (table->hooks.put_lease != NULL) {
+        struct stored_lease record = lease_to_stored(lease);
+        table->hooks.put_lease(table->hooks.arg, &record);
     }
 }
 
-static void tell_drop(struct book *book, const struct book_lease *lease, bool answered)
+static void report_delete(struct lease_table *table, const struct table_entry *lease, bool awaited)
 {
-    if (book->hooks.drop != NULL) {
-        book->hooks.drop(book->hooks.arg, lease_kind(lease), lease_election(lease), answered);
+    if (table->hooks.delete_lease != NULL) {
+        table->hooks.delete_lease(table->hooks.arg, lease_kind(lease), lease_election(lease), awaited);
     }
 }
 
 /* Of an election with options. */
-static void tell_remember(struct book *book, const struct book_lease *lease)
+static void report_options(struct lease_table *table, const struct table_entry *lease)
 {
-    if (book->hooks.remember != NULL) {
-        struct book_memory memory = {
+    if (table->hooks.put_options != NULL) {
+        struct stored_election_options stored = {
             .kind = lease_kind(lease),
             .election = lease_election(lease),
             .leader = lease_leader(lease),
-            .options = lease->trail->options,
-            .locked = lease->trail->locked,
+            .options = lease->extras->options,
+            .locked_until = lease->extras->locked_until,
         };
-        book->hooks.remember(book->hooks.arg, &memory);
+        table->hooks.put_options(table->hooks.arg, &stored);
     }
 }
 
-static void tell_event(struct book *book, const struct book_lease *lease, enum election_action action,
-                       struct wall at, struct str previous)
+static void report_event(struct lease_table *table, const struct table_entry *lease,
+                         enum election_action action, struct wall at, struct str previous)
 {
-    if (book->hooks.event == NULL) {
+    if (table->hooks.event == NULL) {
         return;
     }
     struct election_event event = {
@@ -140,94 +140,95 @@ static void tell_event(struct book *book, const struct book_lease *lease, enum e
         .token = lease->token,
         .metadata = lease_metadata(lease),
     };
-    book->hooks.event(book->hooks.arg, &event);
+    table->hooks.event(table->hooks.arg, &event);
 }
 
 /* --- tenures begin and end --- */
 
-static bool lease_led(const struct book_lease *lease)
+static bool is_active(const struct table_entry *lease)
 {
-    return lease != NULL && lease->led;
+    return lease != NULL && lease->active;
 }
 
-static bool lease_led_by(const struct book_lease *lease, struct str name)
+static bool is_held_by(const struct table_entry *lease, struct str name)
 {
-    return lease_led(lease) && str_eq(lease_leader(lease), name);
+    return is_active(lease) && str_eq(lease_leader(lease), name);
 }
 
 /* The leader joins those who were seen lately. */
-static void remember_leader(struct book *book, struct book_lease *lease, struct mono now)
+static void record_former_leader(struct lease_table *table, struct table_entry *lease, struct mono now)
 {
-    if (mono_sub(now, lease->renewed) < BOOK_CANDIDATE_US) {
-        candidates_see(book, lease, lease_leader(lease), lease->priority, lease->renewed, lease->renewed_at,
+    if (mono_sub(now, lease->renewed) < HISTORY_CANDIDATE_KEPT_US) {
+        candidates_see(table, lease, lease_leader(lease), lease->priority, lease->renewed, lease->renewed_at,
                        now);
     }
 }
 
 /* E2: the callers are all the ways for a tenure to end, but a handover. The election is then neither led nor
  * on the list of vacant ones; the caller decides what it becomes. */
-static void tenure_end(struct book *book, struct book_lease *lease, struct mono now, struct wall at,
-                       enum election_action action)
+static void end_lease(struct lease_table *table, struct table_entry *lease, struct mono now, struct wall at,
+                      enum election_action action)
 {
-    assert(lease->led);
-    events_settle(lease);
+    assert(lease->active);
+    events_store_grant(lease);
     struct election_event event = {
         .at = at, .action = action, .leader = lease_leader(lease), .token = lease->token};
     events_push(lease, &event);
-    lease->trail->locked = (struct mono){0};
-    attachments_set_metadata(book, lease, STR(""));
-    remember_leader(book, lease, now);
-    table_unlead(book, lease);
-    tell_event(book, lease, action, at, (struct str){NULL, 0});
+    lease->extras->locked_until = (struct mono){0};
+    attachments_set_metadata(table, lease, STR(""));
+    record_former_leader(table, lease, now);
+    index_deactivate(table, lease);
+    report_event(table, lease, action, at, (struct str){NULL, 0});
 }
 
 /* Nobody follows. Returns what is left of the election, NULL if nothing is remembered. */
-static struct book_lease *tenure_vacate(struct book *book, struct book_lease *lease, bool answered)
+static struct table_entry *vacate_election(struct lease_table *table, struct table_entry *lease, bool awaited)
 {
-    tell_drop(book, lease, answered);
-    table_tell_kind(book, lease->kind);
-    table_vacate(book, lease);
-    return book->vacant_kept > 0 ? lease : NULL;
+    report_delete(table, lease, awaited);
+    index_report_count(table, lease->kind);
+    index_add_vacant(table, lease);
+    return table->vacant_kept > 0 ? lease : NULL;
 }
 
-static struct book_lease *expire(struct book *book, struct book_lease *lease, struct book_now now)
+static struct table_entry *expire_lease(struct lease_table *table, struct table_entry *lease,
+                                        struct decision_time now)
 {
     assert(!mono_before(now.mono, lease->expires)); /* L5 */
     struct wall at = {now.wall.us - mono_sub(now.mono, lease->expires)};
-    tenure_end(book, lease, now.mono, at, ACTION_EXPIRED);
-    if (lease->trail->options.lock_delay_ms > 0) {
-        lease->trail->locked = mono_add_ms(lease->expires, lease->trail->options.lock_delay_ms);
-        tell_remember(book, lease);
+    end_lease(table, lease, now.mono, at, ACTION_EXPIRED);
+    if (lease->extras->options.lock_delay_ms > 0) {
+        lease->extras->locked_until = mono_add_ms(lease->expires, lease->extras->options.lock_delay_ms);
+        report_options(table, lease);
     }
-    return tenure_vacate(book, lease, false);
+    return vacate_election(table, lease, false);
 }
 
-static void refuse(struct election_request *request, const char *reason)
+static void reject(struct election_request *request, const char *reason)
 {
     request->err = EA_UNAVAILABLE;
     request->reason = str_of(reason);
 }
 
 /* Whether a change can be written. */
-static bool may_change(const struct decision *d)
+static bool require_writable(const struct table_decision *d)
 {
-    if (d->book->frozen != NULL) {
-        refuse(d->request, d->book->frozen);
+    if (d->table->frozen_reason != NULL) {
+        reject(d->request, d->table->frozen_reason);
         return false;
     }
     return true;
 }
 
 /* 0, and the request refused, if a tenure can't begin now. Drawn before anything changes (T5). */
-static uint64_t draw_token(const struct decision *d)
+static uint64_t next_token(const struct table_decision *d)
 {
-    if (!may_change(d)) {
+    if (!require_writable(d)) {
         return 0;
     }
-    uint64_t last = d->book->hlc.last;
-    uint64_t token = hlc_next(&d->book->hlc, d->now.wall);
+    uint64_t last = d->table->hlc.last;
+    uint64_t token = hlc_next(&d->table->hlc, d->now.wall);
     if (token == 0) {
-        refuse(d->request, "the range of fencing tokens is exhausted");
+        reject(d->request, "the range of fencing tokens is exhausted");
         return 0;
     }
     assert(token > last && token < HLC_LIMIT);           /* T1, T5 */
@@ -236,17 +237,17 @@ static uint64_t draw_token(const struct decision *d)
 }
 
 /* Writes a tenure into an election that is neither led nor on the list of vacant ones. */
-static struct book_lease *tenure_begin(struct decision *d, uint64_t token, struct mono expires,
+static struct table_entry *begin_lease(struct table_decision *d, uint64_t token, struct mono expires,
                                        int32_t recorded_ms)
 {
     const struct election_request *request = d->request;
-    struct book *book = d->book;
-    struct book_lease *lease = d->lease != NULL
-                                   ? table_rename(book, d->lease, request->candidate)
-                                   : table_add(book, request->kind, request->election, request->candidate);
+    struct lease_table *table = d->table;
+    struct table_entry *lease = d->lease != NULL
+                                    ? index_set_leader(table, d->lease, request->candidate)
+                                    : index_add(table, request->kind, request->election, request->candidate);
     assert(mono_before(d->now.mono, expires)); /* L4 */
     lease->token = token;
-    lease->mark = 0;
+    lease->write_sequence = 0;
     lease->renewals = 0;
     lease->expires = expires;
     lease->term_ms = request->term_ms;
@@ -254,35 +255,36 @@ static struct book_lease *tenure_begin(struct decision *d, uint64_t token, struc
     lease->renewed = d->now.mono;
     lease->renewed_at = d->now.wall;
     lease->elected_at = d->now.wall;
-    table_lead(book, lease);
+    index_activate(table, lease);
     d->lease = lease;
     d->outcome->changed = true;
-    tell_keep(book, lease);
-    attachments_set_metadata(book, lease, request->metadata);
+    report_put(table, lease);
+    attachments_set_metadata(table, lease, request->metadata);
     return lease;
 }
 
 /* The first candidate that names any sets them. */
-static void set_options(struct book *book, struct book_lease *lease, const struct election_options *options)
+static void set_initial_options(struct lease_table *table, struct table_entry *lease,
+                                const struct election_options *options)
 {
     if (election_options_are_set(options) &&
-        !(lease->trail != NULL && election_options_are_set(&lease->trail->options))) {
-        trail_get(lease)->options = *options;
-        tell_remember(book, lease);
+        !(lease->extras != NULL && election_options_are_set(&lease->extras->options))) {
+        extras_get(lease)->options = *options;
+        report_options(table, lease);
     }
 }
 
 /* Somebody leads again. */
-static void unlock(struct book *book, struct book_lease *lease)
+static void clear_lock_delay(struct lease_table *table, struct table_entry *lease)
 {
-    if (lease->trail != NULL && lease->trail->locked.us != 0) {
-        lease->trail->locked = (struct mono){0};
-        tell_remember(book, lease);
+    if (lease->extras != NULL && lease->extras->locked_until.us != 0) {
+        lease->extras->locked_until = (struct mono){0};
+        report_options(table, lease);
     }
 }
 
 /* Nobody leads: d->lease is NULL, or neither led nor on the list of vacant ones. */
-static void grant(struct decision *d, uint64_t token, int32_t priority)
+static void grant(struct table_decision *d, uint64_t token, int32_t priority)
 {
     const struct election_request *request = d->request;
     char name[UINT8_MAX];
@@ -293,38 +295,38 @@ static void grant(struct decision *d, uint64_t token, int32_t priority)
         memcpy(name, lease_leader(d->lease).p, previous.n);
     }
     struct mono expires = lease_expiry(d->now.mono, request->term_ms, d->now.mono);
-    struct book_lease *lease = tenure_begin(d, token, expires, request->term_ms);
-    lease->implied = true;
+    struct table_entry *lease = begin_lease(d, token, expires, request->term_ms);
+    lease->grant_is_implicit = true;
     lease->priority = priority;
-    unlock(d->book, lease);
-    set_options(d->book, lease, &request->options);
-    table_tell_kind(d->book, lease->kind);
-    tell_event(d->book, lease, ACTION_ELECTED, d->now.wall, previous);
-    d->request->lease = tenure_of(lease);
+    clear_lock_delay(d->table, lease);
+    set_initial_options(d->table, lease, &request->options);
+    index_report_count(d->table, lease->kind);
+    report_event(d->table, lease, ACTION_ELECTED, d->now.wall, previous);
+    d->request->lease = describe_lease(lease);
 }
 
 /* The rest of a grant to somebody when the election is vacant or unknown. */
-static bool grant_vacant(struct decision *d, const int32_t *priority)
+static bool grant_vacant(struct table_decision *d, const int32_t *priority)
 {
-    uint64_t token = draw_token(d);
+    uint64_t token = next_token(d);
     if (token == 0) {
         return false;
     }
-    int32_t known = PRIORITY_DEFAULT;
+    int32_t known_priority = PRIORITY_DEFAULT;
     if (d->lease != NULL) {
-        table_occupy(d->book, d->lease);
-        known = candidates_take(d->book, d->lease, d->request->candidate, d->now.mono);
+        index_remove_vacant(d->table, d->lease);
+        known_priority = candidates_take(d->table, d->lease, d->request->candidate, d->now.mono);
     }
-    grant(d, token, priority != NULL ? *priority : known);
+    grant(d, token, priority != NULL ? *priority : known_priority);
     return true;
 }
 
 /* The term starts anew; the tenure, its token and its events stay (T3). False if refused. */
-static bool renew(struct decision *d)
+static bool renew(struct table_decision *d)
 {
-    struct book_lease *lease = d->lease;
+    struct table_entry *lease = d->lease;
     int32_t term_ms = d->request->term_ms;
-    if (term_ms > lease->recorded_ms && !may_change(d)) {
+    if (term_ms > lease->recorded_ms && !require_writable(d)) {
         return false;
     }
     struct lease_version replaced = version_of(lease);
@@ -336,14 +338,14 @@ static bool renew(struct decision *d)
     if (term_ms > lease->recorded_ms) {
         lease->recorded_ms = term_ms; /* S3 */
         d->outcome->changed = true;
-        tell_keep(d->book, lease);
+        report_put(d->table, lease);
     }
     /* A store that cannot write still renews, so that new metadata never costs a leader its lease. */
     struct str metadata = d->request->metadata;
-    if (metadata.n > 0 && d->book->frozen == NULL && !str_eq(metadata, lease_metadata(lease))) {
-        attachments_set_metadata(d->book, lease, metadata);
+    if (metadata.n > 0 && d->table->frozen_reason == NULL && !str_eq(metadata, lease_metadata(lease))) {
+        attachments_set_metadata(d->table, lease, metadata);
     }
-    d->request->lease = tenure_of(lease);
+    d->request->lease = describe_lease(lease);
     d->request->lease.replaced = replaced;
     return true;
 }
@@ -351,33 +353,33 @@ static bool renew(struct decision *d)
 /* --- operations --- */
 
 /* Nobody leads, and the work of the last leader may not have ended yet (E10). */
-static bool is_locked(const struct decision *d)
+static bool is_lock_delayed(const struct table_decision *d)
 {
-    const struct book_lease *lease = d->lease;
-    return lease != NULL && lease->trail != NULL && mono_before(d->now.mono, lease->trail->locked) &&
+    const struct table_entry *lease = d->lease;
+    return lease != NULL && lease->extras != NULL && mono_before(d->now.mono, lease->extras->locked_until) &&
            !d->request->named && !str_eq(lease_leader(lease), d->request->candidate);
 }
 
-static void decide_campaign(struct decision *d)
+static void decide_campaign(struct table_decision *d)
 {
     struct election_request *request = d->request;
-    struct book_lease *lease = d->lease;
+    struct table_entry *lease = d->lease;
     request->renewed = false;
-    if (!lease_led(lease) && is_locked(d)) {
+    if (!is_active(lease) && is_lock_delayed(d)) {
         request->lease =
-            (struct election_lease){.expires = lease->trail->locked, .options = options_of(lease)};
-        election_request_block(request, BLOCK_LOCK_DELAY, lease->trail->locked);
+            (struct election_lease){.expires = lease->extras->locked_until, .options = options_of(lease)};
+        election_request_block(request, BLOCK_LOCK_DELAY, lease->extras->locked_until);
         return;
     }
-    if (!lease_led(lease)) {
+    if (!is_active(lease)) {
         request->elected = grant_vacant(d, &request->priority);
         return;
     }
-    set_options(d->book, lease, &request->options);
-    if (!lease_led_by(lease, request->candidate)) {
-        candidates_see(d->book, lease, request->candidate, request->priority, d->now.mono, d->now.wall,
+    set_initial_options(d->table, lease, &request->options);
+    if (!is_held_by(lease, request->candidate)) {
+        candidates_see(d->table, lease, request->candidate, request->priority, d->now.mono, d->now.wall,
                        d->now.mono);
-        request->lease = tenure_of(lease);
+        request->lease = describe_lease(lease);
         return;
     }
     if (lease->token > request->past) {
@@ -389,60 +391,60 @@ static void decide_campaign(struct decision *d)
         return;
     }
     /* T4: its own resignation of this tenure may still be under way. */
-    uint64_t token = draw_token(d);
+    uint64_t token = next_token(d);
     if (token == 0) {
         return;
     }
-    tenure_end(d->book, lease, d->now.mono, d->now.wall, ACTION_RESIGNED);
-    (void)candidates_take(d->book, lease, request->candidate, d->now.mono);
+    end_lease(d->table, lease, d->now.mono, d->now.wall, ACTION_RESIGNED);
+    (void)candidates_take(d->table, lease, request->candidate, d->now.mono);
     grant(d, token, request->priority);
     request->elected = true;
 }
 
 /* Fails the request unless its candidate holds the lease. */
-static bool require_leader(struct decision *d)
+static bool require_leader(struct table_decision *d)
 {
     struct election_request *request = d->request;
-    if (!lease_led(d->lease)) {
+    if (!is_active(d->lease)) {
         request->err = EA_NOT_FOUND; /* E4 */
-    } else if (!lease_led_by(d->lease, request->candidate) ||
+    } else if (!is_held_by(d->lease, request->candidate) ||
                (request->token != 0 && request->token != d->lease->token)) {
         request->err = EA_HELD;
-        request->lease = tenure_of(d->lease);
+        request->lease = describe_lease(d->lease);
     }
     return request->err == EA_OK;
 }
 
-static void decide_extend(struct decision *d)
+static void decide_renew(struct table_decision *d)
 {
     if (require_leader(d)) {
         (void)renew(d); /* E3 */
     }
 }
 
-static void decide_resign(struct decision *d)
+static void decide_resign(struct table_decision *d)
 {
     struct election_request *request = d->request;
-    if (!lease_led_by(d->lease, request->candidate) ||
+    if (!is_held_by(d->lease, request->candidate) ||
         (request->token != 0 && request->token != d->lease->token) ||
         (request->version.by != 0 && !lease_version_is(request->version, version_of(d->lease)))) {
         request->err = EA_NOT_FOUND; /* E5 */
         return;
     }
-    if (!may_change(d)) {
+    if (!require_writable(d)) {
         return;
     }
-    tenure_end(d->book, d->lease, d->now.mono, d->now.wall, ACTION_RESIGNED);
+    end_lease(d->table, d->lease, d->now.mono, d->now.wall, ACTION_RESIGNED);
     d->outcome->changed = true;
-    d->lease = tenure_vacate(d->book, d->lease, true);
+    d->lease = vacate_election(d->table, d->lease, true);
 }
 
 /* From the present leader to another tenure in one step (E6, E7): nobody else comes in between. */
-static void move(struct decision *d, uint64_t token)
+static void transfer_lease(struct table_decision *d, uint64_t token)
 {
     struct election_request *request = d->request;
-    struct book *book = d->book;
-    struct book_lease *lease = d->lease;
+    struct lease_table *table = d->table;
+    struct table_entry *lease = d->lease;
     int64_t left_ms = (mono_sub(lease->expires, d->now.mono) + US_PER_MS - 1) / US_PER_MS;
     int32_t recorded_ms = left_ms > request->term_ms ? (int32_t)left_ms : request->term_ms;
     struct mono expires = lease_expiry(d->now.mono, request->term_ms, lease->expires); /* L3, E7 */
@@ -450,65 +452,65 @@ static void move(struct decision *d, uint64_t token)
     struct str previous = {name, lease->leader_bytes};
     memcpy(name, lease_leader(lease).p, previous.n);
 
-    events_settle(lease);
+    events_store_grant(lease);
     if (!str_eq(previous, request->candidate)) {
-        remember_leader(book, lease, d->now.mono);
-        lease->priority = candidates_take(book, lease, request->candidate, d->now.mono);
+        record_former_leader(table, lease, d->now.mono);
+        lease->priority = candidates_take(table, lease, request->candidate, d->now.mono);
     }
-    table_unlead(book, lease);
-    lease = tenure_begin(d, token, expires, recorded_ms);
+    index_deactivate(table, lease);
+    lease = begin_lease(d, token, expires, recorded_ms);
     struct election_event event = {.at = d->now.wall,
                                    .action = ACTION_HANDED_OVER,
                                    .leader = lease_leader(lease),
                                    .previous = previous,
                                    .token = token};
     events_push(lease, &event);
-    tell_event(book, lease, ACTION_HANDED_OVER, d->now.wall, previous);
-    request->lease = tenure_of(lease);
+    report_event(table, lease, ACTION_HANDED_OVER, d->now.wall, previous);
+    request->lease = describe_lease(lease);
 }
 
-static void decide_handover(struct decision *d)
+static void decide_handover(struct table_decision *d)
 {
     struct election_request *request = d->request;
-    bool led = lease_led(d->lease);
-    if ((request->from.n > 0 && !lease_led_by(d->lease, request->from)) ||
-        (request->token != 0 && !(led && d->lease->token == request->token)) ||
-        (request->version.by != 0 && !(led && lease_version_is(request->version, version_of(d->lease))))) {
+    bool active = is_active(d->lease);
+    if ((request->from.n > 0 && !is_held_by(d->lease, request->from)) ||
+        (request->token != 0 && !(active && d->lease->token == request->token)) ||
+        (request->version.by != 0 && !(active && lease_version_is(request->version, version_of(d->lease))))) {
         request->err = EA_HELD;
-        if (led) {
-            request->lease = tenure_of(d->lease);
+        if (active) {
+            request->lease = describe_lease(d->lease);
         }
         return;
     }
-    if (!led) {
+    if (!active) {
         (void)grant_vacant(d, NULL);
         return;
     }
-    uint64_t token = draw_token(d);
+    uint64_t token = next_token(d);
     if (token != 0) {
-        move(d, token);
+        transfer_lease(d, token);
     }
 }
 
-static void decide_get(struct decision *d)
+static void decide_get(struct table_decision *d)
 {
-    if (lease_led(d->lease)) {
-        d->request->lease = tenure_of(d->lease);
+    if (is_active(d->lease)) {
+        d->request->lease = describe_lease(d->lease);
     } else {
         d->request->err = EA_NOT_FOUND;
     }
 }
 
-static void decide_info(struct decision *d)
+static void decide_info(struct table_decision *d)
 {
     if (d->lease == NULL) {
         d->request->err = EA_NOT_FOUND;
         return;
     }
-    if (d->lease->led) {
-        d->request->lease = tenure_of(d->lease);
-    } else if (d->lease->trail != NULL && mono_before(d->now.mono, d->lease->trail->locked)) {
-        election_request_block(d->request, BLOCK_LOCK_DELAY, d->lease->trail->locked);
+    if (d->lease->active) {
+        d->request->lease = describe_lease(d->lease);
+    } else if (d->lease->extras != NULL && mono_before(d->now.mono, d->lease->extras->locked_until)) {
+        election_request_block(d->request, BLOCK_LOCK_DELAY, d->lease->extras->locked_until);
     }
     d->request->info.options = options_of(d->lease);
     candidates_list(d->lease, d->now.mono, d->request->arena, &d->request->info);
@@ -516,60 +518,60 @@ static void decide_info(struct decision *d)
 }
 
 /* Adds an election that has no leader. The caller puts it on the vacant list. */
-static struct book_lease *add_leaderless(struct book *book, struct str kind, struct str election,
-                                         struct str last_leader)
+static struct table_entry *add_leaderless(struct lease_table *table, struct str kind, struct str election,
+                                          struct str last_leader)
 {
-    struct book_lease *lease = table_add(book, kind, election, last_leader);
-    book->hlc.last = book->hlc.last > 0 ? book->hlc.last : 1;
-    lease->token = book->hlc.last; /* no earlier token of this election was greater */
+    struct table_entry *lease = index_add(table, kind, election, last_leader);
+    table->hlc.last = table->hlc.last > 0 ? table->hlc.last : 1;
+    lease->token = table->hlc.last; /* no earlier token of this election was greater */
     return lease;
 }
 
-static void decide_set_options(struct decision *d)
+static void decide_set_options(struct table_decision *d)
 {
     const struct election_request *request = d->request;
-    if (!may_change(d)) {
+    if (!require_writable(d)) {
         return;
     }
     if (d->lease == NULL) {
-        d->lease = add_leaderless(d->book, request->kind, request->election, STR(""));
-    } else if (!d->lease->led) {
-        table_occupy(d->book, d->lease);
+        d->lease = add_leaderless(d->table, request->kind, request->election, STR(""));
+    } else if (!d->lease->active) {
+        index_remove_vacant(d->table, d->lease);
     }
-    struct book_trail *trail = trail_get(d->lease);
-    if (mono_before(d->now.mono, trail->locked)) {
-        trail->locked =
-            mono_add_ms(trail->locked, request->options.lock_delay_ms - trail->options.lock_delay_ms);
+    struct table_extras *extras = extras_get(d->lease);
+    if (mono_before(d->now.mono, extras->locked_until)) {
+        extras->locked_until =
+            mono_add_ms(extras->locked_until, request->options.lock_delay_ms - extras->options.lock_delay_ms);
     }
-    trail->options = request->options;
+    extras->options = request->options;
     d->outcome->changed = true;
-    tell_remember(d->book, d->lease);
-    if (!d->lease->led) {
-        table_vacate(d->book, d->lease);
+    report_options(d->table, d->lease);
+    if (!d->lease->active) {
+        index_add_vacant(d->table, d->lease);
     }
     d->lease = NULL; /* renewals need not wait for this write */
 }
 
-static void decide_set_checkpoint(struct decision *d)
+static void decide_set_checkpoint(struct table_decision *d)
 {
-    if (require_leader(d) && may_change(d)) {
-        d->request->err = attachments_set_checkpoint(d->book, d->request, d->now.wall);
+    if (require_leader(d) && require_writable(d)) {
+        d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
     d->lease = NULL; /* renewals need not wait for this write */
 }
 
-static void decide_get_checkpoint(struct decision *d)
+static void decide_get_checkpoint(struct table_decision *d)
 {
-    d->request->err = checkpoints_get(&d->book->checkpoints, d->request);
+    d->request->err = checkpoints_get(&d->table->checkpoints, d->request);
 }
 
-void book_decide(struct book *book, struct mono now, struct wall wall, struct election_request *request,
-                 struct book_outcome *outcome)
+void lease_table_decide(struct lease_table *table, struct mono now, struct wall wall,
+                        struct election_request *request, struct lease_table_outcome *outcome)
 {
-    static void (*const operations[OP_COUNT])(struct decision * d) = {
+    static void (*const operations[OP_COUNT])(struct table_decision * d) = {
         [OP_CAMPAIGN] = decide_campaign,
-        [OP_RENEW] = decide_extend,
+        [OP_RENEW] = decide_renew,
         [OP_RESIGN] = decide_resign,
         [OP_HANDOVER] = decide_handover,
         [OP_GET] = decide_get,
@@ -578,76 +580,76 @@ void book_decide(struct book *book, struct mono now, struct wall wall, struct el
         [OP_SET_CHECKPOINT] = decide_set_checkpoint,
         [OP_GET_CHECKPOINT] = decide_get_checkpoint,
     };
-    *outcome = (struct book_outcome){.changed = false};
+    *outcome = (struct lease_table_outcome){.changed = false};
     election_request_clear(request, EA_OK, (struct str){NULL, 0});
     if (election_op_is_paged(request->op)) {
-        book_list(book, now, request);
+        lease_table_list(table, now, request);
         return;
     }
-    struct decision d = {
-        .book = book,
+    struct table_decision d = {
+        .table = table,
         .now = {now, wall},
         .request = request,
         .outcome = outcome,
-        .lease = table_find(book, request->kind, request->election),
+        .lease = index_find(table, request->kind, request->election),
     };
-    if (lease_led(d.lease) && !mono_before(now, d.lease->expires)) {
-        d.lease = expire(book, d.lease, d.now); /* L5 */
+    if (is_active(d.lease) && !mono_before(now, d.lease->expires)) {
+        d.lease = expire_lease(table, d.lease, d.now); /* L5 */
     }
     operations[request->op](&d);
-    outcome->mark = lease_led(d.lease) ? &d.lease->mark : NULL;
+    outcome->write_sequence = is_active(d.lease) ? &d.lease->write_sequence : NULL;
 }
 
 /* --- without a request --- */
 
-void book_freeze(struct book *book, const char *reason)
+void lease_table_freeze(struct lease_table *table, const char *reason)
 {
-    book->frozen = reason;
+    table->frozen_reason = reason;
 }
 
-bool book_withdraw(struct book *book, struct mono now, struct wall wall, struct str kind, struct str election,
-                   uint64_t token)
+bool lease_table_roll_back(struct lease_table *table, struct mono now, struct wall wall, struct str kind,
+                           struct str election, uint64_t token)
 {
-    struct book_lease *lease = table_find(book, kind, election);
-    if (!lease_led(lease) || lease->token != token) {
+    struct table_entry *lease = index_find(table, kind, election);
+    if (!is_active(lease) || lease->token != token) {
         return false;
     }
-    tenure_end(book, lease, now, wall, ACTION_STEPPED_DOWN);
-    (void)tenure_vacate(book, lease, false);
+    end_lease(table, lease, now, wall, ACTION_STEPPED_DOWN);
+    (void)vacate_election(table, lease, false);
     return true;
 }
 
-bool book_expire(struct book *book, struct mono now, struct wall wall, size_t most)
+bool lease_table_expire(struct lease_table *table, struct mono now, struct wall wall, size_t limit)
 {
-    for (; most > 0; most--) {
-        struct wheel_entry *entry = wheel_pop(&book->wheel, now);
+    for (; limit > 0; limit--) {
+        struct wheel_entry *entry = wheel_pop(&table->wheel, now);
         if (entry == NULL) {
             break;
         }
-        struct book_lease *lease = CONTAINER_OF(entry, struct book_lease, timer);
+        struct table_entry *lease = CONTAINER_OF(entry, struct table_entry, timer);
         if (mono_before(now, lease->expires)) {
-            wheel_start(&book->wheel, &lease->timer, lease->expires); /* extended since */
+            wheel_start(&table->wheel, &lease->timer, lease->expires); /* extended since */
         } else {
-            (void)expire(book, lease, (struct book_now){now, wall});
+            (void)expire_lease(table, lease, (struct decision_time){now, wall});
         }
     }
-    return !mono_before(now, wheel_next(&book->wheel));
+    return !mono_before(now, wheel_next(&table->wheel));
 }
 
-struct mono book_next(const struct book *book)
+struct mono lease_table_next_expiry(const struct lease_table *table)
 {
-    return wheel_next(&book->wheel);
+    return wheel_next(&table->wheel);
 }
 
-bool book_restore(struct book *book, struct mono now, const struct book_record *record)
+bool lease_table_restore(struct lease_table *table, struct mono now, const struct stored_lease *record)
 {
-    if (table_find(book, record->kind, record->election) != NULL) {
+    if (index_find(table, record->kind, record->election) != NULL) {
         return false;
     }
-    bool observed = hlc_observe(&book->hlc, record->token);
+    bool observed = hlc_observe(&table->hlc, record->token);
     assert(observed && record->token > 0 && record->term_ms > 0); /* T5, S4 */
     (void)observed;
-    struct book_lease *lease = table_add(book, record->kind, record->election, record->leader);
+    struct table_entry *lease = index_add(table, record->kind, record->election, record->leader);
     lease->token = record->token;
     lease->expires = lease_expiry(now, record->term_ms, now); /* S3 */
     lease->term_ms = record->term_ms;
@@ -656,27 +658,28 @@ bool book_restore(struct book *book, struct mono now, const struct book_record *
     lease->renewed = now;
     lease->renewed_at = record->elected_at;
     lease->elected_at = record->elected_at;
-    table_lead(book, lease);
-    table_tell_kind(book, lease->kind);
+    index_activate(table, lease);
+    index_report_count(table, lease->kind);
     return true;
 }
 
-void book_recall(struct book *book, const struct book_memory *memory)
+void lease_table_restore_options(struct lease_table *table, const struct stored_election_options *stored)
 {
-    struct book_lease *lease = table_find(book, memory->kind, memory->election);
-    assert(election_options_are_set(&memory->options));
-    if (lease_led(lease)) {
-        trail_get(lease)->options = memory->options;
+    struct table_entry *lease = index_find(table, stored->kind, stored->election);
+    assert(election_options_are_set(&stored->options));
+    if (is_active(lease)) {
+        extras_get(lease)->options = stored->options;
     } else if (lease == NULL) {
-        bool locked = memory->locked.us != 0; /* else others may have led since, and nobody wrote that down */
-        lease = add_leaderless(book, memory->kind, memory->election, locked ? memory->leader : STR(""));
-        trail_get(lease)->options = memory->options;
-        lease->trail->locked = memory->locked;
-        table_vacate(book, lease);
+        bool is_delayed =
+            stored->locked_until.us != 0; /* else others may have led since, and nobody wrote that down */
+        lease = add_leaderless(table, stored->kind, stored->election, is_delayed ? stored->leader : STR(""));
+        extras_get(lease)->options = stored->options;
+        lease->extras->locked_until = stored->locked_until;
+        index_add_vacant(table, lease);
     }
 }
 
-uint64_t book_last_token(const struct book *book)
+uint64_t lease_table_last_token(const struct lease_table *table)
 {
-    return book->hlc.last;
+    return table->hlc.last;
 }

@@ -1,21 +1,21 @@
-/* Enumerates elections: OP_LIST, OP_LIST_CHECKPOINTS and book_each(). */
+/* Enumerates elections: OP_LIST, OP_LIST_CHECKPOINTS and lease_table_for_each(). */
 #include "base/mem.h"
 #include "store/embedded/table/internal.h"
 
-struct page {
+struct table_page {
     struct election_list *list;
     struct arena *arena;
-    size_t most;
+    size_t limit;
     struct mono now;
 };
 
-static bool page_add(struct book_lease *lease, void *arg)
+static bool page_add(struct table_entry *lease, void *arg)
 {
-    struct page *page = arg;
+    struct table_page *page = arg;
     if (!mono_before(page->now, lease->expires)) {
         return true; /* L5: over, though nobody has noticed yet */
     }
-    if (page->list->n == page->most) {
+    if (page->list->n == page->limit) {
         page->list->more = true;
         return false;
     }
@@ -28,53 +28,55 @@ static bool page_add(struct book_lease *lease, void *arg)
     return true;
 }
 
-static void list_checkpoints(const struct book *book, struct mono now, struct election_request *request)
+static void list_checkpoints(const struct lease_table *table, struct mono now,
+                             struct election_request *request)
 {
-    checkpoints_list(&book->checkpoints, request);
+    checkpoints_list(&table->checkpoints, request);
     for (size_t i = 0; i < request->list.n; i++) {
         struct election_leader *row = &request->list.leaders[i];
-        const struct book_lease *lease = table_find(book, row->kind, row->election);
-        if (lease != NULL && lease->led && mono_before(now, lease->expires)) {
+        const struct table_entry *lease = index_find(table, row->kind, row->election);
+        if (lease != NULL && lease->active && mono_before(now, lease->expires)) {
             row->leader = arena_str(request->arena, lease_leader(lease));
         }
     }
 }
 
-void book_list(const struct book *book, struct mono now, struct election_request *request)
+void lease_table_list(const struct lease_table *table, struct mono now, struct election_request *request)
 {
     if (request->op == OP_LIST_CHECKPOINTS) {
-        list_checkpoints(book, now, request);
+        list_checkpoints(table, now, request);
         return;
     }
-    const struct book_kind *kind = table_kind(book, request->kind);
+    const struct table_kind *kind = index_find_kind(table, request->kind);
     if (kind == NULL) {
         return;
     }
-    size_t most = request->page_size < BOOK_PAGE_MAX ? request->page_size : BOOK_PAGE_MAX;
-    most = kind->led < most ? kind->led : most;
-    struct page page = {.list = &request->list, .arena = request->arena, .most = most, .now = now};
-    request->list.leaders = arena_alloc(request->arena, (most + 1) * sizeof *request->list.leaders);
-    table_walk(kind, request->after, page_add, &page);
+    size_t limit = request->page_size < LEASE_TABLE_PAGE_MAX ? request->page_size : LEASE_TABLE_PAGE_MAX;
+    limit = kind->n_active < limit ? kind->n_active : limit;
+    struct table_page page = {.list = &request->list, .arena = request->arena, .limit = limit, .now = now};
+    request->list.leaders = arena_alloc(request->arena, (limit + 1) * sizeof *request->list.leaders);
+    index_walk(kind, request->after, page_add, &page);
 }
 
 struct each {
-    void (*visit)(void *arg, const struct book_record *record);
+    void (*visit)(void *arg, const struct stored_lease *record);
     void *arg;
 };
 
 static void each_lease(struct map_node *node, void *arg)
 {
     const struct each *each = arg;
-    const struct book_lease *lease = CONTAINER_OF(node, struct book_lease, node);
-    if (lease->led) {
-        struct book_record record = lease_record(lease);
+    const struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
+    if (lease->active) {
+        struct stored_lease record = lease_to_stored(lease);
         each->visit(each->arg, &record);
     }
 }
 
-void book_each(const struct book *book, void (*visit)(void *arg, const struct book_record *record), void *arg)
+void lease_table_for_each(const struct lease_table *table,
+                          void (*visit)(void *arg, const struct stored_lease *record), void *arg)
 {
     struct each each = {visit, arg};
-    for (uint64_t cursor = 0; (cursor = map_scan(&book->leases, cursor, each_lease, &each)) != 0;) {
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->leases, cursor, each_lease, &each)) != 0;) {
     }
 }

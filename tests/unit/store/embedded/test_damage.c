@@ -30,7 +30,7 @@ struct damaged {
     char original[64 * LEASES]; /* what is in it */
 };
 
-static void describe(void *arg, const struct book_record *record)
+static void describe(void *arg, const struct stored_lease *record)
 {
     char *text = arg;
     size_t n = strlen(text);

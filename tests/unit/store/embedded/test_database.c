@@ -72,7 +72,7 @@ static enum err count_record(void *arg, struct str key, struct str value, struct
 static size_t count_all(struct database *db)
 {
     size_t n = 0;
-    assert_int_equal(database_each(db, count_record, &n, NULL), EA_OK);
+    assert_int_equal(database_for_each(db, count_record, &n, NULL), EA_OK);
     return n;
 }
 

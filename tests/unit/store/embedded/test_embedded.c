@@ -301,7 +301,7 @@ static void an_expiry_is_told_in_its_time_and_crowds_take_several_turns(void **s
                                     .user = &seen,
                                     .own = &(struct embedded_options){.path = ":memory:"}};
     assert_int_equal(store_embedded_ops.open(&rig->store, &options, NULL), EA_OK);
-    int crowd = 3 * EMBEDDED_EXPIRE_PER_TURN;
+    int crowd = 3 * EMBEDDED_EXPIRIES_PER_ITERATION;
     for (int i = 0; i < crowd; i++) {
         char name[16];
         snprintf(name, sizeof name, "e%d", i);
@@ -313,7 +313,7 @@ static void an_expiry_is_told_in_its_time_and_crowds_take_several_turns(void **s
     assert_int_equal(seen.n, crowd);
     clock_fake_advance_us(&rig->clock, 1000);
     (void)loop_step(rig->loop);
-    assert_int_equal(seen.n, crowd + EMBEDDED_EXPIRE_PER_TURN);
+    assert_int_equal(seen.n, crowd + EMBEDDED_EXPIRIES_PER_ITERATION);
     assert_int_equal(seen.last.action, ACTION_EXPIRED);
     for (int ms = 0; ms < 10 && seen.n < 2 * crowd; ms++) {
         rig_advance_ms(rig, 1);
@@ -674,7 +674,7 @@ static void behind_a_disk_that_hangs_memory_does_not_grow_without_end(void **sta
     const struct embedded_worker *worker = &CONTAINER_OF(rig->store, struct embedded, store)->workers[0];
     char name[16];
     /* Until a batch does not come back in the very turn it flies. */
-    for (int i = 0; worker->flying == NULL; i++) {
+    for (int i = 0; worker->in_flight == NULL; i++) {
         (void)snprintf(name, sizeof name, "e%d", i);
         rig_submit(rig, (struct election_request){
                             .op = OP_CAMPAIGN, .election = str_of(name), .candidate = STR("a")});
@@ -683,13 +683,13 @@ static void behind_a_disk_that_hangs_memory_does_not_grow_without_end(void **sta
     for (size_t i = 0; i < N; i++) {
         throng_ask(&throng, i);
     }
-    assert_true(worker->filling->changes.n < EMBEDDED_BEHIND_BYTES + 1024);
+    assert_true(worker->filling->changes.n < EMBEDDED_BACKLOG_BYTES + 1024);
     assert_true(throng.refused > 0 && throng.granted == 0);
     while (throng.granted + throng.refused < N) {
         (void)loop_step(rig->loop);
         (void)sched_yield();
     }
-    assert_true(throng.granted > EMBEDDED_BEHIND_BYTES / 1024);
+    assert_true(throng.granted > EMBEDDED_BACKLOG_BYTES / 1024);
     assert_true(rig_op(rig, OP_CAMPAIGN, "another", "a")->elected);
     mem_free(throng.requests);
     mem_free(throng.names);

@@ -19,37 +19,37 @@
 struct shelf {
     char directory[32];
     char file[64];
-    struct memories memories;
+    struct journal journal;
     char seen[512]; /* "default/a 1 0 leader; " */
 };
 
-static void see(void *arg, const struct memory_line *line)
+static void see(void *arg, const struct journal_entry *line)
 {
     struct shelf *shelf = arg;
     size_t n = strlen(shelf->seen);
     (void)snprintf(shelf->seen + n, sizeof shelf->seen - n, "%.*s/%.*s %d %lld %.*s; ", STR_ARG(line->kind),
-                   STR_ARG(line->election), line->options.lock_delay_ms, (long long)line->locked.us,
+                   STR_ARG(line->election), line->options.lock_delay_ms, (long long)line->locked_until.us,
                    STR_ARG(line->leader));
 }
 
 static const char *open_again(struct shelf *shelf)
 {
-    memories_close(&shelf->memories);
+    journal_close(&shelf->journal);
     shelf->seen[0] = '\0';
-    memories_open(&shelf->memories, shelf->directory, false, see, shelf);
+    journal_open(&shelf->journal, shelf->directory, false, see, shelf);
     return shelf->seen;
 }
 
 static void add(struct shelf *shelf, const char *election, int32_t lock_delay_ms, int64_t locked_us)
 {
     struct buf text = BUF_EMPTY;
-    memory_line_write(&(struct memory_line){.kind = STR("default"),
-                                            .election = str_of(election),
-                                            .options = {.lock_delay_ms = lock_delay_ms},
-                                            .locked = {locked_us},
-                                            .leader = STR("the leader")},
-                      &text);
-    memories_add(&shelf->memories, buf_str(&text));
+    journal_entry_format(&(struct journal_entry){.kind = STR("default"),
+                                                 .election = str_of(election),
+                                                 .options = {.lock_delay_ms = lock_delay_ms},
+                                                 .locked_until = {locked_us},
+                                                 .leader = STR("the leader")},
+                         &text);
+    journal_append(&shelf->journal, buf_str(&text));
     buf_fini(&text);
 }
 
@@ -65,7 +65,7 @@ static int set_up(void **state)
     (void)snprintf(shelf->directory, sizeof shelf->directory, "/tmp/ea-memories-XXXXXX");
     assert_non_null(mkdtemp(shelf->directory));
     (void)snprintf(shelf->file, sizeof shelf->file, "%s/leases.options", shelf->directory);
-    shelf->memories.fd = -1;
+    shelf->journal.fd = -1;
     *state = shelf;
     return 0;
 }
@@ -73,7 +73,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     struct shelf *shelf = *state;
-    memories_close(&shelf->memories);
+    journal_close(&shelf->journal);
     (void)unlink(shelf->file);
     assert_int_equal(rmdir(shelf->directory), 0); /* nothing else is left there */
     mem_free(shelf);

@@ -20,8 +20,8 @@ static const char other[BOOT_ID_BYTES + 1] = "22222222-2222-2222-2222-2222222222
 static uint64_t read_anew(int fd, const char *boot_id, uint64_t ceiling)
 {
     struct last_token last;
-    last_open(&last, fd, boot_id);
-    return last_read(&last, ceiling);
+    last_token_open(&last, fd, boot_id);
+    return last_token_read(&last, ceiling);
 }
 
 static int new_file(void)
@@ -35,10 +35,10 @@ static void the_last_token_is_known_beside_its_ceiling_and_within_its_boot(void 
 {
     struct last_token last;
     int fd = new_file();
-    last_open(&last, fd, boot);
-    assert_true(last_read(&last, 1000) == 1000); /* a lock file without records */
-    assert_int_equal(last_note(&last, 10, 1000, NULL), EA_OK);
-    assert_int_equal(last_note(&last, 20, 1000, NULL), EA_OK);
+    last_token_open(&last, fd, boot);
+    assert_true(last_token_read(&last, 1000) == 1000); /* a lock file without records */
+    assert_int_equal(last_token_write(&last, 10, 1000, NULL), EA_OK);
+    assert_int_equal(last_token_write(&last, 20, 1000, NULL), EA_OK);
     assert_true(read_anew(fd, boot, 1000) == 20);
     assert_true(read_anew(fd, boot, 1001) == 1001); /* an agent without records was here */
     assert_true(read_anew(fd, other, 1000) == 1000);
@@ -50,13 +50,13 @@ static void both_ceilings_are_known_while_they_change(void **state)
 {
     struct last_token last;
     int fd = new_file();
-    last_open(&last, fd, boot);
-    assert_int_equal(last_note(&last, 10, 1000, NULL), EA_OK);
-    assert_int_equal(last_note(&last, 11, 2000, NULL),
+    last_token_open(&last, fd, boot);
+    assert_int_equal(last_token_write(&last, 10, 1000, NULL), EA_OK);
+    assert_int_equal(last_token_write(&last, 11, 2000, NULL),
                      EA_OK); /* killed before the database is written, or after */
     assert_true(read_anew(fd, boot, 1000) == 11);
     assert_true(read_anew(fd, boot, 2000) == 11);
-    assert_int_equal(last_note(&last, 12, 1000, NULL), EA_OK); /* the write failed */
+    assert_int_equal(last_token_write(&last, 12, 1000, NULL), EA_OK); /* the write failed */
     assert_true(read_anew(fd, boot, 1000) == 12);
     close(fd);
 }
@@ -66,8 +66,8 @@ static void a_damaged_record_does_not_count(void **state)
     struct last_token last;
     char byte;
     int fd = new_file();
-    last_open(&last, fd, boot);
-    assert_int_equal(last_note(&last, 10, 1000, NULL), EA_OK);
+    last_token_open(&last, fd, boot);
+    assert_int_equal(last_token_write(&last, 10, 1000, NULL), EA_OK);
     for (off_t at = 0; at < 128; at++) {
         if (pread(fd, &byte, 1, at) != 1) {
             continue;
@@ -86,18 +86,18 @@ static void what_cannot_be_written_is_not_left_outdated(void **state)
 {
     struct last_token last;
     int fd = new_file();
-    last_open(&last, fd, boot);
-    assert_int_equal(last_note(&last, 10, 1000, NULL), EA_OK);
+    last_token_open(&last, fd, boot);
+    assert_int_equal(last_token_write(&last, 10, 1000, NULL), EA_OK);
     assert_int_equal(fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE), 0); /* writes fail, cutting goes */
-    assert_int_equal(last_note(&last, 20, 1000, NULL), EA_OK);
+    assert_int_equal(last_token_write(&last, 20, 1000, NULL), EA_OK);
     assert_true(read_anew(fd, boot, 1000) == 1000);
-    assert_int_equal(last_note(&last, 30, 1000, NULL), EA_OK);
+    assert_int_equal(last_token_write(&last, 30, 1000, NULL), EA_OK);
     close(fd);
     fd = new_file();
-    last_open(&last, fd, boot);
-    assert_int_equal(last_note(&last, 10, 1000, NULL), EA_OK);
+    last_token_open(&last, fd, boot);
+    assert_int_equal(last_token_write(&last, 10, 1000, NULL), EA_OK);
     assert_int_equal(fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE | F_SEAL_SHRINK), 0);
-    assert_int_equal(last_note(&last, 20, 1000, NULL), EA_IO);
+    assert_int_equal(last_token_write(&last, 20, 1000, NULL), EA_IO);
     close(fd);
 }
 

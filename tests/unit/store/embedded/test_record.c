@@ -16,14 +16,14 @@
 static const struct database_header header_example = {
     .ceiling = 1000000, .longest_ms = 60000, .clean = true, .boot_id = "0123456789abcdef"};
 
-static struct book_record example(void)
+static struct stored_lease example(void)
 {
-    return (struct book_record){.kind = STR("default"),
-                                .election = STR("an election"),
-                                .leader = STR("a leader"),
-                                .token = 777,
-                                .term_ms = 5000,
-                                .elected_at = {-5}};
+    return (struct stored_lease){.kind = STR("default"),
+                                 .election = STR("an election"),
+                                 .leader = STR("a leader"),
+                                 .token = 777,
+                                 .term_ms = 5000,
+                                 .elected_at = {-5}};
 }
 
 static void a_lease_is_read_back_as_it_was_written(void **state)
@@ -31,13 +31,13 @@ static void a_lease_is_read_back_as_it_was_written(void **state)
     char key_bytes[RECORD_KEY_BYTES_MAX];
     char value_bytes[RECORD_VALUE_BYTES_MAX];
     char name[NAME_BYTES_MAX];
-    struct book_record record = example();
-    struct book_record back;
+    struct stored_lease record = example();
+    struct stored_lease back;
     memset(name, 'x', sizeof name);
     for (int i = 0; i < 2; i++) {
-        struct str key = {key_bytes, record_key(record.kind, record.election, key_bytes)};
-        struct str value = {value_bytes, record_value(&record, key, value_bytes)};
-        assert_int_equal(record_read(key, value, &back, NULL), EA_OK);
+        struct str key = {key_bytes, record_encode_key(record.kind, record.election, key_bytes)};
+        struct str value = {value_bytes, record_encode_value(&record, key, value_bytes)};
+        assert_int_equal(record_decode(key, value, &back, NULL), EA_OK);
         assert_true(str_eq(back.kind, record.kind) && str_eq(back.election, record.election));
         assert_true(str_eq(back.leader, record.leader) && back.token == record.token);
         assert_int_equal(back.term_ms, record.term_ms);
@@ -57,27 +57,27 @@ static void a_lease_with_any_bit_changed_or_cut_short_is_refused(void **state)
 {
     char key_bytes[RECORD_KEY_BYTES_MAX];
     char value_bytes[RECORD_VALUE_BYTES_MAX];
-    struct book_record record = example();
-    struct book_record back;
+    struct stored_lease record = example();
+    struct stored_lease back;
     struct error error = ERROR_NONE;
-    struct str key = {key_bytes, record_key(record.kind, record.election, key_bytes)};
-    struct str value = {value_bytes, record_value(&record, key, value_bytes)};
+    struct str key = {key_bytes, record_encode_key(record.kind, record.election, key_bytes)};
+    struct str value = {value_bytes, record_encode_value(&record, key, value_bytes)};
     for (size_t bit = 0; bit < 8 * value.n; bit++) {
         value_bytes[bit / 8] ^= (char)(1U << bit % 8);
-        assert_int_equal(record_read(key, value, &back, &error), EA_CORRUPT);
+        assert_int_equal(record_decode(key, value, &back, &error), EA_CORRUPT);
         assert_true(strlen(error.text) > 0);
         value_bytes[bit / 8] ^= (char)(1U << bit % 8);
     }
     for (size_t bit = 0; bit < 8 * key.n; bit++) {
         key_bytes[bit / 8] ^= (char)(1U << bit % 8);
-        assert_int_equal(record_read(key, value, &back, NULL), EA_CORRUPT);
+        assert_int_equal(record_decode(key, value, &back, NULL), EA_CORRUPT);
         key_bytes[bit / 8] ^= (char)(1U << bit % 8);
     }
     for (size_t n = 0; n < value.n; n++) {
-        assert_int_equal(record_read(key, (struct str){value.p, n}, &back, NULL), EA_CORRUPT);
+        assert_int_equal(record_decode(key, (struct str){value.p, n}, &back, NULL), EA_CORRUPT);
     }
     for (size_t n = 0; n < key.n; n++) {
-        assert_int_equal(record_read((struct str){key.p, n}, value, &back, NULL), EA_CORRUPT);
+        assert_int_equal(record_decode((struct str){key.p, n}, value, &back, NULL), EA_CORRUPT);
     }
     (void)state;
 }
@@ -86,14 +86,14 @@ static void the_header_is_read_back_and_refused_with_any_bit_changed(void **stat
 {
     char value[HEADER_VALUE_BYTES];
     struct database_header back;
-    header_value(&header_example, value);
-    assert_int_equal(header_read((struct str){value, sizeof value}, &back, NULL), EA_OK);
+    header_encode(&header_example, value);
+    assert_int_equal(header_decode((struct str){value, sizeof value}, &back, NULL), EA_OK);
     assert_true(back.ceiling == header_example.ceiling && back.longest_ms == header_example.longest_ms);
     assert_true(back.clean && !back.power);
     assert_memory_equal(back.boot_id, header_example.boot_id, BOOT_ID_BYTES);
     for (size_t bit = 0; bit < 8 * sizeof value; bit++) {
         value[bit / 8] ^= (char)(1U << bit % 8);
-        assert_int_equal(header_read((struct str){value, sizeof value}, &back, NULL), EA_CORRUPT);
+        assert_int_equal(header_decode((struct str){value, sizeof value}, &back, NULL), EA_CORRUPT);
         value[bit / 8] ^= (char)(1U << bit % 8);
     }
     (void)state;
@@ -113,7 +113,7 @@ static void on_header(void *arg, const struct database_header *header)
     sink->headers += header->ceiling > 0;
 }
 
-static void on_lease(void *arg, struct str key, struct str value, const struct book_record *record)
+static void on_lease(void *arg, struct str key, struct str value, const struct stored_lease *record)
 {
     struct sink *sink = arg;
     sink->leases += key.n > 0 && value.n > 0 && record->token > 0;
@@ -123,18 +123,18 @@ static void add_lease(struct buf *out, const char *election, uint64_t token, int
 {
     char key_bytes[RECORD_KEY_BYTES_MAX];
     char value_bytes[RECORD_VALUE_BYTES_MAX];
-    struct book_record record = example();
+    struct stored_lease record = example();
     record.election = str_of(election);
     record.token = token;
     record.term_ms = term_ms;
-    struct str key = {key_bytes, record_key(record.kind, record.election, key_bytes)};
-    record_stream_add(out, key, (struct str){value_bytes, record_value(&record, key, value_bytes)});
+    struct str key = {key_bytes, record_encode_key(record.kind, record.election, key_bytes)};
+    record_stream_add(out, key, (struct str){value_bytes, record_encode_value(&record, key, value_bytes)});
 }
 
 static void add_header(struct buf *out)
 {
     char value[HEADER_VALUE_BYTES];
-    header_value(&header_example, value);
+    header_encode(&header_example, value);
     record_stream_add(out, header_key, (struct str){value, sizeof value});
 }
 

@@ -51,14 +51,14 @@ static void who_asks_does_not_wait_and_what_comes_meanwhile_is_done_again(void *
     struct syncer *syncer;
     assert_int_equal(syncer_start(&syncer, rig->file, NULL), EA_OK);
     atomic_store(&disk_hangs, true);
-    uint64_t first = syncer_ask(syncer);
+    uint64_t first = syncer_request(syncer);
     while (atomic_load(&syncs) == 0) {
         (void)sched_yield();
     }
-    uint64_t second = syncer_ask(syncer); /* may not be covered by the one that runs */
-    assert_true(second > first && syncer_done(syncer) < first);
+    uint64_t second = syncer_request(syncer); /* may not be covered by the one that runs */
+    assert_true(second > first && syncer_completed(syncer) < first);
     atomic_store(&disk_hangs, false);
-    while (syncer_done(syncer) < second) {
+    while (syncer_completed(syncer) < second) {
         (void)sched_yield();
     }
     assert_int_equal(atomic_load(&syncs), 2);
@@ -71,11 +71,11 @@ static void what_failed_is_not_called_done(void **state)
     struct syncer *syncer;
     assert_int_equal(syncer_start(&syncer, rig->file, NULL), EA_OK);
     atomic_store(&disk_fails, true);
-    uint64_t number = syncer_ask(syncer);
+    uint64_t number = syncer_request(syncer);
     while (atomic_load(&syncs) == 0) {
         (void)sched_yield();
     }
-    assert_true(syncer_done(syncer) < number);
+    assert_true(syncer_completed(syncer) < number);
     syncer_stop(syncer); /* also in the middle of a wait for the next try */
     atomic_store(&disk_fails, false);
 }

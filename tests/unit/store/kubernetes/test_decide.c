@@ -19,11 +19,11 @@
 #define SINCE_S  (WALL_S - 1577836800)
 
 struct rig {
-    struct view view;
+    struct cas_view view;
     struct mono now;
     struct wall wall;
     struct election_request request;
-    struct plan plan;
+    struct cas_plan plan;
 };
 
 static int set_up(void **state)
@@ -83,7 +83,7 @@ static void a_deleted_lease_does_not_lower_the_token(void **state)
 {
     struct rig *rig = *state;
     see(rig, "1", "", SINCE_S + 1000, 15);
-    view_see_gone(&rig->view, NULL, rig->now, rig->wall);
+    view_record_deleted(&rig->view, NULL, rig->now, rig->wall);
     assert_false(ask(rig, OP_CAMPAIGN, "a", 1000));
     assert_int_equal(rig->plan.token, SINCE_S + 1001);
 }
@@ -139,7 +139,7 @@ static void who_extends_after_a_deletion_makes_the_lease_anew(void **state)
     struct rig *rig = *state;
     struct kube_lease lease;
     see(rig, "1", "a", 5, 60);
-    view_see_gone(&rig->view, "u", rig->now, rig->wall);
+    view_record_deleted(&rig->view, "u", rig->now, rig->wall);
     assert_true(ask(rig, OP_CAMPAIGN, "b", 1000)); /* its leader may not know of it */
     assert_false(rig->request.elected);
     assert_false(ask(rig, OP_RENEW, "a", 1000));
@@ -172,7 +172,7 @@ static void what_was_renewed_since_is_not_given_back(void **state)
     struct kube_lease lease;
     see(rig, "1", "a", 5, 60);
     assert_false(ask(rig, OP_CAMPAIGN, "a", 60000));
-    plan_answer(&rig->plan, &rig->request);
+    plan_fill_result(&rig->plan, &rig->request);
     struct lease_version won = rig->request.lease.version;
     lease_plan_write(&rig->plan, &rig->view, &lease);
     (void)snprintf(lease.version, sizeof lease.version, "2");
@@ -243,7 +243,7 @@ static void carry_out(struct rig *rig, const char *version)
     }
     (void)snprintf(lease.version, sizeof lease.version, "%s", version);
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
-    plan_done(&rig->plan, &rig->view);
+    plan_apply(&rig->plan, &rig->view);
     kube_lease_fini(&lease);
 }
 
@@ -267,7 +267,7 @@ static void options_are_written_with_the_first_grant_that_names_any(void **state
     assert_false(ask(rig, OP_HANDOVER, "b", 5000));
     assert_int_equal(rig->plan.options.lock_delay_ms, 3000);
     carry_out(rig, "3");
-    view_see_gone(&rig->view, NULL, rig->now, rig->wall);
+    view_record_deleted(&rig->view, NULL, rig->now, rig->wall);
     assert_false(ask(rig, OP_RENEW, "b", 5000)); /* the Lease is made anew */
     carry_out(rig, "4");
     expect_options_note(rig, "2000 0 3000");
@@ -335,7 +335,7 @@ static void an_evicted_record_is_kept_until_its_lock_delay_ends(void **state)
     struct rig *rig = *state;
     miss_changes_until_an_expiry(rig, 0);
     struct cas_store store = {.backend = &(struct cas_backend){.remove = never_called}};
-    struct entry entry = {.store = &store, .view = rig->view, .evicted = true};
+    struct cas_entry entry = {.store = &store, .view = rig->view, .evicted = true};
     assert_int_equal(mono_sub(retention_due(&entry), rig->now), 2 * US_PER_S);
 }
 

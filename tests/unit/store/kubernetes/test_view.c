@@ -16,7 +16,7 @@
 #define US_PER_S INT64_C(1000000)
 
 struct rig {
-    struct view view;
+    struct cas_view view;
     struct mono now;
     struct wall wall;
     unsigned lagged;
@@ -75,7 +75,7 @@ static void see(struct rig *rig, const char *version, const char *holder, int64_
 
 static void expect_led(const struct rig *rig, const char *leader, uint64_t token, int64_t left_s)
 {
-    struct election_lease tenure = view_tenure(&rig->view, rig->now);
+    struct election_lease tenure = view_lease(&rig->view, rig->now);
     assert_true(str_eq(tenure.leader, str_of(leader)));
     assert_int_equal(tenure.token, token);
     assert_int_equal(mono_sub(tenure.expires, rig->now), left_s * US_PER_S);
@@ -92,7 +92,7 @@ static void a_tenure_runs_for_its_duration_from_when_we_saw_it(void **state)
     see(rig, "11", "a", 5, 15, "elected 5");
     expect_led(rig, "a", 5, 15);
     advance(rig, 15);
-    assert_false(view_is_led(&rig->view, rig->now));
+    assert_false(view_has_active_lease(&rig->view, rig->now));
     assert_string_equal(rig->told, "elected a 5");
 }
 
@@ -103,9 +103,9 @@ static void times_in_the_lease_decide_nothing(void **state)
         .ns = "ns", .name = "e", .uid = "u", .version = "10", .holder = "a", .duration_s = 15};
     lease.renewed = lease.acquired = (struct wall){rig->wall.us - 3600 * US_PER_S};
     lease_view_see(&rig->view, &lease, false, rig->now, rig->wall);
-    assert_true(view_is_led(&rig->view, rig->now));
+    assert_true(view_has_active_lease(&rig->view, rig->now));
     rig->wall.us += 3600 * US_PER_S;
-    assert_true(view_is_led(&rig->view, rig->now));
+    assert_true(view_has_active_lease(&rig->view, rig->now));
 }
 
 /* Options that a loser names, or what people write with kubectl. */
@@ -131,13 +131,13 @@ static void who_writes_annotations_prolongs_nothing(void **state)
     assert_int_equal(rig->view.options.min_tenure_ms, 7);
     advance(rig, 6);
     see_noted(rig, "12", renewed, "0 8 0"); /* and revives nothing */
-    assert_false(view_is_led(&rig->view, rig->now));
+    assert_false(view_has_active_lease(&rig->view, rig->now));
     see_noted(rig, "13", rig->wall, "0 8 0"); /* it was late, and leads */
     expect_led(rig, "a", 5, 15);
     assert_string_equal(rig->told, "elected a 5");
 }
 
-static void count_lagged(void *arg, const struct view *view)
+static void count_lagged(void *arg, const struct cas_view *view)
 {
     ((struct rig *)arg)->lagged++;
 }
@@ -162,7 +162,7 @@ static void a_foreign_holder_that_returns_is_reported_as_lagged(void **state)
     see(rig, "1", "a", 5, 15, NULL);
     see(rig, "2", "a", 5, 15, NULL);
     advance(rig, 20);
-    view_end(&rig->view, rig->now, rig->wall);
+    view_expire(&rig->view, rig->now, rig->wall);
     assert_int_equal(rig->lagged, 0);
     see(rig, "3", "a", 5, 15, NULL);
     assert_int_equal(rig->lagged, 1);
@@ -202,7 +202,7 @@ static void what_is_answered_is_true_though_it_is_older(void **state)
     assert_true(be_answered(rig, 0, "8", "a", 5));
     expect_led(rig, "a", 5, 15);
     assert_int_equal(rig->view.token_max, 6);
-    view_see_gone(&rig->view, NULL, rig->now, rig->wall);
+    view_record_deleted(&rig->view, NULL, rig->now, rig->wall);
     advance(rig, 15);
     assert_true(be_answered(rig, 0, "7", "c", 4)); /* it is there again */
     expect_led(rig, "c", 4, 15);
@@ -228,7 +228,7 @@ static void of_others_it_is_guessed(void **state)
     struct rig *rig = *state;
     see(rig, "1", "a", 0, 15, NULL);
     see(rig, "2", "b", 1, 15, "elected 0"); /* an annotation about another token says nothing */
-    assert_false(rig->view.ours);
+    assert_false(rig->view.is_managed);
     see(rig, "3", "", 1, 1, NULL);
     assert_string_equal(rig->told, "elected a 0, expired a 0, elected b 1, resigned b 1");
 }
@@ -246,16 +246,16 @@ static void a_deleted_lease_is_held_until_its_time_is_over(void **state)
 {
     struct rig *rig = *state;
     see(rig, "1", "a", 5, 15, "elected 5");
-    view_see_gone(&rig->view, "another", rig->now, rig->wall);
+    view_record_deleted(&rig->view, "another", rig->now, rig->wall);
     assert_true(view_exists(&rig->view));
-    view_see_gone(&rig->view, "u", rig->now, rig->wall);
+    view_record_deleted(&rig->view, "u", rig->now, rig->wall);
     assert_false(view_exists(&rig->view));
     expect_led(rig, "a", 5, 15);
     see(rig, "2", "b", 6, 15, NULL); /* late news of the deleted one */
     expect_led(rig, "a", 5, 15);
     advance(rig, 15);
-    assert_false(view_is_led(&rig->view, rig->now));
-    view_end(&rig->view, rig->now, rig->wall);
+    assert_false(view_has_active_lease(&rig->view, rig->now));
+    view_expire(&rig->view, rig->now, rig->wall);
     assert_string_equal(rig->told, "elected a 5, expired a 5");
 }
 
@@ -264,10 +264,10 @@ static void without_a_duration_it_is_held_as_long_as_it_exists(void **state)
     struct rig *rig = *state;
     see(rig, "1", "pod", 0, 0, NULL);
     advance(rig, 1000000);
-    assert_true(view_is_led(&rig->view, rig->now));
-    assert_int_equal(view_tenure(&rig->view, rig->now).expires.us, 0);
-    view_see_gone(&rig->view, "u", rig->now, rig->wall);
-    assert_false(view_is_led(&rig->view, rig->now));
+    assert_true(view_has_active_lease(&rig->view, rig->now));
+    assert_int_equal(view_lease(&rig->view, rig->now).expires.us, 0);
+    view_record_deleted(&rig->view, "u", rig->now, rig->wall);
+    assert_false(view_has_active_lease(&rig->view, rig->now));
     assert_string_equal(rig->told, "elected pod 0, expired pod 0");
 }
 
@@ -276,7 +276,7 @@ static void a_holder_that_is_no_name_is_told_to_nobody(void **state)
     struct rig *rig = *state;
     see(rig, "1", "a\nb", 5, 15, NULL);
     assert_true(rig->view.record.invalid != NULL);
-    assert_false(rig->view.led);
+    assert_false(rig->view.has_leader);
     see(rig, "2", "a", 6, 15, NULL);
     assert_false(rig->view.record.invalid != NULL);
     assert_string_equal(rig->told, "elected a 6");

@@ -21,7 +21,7 @@ void tell(struct told *told, const char *format, ...)
     }
 }
 
-static void on_keep(void *arg, const struct book_record *record)
+static void on_keep(void *arg, const struct stored_lease *record)
 {
     struct bench *b = arg;
     tell(&b->told, "keep %.*s %.*s %.*s %d\n", STR_ARG(record->kind), STR_ARG(record->election),
@@ -44,27 +44,31 @@ static void on_event(void *arg, const struct election_event *event)
 static void on_kind(void *arg, void **slot, struct str kind, uint64_t led)
 {
     struct bench *b = arg;
-    assert_true(led > 0 || b->book != NULL);
+    assert_true(led > 0 || b->table != NULL);
     *slot = led > 0 ? b : NULL;
     (void)kind;
 }
 
 void bench_init(struct bench *b, size_t vacant_kept, uint64_t first_token)
 {
-    *b = (struct bench){.book = NULL};
+    *b = (struct bench){.table = NULL};
     clock_fake_init(&b->clock);
     arena_init(&b->arena, NULL, 0);
-    struct book_options options = {
+    struct lease_table_options options = {
         .now = b->clock.mono,
         .seed = 7,
         .first_token = first_token,
         .vacant_kept = vacant_kept,
-        .hooks = {.keep = on_keep, .drop = on_drop, .event = on_event, .kind = on_kind, .arg = b},
+        .hooks = {.put_lease = on_keep,
+                  .delete_lease = on_drop,
+                  .event = on_event,
+                  .count_changed = on_kind,
+                  .arg = b},
     };
-    b->book = book_new(&options);
+    b->table = lease_table_new(&options);
 }
 
-static void count_record(void *arg, const struct book_record *record)
+static void count_record(void *arg, const struct stored_lease *record)
 {
     size_t *n = arg;
     assert_true(record->token > 0 && record->leader.n > 0);
@@ -74,14 +78,14 @@ static void count_record(void *arg, const struct book_record *record)
 size_t count_led(const struct bench *b)
 {
     size_t n = 0;
-    book_each(b->book, count_record, &n);
+    lease_table_for_each(b->table, count_record, &n);
     return n;
 }
 
 void bench_fini(struct bench *b)
 {
-    book_check(b->book);
-    book_free(b->book);
+    lease_table_check(b->table);
+    lease_table_free(b->table);
     arena_reset(&b->arena);
 }
 
@@ -114,7 +118,7 @@ struct election_request *decide(struct bench *b, struct election_request request
     }
     b->request.arena = &b->arena;
     b->told = (struct told){.n = 0};
-    book_decide(b->book, b->clock.mono, b->clock.wall, &b->request, &b->outcome);
+    lease_table_decide(b->table, b->clock.mono, b->clock.wall, &b->request, &b->outcome);
     return &b->request;
 }
 
@@ -133,12 +137,12 @@ void advance_ms(struct bench *b, int64_t ms)
     clock_fake_advance_us(&b->clock, ms * 1000);
 }
 
-struct book_record record_of(const char *election, const char *leader, uint64_t token)
+struct stored_lease record_of(const char *election, const char *leader, uint64_t token)
 {
-    return (struct book_record){.kind = STR("default"),
-                                .election = str_of(election),
-                                .leader = str_of(leader),
-                                .token = token,
-                                .term_ms = TERM_MS,
-                                .elected_at = {1000}};
+    return (struct stored_lease){.kind = STR("default"),
+                                 .election = str_of(election),
+                                 .leader = str_of(leader),
+                                 .token = token,
+                                 .term_ms = TERM_MS,
+                                 .elected_at = {1000}};
 }

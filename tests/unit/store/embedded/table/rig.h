@@ -1,6 +1,6 @@
 /* What the book's tests share: a book on a fake clock, whose hooks write down what they are told. */
-#ifndef EA_TESTS_BOOK_RIG_H
-#define EA_TESTS_BOOK_RIG_H
+#ifndef EA_TESTS_LEASE_TABLE_RIG_H
+#define EA_TESTS_LEASE_TABLE_RIG_H
 
 #include <stddef.h>
 #include <stdint.h>
@@ -18,10 +18,10 @@ struct told {
 
 struct bench {
     struct clock_fake clock;
-    struct book *book;
+    struct lease_table *table;
     struct arena arena;
     struct election_request request;
-    struct book_outcome outcome;
+    struct lease_table_outcome outcome;
     struct told told; /* what the hooks were called with, a line each */
 };
 
@@ -43,7 +43,7 @@ struct election_request *campaign(struct bench *b, const char *who);
 struct election_request *op(struct bench *b, enum election_op operation, const char *who);
 void advance_ms(struct bench *b, int64_t ms);
 
-struct book_record record_of(const char *election, const char *leader, uint64_t token);
+struct stored_lease record_of(const char *election, const char *leader, uint64_t token);
 
 #define assert_leads(b, name, tok)                             \
     do {                                                       \

@@ -54,8 +54,8 @@ static void the_last_hundred_events_are_kept(void **state)
 static void the_leader_before_a_restored_handover_is_remembered(void **state)
 {
     struct bench *b = *state;
-    struct book_record record = record_of("e", "a", 77);
-    assert_true(book_restore(b->book, b->clock.mono, &record));
+    struct stored_lease record = record_of("e", "a", 77);
+    assert_true(lease_table_restore(b->table, b->clock.mono, &record));
     op(b, OP_HANDOVER, "b");
     assert_string_equal(b->told.text, "keep default e b 10000\nhanded_over e b (a)\n");
     struct election_request *r = op(b, OP_INFO, "");

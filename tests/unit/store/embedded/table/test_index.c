@@ -23,7 +23,7 @@ static void vacant_elections_are_forgotten_oldest_first(void **state)
         decide(b,
                (struct election_request){.op = OP_RESIGN, .election = str_of(name), .candidate = STR("a")});
     }
-    book_check(b->book);
+    lease_table_check(b->table);
     assert_int_equal(decide(b, (struct election_request){.op = OP_INFO, .election = STR("v049")})->err,
                      EA_NOT_FOUND);
     assert_int_equal(decide(b, (struct election_request){.op = OP_INFO, .election = STR("v050")})->err,
@@ -35,9 +35,9 @@ static void what_vacant_elections_take_is_bounded_in_bytes_too(void **state)
     struct bench *b = *state;
     char name[200];
     memset(name, 'n', sizeof name);
-    book_free(b->book);
-    b->book = book_new(
-        &(struct book_options){.now = b->clock.mono, .seed = 1, .vacant_kept = 100, .vacant_bytes = 100000});
+    lease_table_free(b->table);
+    b->table = lease_table_new(&(struct lease_table_options){
+        .now = b->clock.mono, .seed = 1, .vacant_kept = 100, .vacant_bytes = 100000});
     /* Each has a history of 100 events with long names, some 25 kB. */
     for (int i = 0; i < 10; i++) {
         char election[16];
@@ -50,7 +50,7 @@ static void what_vacant_elections_take_is_bounded_in_bytes_too(void **state)
             request.op = OP_RESIGN;
             assert_int_equal(decide(b, request)->err, EA_OK);
         }
-        book_check(b->book);
+        lease_table_check(b->table);
     }
     assert_int_equal(decide(b, (struct election_request){.op = OP_INFO, .election = STR("v0")})->err,
                      EA_NOT_FOUND);
@@ -68,8 +68,8 @@ static void with_no_memory_of_vacant_ones_nothing_is_left(void **state)
     advance_ms(&b, -5000); /* the wall clock too */
     b.clock.mono.us += INT64_C(10000000);
     assert_true(campaign(&b, "b")->lease.token > token);
-    book_check(b.book);
-    book_free(b.book);
+    lease_table_check(b.table);
+    lease_table_free(b.table);
     arena_reset(&b.arena);
 }
 
@@ -140,24 +140,24 @@ static void a_seeded_walk_keeps_every_structure_whole(void **state)
                                                .term_ms = (int32_t)rng_range(&rng, 1, 5000),
                                                .past = rng_below(&rng, 4) == 0 ? HLC_LIMIT : 0,
                                                .page_size = 4};
-            uint64_t last = book_last_token(b.book);
+            uint64_t last = lease_table_last_token(b.table);
             struct election_request *r = decide(&b, request);
             if (r->elected) {
                 assert_true(r->lease.expires.us > b.clock.mono.us);
                 assert_true(str_eq(r->lease.leader, r->candidate));
-                assert_true(book_last_token(b.book) == last || r->lease.token > last);
+                assert_true(lease_table_last_token(b.table) == last || r->lease.token > last);
             }
             advance_ms(&b, rng_range(&rng, 0, 50));
             if (rng_below(&rng, 10) == 0) {
-                book_expire(b.book, b.clock.mono, b.clock.wall, rng_below(&rng, 5));
+                lease_table_expire(b.table, b.clock.mono, b.clock.wall, rng_below(&rng, 5));
             }
             if (step % 20 == 0) {
-                book_check(b.book);
+                lease_table_check(b.table);
             }
             arena_reset(&b.arena);
         }
         (void)count_led(&b);
-        book_free(b.book);
+        lease_table_free(b.table);
         arena_reset(&b.arena);
     }
 }

@@ -16,7 +16,7 @@ static void a_free_election_is_granted_with_a_token_and_kept(void **state)
     struct bench *b = *state;
     struct election_request *r = campaign(b, "a");
     assert_int_equal(r->err, EA_OK);
-    assert_true(r->elected && b->outcome.changed && b->outcome.mark != NULL);
+    assert_true(r->elected && b->outcome.changed && b->outcome.write_sequence != NULL);
     assert_true(r->lease.token >= (uint64_t)b->clock.wall.us);
     assert_int_equal(r->lease.expires.us, b->clock.mono.us + TERM_MS * 1000);
     assert_string_equal(b->told.text, "keep default e a 10000\nelected e a ()\n");
@@ -148,18 +148,18 @@ static void the_sweep_ends_what_is_due_and_nothing_else(void **state)
     }
     decide(b, (struct election_request){.op = OP_RENEW, .election = STR("e0"), .candidate = STR("a")});
     advance_ms(b, 5000);
-    assert_true(book_next(b->book).us <= b->clock.mono.us);
+    assert_true(lease_table_next_expiry(b->table).us <= b->clock.mono.us);
     /* e0 was extended; e1 to e4 are due, two at a time. */
     int rounds = 0;
-    while (book_expire(b->book, b->clock.mono, b->clock.wall, 2)) {
+    while (lease_table_expire(b->table, b->clock.mono, b->clock.wall, 2)) {
         rounds++;
     }
     assert_true(rounds >= 1);
     assert_int_equal(count_led(b), 6);
-    assert_true(book_next(b->book).us > b->clock.mono.us);
+    assert_true(lease_table_next_expiry(b->table).us > b->clock.mono.us);
     advance_ms(b, 3600000);
-    assert_false(book_expire(b->book, b->clock.mono, b->clock.wall, 1000));
-    assert_int_equal(book_next(b->book).us, MONO_NEVER.us);
+    assert_false(lease_table_expire(b->table, b->clock.mono, b->clock.wall, 1000));
+    assert_int_equal(lease_table_next_expiry(b->table).us, MONO_NEVER.us);
 }
 
 /* --- extend, resign --- */
@@ -193,7 +193,7 @@ static void a_resignation_ends_only_the_tenure_it_names(void **state)
     assert_leads(b, "a", token);
     r = decide(b, (struct election_request){.op = OP_RESIGN, .candidate = STR("a"), .token = token});
     assert_int_equal(r->err, EA_OK);
-    assert_true(b->outcome.changed && b->outcome.mark == NULL && r->lease.token == 0);
+    assert_true(b->outcome.changed && b->outcome.write_sequence == NULL && r->lease.token == 0);
     assert_string_equal(b->told.text, "resigned e a ()\ndrop default e answered\n");
     assert_nobody_leads(b);
     assert_true(campaign(b, "b")->lease.token > token);
@@ -260,10 +260,10 @@ static void a_restored_tenure_runs_its_whole_term_with_its_token(void **state)
 {
     struct bench *b = *state;
     uint64_t token = (uint64_t)b->clock.wall.us + 1000000000;
-    struct book_record record = record_of("e", "a", token);
-    assert_true(book_restore(b->book, b->clock.mono, &record));
-    assert_false(book_restore(b->book, b->clock.mono, &record));
-    assert_true(book_last_token(b->book) == token);
+    struct stored_lease record = record_of("e", "a", token);
+    assert_true(lease_table_restore(b->table, b->clock.mono, &record));
+    assert_false(lease_table_restore(b->table, b->clock.mono, &record));
+    assert_true(lease_table_last_token(b->table) == token);
     clock_fake_advance_us(&b->clock, TERM_MS * 1000 - 1);
     assert_leads(b, "a", token);
     assert_int_equal(op(b, OP_INFO, "")->info.n_events, 0);
@@ -281,7 +281,7 @@ static void tokens_start_above_the_first_one(void **state)
     uint64_t ceiling = UINT64_C(1) << 52;
     bench_init(&b, 10, ceiling);
     assert_true(campaign(&b, "a")->lease.token > ceiling);
-    book_free(b.book);
+    lease_table_free(b.table);
     arena_reset(&b.arena);
 }
 
@@ -298,16 +298,16 @@ static void nothing_is_granted_when_the_tokens_are_used_up(void **state)
     assert_true(r->err == EA_UNAVAILABLE && !r->elected && r->reason.n > 0);
     assert_int_equal(op(&b, OP_HANDOVER, "b")->err, EA_UNAVAILABLE);
     assert_leads(&b, "a", token);
-    book_check(b.book);
-    book_free(b.book);
+    lease_table_check(b.table);
+    lease_table_free(b.table);
     arena_reset(&b.arena);
 }
 
-static void a_frozen_book_renews_and_reads_and_changes_nothing(void **state)
+static void a_frozen_lease_table_renews_and_reads_and_changes_nothing(void **state)
 {
     struct bench *b = *state;
     uint64_t token = campaign(b, "a")->lease.token;
-    book_freeze(b->book, "the disk is full");
+    lease_table_freeze(b->table, "the disk is full");
     assert_true(campaign(b, "a")->elected);
     assert_int_equal(op(b, OP_RENEW, "a")->err, EA_OK);
     assert_true(campaign(b, "b")->err == EA_OK && !b->request.elected);
@@ -322,7 +322,7 @@ static void a_frozen_book_renews_and_reads_and_changes_nothing(void **state)
     assert_false(r->elected || b->outcome.changed);
     assert_string_equal(b->told.text, "");
     assert_leads(b, "a", token);
-    book_freeze(b->book, NULL);
+    lease_table_freeze(b->table, NULL);
     assert_int_equal(op(b, OP_RESIGN, "a")->err, EA_OK);
 }
 
@@ -331,9 +331,12 @@ static void a_tenure_that_could_not_be_kept_is_withdrawn_and_no_other(void **sta
     struct bench *b = *state;
     uint64_t token = campaign(b, "a")->lease.token;
     b->told = (struct told){.n = 0};
-    assert_false(book_withdraw(b->book, b->clock.mono, b->clock.wall, STR("default"), STR("e"), token + 1));
-    assert_false(book_withdraw(b->book, b->clock.mono, b->clock.wall, STR("default"), STR("f"), token));
-    assert_true(book_withdraw(b->book, b->clock.mono, b->clock.wall, STR("default"), STR("e"), token));
+    assert_false(
+        lease_table_roll_back(b->table, b->clock.mono, b->clock.wall, STR("default"), STR("e"), token + 1));
+    assert_false(
+        lease_table_roll_back(b->table, b->clock.mono, b->clock.wall, STR("default"), STR("f"), token));
+    assert_true(
+        lease_table_roll_back(b->table, b->clock.mono, b->clock.wall, STR("default"), STR("e"), token));
     assert_string_equal(b->told.text, "stepped_down e a ()\ndrop default e lazily\n");
     assert_nobody_leads(b);
 }
@@ -342,12 +345,12 @@ static void the_mark_stays_with_the_tenure(void **state)
 {
     struct bench *b = *state;
     campaign(b, "a");
-    assert_int_equal(*b->outcome.mark, 0);
-    *b->outcome.mark = 42;
+    assert_int_equal(*b->outcome.write_sequence, 0);
+    *b->outcome.write_sequence = 42;
     op(b, OP_RENEW, "a");
-    assert_int_equal(*b->outcome.mark, 42);
+    assert_int_equal(*b->outcome.write_sequence, 42);
     op(b, OP_HANDOVER, "a name that does not fit where the old one was");
-    assert_int_equal(*b->outcome.mark, 0);
+    assert_int_equal(*b->outcome.write_sequence, 0);
 }
 
 static struct election_request *campaign_with(struct bench *b, const char *who, int32_t lock_delay_ms)
@@ -378,18 +381,18 @@ static void after_an_expiry_only_the_lost_leader_is_elected_for_a_while(void **s
 static void what_is_known_of_an_election_with_options_can_be_put_back(void **state)
 {
     struct bench *b = *state;
-    struct book_memory memory = {.kind = STR("default"),
-                                 .election = STR("e"),
-                                 .leader = STR("a"),
-                                 .options = {.lock_delay_ms = 3000},
-                                 .locked = mono_add_ms(b->clock.mono, 2000)};
-    book_recall(b->book, &memory);
-    book_recall(b->book, &memory); /* twice is as good as once */
+    struct stored_election_options memory = {.kind = STR("default"),
+                                             .election = STR("e"),
+                                             .leader = STR("a"),
+                                             .options = {.lock_delay_ms = 3000},
+                                             .locked_until = mono_add_ms(b->clock.mono, 2000)};
+    lease_table_restore_options(b->table, &memory);
+    lease_table_restore_options(b->table, &memory); /* twice is as good as once */
     assert_int_equal(op(b, OP_INFO, "")->info.options.lock_delay_ms, 3000);
     assert_false(campaign(b, "b")->elected);
     assert_true(campaign(b, "a")->elected);
     memory.options.lock_delay_ms = 1000; /* of one that is led the lock is over */
-    book_recall(b->book, &memory);
+    lease_table_restore_options(b->table, &memory);
     assert_int_equal(op(b, OP_INFO, "")->info.options.lock_delay_ms, 1000);
     assert_int_equal(op(b, OP_RESIGN, "a")->err, EA_OK);
     assert_true(campaign(b, "b")->elected);
@@ -398,11 +401,11 @@ static void what_is_known_of_an_election_with_options_can_be_put_back(void **sta
 static void who_follows_an_unknown_leader_is_not_told_of_a_former_one(void **state)
 {
     struct bench *b = *state;
-    struct book_memory memory = {.kind = STR("default"),
-                                 .election = STR("e"),
-                                 .leader = STR("a"), /* named the options; others led since */
-                                 .options = {.min_tenure_ms = 5}};
-    book_recall(b->book, &memory);
+    struct stored_election_options memory = {.kind = STR("default"),
+                                             .election = STR("e"),
+                                             .leader = STR("a"), /* named the options; others led since */
+                                             .options = {.min_tenure_ms = 5}};
+    lease_table_restore_options(b->table, &memory);
     assert_true(campaign(b, "b")->elected);
     assert_string_equal(b->told.text, "keep default e b 10000\nelected e b ()\n");
 }
@@ -446,7 +449,7 @@ int main(void)
         HOLDS(a_restored_tenure_runs_its_whole_term_with_its_token),
         cmocka_unit_test(tokens_start_above_the_first_one),
         cmocka_unit_test(nothing_is_granted_when_the_tokens_are_used_up),
-        HOLDS(a_frozen_book_renews_and_reads_and_changes_nothing),
+        HOLDS(a_frozen_lease_table_renews_and_reads_and_changes_nothing),
         HOLDS(a_tenure_that_could_not_be_kept_is_withdrawn_and_no_other),
         HOLDS(the_mark_stays_with_the_tenure),
     };
