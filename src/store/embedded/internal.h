@@ -6,7 +6,7 @@
  *   forward.c       requests and answers on their way between lanes
  *   list.c      OP_LIST over all lanes
  *   writer.c    the thread that writes; syncer.c: the one that waits for the disk
- *   startup.c, reader.c, database.c, record.c: the file; last.c: the last token, in the lock file; journal.c: options,
+ *   startup.c, reader.c, database.c, record.c: the file; last_token.c: the last token, in the lock file; journal.c: options,
  *               in a file beside it
  *   kind_counts.c     elections led, per kind
  */

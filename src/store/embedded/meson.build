@@ -7,7 +7,7 @@ store_embedded_lib = static_library(
     'forward.c',
     'journal.c',
     'kind_counts.c',
-    'last.c',
+    'last_token.c',
     'list.c',
     'reader.c',
     'record.c',

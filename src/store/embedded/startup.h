@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "store/embedded/database.h"
 #include "store/embedded/journal.h"
-#include "store/embedded/last.h"
+#include "store/embedded/last_token.h"
 #include "store/embedded/record.h"
 #include "store/embedded/table/lease_table.h"
 

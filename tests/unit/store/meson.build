@@ -4,7 +4,7 @@ foreach path : [
   'embedded/test_database',
   'embedded/test_embedded',
   'embedded/test_journal',
-  'embedded/test_last',
+  'embedded/test_last_token',
   'embedded/test_record',
   'embedded/test_syncer',
   'embedded/test_workers',

@@ -1,4 +1,4 @@
-/* store/embedded/last.c: a record counts only where nothing newer can have been given out. */
+/* store/embedded/last_token.c: a record counts only where nothing newer can have been given out. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "store/embedded/last.h"
+#include "store/embedded/last_token.h"
 
 static const char boot[BOOT_ID_BYTES + 1] = "11111111-1111-1111-1111-111111111111";
 static const char other[BOOT_ID_BYTES + 1] = "22222222-2222-2222-2222-222222222222";

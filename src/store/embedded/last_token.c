@@ -1,4 +1,4 @@
-#include "store/embedded/last.h"
+#include "store/embedded/last_token.h"
 
 #include <errno.h>
 #include <string.h>
