@@ -17,6 +17,7 @@
 #include "base/random.h"
 #include "net/loop.h"
 #include "store/embedded/embedded.h"
+#include "store/embedded/options.h"
 #include "store/embedded/table/lease_table.h"
 
 #define LEASES_DEFAULT 1000000
@@ -152,7 +153,7 @@ static void bench_lease_table(size_t leases)
         worst_ns = one > worst_ns ? one : worst_ns;
     }
     int64_t took = worked_ns() - began;
-    printf("book, %zu leases, names of %d bytes\n", leases, NAME_BYTES);
+    printf("lease table, %zu leases, names of %d bytes\n", leases, NAME_BYTES);
     printf("  %-34s %8.0f bytes\n", "resident per lease", (double)(resident() - before) / (double)leases);
     printf("  %-34s %8.0f ns  (worst %.1f ms)\n", "grant", (double)took / (double)leases,
            (double)worst_ns / 1e6);

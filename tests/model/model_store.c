@@ -15,7 +15,7 @@ struct memory_store {
     char id[STORE_ID_BYTES];
     pthread_mutex_t lock; /* guards everything below */
     struct reference_model *model;
-    unsigned worker; /* on which the ledger is asked now */
+    unsigned worker; /* on which the model is asked now */
     char standby_state[STORE_STANDBY_STATE_BYTES];
 };
 

@@ -1,4 +1,4 @@
-/* The rules in their simplest form: see ledger.h, and core/DESIGN.md for the numbers. */
+/* The rules in their simplest form: see model.h, and core/DESIGN.md for the numbers. */
 #include "reference_model.h"
 
 #include <assert.h>

@@ -1,7 +1,7 @@
 /*
  * The rules of an election in the simplest form that could be right: the executable specification that
  * core/DESIGN.md, "Decisions", describes and that store/embedded/table/lease_table.c is compared with. Arrays, linear search, whole
- * names in place, expiry by comparison; no hash, no timer, no hooks, nothing shared with the book but the
+ * names in place, expiry by comparison; no hash, no timer, no hooks, nothing shared with the table but the
  * form of a record. Every operation costs time in proportion to the number of elections.
  *
  * Deciding code: time comes in, nothing else is touched. One thread.
@@ -22,7 +22,7 @@ struct reference_model;
 struct model_options {
     uint64_t first_token; /* tokens are greater than this */
     size_t vacant_kept;   /* elections without a leader that are remembered */
-    /* Every change of leader; slices are valid during the call, which must not touch the ledger. May be NULL.
+    /* Every change of leader; slices are valid during the call, which must not touch the model. May be NULL.
      */
     void (*event)(void *arg, const struct election_event *event);
     void *arg;
@@ -33,7 +33,7 @@ struct reference_model *model_new(const struct model_options *options);
 void model_free(struct reference_model *model);
 
 /*
- * Decides one request and fills its answer; `done` is not called. Slices point into the ledger (until the
+ * Decides one request and fills its answer; `done` is not called. Slices point into the model (until the
  * next call) or into the request's arena.
  */
 void model_decide(struct reference_model *model, struct mono now, struct wall wall,

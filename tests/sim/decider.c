@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "reference_model.h"
 
-#define EXPIRE_MOST 3 /* little, so that a book's sweep is cut often */
+#define EXPIRE_MOST 3 /* little, so that a table's sweep is cut often */
 
 struct decider {
     struct decider_options options;
@@ -140,7 +140,7 @@ static void lease_table_drops(void *arg, struct str kind, struct str election, b
     write_record(arg, true, &copy);
 }
 
-/* The ledger has no hooks: what differs from what was kept is written. */
+/* The model has no hooks: what differs from what was kept is written. */
 static void write_difference(struct decider *decider)
 {
     struct sim_records present;

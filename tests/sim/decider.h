@@ -1,7 +1,7 @@
 /*
- * The rules behind one face, so that a simulation runs with the book (store/embedded/table/lease_table.c) or with the ledger
- * (tests/model/reference_model.c). Besides deciding, a decider says what a restart would need: the ledger by
- * comparing its tenures before and after, the book by its hooks (and then the two ways are compared).
+ * The rules behind one face, so that a simulation runs with the table (store/embedded/table/lease_table.c) or with the model
+ * (tests/model/reference_model.c). Besides deciding, a decider says what a restart would need: the model by
+ * comparing its tenures before and after, the table by its hooks (and then the two ways are compared).
  */
 #ifndef EA_SIM_DECIDER_H
 #define EA_SIM_DECIDER_H
@@ -63,13 +63,13 @@ void decider_decide(struct decider *decider, struct mono now, struct wall wall,
 void decider_expire(struct decider *decider, struct mono now, struct wall wall);
 bool decider_restore(struct decider *decider, struct mono now, const struct sim_record *record);
 
-/* A store that cannot write: lease_table_freeze() and lease_table_roll_back(). The ledger has neither. */
+/* A store that cannot write: lease_table_freeze() and lease_table_roll_back(). The model has neither. */
 bool decider_can_freeze(const struct decider *decider);
 void decider_freeze(struct decider *decider, const char *reason);
 void decider_withdraw(struct decider *decider, struct mono now, struct wall wall,
                       const struct sim_record *record);
 
-/* When decider_expire() is due: the book knows; the ledger has no timer, so `poll` from now. */
+/* When decider_expire() is due: the table knows; the model has no timer, so `poll` from now. */
 struct mono decider_next(const struct decider *decider, struct mono poll);
 
 /* The tenures that are there; the caller frees. */

@@ -1,4 +1,4 @@
-/* The ledger and the book, side by side: see differ.h. */
+/* The model and the table, side by side: see differ.h. */
 #include "differ.h"
 
 #include <inttypes.h>
@@ -130,8 +130,8 @@ static void check_same_events(struct differ *d)
         struct buf *model = &d->sides[0].events[i];
         struct buf *table = &d->sides[1].events[i];
         if (!str_eq(buf_str(model), buf_str(table))) {
-            trace_note(d->trace, d->now, "ledger: %.*s", STR_ARG(buf_str(model)));
-            trace_note(d->trace, d->now, "book:   %.*s", STR_ARG(buf_str(table)));
+            trace_note(d->trace, d->now, "model: %.*s", STR_ARG(buf_str(model)));
+            trace_note(d->trace, d->now, "table: %.*s", STR_ARG(buf_str(table)));
             trace_fail(d->trace, "check_same_events", "election %zu: the events differ", i % ELECTIONS);
         }
         buf_clear(model);
@@ -166,8 +166,8 @@ static void note_difference(struct differ *d, struct str a, struct str b)
         i++;
     }
     size_t from = i > 60 ? i - 60 : 0;
-    trace_note(d->trace, d->now, "ledger: ...%.*s", (int)(a.n - from), a.p + from);
-    trace_note(d->trace, d->now, "book:   ...%.*s", (int)(b.n - from), b.p + from);
+    trace_note(d->trace, d->now, "model: ...%.*s", (int)(a.n - from), a.p + from);
+    trace_note(d->trace, d->now, "table: ...%.*s", (int)(b.n - from), b.p + from);
 }
 
 static void check_same_answers(struct differ *d)
@@ -188,7 +188,7 @@ static void expire_both(struct differ *d)
 }
 
 /* Both have noticed everything that is over: all they have told must be the same. At a whole millisecond,
- * since that is the resolution of the book's timers. */
+ * since that is the resolution of the table's timers. */
 static void sync_both(struct differ *d)
 {
     int64_t rest_us = (US_PER_MS - d->now.us % US_PER_MS) % US_PER_MS;

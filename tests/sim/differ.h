@@ -1,5 +1,5 @@
 /*
- * The differential: one random stream of requests to the ledger and to the book, on the same virtual time.
+ * The differential: one random stream of requests to the model and to the table, on the same virtual time.
  * Every answer, every event and every record must be the same (N2, E1, E8, E9, V2, V3; in fact all of
  * DESIGN.md, "Decisions").
  */

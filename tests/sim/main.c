@@ -1,8 +1,8 @@
 /*
  * The simulation's program: clients, network, crashes. What it is told besides: front.h.
  *
- *     sim --seeds N [--rules ledger|book|both]
- *     sim --differ --seeds N        the ledger beside the book
+ *     sim --seeds N [--rules model|table|both]
+ *     sim --differ --seeds N        the reference model beside the lease table
  *     sim --mutations --seeds N
  */
 #include <stdio.h>
@@ -24,7 +24,7 @@ static const struct front_mutation mutations[MUTATION_COUNT] = {
 #undef MUTATION
 };
 
-static const char *const rules_names[] = {"ledger", "book"};
+static const char *const rules_names[] = {"model", "table"};
 
 struct game {
     enum decider_rules rules;
@@ -62,7 +62,7 @@ static bool run_mutations(const struct front *front, enum decider_rules rules)
     bool all = true;
     for (unsigned m = MUTATION_NONE + 1; m < MUTATION_COUNT; m++) {
         if (rules == RULES_MODEL && m == MUTATION_FAILURE_FORGETS_LATER) {
-            continue; /* the ledger has no disk that could fail */
+            continue; /* the model has no disk that could fail */
         }
         all = front_catch(front, m) && all;
     }
@@ -110,7 +110,7 @@ int main(int argc, char **argv)
         strcmp(rules, rules_names[RULES_MODEL]) == 0 || strcmp(rules, rules_names[RULES_LEASE_TABLE]) == 0;
     if (!good || (!both && !one)) {
         (void)fprintf(stderr,
-                      "usage: sim [--differ | --mutations] [--rules ledger|book|both] " FRONT_USAGE "\n");
+                      "usage: sim [--differ | --mutations] [--rules model|table|both] " FRONT_USAGE "\n");
         return 2;
     }
     front.trace = mem_zalloc(sizeof *front.trace);

@@ -164,7 +164,7 @@ struct due {
     COUNTER(tenures_restored)        \
     COUNTER(beliefs_checked)
 
-/* What only the book can do. */
+/* What only the table can do. */
 #define SIM_LEASE_TABLE_COUNTERS(COUNTER) \
     COUNTER(failed_writes)                \
     COUNTER(refusals)                     \

@@ -1,4 +1,4 @@
-/* The ledger: what only its owner sees. The decisions themselves are held by tests/conformance and tests/sim.
+/* The model: what only its owner sees. The decisions themselves are held by tests/conformance and tests/sim.
  */
 #include <setjmp.h>
 #include <stdarg.h>

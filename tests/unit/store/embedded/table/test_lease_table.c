@@ -453,5 +453,5 @@ int main(void)
         HOLDS(a_tenure_that_could_not_be_kept_is_withdrawn_and_no_other),
         HOLDS(the_mark_stays_with_the_tenure),
     };
-    return cmocka_run_group_tests_name("book", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("lease_table", tests, NULL, NULL);
 }
