@@ -11,8 +11,6 @@
 #include "elector/options.h"
 #include "net/loop.h"
 
-struct elector_backend;
-
 struct backend_options {
     struct loop *loop;
     const struct options *options;
@@ -35,20 +33,20 @@ struct backend_view {
     uint64_t written; /* The number of successful Lease writes. */
 };
 
+/* `backend` is the private state that open() returned. */
 struct backend_ops {
-    enum err (*open)(struct elector_backend **out, const struct backend_options *options,
-                     struct error *error);
-    void (*start)(struct elector_backend *backend);
-    struct backend_view (*get_view)(struct elector_backend *backend);
+    enum err (*open)(void **out, const struct backend_options *options, struct error *error);
+    void (*start)(void *backend);
+    struct backend_view (*get_view)(void *backend);
     /* An unhealthy pod releases its lease and does not campaign. May be called before start(). */
-    void (*set_health)(struct elector_backend *backend, bool healthy);
+    void (*set_health)(void *backend, bool healthy);
     /* Reevaluates the state for the current time, for example after the process was paused. */
-    void (*advance)(struct elector_backend *backend);
+    void (*advance)(void *backend);
     /* Stops campaigning and releases the lease. */
-    void (*stop)(struct elector_backend *backend);
-    void (*close)(struct elector_backend *backend);
+    void (*stop)(void *backend);
+    void (*close)(void *backend);
     /* The backend must be closed, or never have been started. */
-    void (*free)(struct elector_backend *backend);
+    void (*free)(void *backend);
 };
 
 extern const struct backend_ops kubernetes_backend_ops;

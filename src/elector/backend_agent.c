@@ -14,7 +14,7 @@
 #define CALL_TIMEOUT_US   INT64_C(3000000) /* A healthy agent responds within this time. */
 #define RESIGN_TIMEOUT_US INT64_C(1000000)
 
-struct elector_backend {
+struct agent_backend {
     struct backend_options host;
     struct agent_client *client;
     struct candidacy candidacy;
@@ -26,9 +26,9 @@ struct elector_backend {
     bool closed;
 };
 
-static void advance(struct elector_backend *self);
+static void advance(void *backend);
 
-static struct mono now_of(const struct elector_backend *self)
+static struct mono now_of(const struct agent_backend *self)
 {
     return loop_refresh(self->host.loop);
 }
@@ -37,14 +37,14 @@ static struct mono now_of(const struct elector_backend *self)
 
 static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
-    struct elector_backend *self = watch->user;
+    struct agent_backend *self = watch->user;
     candidacy_observe_state(&self->candidacy, leader, token, now_of(self));
     advance(self);
 }
 
 static void on_event(struct agent_watch *watch, const struct election_event *event)
 {
-    struct elector_backend *self = watch->user;
+    struct agent_backend *self = watch->user;
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         candidacy_observe_elected(&self->candidacy, event->leader, event->token, now_of(self));
     } else {
@@ -56,7 +56,7 @@ static void on_event(struct agent_watch *watch, const struct election_event *eve
 /* This may run while a request is completing, so the next step is deferred to the timer. */
 static void on_disconnected(struct agent_watch *watch)
 {
-    struct elector_backend *self = watch->user;
+    struct agent_backend *self = watch->user;
     struct mono now = now_of(self);
     candidacy_observe_disconnect(&self->candidacy, now);
     loop_timer_start(self->host.loop, &self->timer, now);
@@ -80,7 +80,7 @@ static enum candidacy_outcome outcome_of(const struct agent_call *call)
 
 static void on_response(struct agent_call *call)
 {
-    struct elector_backend *self = call->user;
+    struct agent_backend *self = call->user;
     const struct election_lease *lease = &call->request->lease;
     struct candidacy_result result = {.outcome = outcome_of(call),
                                       .leader = lease->leader,
@@ -108,7 +108,7 @@ static int64_t timeout_us(const struct candidacy *c, enum candidacy_action actio
     return RESIGN_TIMEOUT_US;
 }
 
-static void send_request(struct elector_backend *self, enum candidacy_action action)
+static void send_request(struct agent_backend *self, enum candidacy_action action)
 {
     static const enum election_op ops[] = {
         [CANDIDACY_CAMPAIGN] = OP_CAMPAIGN, [CANDIDACY_RENEW] = OP_RENEW, [CANDIDACY_RESIGN] = OP_RESIGN};
@@ -132,8 +132,9 @@ static void send_request(struct elector_backend *self, enum candidacy_action act
  * Runs after every event. Cancels a request that is no longer wanted, sends the next one, reports changes and
  * sets the timer.
  */
-static void advance(struct elector_backend *self)
+static void advance(void *backend)
 {
+    struct agent_backend *self = backend;
     if (self->closed || !self->started) {
         return;
     }
@@ -159,13 +160,14 @@ static void advance(struct elector_backend *self)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    advance(CONTAINER_OF(timer, struct elector_backend, timer));
+    advance(CONTAINER_OF(timer, struct agent_backend, timer));
 }
 
 /* --- backend operations --- */
 
-static struct backend_view get_view(struct elector_backend *self)
+static struct backend_view get_view(void *backend)
 {
+    struct agent_backend *self = backend;
     struct candidacy *c = &self->candidacy;
     candidacy_tick(c, loop_now(self->host.loop));
     return (struct backend_view){
@@ -181,14 +183,16 @@ static struct backend_view get_view(struct elector_backend *self)
     };
 }
 
-static void set_health(struct elector_backend *self, bool healthy)
+static void set_health(void *backend, bool healthy)
 {
+    struct agent_backend *self = backend;
     candidacy_set_health(&self->candidacy, healthy, now_of(self));
     advance(self);
 }
 
-static void free_agent(struct elector_backend *self)
+static void free_agent(void *backend)
 {
+    struct agent_backend *self = backend;
     agent_client_close(self->client);
     mem_free(self);
 }
@@ -198,7 +202,7 @@ static const char *optional(const char *value)
     return value[0] != '\0' ? value : NULL;
 }
 
-static enum err open_client(struct elector_backend *self, const struct options *o, struct error *error)
+static enum err open_client(struct agent_backend *self, const struct options *o, struct error *error)
 {
     const struct tls_options tls = {
         .ca_file = optional(o->tls_ca),
@@ -217,11 +221,10 @@ static enum err open_client(struct elector_backend *self, const struct options *
     return agent_client_open(&self->client, &(struct agent_client_options){.http = http}, error);
 }
 
-static enum err open_agent(struct elector_backend **out, const struct backend_options *host,
-                           struct error *error)
+static enum err open_agent(void **out, const struct backend_options *host, struct error *error)
 {
     const struct options *o = host->options;
-    struct elector_backend *self = mem_zalloc(sizeof *self);
+    struct agent_backend *self = mem_zalloc(sizeof *self);
     self->host = *host;
     self->timer.fire = on_timer;
     self->watch = (struct agent_watch){
@@ -242,8 +245,9 @@ static enum err open_agent(struct elector_backend **out, const struct backend_op
     return EA_OK;
 }
 
-static void start(struct elector_backend *self)
+static void start(void *backend)
 {
+    struct agent_backend *self = backend;
     const struct options *o = self->host.options;
     log_info("elector", "campaigning", LOG_TEXT("election", o->election), LOG_TEXT("pod", o->pod_name),
              LOG_TEXT("candidate", self->candidacy.name), LOG_TEXT("agent", o->agent));
@@ -253,14 +257,16 @@ static void start(struct elector_backend *self)
     loop_timer_start(self->host.loop, &self->timer, loop_now(self->host.loop));
 }
 
-static void stop(struct elector_backend *self)
+static void stop(void *backend)
 {
+    struct agent_backend *self = backend;
     candidacy_stop(&self->candidacy, now_of(self));
     advance(self);
 }
 
-static void close_agent(struct elector_backend *self)
+static void close_agent(void *backend)
 {
+    struct agent_backend *self = backend;
     self->closed = true;
     loop_timer_stop(self->host.loop, &self->timer);
     agent_call_cancel(&self->call);

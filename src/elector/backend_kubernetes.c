@@ -17,7 +17,7 @@
 #define DENIED_RETRY_US INT64_C(5000000)
 #define SECOND_US       INT64_C(1000000)
 
-struct elector_backend {
+struct kubernetes_backend {
     struct backend_options host;
     const struct options *options;
     struct loop *loop;
@@ -68,7 +68,7 @@ static struct lease_snapshot snapshot_of(const struct kube_lease *lease)
 }
 
 /* Saves the full object if it is the version that the state machine currently knows. */
-static void cache_lease(struct elector_backend *self, const struct kube_lease *lease)
+static void cache_lease(struct kubernetes_backend *self, const struct kube_lease *lease)
 {
     if (strcmp(self->election.lease.uid, lease->uid) == 0 &&
         strcmp(self->election.lease.version, lease->version) == 0) {
@@ -80,7 +80,7 @@ static void cache_lease(struct elector_backend *self, const struct kube_lease *l
 
 /* --- logging: each failure is logged once, not on every retry --- */
 
-static void log_failure(struct elector_backend *self, const struct error *error)
+static void log_failure(struct kubernetes_backend *self, const struct error *error)
 {
     if (strcmp(self->logged_error.text, error->text) != 0) {
         log_warning("election", "request to API server failed; retrying", LOG_TEXT("why", error->text));
@@ -88,7 +88,7 @@ static void log_failure(struct elector_backend *self, const struct error *error)
     }
 }
 
-static void log_recovery(struct elector_backend *self)
+static void log_recovery(struct kubernetes_backend *self)
 {
     if (self->logged_error.text[0] != '\0') {
         log_info("election", "API server is available again");
@@ -98,9 +98,9 @@ static void log_recovery(struct elector_backend *self)
 
 /* --- requests --- */
 
-static void advance(struct elector_backend *self);
+static void advance(void *backend);
 
-static enum lease_election_outcome outcome_of(const struct elector_backend *self, enum err err,
+static enum lease_election_outcome outcome_of(const struct kubernetes_backend *self, enum err err,
                                               bool maybe_applied)
 {
     switch (err) {
@@ -120,7 +120,7 @@ static enum lease_election_outcome outcome_of(const struct elector_backend *self
  * Delays the next request as Retry-After specifies. Also delays it after a 403, because a missing permission
  * is unlikely to appear immediately.
  */
-static void back_off(struct elector_backend *self, enum err err, int64_t retry_after_us)
+static void back_off(struct kubernetes_backend *self, enum err err, int64_t retry_after_us)
 {
     int64_t us = err == EA_DENIED && retry_after_us == 0 ? DENIED_RETRY_US : retry_after_us;
     if (us > 0 && !self->stopping) {
@@ -130,7 +130,7 @@ static void back_off(struct elector_backend *self, enum err err, int64_t retry_a
 
 static void on_lease_response(struct kube_lease_call *call)
 {
-    struct elector_backend *self = call->user;
+    struct kubernetes_backend *self = call->user;
     enum lease_election_outcome outcome = outcome_of(self, call->err, call->maybe_applied);
     bool wrote = self->pending != LEASE_ELECTION_READ && outcome == LEASE_ELECTION_DONE;
     self->written += wrote;
@@ -156,7 +156,7 @@ static void on_lease_response(struct kube_lease_call *call)
     advance(self);
 }
 
-static void update_eligibility(struct elector_backend *self)
+static void update_eligibility(struct kubernetes_backend *self)
 {
     lease_election_set_health(&self->election, !self->unhealthy && !self->application.down,
                               loop_now(self->loop));
@@ -170,7 +170,7 @@ static void on_application_checked(void *user)
 
 static void on_pod_response(struct kube_pod_call *call)
 {
-    struct elector_backend *self = call->user;
+    struct kubernetes_backend *self = call->user;
     enum lease_election_outcome outcome = outcome_of(self, call->err, false);
     bool required = self->options->strategy == CONTEST_OWNER;
     self->pending = LEASE_ELECTION_NOTHING;
@@ -200,7 +200,7 @@ static void on_pod_response(struct kube_pod_call *call)
 
 static void on_holder_response(struct kube_pod_call *call)
 {
-    struct elector_backend *self = call->user;
+    struct kubernetes_backend *self = call->user;
     enum lease_election_outcome outcome = outcome_of(self, call->err, false);
     struct holder_pod pod = {.uid = call->uid,
                              .terminated = call->terminated,
@@ -221,7 +221,7 @@ static void on_holder_response(struct kube_pod_call *call)
     advance(self);
 }
 
-static void apply_write(struct elector_backend *self, struct kube_lease *lease,
+static void apply_write(struct kubernetes_backend *self, struct kube_lease *lease,
                         const struct lease_write *write)
 {
     bool renew = self->options->strategy == CONTEST_RENEW;
@@ -232,7 +232,7 @@ static void apply_write(struct elector_backend *self, struct kube_lease *lease,
     lease->duration_s = renew ? (int32_t)(self->options->lease_duration / SECOND_US) : 0;
 }
 
-static void create_lease(struct elector_backend *self, const struct lease_write *write)
+static void create_lease(struct kubernetes_backend *self, const struct lease_write *write)
 {
     struct kube_lease lease = {.meta = NULL};
     snprintf(lease.ns, sizeof lease.ns, "%s", self->options->election_namespace);
@@ -245,7 +245,7 @@ static void create_lease(struct elector_backend *self, const struct lease_write 
     kube_lease_fini(&lease);
 }
 
-static void update_lease(struct elector_backend *self, const struct lease_write *write)
+static void update_lease(struct kubernetes_backend *self, const struct lease_write *write)
 {
     assert(strcmp(self->lease.version, self->election.lease.version) == 0);
     struct kube_lease lease = {.meta = NULL};
@@ -261,7 +261,7 @@ static void update_lease(struct elector_backend *self, const struct lease_write 
  * Sends the state machine's next request. Lease requests are not retried here, because the state machine
  * schedules retries.
  */
-static void send_next_request(struct elector_backend *self)
+static void send_next_request(struct kubernetes_backend *self)
 {
     struct lease_write write;
     enum lease_election_action action =
@@ -302,8 +302,9 @@ static void send_next_request(struct elector_backend *self)
 }
 
 /* Runs after every event. Reports changes, sends the next request and sets the timer. */
-static void advance(struct elector_backend *self)
+static void advance(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     if (self->closed) {
         return;
     }
@@ -323,12 +324,12 @@ static void advance(struct elector_backend *self)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    advance(CONTAINER_OF(timer, struct elector_backend, timer));
+    advance(CONTAINER_OF(timer, struct kubernetes_backend, timer));
 }
 
 /* --- events --- */
 
-static void observe_lease(struct elector_backend *self, const struct kube_lease *lease)
+static void observe_lease(struct kubernetes_backend *self, const struct kube_lease *lease)
 {
     struct lease_snapshot snapshot = snapshot_of(lease);
     self->listed = true;
@@ -345,7 +346,7 @@ static void observe_lease(struct elector_backend *self, const struct kube_lease 
 
 static void on_watch_event(void *user, enum kube_event event, const struct kube_lease *lease)
 {
-    struct elector_backend *self = user;
+    struct kubernetes_backend *self = user;
     switch (event) {
     case KUBE_LISTING:
         self->listed = false;
@@ -375,8 +376,9 @@ static void on_watch_event(void *user, enum kube_event event, const struct kube_
     advance(self);
 }
 
-static void set_health(struct elector_backend *self, bool healthy)
+static void set_health(void *backend, bool healthy)
 {
+    struct kubernetes_backend *self = backend;
     self->unhealthy = !healthy;
     update_eligibility(self);
     if (self->watch != NULL) {
@@ -386,8 +388,9 @@ static void set_health(struct elector_backend *self, bool healthy)
 
 /* --- backend operations --- */
 
-static struct backend_view get_view(struct elector_backend *self)
+static struct backend_view get_view(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     const struct lease_election *c = &self->election;
     lease_election_tick(&self->election, loop_now(self->loop));
     return (struct backend_view){
@@ -403,10 +406,9 @@ static struct backend_view get_view(struct elector_backend *self)
     };
 }
 
-static enum err open_backend(struct elector_backend **out, const struct backend_options *host,
-                             struct error *error)
+static enum err open_backend(void **out, const struct backend_options *host, struct error *error)
 {
-    struct elector_backend *self = mem_zalloc(sizeof *self);
+    struct kubernetes_backend *self = mem_zalloc(sizeof *self);
     const struct options *o = host->options;
     self->host = *host;
     self->options = o;
@@ -448,13 +450,14 @@ static enum err open_backend(struct elector_backend **out, const struct backend_
 
 static bool leads_now(void *user)
 {
-    struct elector_backend *self = user;
+    struct kubernetes_backend *self = user;
     lease_election_tick(&self->election, loop_refresh(self->loop));
     return lease_election_leads(&self->election);
 }
 
-static void start(struct elector_backend *self)
+static void start(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     log_info("elector", "campaigning", LOG_TEXT("election", self->options->election),
              LOG_TEXT("namespace", self->options->election_namespace),
              LOG_TEXT("pod", self->options->pod_name), LOG_TEXT("server", kube_server(self->kube)));
@@ -474,15 +477,17 @@ static void start(struct elector_backend *self)
     loop_timer_start(self->loop, &self->timer, loop_now(self->loop)); /* The timer sends the first request. */
 }
 
-static void stop(struct elector_backend *self)
+static void stop(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     self->stopping = true;
     lease_election_stop(&self->election, loop_now(self->loop));
     advance(self);
 }
 
-static void close_backend(struct elector_backend *self)
+static void close_backend(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     self->closed = true;
     loop_timer_stop(self->loop, &self->timer);
     kube_lease_watch_stop(self->watch);
@@ -493,8 +498,9 @@ static void close_backend(struct elector_backend *self)
     self->routing = NULL;
 }
 
-static void free_backend(struct elector_backend *self)
+static void free_backend(void *backend)
 {
+    struct kubernetes_backend *self = backend;
     kube_close(self->kube);
     kube_lease_fini(&self->lease);
     mem_free(self);

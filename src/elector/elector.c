@@ -18,7 +18,7 @@ struct elector {
     const struct options *options;
     struct loop *loop;
     const struct backend_ops *ops;
-    struct elector_backend *backend;
+    void *backend;
     struct loop_timer publish_timer; /* Publishes a change that get_view() noticed during an HTTP request. */
     struct loop_late late;
     struct http_api *api;
